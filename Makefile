@@ -66,7 +66,7 @@ SERVICE    := $(wildcard daemon/service/*.c)
 METRICS    := $(wildcard daemon/metrics/*.c)
 PAGE       := $(wildcard daemon/page/*.c)
 RAFTD      := $(wildcard daemon/*.c)
-BRIDGE     := $(wildcard bridge/*.c bridge/base/*.c bridge/resp/*.c)
+BRIDGE     := $(wildcard bridge/*.c $(foreach d,base engine front line resp,bridge/$(d)/*.c))
 RAFTCTL    := $(wildcard bridge/raftctl/*.c)
 CLIENTS    := $(wildcard bridge/common/*.c)
 SIM        := $(wildcard tests/sim/*.c)
@@ -76,8 +76,8 @@ FUZZ       := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT       := $(wildcard tests/unit/test_*.c)
 UNIT_LIB   := $(filter-out $(UNIT),$(wildcard tests/unit/*.c))
 # Unit tests link the pure parts of the bridge and of raftctl.
-BRIDGE_PURE := $(CLIENTS) bridge/deadlines.c bridge/window.c bridge/request.c bridge/line_codec.c bridge/holds.c bridge/holds_lease.c \
-	bridge/large_keys.c \
+BRIDGE_PURE := $(CLIENTS) bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c bridge/engine/holds_lease.c \
+	bridge/engine/large_keys.c \
 	$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/raftctl/compare.c bridge/raftctl/rolling.c bridge/raftctl/terminal.c
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
@@ -131,7 +131,7 @@ $(eval $(call archive,metrics,$(METRICS)))
 $(eval $(call archive,page,$(PAGE)))
 $(eval $(call archive,clients,$(CLIENTS)))
 # What the simulator shares with raftd and raft-bridge.
-$(eval $(call archive,shared,daemon/answers.c daemon/changes.c daemon/expiry.c bridge/holds.c bridge/holds_lease.c bridge/deadlines.c))
+$(eval $(call archive,shared,daemon/answers.c daemon/changes.c daemon/expiry.c bridge/engine/holds.c bridge/engine/holds_lease.c bridge/engine/deadlines.c))
 
 REPLICATOR_LIBS := $(foreach l,replicator raft storage transport keys config,$(OUT)/lib$(l).a)
 
@@ -335,7 +335,7 @@ fuzz: $(FUZZERS)
 	@for f in $(FUZZERS); do mkdir -p $$f.corpus && \
 		$$f -max_total_time=$(FUZZ_SECONDS) -max_len=65536 -print_final_stats=0 -verbosity=0 $$f.corpus || exit 1; done
 $(BUILD)/fuzz/%: tests/fuzz/%.c $(KV) $(CONFIG) $(KEYS_SRC) daemon/transport/wire.c $(wildcard bridge/common/line*.c) \
-		$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/request.c tests/unit/resp_world.c
+		$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/engine/request.c tests/unit/resp_world.c
 	@mkdir -p $(@D)
 	$(call say,FUZZ $@)
 	$(Q)clang $(ALL_CPPFLAGS) -std=gnu11 -g -O1 -fsanitize=fuzzer,address,undefined $^ $(INI_LIBS) $(XXH_LIBS) -o $@

@@ -5,14 +5,14 @@
  * One thread, one loop. A turn: take what the descriptors have (lines from clients are parsed and submitted, answers of
  * members go to their requests), then let those go on that waited, then send to the members, then write to the clients.
  */
-#include "bridge/client.h"
+#include "bridge/front/client.h"
 #include "bridge/clock.h"
-#include "bridge/members.h"
+#include "bridge/engine/members.h"
 #include "bridge/monitor.h"
 #include "bridge/reload.h"
 #include "bridge/remember.h"
-#include "bridge/session.h"
-#include "bridge/sockets.h"
+#include "bridge/engine/session.h"
+#include "bridge/front/sockets.h"
 #include "daemon/base/assert.h"
 #include "daemon/config/config.h"
 #include "daemon/config/watch.h"

@@ -5,11 +5,11 @@
 #ifndef RAFT_KV_BRIDGE_MONITOR_H
 #define RAFT_KV_BRIDGE_MONITOR_H
 
-#include "bridge/client.h"
-#include "bridge/members.h"
+#include "bridge/front/client.h"
+#include "bridge/engine/members.h"
 #include "bridge/base/pool.h"
-#include "bridge/session.h"
-#include "bridge/watch.h"
+#include "bridge/engine/session.h"
+#include "bridge/engine/watch.h"
 
 struct event_base;
 struct monitor;

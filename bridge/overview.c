@@ -1,7 +1,7 @@
 /* See overview.h. */
 #include "bridge/overview.h"
 
-#include "bridge/request.h"
+#include "bridge/engine/request.h"
 #include "daemon/base/assert.h"
 
 /* Ids of the questions: the number of the round, and in the lowest bit which question it is. */

@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_BRIDGE_OVERVIEW_H
 #define RAFT_KV_BRIDGE_OVERVIEW_H
 
-#include "bridge/members.h"
+#include "bridge/engine/members.h"
 #include "daemon/page/page.h"
 
 #define OVERVIEW_WAIT_MS 500u /* for the answers of one round */

@@ -1,11 +1,11 @@
 /*
  * raftctl lock: runs a command while it holds a key, or holds the key until it is told to end.
  *
- * It is a client of the bridge on this host, which removes the key when the connection ends (bridge/holds.h). After a restart of the bridge,
+ * It is a client of the bridge on this host, which removes the key when the connection ends (bridge/engine/holds.h). After a restart of the bridge,
  * raftctl asks for the key with the same value, and gets it with a new token. A command knows only its first token, so it ends then.
  *
  * A bridge that hangs closes no connection and does not renew the key. Others can have the key seven seconds later: it lasts ten seconds, and is
- * renewed every three (bridge/holds_internal.h). So raftctl asks the bridge all the time, and the command has ended before that.
+ * renewed every three (bridge/engine/holds_internal.h). So raftctl asks the bridge all the time, and the command has ended before that.
  */
 #include "raftctl.h"
 #include "connection.h"

@@ -158,7 +158,7 @@ def test_protocol_page(_env):
     """raft-kv(7) has every request that the bridge's help names, and every error that it may answer."""
     text = page("raft-kv.7")
     protocol = text.split(".Ss Requests")[1].split(".Ss Order")[0]
-    requests = set(re.findall(r'"# (?!words )([a-z]+) ', source("bridge/*.c", "bridge/common/*.c")))
+    requests = set(re.findall(r'"# (?!words )([a-z]+) ', source("bridge/line/*.c", "bridge/common/*.c")))
     expect_same("requests", re.findall(r"^\.It Ic ([a-z]+)", protocol, re.M), requests)
     answers = source("bridge/common/line.c").split("line_error_name(")[1].split("\n}")[0]
     expect_same("errors", re.findall(r"^\.It Er ([a-z_]+)", protocol, re.M), set(re.findall(r'return "([a-z_]+)"', answers)))
@@ -179,7 +179,7 @@ def test_redis_page(_env):
 
 def test_journal_page(_env):
     """raft-kv(7) has every event that is logged as a warning or worse, and none that is logged nowhere."""
-    code = source("daemon/*.c", "daemon/replicator/*.c", "daemon/service/*.c", "bridge/*.c", "bridge/common/*.c")
+    code = source("daemon/*.c", "daemon/replicator/*.c", "daemon/service/*.c", "bridge/*.c", "bridge/engine/*.c", "bridge/front/*.c", "bridge/common/*.c")
     logged = re.findall(r'\b([0-7]),\s*"([a-z-]+)",', code)
     everything = set(re.findall(r'"([a-z-]+)"', code))
     section = page("raft-kv.7").split(".Sh WHAT THE JOURNAL SAYS")[1].split("\n.Sh ")[0]

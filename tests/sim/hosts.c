@@ -13,7 +13,7 @@
  */
 #include "hosts.h"
 
-#include "bridge/holds.h"
+#include "bridge/engine/holds.h"
 #include "check.h"
 #include "daemon/base/assert.h"
 #include "fault_steps.h"

@@ -1,5 +1,5 @@
 /*
- * Hosts whose clients hold keys: hosts.c. They run the bridge's own bridge/holds.c. Hosts are paused, cut off, killed and replaced.
+ * Hosts whose clients hold keys: hosts.c. They run the bridge's own bridge/engine/holds.c. Hosts are paused, cut off, killed and replaced.
  */
 #ifndef RAFT_KV_SIM_HOSTS_H
 #define RAFT_KV_SIM_HOSTS_H

@@ -5,7 +5,7 @@
 #define RAFT_KV_TESTS_RESP_WORLD_H
 
 #include "bridge/base/key_space.h"
-#include "bridge/request.h"
+#include "bridge/engine/request.h"
 #include "bridge/resp/resp.h"
 #include "kv/store.h"
 

@@ -1,5 +1,5 @@
 /* The wheel of deadlines: any order, any distance, none forgotten, none early. */
-#include "bridge/deadlines.h"
+#include "bridge/engine/deadlines.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

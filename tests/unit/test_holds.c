@@ -1,8 +1,8 @@
 /*
- * Keys that clients hold (bridge/holds.h): what clients are told, in which order, and what becomes of keys that nobody holds any more. The
+ * Keys that clients hold (bridge/engine/holds.h): what clients are told, in which order, and what becomes of keys that nobody holds any more. The
  * writes go to a real store.
  */
-#include "bridge/holds.h"
+#include "bridge/engine/holds.h"
 #include "tests/unit/kv_steps.h"
 
 #include "kv/bytes.h"

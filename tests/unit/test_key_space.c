@@ -1,7 +1,7 @@
 /* A connection's key space: whole keys in every kind of request, the client's names in every kind of answer, and rights. */
 #include "bridge/base/key_space.h"
-#include "bridge/line_codec.h"
-#include "bridge/request.h"
+#include "bridge/line/line_codec.h"
+#include "bridge/engine/request.h"
 #include "kv/request.h"
 
 #include <setjmp.h>

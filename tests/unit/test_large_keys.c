@@ -1,5 +1,5 @@
 /* Which keys the bridge takes for large. */
-#include "bridge/large_keys.h"
+#include "bridge/engine/large_keys.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

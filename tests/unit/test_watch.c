@@ -1,11 +1,11 @@
 /*
- * Subscribers of the bridge (bridge/watch.h) beside members that are slow, forget their logs and change their leader: each is told every change
+ * Subscribers of the bridge (bridge/engine/watch.h) beside members that are slow, forget their logs and change their leader: each is told every change
  * of its keys once and in order, or that changes are missing.
  */
-#include "bridge/watch.c"
-#include "bridge/watch_behind.c"
-#include "bridge/watch_index.c"
-#include "bridge/watch_stream.c"
+#include "bridge/engine/watch.c"
+#include "bridge/engine/watch_behind.c"
+#include "bridge/engine/watch_index.c"
+#include "bridge/engine/watch_stream.c"
 #include "daemon/changes.c"
 
 #include "kv/store.h"

@@ -1,5 +1,5 @@
 /* The session's window: numbers, epochs, and what is known of every write's fate. */
-#include "bridge/window.h"
+#include "bridge/engine/window.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
