@@ -17,7 +17,7 @@
  * daemon/README.md has what each level brought. A build may say that it knows more than it does, for tests of upgrades. */
 #define RAFT_LEVEL_MIN 1u /* raft-kv 0.1 */
 #ifndef RAFT_LEVEL_MAX
-#define RAFT_LEVEL_MAX 4u /* raft-kv 0.4: keys that belong to a lease */
+#define RAFT_LEVEL_MAX 5u /* raft-kv 0.5 */
 #endif
 #define RAFT_LEVEL_CLOCK 3u   /* leaders tell the cluster's time (daemon/replicator/clock.c) */
 #define RAFT_LEVEL_LIMIT 255u /* it is one byte of a configuration */

@@ -6,9 +6,10 @@
 
 #include <string.h>
 
-/* Only a level above the first bears version 2: until a cluster is raised, programs without levels can read it. */
+/* A configuration is written in the oldest version that can hold it, so that older programs read it until the level rises. */
 #define CONFIG_VERSION_1 1u
-#define CONFIG_VERSION 2u
+#define CONFIG_VERSION_LEVEL 2u
+#define CONFIG_VERSION_IDENTITY 3u
 
 /* The header. Version and level keep their places in every version to come. */
 enum { AT_VERSION = 0, AT_N_MEMBERS = 1, AT_LEVEL = 2, AT_ZERO = 3 };
@@ -40,6 +41,8 @@ const char *raft_config_problem(const struct raft_config *config)
 		return "there are too many members";
 	if (config->level < RAFT_LEVEL_MIN || config->level > RAFT_LEVEL_LIMIT)
 		return "there is no such feature level";
+	if (config->identity != 0 && config->level < RAFT_LEVEL_IDENTITY)
+		return "the feature level is too low for an identity";
 	for (unsigned i = 0; i < config->n_members; i++) {
 		const char *problem = member_problem(&config->members[i]);
 
@@ -50,6 +53,12 @@ const char *raft_config_problem(const struct raft_config *config)
 		n_voters += config->members[i].role == RAFT_MEMBER_VOTER;
 	}
 	return n_voters == 0 ? "there is no voter" : NULL;
+}
+
+void raft_config_identify(struct raft_config *config, uint64_t own_incarnation)
+{
+	if (config->level >= RAFT_LEVEL_IDENTITY && config->identity == 0)
+		config->identity = own_incarnation;
 }
 
 const struct raft_config_member *raft_config_find(const struct raft_config *config, uint64_t id)
@@ -77,6 +86,8 @@ const char *raft_config_step_problem(const struct raft_config *before, const str
 
 	if (after->level < before->level)
 		return "the feature level never goes back";
+	if (before->identity != 0 && after->identity != before->identity)
+		return "the identity of a cluster never changes";
 	for (unsigned i = 0; i < before->n_members; i++)
 		n_changed += votes(&before->members[i]) && !votes(raft_config_find(after, before->members[i].id));
 	for (unsigned i = 0; i < after->n_members; i++) {
@@ -148,10 +159,15 @@ size_t raft_config_encode(const struct raft_config *config, uint8_t *buf)
 
 	raft_assert(!raft_config_problem(config));
 	bool first = config->level == RAFT_LEVEL_MIN;
-	buf[AT_VERSION] = first ? CONFIG_VERSION_1 : CONFIG_VERSION;
+	buf[AT_VERSION] = first ? CONFIG_VERSION_1 : CONFIG_VERSION_LEVEL;
 	buf[AT_N_MEMBERS] = (uint8_t)config->n_members;
 	buf[AT_LEVEL] = first ? 0 : (uint8_t)config->level;
 	buf[AT_ZERO] = 0;
+	if (config->identity != 0) {
+		buf[AT_VERSION] = CONFIG_VERSION_IDENTITY;
+		put64(at, config->identity);
+		at += RAFT_CONFIG_IDENTITY_SIZE;
+	}
 	for (unsigned i = 0; i < config->n_members; i++) {
 		const struct raft_config_member *member = &config->members[i];
 		size_t peer_len = strlen(member->peer_endpoint);
@@ -223,10 +239,16 @@ int raft_config_decode(const uint8_t *bytes, size_t len, struct raft_config *ret
 	memset(&config, 0, sizeof(config));
 	if (len < RAFT_CONFIG_HEADER_SIZE)
 		return RAFT_CONFIG_E_FORMAT;
-	if (bytes[AT_VERSION] > CONFIG_VERSION)
+	if (bytes[AT_VERSION] > CONFIG_VERSION_IDENTITY)
 		return RAFT_CONFIG_E_VERSION;
 	if (!header_is_known(bytes))
 		return RAFT_CONFIG_E_FORMAT;
+	if (bytes[AT_VERSION] == CONFIG_VERSION_IDENTITY) {
+		if (len - at < RAFT_CONFIG_IDENTITY_SIZE || get64(bytes + at) == 0)
+			return RAFT_CONFIG_E_FORMAT;
+		config.identity = get64(bytes + at);
+		at += RAFT_CONFIG_IDENTITY_SIZE;
+	}
 	for (unsigned i = 0; i < bytes[AT_N_MEMBERS]; i++) {
 		size_t n = decode_member(bytes + at, len - at, &config.members[i]);
 

@@ -18,10 +18,14 @@
 
 #define RAFT_ENDPOINT_MAX 200u /* bytes of an endpoint, without the terminating zero */
 
+#define RAFT_LEVEL_IDENTITY 5u /* the first feature level whose configurations have an identity */
+
 #define RAFT_CONFIG_HEADER_SIZE 4u
+#define RAFT_CONFIG_IDENTITY_SIZE 8u
 #define RAFT_CONFIG_MEMBER_SIZE 20u /* without the two endpoints */
 #define RAFT_CONFIG_SIZE_MAX                                                                                           \
-	(RAFT_CONFIG_HEADER_SIZE + RAFT_MEMBERS_MAX * (RAFT_CONFIG_MEMBER_SIZE + 2u * RAFT_ENDPOINT_MAX))
+	(RAFT_CONFIG_HEADER_SIZE + RAFT_CONFIG_IDENTITY_SIZE +                                                         \
+	 RAFT_MEMBERS_MAX * (RAFT_CONFIG_MEMBER_SIZE + 2u * RAFT_ENDPOINT_MAX))
 
 _Static_assert(RAFT_CONFIG_SIZE_MAX <= RAFT_ENTRY_SIZE_MAX, "a configuration is the data of one entry");
 
@@ -44,6 +48,7 @@ struct raft_config_member {
 struct raft_config {
 	unsigned level; /* feature level of the cluster: nothing above it is used, and every member knows it */
 	unsigned n_members;
+	uint64_t identity; /* random number that tells the cluster from others with its name; 0: none yet */
 	struct raft_config_member members[RAFT_MEMBERS_MAX];
 };
 
@@ -61,8 +66,13 @@ const char *raft_config_problem(const struct raft_config *config);
 /* Why one configuration must not follow the other directly, in words for an operator; NULL: it may. Both are valid by
  * themselves. At most one voter more or fewer (dissertation, section 4.1: then any two majorities of the two have a
  * member in common), a voter under another incarnation being another voter; a new voter was a learner before, in the same
- * incarnation. Anything else about members that do not vote may change at once. The level never goes back. */
+ * incarnation. Anything else about members that do not vote may change at once. The level never goes back, and an identity
+ * never changes. */
 const char *raft_config_step_problem(const struct raft_config *before, const struct raft_config *after);
+
+/* Gives a configuration its identity, if its level has one and it has none yet. The identity is the incarnation of the member that
+ * writes the configuration: an incarnation is random, and a data directory belongs to one cluster. */
+void raft_config_identify(struct raft_config *config, uint64_t own_incarnation);
 
 /* The member, or NULL. */
 const struct raft_config_member *raft_config_find(const struct raft_config *config, uint64_t id);

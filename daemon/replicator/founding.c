@@ -53,6 +53,7 @@ static void founding_config(struct replica *replica, struct raft_config *ret)
 		member->incarnation = self ? replica->incarnation : peer != NULL ? peer->incarnation : 0;
 	}
 	ret->level = replica_level_of_all(replica, ret);
+	raft_config_identify(ret, replica->incarnation);
 }
 
 static int found(struct replica *replica)

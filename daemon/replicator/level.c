@@ -247,6 +247,7 @@ static int raise_level(struct replica *replica, const struct raft_status *status
 	raised.level = replica_level_of_all(replica, config);
 	if (raised.level <= config->level)
 		return 0;
+	raft_config_identify(&raised, replica->incarnation);
 	int r = replica_propose_config(replica, &raised, index, NULL);
 	if (r == 0)
 		replica_log(replica, 5, "raises-feature-level",

@@ -220,6 +220,7 @@ struct replicator_status {
 	uint64_t duplicate; /* another member as which two processes run; 0: none */
 	bool former; /* the cluster was recovered without this member, which has the data from before and serves nobody */
 	unsigned level_held; /* this member holds the cluster at that feature level (feature_level_max); 0: it does not */
+	uint64_t identity; /* random number that tells the cluster from others with its name; 0 below feature level 5 */
 };
 
 /* Which timeouts raft.conf needs when a message and its answer take so long: a sentence. */

@@ -113,6 +113,9 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.level_held =
 			replica_agreed_level(replica) < replica->options.level_max ? replica_agreed_level(replica) : 0,
 	};
+	uint64_t committed_config_index;
+	const struct raft_config *committed = raft_config_at(replica->core, core.commit, &committed_config_index);
+	ret_status->identity = committed != NULL ? committed->identity : 0;
 	for (unsigned k = 0; k < core.n_peers; k++)
 		replica_peer_status(replica, &core.peers[k], &ret_status->peers[k]);
 }

@@ -9,7 +9,7 @@
 %bcond_without check
 
 Name:           raft-kv
-Version:        0.4.0
+Version:        0.5.0
 Release:        1%{?dist}
 Summary:        Replicated key-value store at home under systemd
 License:        MIT
@@ -183,6 +183,10 @@ exit 0
 %{_mandir}/man3/replicator.3*
 
 %changelog
+* Fri Dec 25 2026 raft-kv authors <raft-kv@example.org> - 0.5.0-1
+- Feature level 5 begins when all members run 0.5. From then on 0.4 refuses the
+  data directories
+
 * Sun Dec 20 2026 raft-kv authors <raft-kv@example.org> - 0.4.0-1
 - Locks and registration of services: a key that is there as long as a client's
   connection, and raftctl lock. The requests are accepted when all members run

@@ -323,6 +323,11 @@ def test_0_3_0_is_upgraded_under_load(env):
     upgrade_under_load(env, "0.3.0", 3)
 
 
+def test_0_4_0_is_upgraded_under_load(env):
+    """No request fails and no copy differs. A member can go back until the level rises."""
+    upgrade_under_load(env, "0.4.0", 4)
+
+
 def test_return_to_0_2_0_after_a_day(env):
     """feature_level_max = 2 holds the level while all run this version. Without that line 0.2.0 takes over again, with all data."""
     old = release(env, "0.2.0")

@@ -143,6 +143,8 @@ void sim_level_noted(struct sim *sim, const struct raft_config *before, const st
 	struct sim_checks *checks = sim->checks;
 	if (config->level > checks->level_highest)
 		checks->level_highest = config->level;
+	if (config->level >= RAFT_LEVEL_IDENTITY && config->identity == 0)
+		sim_fail(sim, "entry %" PRIu64 " is a configuration of level %u without an identity", index, config->level);
 	if (before != NULL && config->level < before->level)
 		sim_fail(sim, "entry %" PRIu64 " takes the cluster back from level %u to %u", index, before->level,
 			 config->level);

@@ -81,6 +81,35 @@ static void test_level_never_goes_back(void **state)
 	assert_non_null(raft_config_problem(&b));
 }
 
+static void test_identity_is_set_once_at_its_level(void **state)
+{
+	struct raft_config before = config_of("VVV");
+	struct raft_config back;
+	uint8_t bytes[RAFT_CONFIG_SIZE_MAX];
+
+	(void)state;
+	before.level = RAFT_LEVEL_IDENTITY - 1;
+	raft_config_identify(&before, 77);
+	assert_int_equal(before.identity, 0);
+	struct raft_config raised = before;
+	raised.level = RAFT_LEVEL_IDENTITY;
+	raft_config_identify(&raised, 0x0102030405060708u);
+	raft_config_identify(&raised, 77);
+	assert_null(raft_config_step_problem(&before, &raised));
+	size_t len = raft_config_encode(&raised, bytes);
+	assert_memory_equal(bytes, "\x03\x03\x05\x00\x08\x07\x06\x05\x04\x03\x02\x01\x01", 13);
+	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_OK);
+	assert_memory_equal(&back, &raised, sizeof(raised));
+	assert_int_equal(raft_config_decode(bytes, 11, &back), RAFT_CONFIG_E_FORMAT);
+
+	back.identity = 77;
+	assert_string_equal(raft_config_step_problem(&raised, &back), "the identity of a cluster never changes");
+	back.identity = 0;
+	assert_non_null(raft_config_step_problem(&raised, &back));
+	before.identity = 77;
+	assert_non_null(raft_config_problem(&before));
+}
+
 /* Whatever the version of the rest: who cannot read it can still say which level it needs. */
 static void test_level_is_read_without_the_rest(void **state)
 {
@@ -97,7 +126,7 @@ static void test_level_is_read_without_the_rest(void **state)
 	assert_int_equal(raft_config_level(bytes, len), 7);
 	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_OK);
 	assert_int_equal(back.level, 7);
-	bytes[0] = 3;
+	bytes[0] = 4;
 	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_E_VERSION);
 	assert_int_equal(raft_config_level(bytes, len), 7);
 	assert_int_equal(raft_config_level(bytes, 3), 0);
@@ -110,6 +139,8 @@ static void test_round_trip_at_full_size(void **state)
 	uint8_t bytes[RAFT_CONFIG_SIZE_MAX];
 
 	(void)state;
+	config.level = RAFT_LEVEL_IDENTITY;
+	config.identity = 1;
 	for (unsigned i = 0; i < config.n_members; i++) {
 		memset(config.members[i].peer_endpoint, 'p', RAFT_ENDPOINT_MAX);
 		memset(config.members[i].client_endpoint, 'c', RAFT_ENDPOINT_MAX);
@@ -159,7 +190,7 @@ static void test_no_bytes_do_harm(void **state)
 			bytes[at] = was;
 		}
 	}
-	bytes[0] = 3;
+	bytes[0] = 4;
 	assert_int_equal(decode_copy(bytes, len, &back), RAFT_CONFIG_E_VERSION);
 	bytes[0] = 0;
 	assert_int_equal(decode_copy(bytes, len, &back), RAFT_CONFIG_E_FORMAT);
@@ -240,6 +271,7 @@ int main(void)
 		cmocka_unit_test(test_bytes_are_as_documented), cmocka_unit_test(test_round_trip_at_full_size),
 		cmocka_unit_test(test_no_bytes_do_harm),	cmocka_unit_test(test_what_is_valid),
 		cmocka_unit_test(test_one_voter_at_a_time),	cmocka_unit_test(test_members_are_kept_in_order),
+		cmocka_unit_test(test_identity_is_set_once_at_its_level),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
