@@ -192,6 +192,7 @@ struct kv_node *kv_node_alloc(uint8_t level, uint16_t skip)
 	node->count = 0;
 	node->skip = skip;
 	node->level = level;
+	node->sum = (struct kv_sum){.keys = 0};
 	return node;
 }
 
@@ -258,6 +259,7 @@ struct kv_node *kv_node_own(struct kv_node *node)
 		return node;
 	copy = kv_node_new(node->level, node->skip);
 	copy->count = node->count;
+	copy->sum = node->sum;
 	memcpy(copy->prefixes, node->prefixes, node->count * sizeof(node->prefixes[0]));
 	memcpy(copy->records, node->records, node->count * sizeof(node->records[0]));
 	/* The counts lie in as many cache lines as there are slots: fetch them together. */
@@ -273,6 +275,17 @@ struct kv_node *kv_node_own(struct kv_node *node)
 	}
 	kv_node_unref(node);
 	return copy;
+}
+
+struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned end)
+{
+	struct kv_sum sum = {.keys = 0};
+
+	for (unsigned i = begin; i < end; i++) {
+		sum.keys += node->level > 0 ? node->children[i]->sum.keys : 1;
+		sum.bytes += node->level > 0 ? node->children[i]->sum.bytes : kv_record_memory(node->records[i]);
+	}
+	return sum;
 }
 
 uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t skip)
@@ -333,9 +346,18 @@ void kv_node_close_slot(struct kv_node *node, unsigned slot)
 	node->count--;
 }
 
+void kv_node_move_sum(struct kv_node *to, struct kv_node *from, struct kv_sum sum)
+{
+	from->sum.keys -= sum.keys;
+	from->sum.bytes -= sum.bytes;
+	to->sum.keys += sum.keys;
+	to->sum.bytes += sum.bytes;
+}
+
 void kv_node_shift_right(struct kv_node *left, struct kv_node *right, unsigned n)
 {
 	raft_assert(n <= left->count);
+	kv_node_move_sum(right, left, kv_node_sum(left, left->count - n, left->count));
 	move_slots(right, n, right, 0, right->count);
 	move_slots(right, 0, left, left->count - n, n);
 	left->count = (uint16_t)(left->count - n);
@@ -345,6 +367,7 @@ void kv_node_shift_right(struct kv_node *left, struct kv_node *right, unsigned n
 void kv_node_shift_left(struct kv_node *left, struct kv_node *right, unsigned n)
 {
 	raft_assert(n <= right->count);
+	kv_node_move_sum(left, right, kv_node_sum(right, 0, n));
 	move_slots(left, left->count, right, 0, n);
 	move_slots(right, 0, right, n, right->count - n);
 	left->count = (uint16_t)(left->count + n);

@@ -108,6 +108,12 @@ uint64_t kv_record_hash(const struct kv_record *record);
 /* <0, 0, >0: bytewise order; a prefix of a key comes before the key. The first `skip` bytes are known to be equal. */
 int kv_record_compare(const struct kv_record *record, const uint8_t *key, size_t key_size, size_t skip);
 
+/* A number of records, and the sum of their kv_record_memory. */
+struct kv_sum {
+	uint64_t keys;
+	uint64_t bytes;
+};
+
 /* A leaf (level 0) has a record in each slot. An inner node has a child in each slot and, but for slot 0, a separator:
  * all keys below children[i] are >= records[i] and < records[i + 1]. A separator is a record without a value, as short
  * as it can be.
@@ -120,7 +126,8 @@ struct kv_node {
 	_Atomic uint32_t references;
 	uint16_t count; /* slots in use */
 	uint16_t skip;
-	uint8_t level; /* 0: leaf */
+	uint8_t level;	   /* 0: leaf */
+	struct kv_sum sum; /* of the records in this leaf, or in all leaves below this node */
 	uint64_t prefixes[KV_NODE_SLOTS];
 	struct kv_record *records[KV_NODE_SLOTS];
 	struct kv_node *children[]; /* KV_NODE_SLOTS of them, in an inner node only */
@@ -137,6 +144,10 @@ void kv_node_free_empty(struct kv_node *node);
 struct kv_node *kv_node_own(struct kv_node *node);
 size_t kv_node_memory(const struct kv_node *node);
 
+/* The sum of the records in or below the slots [begin, end). */
+struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned end);
+void kv_node_move_sum(struct kv_node *to, struct kv_node *from, struct kv_sum sum);
+
 uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t skip);
 /* Sets prefix and record of a slot. The record may be NULL in slot 0 of an inner node. */
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record);
@@ -144,7 +155,7 @@ void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *r
 void kv_node_open_slot(struct kv_node *node, unsigned slot);
 void kv_node_close_slot(struct kv_node *node, unsigned slot);
 /* Moves n slots from the end of left to the beginning of right, or from the beginning of right to the end of left.
- * Prefixes are moved as they are. */
+ * Prefixes are moved as they are. The sums of both nodes follow. */
 void kv_node_shift_right(struct kv_node *left, struct kv_node *right, unsigned n);
 void kv_node_shift_left(struct kv_node *left, struct kv_node *right, unsigned n);
 /* Computes all prefixes anew. */

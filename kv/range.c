@@ -89,62 +89,34 @@ static bool begin(const struct kv_store *store, const struct kv_range *range, st
 	return more && is_inside(kv_path_record(ret_path), range);
 }
 
-/* Nodes and records that will be looked at soon: a range is mostly cache misses. */
-#define AHEAD 6u
-
-/* Moves from the first slot of a leaf to the last slot under the leaf's parent, if all keys there are in the range. Returns how many keys
- * it has passed. */
-static uint64_t skip_leaves(struct kv_path *path, const struct kv_range *range)
+struct kv_usage kv_range_usage(const struct kv_store *store, const struct kv_range *range)
 {
-	unsigned depth = path->height - 1;
-	const struct kv_record *bound;
-	const struct kv_node *parent;
-	uint64_t count = 0;
-	unsigned slot;
-
-	if (depth == 0 || path->steps[depth].slot != 0)
-		return 0;
-	bound = kv_path_bound_above(path, depth - 1);
-	if (range->end_size != 0 && (bound == NULL || kv_record_compare(bound, range->end, range->end_size, 0) > 0))
-		return 0;
-	parent = path->steps[depth - 1].node;
-	for (slot = path->steps[depth - 1].slot; slot < parent->count; slot++) {
-		if (slot + AHEAD < parent->count)
-			__builtin_prefetch(parent->children[slot + AHEAD]);
-		count += parent->children[slot]->count;
-	}
-	path->steps[depth - 1].slot = parent->count - 1u;
-	path->steps[depth].node = parent->children[parent->count - 1];
-	path->steps[depth].slot = path->steps[depth].node->count - 1u;
-	return count;
-}
-
-/* Reads few keys: the bounds of nodes say where most of them are. */
-static uint64_t count_keys(const struct kv_store *store, const struct kv_range *range)
-{
+	struct kv_sum before, until;
 	struct kv_path path;
-	uint64_t count = 0;
-	bool more = begin(store, range, &path);
 
-	while (more) {
-		uint64_t skipped = skip_leaves(&path, range);
-		const struct kv_node *leaf = path.steps[path.height - 1].node;
-		unsigned *slot = &path.steps[path.height - 1].slot;
-
-		if (skipped > 0) {
-			count += skipped;
-		} else if (is_inside(leaf->records[leaf->count - 1], range)) {
-			count += leaf->count - *slot;
-			*slot = leaf->count - 1u;
-		} else {
-			for (; is_inside(leaf->records[*slot], range); (*slot)++)
-				count++;
-			break;
-		}
-		more = kv_path_next(&path);
+	if (!begin(store, range, &path))
+		return (struct kv_usage){.keys = 0};
+	before = kv_path_sum_before(&path);
+	until = store->tree.root->sum;
+	if (range->end_size > 0) {
+		kv_tree_seek(store->tree.root, range->end, range->end_size, &path);
+		until = kv_path_sum_before(&path);
 	}
-	return count;
+	return (struct kv_usage){.keys = until.keys - before.keys, .bytes = until.bytes - before.bytes};
 }
+
+struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size)
+{
+	uint8_t end[KV_KEY_SIZE_MAX];
+	struct kv_range range = {.from = prefix, .from_size = prefix_size, .end = end};
+
+	raft_assert(prefix_size <= KV_KEY_SIZE_MAX);
+	range.end_size = kv_prefix_end(prefix, prefix_size, end);
+	return kv_range_usage(store, &range);
+}
+
+/* Records that will be looked at soon: a range is mostly cache misses. */
+#define AHEAD 6u
 
 static void prefetch_record(const struct kv_record *record)
 {
@@ -203,7 +175,7 @@ size_t kv_range_read(const struct kv_store *store, const struct kv_range *range,
 	size_t size = PAGE_OFFSET_ITEMS;
 
 	if (only_counts)
-		page.count = count_keys(store, range);
+		page.count = kv_range_usage(store, range).keys;
 	else
 		size = read_items(store, range, data, &page);
 	raft_assert(size <= KV_RANGE_DATA_SIZE_MAX);

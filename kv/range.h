@@ -36,6 +36,16 @@ bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_rang
 /* The end of all keys that begin with the prefix. Writes at most prefix_size bytes and returns how many; 0: there is no end. */
 size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf);
 
+/* What some keys take. The bytes are those of their records: key, value, deadline, lease, and 26 to 41 bytes more for each key. Nodes and
+ * indexes are not counted, so the figures are the same on all members. */
+struct kv_usage {
+	uint64_t keys;
+	uint64_t bytes;
+};
+/* Both use the sums in the tree: their time grows with its height, not with the number of keys. The limit of the range does not count. */
+struct kv_usage kv_range_usage(const struct kv_store *store, const struct kv_range *range);
+struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size);
+
 /* A page in a reply. */
 struct kv_range_page {
 	uint64_t count;	      /* of the items; with KV_RANGE_COUNT of all keys of the range */

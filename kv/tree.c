@@ -198,6 +198,19 @@ bool kv_path_settle(struct kv_path *path)
 	return true;
 }
 
+struct kv_sum kv_path_sum_before(const struct kv_path *path)
+{
+	struct kv_sum before = {.keys = 0};
+
+	for (unsigned depth = 0; depth < path->height; depth++) {
+		struct kv_sum sum = kv_node_sum(path->steps[depth].node, 0, path->steps[depth].slot);
+
+		before.keys += sum.keys;
+		before.bytes += sum.bytes;
+	}
+	return before;
+}
+
 /* Changing: what insertion and removal share ------------------------------------------------------------ */
 
 /* Makes every node of the path the tree's own. */
@@ -211,6 +224,15 @@ static void own_path(struct kv_tree *tree, struct kv_path *path)
 		else
 			path->steps[i - 1].node->children[path->steps[i - 1].slot] = node;
 		path->steps[i].node = node;
+	}
+}
+
+/* Changes the sum of every node of the path. Negative amounts wrap around. */
+static void add_to_sums(const struct kv_path *path, uint64_t keys, uint64_t bytes)
+{
+	for (unsigned i = 0; i < path->height; i++) {
+		path->steps[i].node->sum.keys += keys;
+		path->steps[i].node->sum.bytes += bytes;
 	}
 }
 
@@ -334,10 +356,13 @@ static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path
 
 	raft_assert(left->count == KV_NODE_SLOTS);
 	kv_node_shift_right(left, right, left->count - kept);
-	if (slot <= kept)
+	if (slot <= kept) {
 		fill_slot(left, slot, record, child);
-	else
+	} else {
+		/* The sum of the left half has counted the new slot already. */
 		fill_slot(right, slot - kept, record, child);
+		kv_node_move_sum(right, left, kv_node_sum(right, slot - kept, slot - kept + 1));
+	}
 	if (left->level == 0) {
 		separator = separator_new(tree, left->records[left->count - 1], right->records[0]);
 	} else {
@@ -372,6 +397,7 @@ static void insert(struct kv_tree *tree, const struct kv_path *path, struct kv_r
 	} else {
 		fill_slot(root, 0, record, NULL);
 	}
+	root->sum = kv_node_sum(root, 0, root->count);
 	tree->root = root;
 }
 
@@ -389,12 +415,14 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 	record = kv_record_new(key, key_size, content);
 	tree->memory += kv_record_memory(record);
 	if (old == NULL) {
+		add_to_sums(path, 1, kv_record_memory(record));
 		insert(tree, path, record);
 		return record;
 	}
 	raft_assert(kv_record_compare(old, key, key_size, 0) == 0);
 	leaf = path->steps[path->height - 1].node;
 	leaf->records[path->steps[path->height - 1].slot] = record;
+	add_to_sums(path, 0, (uint64_t)kv_record_memory(record) - kv_record_memory(old));
 	record_drop(tree, old);
 	return record;
 }
@@ -491,6 +519,7 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 	own_path(tree, path);
 	leaf = path->steps[path->height - 1].node;
 	slot = path->steps[path->height - 1].slot;
+	add_to_sums(path, -UINT64_C(1), -(uint64_t)kv_record_memory(leaf->records[slot]));
 	record_drop(tree, leaf->records[slot]);
 	kv_node_close_slot(leaf, slot);
 	for (unsigned depth = path->height - 1; depth > 0; depth--) {

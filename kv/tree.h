@@ -47,6 +47,9 @@ bool kv_path_next(struct kv_path *path);
 /* Moves onto a record if the path is past the end of a leaf. False: there is none up to the end of the tree. */
 bool kv_path_settle(struct kv_path *path);
 
+/* The sum of all records before the place of the path. Reads one node of each level, and the slots before the path in it. */
+struct kv_sum kv_path_sum_before(const struct kv_path *path);
+
 /* The separators around the node at steps[depth], in whichever node above they are; NULL: no bound. */
 const struct kv_record *kv_path_bound_below(const struct kv_path *path, unsigned depth);
 const struct kv_record *kv_path_bound_above(const struct kv_path *path, unsigned depth);
@@ -62,7 +65,7 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 				    const struct kv_content *content);
 void kv_tree_remove(struct kv_tree *tree, struct kv_path *path); /* path->found */
 
-/* Aborts when the shape of the tree, its order, a prefix or a count is wrong. */
+/* Aborts when the shape of the tree, its order, a prefix, a count or a sum is wrong. */
 void kv_tree_check(const struct kv_tree *tree);
 
 #endif

@@ -49,12 +49,14 @@ void kv_tree_builder_fini(struct kv_tree_builder *builder)
 
 static void close_node(struct kv_tree_builder *builder, unsigned level, const struct kv_record *above)
 {
+	struct kv_node *node = builder->levels[level].node;
 	const struct kv_record *below = NULL;
 
 	for (unsigned i = level + 1; i < builder->height && below == NULL; i++)
 		below = builder->levels[i].node->records[builder->levels[i].node->count - 1];
-	raft_assert(builder->levels[level].node->count == builder->levels[level].slots);
-	kv_node_set_skip(builder->levels[level].node, kv_bounds_common(below, above));
+	raft_assert(node->count == builder->levels[level].slots);
+	kv_node_set_skip(node, kv_bounds_common(below, above));
+	node->sum = kv_node_sum(node, 0, node->count); /* the nodes below were closed first */
 }
 
 /* The prefixes of a node are computed when it is closed: only then its bounds are known. */

@@ -129,6 +129,41 @@ static void pages_have_all_keys_of_a_range(void **state)
 	(void)kv_store_free(store);
 }
 
+/* Keys come, change their size and go, in a tree of three levels that a snapshot shares. */
+static void usage_follows_every_change(void **state)
+{
+	(void)state;
+	enum { N = 10000, RECORD = 32 /* a key of 4 bytes without a value */ };
+	static const char value[160];
+	static uint64_t bytes[N];
+	struct kv_store *store = kv_store_new();
+	struct kv_snapshot *snapshot = NULL;
+	char key[8];
+	for (uint64_t index = 1; index <= 80000; index++) {
+		unsigned k = pick(N), size = 16 * pick(10);
+		bool puts = pick(8) < (index <= 40000 ? 7 : 1);
+		name_of(k, key);
+		apply(store, index, puts ? KV_PUT : KV_DELETE, key, value, puts ? size : 0);
+		bytes[k] = puts ? RECORD + size : 0;
+		if (index % 200 != 0)
+			continue;
+		kv_snapshot_free(snapshot);
+		snapshot = kv_store_snapshot(store);
+		kv_store_check(store);
+		for (unsigned digits = 0, span = N; digits <= 4; digits++, span /= 10) {
+			struct kv_usage usage = kv_prefix_usage(store, (const uint8_t *)key, digits), wanted = {0};
+			for (unsigned other = k / span * span; other < (k / span + 1) * span; other++) {
+				wanted.keys += bytes[other] > 0;
+				wanted.bytes += bytes[other];
+			}
+			assert_int_equal(usage.keys, wanted.keys);
+			assert_int_equal(usage.bytes, wanted.bytes);
+		}
+	}
+	kv_snapshot_free(snapshot);
+	(void)kv_store_free(store);
+}
+
 static void ranges_without_keys_and_without_end(void **state)
 {
 	(void)state;
@@ -234,6 +269,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(pages_have_all_keys_of_a_range),
+		cmocka_unit_test(usage_follows_every_change),
 		cmocka_unit_test(ranges_without_keys_and_without_end),
 		cmocka_unit_test(a_page_has_its_size_or_one_item),
 		cmocka_unit_test(the_end_of_a_prefix),
