@@ -3,12 +3,13 @@
  *
  *   offset size field
  *   0      4    magic "RKVB"
- *   4      4    version (1)
+ *   4      4    version: 2 with an identity, else 1
  *   8      8    cluster (hash of its name) that it is from
  *   16     8    applied: the index of the last entry whose effect is in it
  *   24     8    size of the stream that follows
  *   32     8    XXH3-64 of the stream
- *   40     16   reserved, zero
+ *   40     8    identity of the cluster; zero in version 1
+ *   48     8    the cluster's time at the end of the backup, in milliseconds since 1970; zero in version 1
  *   56     8    XXH3-64 of the 56 bytes before
  *
  * Pure functions over bytes. What this must not know: files, what the stream means.
@@ -19,7 +20,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define KV_BACKUP_VERSION 1u
 #define KV_BACKUP_HEADER_SIZE 64u
 
 struct kv_backup_header {
@@ -27,6 +27,8 @@ struct kv_backup_header {
 	uint64_t applied;
 	uint64_t size;
 	uint64_t checksum;
+	uint64_t identity; /* 0: the cluster was below feature level 5, and the backup has no time either */
+	uint64_t time_ms;
 };
 
 enum kv_backup_result {

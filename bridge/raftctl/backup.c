@@ -1,6 +1,8 @@
 /*
  * raftctl backup: writes the state of one member at one index to a file. The member keeps that state while it goes on working, and
  * sends it in pieces. The file gets its name when it is complete, on the disk, and read back without an error.
+ *
+ * The header has the checksum of all that follows it. So a backup for a pipe is collected in memory first.
  */
 #include "raftctl.h"
 #include "backups.h"
@@ -18,19 +20,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #define TRIES 5u
+#define READER_LOOK_US 20000u
 
 struct backup {
 	struct ctl_call call;
 	uint32_t timeout_ms; /* for each piece */
 	FILE *file;
 	XXH3_state_t *hash;
-	uint64_t pin;
+	struct kv_backup_header header; /* `applied` names the state that the member keeps for this backup */
 	uint64_t offset;
-	uint64_t total;
 };
 
 /* Fetches and writes the next piece. *ret_gone: the member does not keep the state any more. */
@@ -38,7 +41,7 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
 	const struct kv_backup_request request = {
-		.pin = backup->pin, .offset = backup->offset, .size = KV_PAGE_SIZE_MAX};
+		.pin = backup->header.applied, .offset = backup->offset, .size = KV_PAGE_SIZE_MAX};
 	struct kv_answer_body answer;
 	struct ctl_question question = {.type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
 	kv_backup_encode(body, &request);
@@ -57,11 +60,11 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 	memcpy(&total, answer.data, sizeof total);
 	const uint8_t *bytes = answer.data + KV_BACKUP_DATA_HEADER_SIZE;
 	size_t size = answer.size - KV_BACKUP_DATA_HEADER_SIZE;
-	backup->pin = answer.number;
-	backup->total = le64toh(total);
-	if (backup->pin == 0)
+	backup->header.applied = answer.number;
+	backup->header.size = le64toh(total);
+	if (backup->header.applied == 0)
 		return ctl_fail(CTL_FAILED, "the store is empty. There is nothing to back up");
-	if (size > backup->total - backup->offset || (size == 0 && backup->offset < backup->total))
+	if (size > backup->header.size - backup->offset || (size == 0 && backup->offset < backup->header.size))
 		return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
 	backup->offset += size;
 	hash_add(backup->hash, bytes, size); /* cannot fail with a state */
@@ -74,7 +77,7 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 static int take_all(struct backup *backup, bool *ret_gone)
 {
 	uint8_t header[KV_BACKUP_HEADER_SIZE] = {0};
-	backup->pin = backup->offset = backup->total = 0;
+	backup->header.applied = backup->offset = backup->header.size = 0;
 	(void)XXH3_64bits_reset(backup->hash);
 	if (fseek(backup->file, 0, SEEK_SET) != 0 || ftruncate(fileno(backup->file), 0) < 0 ||
 	    fwrite(header, 1, sizeof header, backup->file) != sizeof header)
@@ -83,26 +86,45 @@ static int take_all(struct backup *backup, bool *ret_gone)
 		int code = take_piece(backup, ret_gone);
 		if (code != CTL_OK || *ret_gone)
 			return code;
-	} while (backup->offset < backup->total);
+	} while (backup->offset < backup->header.size);
+	return CTL_OK;
+}
+
+/* Asks after the last piece, so that the time is not before that of any entry in the backup. */
+static int ask_identity_and_time(struct backup *backup)
+{
+	const struct ctl_question question = {.type = KV_REQUEST_STATUS};
+	struct kv_answer_body answer;
+	struct kv_member_status status;
+	backup->call.deadline_us = ctl_now_us() + (uint64_t)backup->timeout_ms * 1000u;
+	int code = ctl_call_any(&backup->call, &question, &answer);
+	if (code != CTL_OK)
+		return code;
+	if (answer.answer != KV_ANSWER_OK)
+		return ctl_call_refused(&answer);
+	if (!kv_status_decode(answer.data, answer.size, &status))
+		return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+	backup->header.identity = status.identity;
+	backup->header.time_ms = status.time_ms;
 	return CTL_OK;
 }
 
 /* The header is written last: a file without it is no backup. */
-static int complete(struct backup *backup, uint64_t cluster)
+static int complete(struct backup *backup)
 {
 	uint8_t buf[KV_BACKUP_HEADER_SIZE];
-	const struct kv_backup_header header = {.cluster = cluster,
-						.applied = backup->pin,
-						.size = backup->total,
-						.checksum = XXH3_64bits_digest(backup->hash)};
-	kv_backup_header_encode(buf, &header);
+	int code = ask_identity_and_time(backup);
+	if (code != CTL_OK)
+		return code;
+	backup->header.checksum = XXH3_64bits_digest(backup->hash);
+	kv_backup_header_encode(buf, &backup->header);
 	if (fseek(backup->file, 0, SEEK_SET) != 0 || fwrite(buf, 1, sizeof buf, backup->file) != sizeof buf ||
 	    fflush(backup->file) != 0 || fsync(fileno(backup->file)) < 0)
 		return ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
 	return CTL_OK;
 }
 
-static int take(struct backup *backup, uint64_t cluster)
+static int take(struct backup *backup)
 {
 	for (unsigned tries = 0; tries < TRIES; tries++) {
 		bool gone = false;
@@ -110,64 +132,12 @@ static int take(struct backup *backup, uint64_t cluster)
 		if (code != CTL_OK)
 			return code;
 		if (!gone)
-			return complete(backup, cluster);
+			return complete(backup);
 	}
 	return ctl_fail(CTL_FAILED,
 			"the backup was too slow: in %u attempts, too many writes came meanwhile. Try again when there "
 			"is less load",
 			TRIES);
-}
-
-/* 0 or negative errno. NFS, and others, know no RENAME_NOREPLACE; a link does not replace anything either. */
-static int rename_new(const char *from, const char *to)
-{
-	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0)
-		return 0;
-	if (errno != EINVAL || link(from, to) < 0)
-		return -errno;
-	(void)unlink(from); /* may fail: then the file has two names */
-	return 0;
-}
-
-/* Gives the complete file its name. */
-static int name_it(const struct ctl *ctl, const char *temporary, const char *path)
-{
-	char *copy = strdup(path);
-	if (copy == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
-	int r = !ctl->options.force ? rename_new(temporary, path) : rename(temporary, path) < 0 ? -errno : 0;
-	if (r == 0)
-		r = ctl_sync_directory(dirname(copy));
-	free(copy);
-	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", path, strerror(-r));
-}
-
-static int backup_into(struct ctl *ctl, struct backup *backup, const char *temporary, const char *path)
-{
-	int fd = open(temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	backup->file = fd < 0 ? NULL : fdopen(fd, "w+");
-	if (backup->file == NULL)
-		return ctl_fail(
-			CTL_FAILED, "cannot create %s: %s%s", temporary, strerror(errno),
-			errno == EEXIST
-				? ". It belongs to another backup that is running, or was interrupted: then delete it"
-				: "");
-	backup->hash = XXH3_createState();
-	int code = backup->hash != NULL ? take(backup, kv_cluster_id(ctl->config.cluster_name))
-					: ctl_fail(CTL_FAILED, "out of memory");
-	(void)XXH3_freeState(backup->hash); /* always succeeds */
-	if (fclose(backup->file) != 0 && code == CTL_OK)
-		code = ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
-	if (code == CTL_OK)
-		code = ctl_verify_backup(temporary);
-	if (code == CTL_OK)
-		code = name_it(ctl, temporary, path);
-	if (code == CTL_OK)
-		printf("OK revision %" PRIu64 ", %" PRIu64 " bytes, %s\n", backup->pin,
-		       backup->total + KV_BACKUP_HEADER_SIZE, path);
-	else
-		(void)unlink(temporary); /* may fail: then it stays, and the next one says so */
-	return code;
 }
 
 /* Without --id the leader: it has applied every acknowledged write. */
@@ -185,41 +155,180 @@ static int choose_member(struct ctl *ctl)
 	return code;
 }
 
-static int backup_file(struct ctl *ctl, const char *path)
+/* Writes a complete backup into the empty file. */
+static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_header)
 {
-	char temporary[BACKUPS_PATH_SIZE + 10];
 	struct ctl_links links;
-	struct backup backup = {.timeout_ms = ctl->options.timeout_ms};
+	struct backup backup = {.call.links = &links,
+				.timeout_ms = ctl->options.timeout_ms,
+				.file = file,
+				.header.cluster = kv_cluster_id(ctl->config.cluster_name)};
+	int code = choose_member(ctl);
+	if (code != CTL_OK)
+		return code;
+	backup.hash = XXH3_createState();
+	if (backup.hash == NULL)
+		return ctl_fail(CTL_FAILED, "out of memory");
+	code = ctl_open(ctl, ctl->options.id, &links) == 0 ? take(&backup) : CTL_FAILED;
+	ctl_links_close(&links);
+	(void)XXH3_freeState(backup.hash); /* always succeeds */
+	*ret_header = backup.header;
+	return code;
+}
+
+static void print_result(FILE *to, const struct kv_backup_header *header, const char *path)
+{
+	(void)fprintf(to, "OK revision %" PRIu64 ", %" PRIu64 " bytes, %s\n", header->applied,
+		      header->size + KV_BACKUP_HEADER_SIZE, path);
+}
+
+/* Into a file ------------------------------------------------------------------------------------------ */
+
+/* 0 or negative errno. NFS and cloud storage know no RENAME_NOREPLACE. No other backup can take the name between the look and the rename,
+ * because only one can create the temporary file. */
+static int rename_new(const char *from, const char *to)
+{
+	struct stat status;
+	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0)
+		return 0;
+	if (lstat(to, &status) == 0)
+		return -EEXIST;
+	return errno == ENOENT && rename(from, to) == 0 ? 0 : -errno;
+}
+
+/* Gives the complete file its name. */
+static int name_it(const struct ctl *ctl, const char *temporary, const char *path)
+{
+	char copy[BACKUPS_PATH_SIZE];
+	(void)snprintf(copy, sizeof copy, "%s", path);
+	int r = !ctl->options.force ? rename_new(temporary, path) : rename(temporary, path) < 0 ? -errno : 0;
+	if (r == 0)
+		r = ctl_sync_directory(dirname(copy));
+	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", path, strerror(-r));
+}
+
+static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_header *ret_header)
+{
+	char temporary[BACKUPS_PATH_SIZE + 8];
 	if (snprintf(temporary, sizeof temporary, "%s.partial", path) >= (int)sizeof temporary)
 		return ctl_fail(CTL_USAGE, "the name of the file is too long");
 	if (!ctl->options.force && access(path, F_OK) == 0)
 		return ctl_fail(CTL_FAILED, "%s exists already. Add --force to replace it", path);
-	int code = choose_member(ctl);
-	if (code != CTL_OK)
-		return code;
-	backup.call.links = &links;
-	code = CTL_FAILED;
-	if (ctl_open(ctl, ctl->options.id, &links) == 0)
-		code = backup_into(ctl, &backup, temporary, path);
-	ctl_links_close(&links);
+	int fd = open(temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	FILE *file = fd < 0 ? NULL : fdopen(fd, "w+");
+	if (file == NULL)
+		return ctl_fail(
+			CTL_FAILED, "cannot create %s: %s%s", temporary, strerror(errno),
+			errno == EEXIST
+				? ". It belongs to another backup that is running, or was interrupted: then delete it"
+				: "");
+	int code = fetch(ctl, file, ret_header);
+	if (fclose(file) != 0 && code == CTL_OK)
+		code = ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
+	if (code == CTL_OK)
+		code = ctl_verify_backup(temporary);
+	if (code == CTL_OK)
+		code = name_it(ctl, temporary, path);
+	if (code == CTL_OK)
+		print_result(stdout, ret_header, path);
+	else
+		(void)unlink(temporary); /* may fail: then it stays, and the next one says so */
+	return code;
+}
+
+/* Into a pipe ------------------------------------------------------------------------------------------ */
+
+static bool is_standard_output(const char *path)
+{
+	return strcmp(path, "-") == 0 || strcmp(path, "/dev/stdout") == 0;
+}
+
+/* Whether the name stands for something to write into, which no file may replace: a pipe, a device, or an open descriptor. */
+static bool is_stream(const char *path)
+{
+	struct stat status;
+	if (is_standard_output(path) || (stat(path, &status) == 0 && !S_ISREG(status.st_mode)))
+		return true;
+	return (strncmp(path, "/dev/", 5) == 0 || strncmp(path, "/proc/", 6) == 0) && lstat(path, &status) == 0 &&
+	       S_ISLNK(status.st_mode);
+}
+
+static int copy_out(FILE *from, FILE *to, const char *path)
+{
+	uint8_t buf[65536];
+	size_t size;
+	rewind(from);
+	while ((size = fread(buf, 1, sizeof buf, from)) > 0 && fwrite(buf, 1, size, to) == size)
+		;
+	if (ferror(from) != 0 || ferror(to) != 0 || fflush(to) != 0)
+		return ctl_fail(CTL_FAILED, "cannot write to %s: %s", path, strerror(errno));
+	return CTL_OK;
+}
+
+static int backup_stream(struct ctl *ctl, FILE *to, const char *path)
+{
+	struct kv_backup_header header;
+	if (isatty(fileno(to)))
+		return ctl_fail(CTL_FAILED, "%s is a terminal. Name a file, or write into a pipe", path);
+	int fd = memfd_create("backup", MFD_CLOEXEC);
+	FILE *memory = fd < 0 ? NULL : fdopen(fd, "w+");
+	if (memory == NULL)
+		return ctl_fail(CTL_FAILED, "cannot collect the backup in memory: %s", strerror(errno));
+	int code = fetch(ctl, memory, &header);
+	if (code == CTL_OK)
+		code = copy_out(memory, to, path);
+	(void)fclose(memory); /* has been read */
+	if (code == CTL_OK)
+		print_result(stderr, &header, path);
+	return code;
+}
+
+/* A named pipe may get its reader a moment later. Returns a descriptor, or -1 with errno. */
+static int open_for_reader(const struct ctl *ctl, const char *path)
+{
+	uint64_t deadline_us = ctl_deadline_us(ctl);
+	int fd;
+	while ((fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0 && errno == ENXIO &&
+	       ctl_now_us() < deadline_us)
+		(void)usleep(READER_LOOK_US);
+	if (fd >= 0)
+		(void)fcntl(fd, F_SETFL, O_APPEND); /* writes block from here on */
+	return fd;
+}
+
+static int open_stream(struct ctl *ctl, const char *path)
+{
+	struct stat status;
+	if (is_standard_output(path))
+		return backup_stream(ctl, stdout, path);
+	if (stat(path, &status) == 0 && S_ISBLK(status.st_mode))
+		return ctl_fail(CTL_FAILED, "%s is a disk, and a backup would overwrite it. Name a file", path);
+	int fd = open_for_reader(ctl, path);
+	FILE *to = fd < 0 ? NULL : fdopen(fd, "a");
+	if (to == NULL)
+		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path,
+				errno == ENXIO ? "no program reads from it" : strerror(errno));
+	int code = backup_stream(ctl, to, path);
+	(void)fclose(to); /* has been flushed */
 	return code;
 }
 
 int ctl_backup(struct ctl *ctl)
 {
 	char path[BACKUPS_PATH_SIZE];
-	const char *directory = ctl->arguments[0];
+	struct kv_backup_header header = {0};
+	const char *target = ctl->arguments[0];
 	struct stat status;
-	if (ctl->options.keep == 0 && stat(directory, &status) == 0 && S_ISDIR(status.st_mode))
+	if (ctl->options.keep == 0 && stat(target, &status) == 0 && S_ISDIR(status.st_mode))
 		return ctl_fail(CTL_FAILED,
 				"%s is a directory. Name a new file in it. Or add --keep N: then the file gets a name "
 				"with the date, and the newest N backups are kept",
-				directory);
+				target);
 	if (ctl->options.keep == 0)
-		return backup_file(ctl, ctl->arguments[0]);
-	if (strlen(directory) > CONFIG_PATH_MAX)
+		return is_stream(target) ? open_stream(ctl, target) : backup_file(ctl, target, &header);
+	if (strlen(target) > CONFIG_PATH_MAX)
 		return ctl_fail(CTL_USAGE, "the name of the directory is too long");
-	backups_name(directory, ctl->config.cluster_name, path);
-	int code = backup_file(ctl, path);
-	return code == CTL_OK ? backups_prune(directory, ctl->config.cluster_name, ctl->options.keep) : code;
+	backups_name(target, ctl->config.cluster_name, path);
+	int code = backup_file(ctl, path, &header);
+	return code == CTL_OK ? backups_prune(path, ctl->config.cluster_name, header.identity, ctl->options.keep) : code;
 }

@@ -16,9 +16,11 @@
 /* The path of a backup that is made now: DIRECTORY/CLUSTER-YYYYMMDD-HHMMSS.backup, in UTC. */
 void backups_name(const char *directory, const char *cluster, char ret[BACKUPS_PATH_SIZE]);
 
-/* Deletes all but the newest `keep` backups of the cluster, and what interrupted ones have left. Other files stay. Reports errors;
- * returns an exit code. */
-int backups_prune(const char *directory, const char *cluster, uint64_t keep) __attribute__((warn_unused_result));
+/* After a backup was written to `new_path`: keeps it and the newest backups with its identity in its directory, `keep` in all, and deletes
+ * the older ones. Revisions decide what is newer, not dates. Also deletes what interrupted backups have left. Reports errors; returns an
+ * exit code. */
+int backups_prune(const char *new_path, const char *cluster, uint64_t identity, uint64_t keep)
+	__attribute__((warn_unused_result));
 
 /* Where raft-backup.timer is enabled on this host: prints how old the newest backup is. json: as a member of the current object.
  * False: it is too old. Elsewhere prints nothing. */

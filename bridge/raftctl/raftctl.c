@@ -171,7 +171,8 @@ static const struct ctl_command commands[] = {
 	 "                 start, and on one member only",
 	 0, 0, 0, 0, ctl_bootstrap},
 	{"backup", "[--force] FILE | --keep N DIR",
-	 "write all data to a new file, from the leader or from --id. --force replaces an existing file.\n"
+	 "write all data to a new file, or with '-' into a pipe, from the leader or from --id. --force\n"
+	 "                 replaces an existing file.\n"
 	 "                 --keep: write a file with the date in its name to DIR, check it, and delete all but\n"
 	 "                 the newest N",
 	 OPTION_FORCE | OPTION_KEEP, 1, 1, 0, ctl_backup},

@@ -17,7 +17,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define PIECE_BYTES (256u * 1024u)
 
@@ -154,7 +153,7 @@ int ctl_restore(struct ctl *ctl)
 					  .index = header.applied + RESTORE_GAP,
 					  .entry_term = 1,
 					  .term = 1,
-					  .time_ms = (uint64_t)time(NULL) * 1000u,
+					  .time_ms = header.time_ms, /* never the host's: its clock may be wrong */
 					  .level = choose_level(ctl, store),
 					  .others_join = true};
 	code = stats.applied == header.applied && header.applied > 0

@@ -282,25 +282,91 @@ def test_a_backup_that_was_restored_on_two_members(env):
             wait_for(lambda: b"[-]founding" in restored.raftctl("health").stdout, 60, "a member to notice the other founding")
 
 
+def dated_backup(cluster, directory, date):
+    """A backup of a new revision, with this date in its name."""
+    name = f"e2e-{date}-000000.backup"
+    done(cluster.raftctl("put", "date", date))
+    done(cluster.raftctl("backup", f"{directory}/{name}"))
+    return name
+
+
 def test_backup_keeps_the_newest_files(env):
-    """--keep writes a checked file with the date in its name, deletes the oldest ones of this cluster, and nothing else."""
-    with Cluster(env, n_members=1) as cluster:
+    """--keep writes a checked file, and deletes the oldest backups of this cluster by their revisions, whatever their dates are."""
+    with Cluster(env, n_members=1) as cluster, Cluster(env, n_members=1) as namesake:
         fill(cluster, 100)
         directory = f"{cluster.dir}/backups"
         os.mkdir(directory)
-        old = [f"e2e-2025010{day}-000000.backup" for day in range(1, 5)]
+        old = [dated_backup(cluster, directory, date) for date in ("20990101", "20250104", "20990102", "19700101")]
         others = ["e2e-20250101-000000.backup.old", "shop-20250101-000000.backup", "e2e-x-20250101-000000.backup", "notes"]
-        for name in [*old, *others, "e2e-20250105-000000.backup.partial"]:
-            with open(f"{directory}/{name}", "wb"):
-                pass
+        for name in others:
+            shutil.copy(f"{directory}/{old[0]}", f"{directory}/{name}")
+        others += [dated_backup(namesake, directory, "20200101"), "e2e-20200102-000000.backup"]
+        pathlib.Path(directory, others[-1]).write_bytes(b"no backup")
+        pathlib.Path(directory, "e2e-20250105-000000.backup.partial").touch()
         os.utime(f"{directory}/e2e-20250105-000000.backup.partial", (1, 1))
-        result = cluster.raftctl("backup", "--keep", 3, directory)
-        assert result.returncode == 0, result
-        left = set(os.listdir(directory)) - set(others)
-        assert set(old[2:]) < left and len(left) == 3 and set(others) < set(os.listdir(directory)), left
-        newest = f"{directory}/{max(left)}"
-        with Restored(env, 1, newest) as restored:
+        done(cluster.raftctl("put", "last", "1"))
+        done(cluster.raftctl("backup", "--keep", 3, directory))
+        left = set(os.listdir(directory))
+        assert {*old[2:], *others} < left and len(left) == 3 + len(others), left
+        (newest,) = left - {*old, *others}
+        with Restored(env, 1, f"{directory}/{newest}") as restored:
             assert dump_lines(restored, 1) == dump_lines(cluster, 1)
+            assert restored.member_status()[1]["identity"] not in (cluster.member_status()[1]["identity"], "0" * 16)
+
+
+def test_backups_without_an_identity_are_kept(env):
+    """Below feature level 5 a backup may be another cluster's: --keep deletes none and says so. Earlier versions can read it."""
+    with Cluster(env, n_members=1, raft={"feature_level_max": 4}) as cluster:
+        directory = f"{cluster.dir}/backups"
+        os.mkdir(directory)
+        old = [dated_backup(cluster, directory, date) for date in ("20250101", "20250102")]
+        result = cluster.raftctl("backup", "--keep", 1, directory)
+        assert result.returncode == 0 and b"kept 2 backups" in result.stderr, result
+        assert len(os.listdir(directory)) == 3
+        assert pathlib.Path(directory, old[0]).read_bytes().startswith(b"RKVB\1")
+
+
+def test_backup_into_a_pipe(env):
+    """Standard output, a named pipe and a descriptor get the whole backup. --force replaces none of them."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 3000, size=1000)
+        file, fifo, link = (pathlib.Path(cluster.dir, name) for name in ("backup", "fifo", "link"))
+        expected = dump_lines(cluster, 1)
+
+        def check(data):
+            file.write_bytes(data)
+            with Restored(env, 1, str(file)) as restored:
+                assert dump_lines(restored, 1) == expected
+
+        result = cluster.raftctl("backup", "-")
+        assert result.returncode == 0 and result.stderr.startswith(b"OK revision"), result.stderr
+        check(result.stdout)
+        os.mkfifo(fifo)
+        link.symlink_to(fifo)
+        refused(cluster.raftctl("--timeout", 100, "backup", fifo), "no program reads from it")
+        for name in (fifo, link):
+            with subprocess.Popen(cluster.raftctl_command("backup", "--force", name), stderr=subprocess.DEVNULL) as backup:
+                check(fifo.read_bytes())
+            assert backup.returncode == 0 and fifo.is_fifo() and link.is_symlink()
+        with open(file, "wb") as output:
+            subprocess.run(cluster.raftctl_command("backup", "/dev/fd/1"), stdout=output, stderr=subprocess.DEVNULL, check=True)
+        check(file.read_bytes())
+
+
+def test_restore_takes_the_time_of_the_backup(env):
+    """The first entry of the new directory has the cluster's time from the backup, whatever the dates of the host and of the file are."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 10)
+        file, directory = pathlib.Path(cluster.dir, "backup"), pathlib.Path(cluster.dir, "restored")
+        before = cluster.member_status()[1]["time_ms"]
+        done(cluster.raftctl("backup", file))
+        time_bytes = file.read_bytes()[48:56]
+        assert before <= int.from_bytes(time_bytes, "little") <= cluster.member_status()[1]["time_ms"]
+        os.utime(file, (1000, 1000))
+        directory.mkdir()
+        done(cluster.raftctl("restore", "--id", 1, "--force", "--data", directory, file))
+        (snapshot,) = directory.glob("snapshot-*")
+        assert time_bytes in snapshot.read_bytes()
 
 
 def test_backup_that_the_disk_has_changed_gets_no_name(env):
@@ -330,7 +396,7 @@ def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False):
         link=/etc/systemd/system/timers.target.wants/raft-backup.timer
         [ "$ENABLED" = never ] || { ln -s x $link; touch -h -d "-$ENABLED hours" $link; }
         for age in $AGES; do
-            touch -d "-$age hours" /var/lib/raft-backup/e2e-$(date -u -d "-$age hours" +%Y%m%d-%H%M%S).backup
+            touch -d "$((-age)) hours" /var/lib/raft-backup/e2e-$(date -u -d "$((-age)) hours" +%Y%m%d-%H%M%S).backup
         done
         exec "$@"
     """
@@ -352,6 +418,8 @@ def test_health_says_when_backups_are_too_old(env):
         for ages, enabled_h, code, text in (
             ((200, 5), 1000, 0, b"5 hours old"),
             ((200, 50), 1000, 1, b"too old"),
+            ((-9000, 50), 1000, 1, b"50 hours old"),
+            ((-9000, 5), 1000, 0, b"5 hours old"),
             ((200,), 5, 0, b"200 hours old"),
             ((), 5, 0, b"none yet"),
             ((), 50, 1, b"none yet"),
@@ -364,11 +432,12 @@ def test_health_says_when_backups_are_too_old(env):
 
 
 def refuse_renameat2():
-    """The calling process, and what it executes, find file systems that know no RENAME_NOREPLACE, like NFS: renameat2 fails
-    with EINVAL. Four instructions for seccomp: load the call's number, compare, refuse, allow."""
-    number = {"x86_64": 316}.get(platform.machine(), 276)
-    code = struct.pack("HBBI" * 4, 0x20, 0, 0, 0, 0x15, 0, 1, number, 6, 0, 0, 0x50000 | errno.EINVAL, 6, 0, 0, 0x7FFF0000)
-    program = struct.pack("HP", 4, ctypes.cast(code, ctypes.c_void_p).value)
+    """The calling process, and what it executes, find file systems like those of cloud storage: renameat2 and link fail with EINVAL.
+    The instructions for seccomp: load the call's number, compare it three times, refuse, allow."""
+    renameat2, link, linkat = {"x86_64": (316, 86, 265)}.get(platform.machine(), (276, 37, 37))
+    compare = (0x15, 2, 0, renameat2, 0x15, 1, 0, link, 0x15, 0, 1, linkat)
+    code = struct.pack("HBBI" * 6, 0x20, 0, 0, 0, *compare, 6, 0, 0, 0x50000 | errno.EINVAL, 6, 0, 0, 0x7FFF0000)
+    program = struct.pack("HP", 6, ctypes.cast(code, ctypes.c_void_p).value)
     prctl = ctypes.CDLL(None, use_errno=True).prctl
     if prctl(38, 1, 0, 0, 0) != 0 or prctl(22, 2, program) != 0:  # PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP
         raise OSError(ctypes.get_errno(), "no seccomp")
@@ -380,7 +449,7 @@ def raftctl_on_nfs(cluster, *arguments):
 
 
 def test_backup_where_nothing_is_renamed_without_replacing(env):
-    """A backup gets its name also on a file system that refuses RENAME_NOREPLACE, as NFS does."""
+    """A backup gets its name also on a file system that has neither RENAME_NOREPLACE nor links, like mounted cloud storage."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster, 100)
         os.mkdir(f"{cluster.dir}/nfs")

@@ -222,7 +222,7 @@ def test_installing_starts_no_member(env):
     assert machine.run("getent", "passwd", "raft").returncode == 0
     assert machine.show("raft-backup.timer", "UnitFileState") == "disabled"
     units = ["raft@1.service", "raft.target", "raft-bridge.socket", "raft-bridge.service", "raft-socket@a.socket"]
-    units += ["raft-backup.service", "raft-backup.timer"]
+    units += ["raft-backup.service", "raft-backup.timer", "raft-backup-retry.timer"]
     verify = machine.run("systemd-analyze", "verify", "--man=no", *units, check=False)
     assert (verify.returncode, verify.stdout, verify.stderr) == (0, "", ""), f"{verify}"
     for unit in ("raft@1.service", "raft-bridge.service", "raft-backup.service"):
@@ -359,6 +359,32 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
     env.note(machine.run(*restore).stdout.strip())
     machine.systemctl("disable", "--now", "raft-backup.timer")
     machine.run("rm", "-r", "/root/restored")
+
+
+@shows_journal
+def test_a_failed_backup_is_repeated_and_can_be_started_by_hand(_env):
+    """The service fails at once, a timer tries again and again, and systemctl start does not wait for that timer."""
+    machine = healthy()
+    units = machine.path("/run/systemd/system")
+    drop_ins = {
+        units / "raft-backup.service.d/fail.conf": "[Service]\nExecStartPre=/bin/false\n",
+        units / "raft-backup-retry.timer.d/soon.conf": "[Timer]\nOnActiveSec=\nOnActiveSec=3s\nAccuracySec=100ms\n",
+    }
+    for path, text in drop_ins.items():
+        path.parent.mkdir()
+        path.write_text(text, encoding="ascii")
+    machine.systemctl("daemon-reload")
+    assert machine.run("systemctl", "start", "raft-backup", check=False).returncode != 0
+    attempts = set()
+    wait_for(lambda: attempts.add(machine.show("raft-backup.service", "InvocationID")) or len(attempts - {""}) >= 3, 30, "two more attempts")
+    for path in drop_ins:
+        path.unlink()
+        path.parent.rmdir()
+    machine.systemctl("daemon-reload")
+    machine.run("sh", "-c", "rm -f /var/lib/raft-backup/*")
+    machine.systemctl("start", "raft-backup")
+    assert machine.show("raft-backup.service", "Result") == "success"
+    machine.systemctl("stop", "raft-backup-retry.timer")
 
 
 @shows_journal

@@ -24,6 +24,24 @@ static void header_is_read_back(void **state)
 		assert_int_equal(kv_backup_header_decode(buf, size, &decoded), KV_BACKUP_SHORT);
 }
 
+static void an_identity_takes_version_2(void **state)
+{
+	struct kv_backup_header header = {.cluster = 1, .applied = 2, .size = 3, .identity = 5, .time_ms = 6};
+	struct kv_backup_header decoded;
+	uint8_t buf[KV_BACKUP_HEADER_SIZE];
+	(void)state;
+	kv_backup_header_encode(buf, &header);
+	assert_memory_equal(buf, "RKVB\2\0\0\0", 8);
+	assert_memory_equal(buf + 40, "\5\0\0\0\0\0\0\0\6\0\0\0\0\0\0\0", 16);
+	assert_int_equal(kv_backup_header_decode(buf, sizeof buf, &decoded), KV_BACKUP_OK);
+	assert_memory_equal(&decoded, &header, sizeof header);
+	header.identity = 0;
+	kv_backup_header_encode(buf, &header);
+	assert_int_equal(kv_backup_header_decode(buf, sizeof buf, &decoded), KV_BACKUP_OK);
+	assert_int_equal(buf[4], 1);
+	assert_int_equal(decoded.time_ms, 0);
+}
+
 static void every_flipped_bit_is_noticed(void **state)
 {
 	const struct kv_backup_header header = {.cluster = 1, .applied = 2, .size = 3, .checksum = 4};
@@ -44,6 +62,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(header_is_read_back),
+		cmocka_unit_test(an_identity_takes_version_2),
 		cmocka_unit_test(every_flipped_bit_is_noticed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
