@@ -26,6 +26,10 @@ uint64_t kv_store_answer_size(const struct kv_store *store, const struct kv_comm
 	while (kv_steps_next(&steps, &step)) {
 		if ((step.flags & KV_STEP_VALUE) == 0 && step.operation != KV_STEP_PART)
 			continue;
+		if (step.operation == KV_STEP_KEYS) {
+			total += KV_LISTED_SIZE_MAX;
+			continue;
+		}
 		const struct kv_record *record = kv_tree_find(store->tree.root, step.key, step.key_size);
 		uint64_t size = record != NULL ? kv_record_value_size(record) : 0;
 		total += step.operation == KV_STEP_PART ? part_size(&step, size) : size;

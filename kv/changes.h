@@ -19,11 +19,12 @@ struct kv_store;
 #define KV_NOTES_SIZE_MAX (32u * 1024u * 1024u)
 
 enum kv_event_kind {
-	KV_EVENT_PUT = 1,     /* the key has this value */
-	KV_EVENT_DELETE = 2,  /* the key was removed */
-	KV_EVENT_EXPIRE = 3,  /* the same, because its deadline has passed */
-	KV_EVENT_TIME = 4,    /* only the deadline changed; value and revision stay */
-	KV_EVENT_TIMELESS = 5 /* only the deadline changed: the key has none */
+	KV_EVENT_PUT = 1,      /* the key has this value */
+	KV_EVENT_DELETE = 2,   /* the key was removed */
+	KV_EVENT_EXPIRE = 3,   /* the same, because its deadline has passed */
+	KV_EVENT_TIME = 4,     /* only the deadline changed; value and revision stay */
+	KV_EVENT_TIMELESS = 5, /* only the deadline changed: the key has none */
+	KV_EVENT_MESSAGE = 6,  /* no key changed: the value is a message of KV_STEP_PUBLISH */
 };
 
 struct kv_event {
@@ -32,7 +33,7 @@ struct kv_event {
 	uint8_t cause;	/* enum kv_step_operation of the step that did it, 0: no transaction */
 	bool timed;	/* PUT: the same step gave the key a deadline */
 	uint16_t key_size;
-	uint32_t value_size; /* only PUT has a value */
+	uint32_t value_size; /* only PUT and MESSAGE have a value */
 	const uint8_t *key;
 	const uint8_t *value;
 };

@@ -41,22 +41,19 @@ static bool is_of_version_3(uint8_t operation)
 	return operation == KV_TRANSACTION || operation == KV_EXPIRE;
 }
 
-static bool needs_leases(const struct kv_command *command)
-{
-	return command->operation == KV_LEASE || command->has_leases;
-}
-
 unsigned kv_command_level(const struct kv_command *command)
 {
-	if (needs_leases(command))
+	if (command->steps_level >= KV_COMMAND_LEVEL_LEASE)
+		return command->steps_level;
+	if (command->operation == KV_LEASE)
 		return KV_COMMAND_LEVEL_LEASE;
 	return command->nonce != 0 || is_of_version_3(command->operation) ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN;
 }
 
 static uint8_t version_of(const struct kv_command *command)
 {
-	if (needs_leases(command))
-		return KV_COMMAND_VERSION_LEASE;
+	if (kv_command_level(command) >= KV_COMMAND_LEVEL_LEASE)
+		return (uint8_t)kv_command_level(command);
 	if (is_of_version_3(command->operation))
 		return KV_COMMAND_VERSION_TRANSACTION;
 	return command->nonce != 0 ? KV_COMMAND_VERSION_NONCE : KV_COMMAND_VERSION;
@@ -79,7 +76,7 @@ void kv_command_encode(const struct kv_command *command, uint8_t *buf)
 	raft_assert(command->key_size <= KV_KEY_SIZE_MAX);
 	raft_assert(command->value_size <= value_size_max(command->operation));
 	if (command->operation == KV_TRANSACTION)
-		(void)kv_steps_check(command->value, command->value_size, &copy.has_leases);
+		(void)kv_steps_check(command->value, command->value_size, &copy.steps_level);
 
 	buf[OFFSET_VERSION] = version_of(&copy);
 	buf[OFFSET_OPERATION] = command->operation;
@@ -128,7 +125,7 @@ uint32_t kv_command_lease_ms(const struct kv_command *command)
 static bool value_fits_operation(struct kv_command *command)
 {
 	if (command->operation == KV_TRANSACTION)
-		return kv_steps_check(command->value, command->value_size, &command->has_leases);
+		return kv_steps_check(command->value, command->value_size, &command->steps_level);
 	if (command->operation == KV_LEASE)
 		return kv_command_lease_ms(command) <= KV_LEASE_MAX_MS &&
 		       (kv_command_lease_ms(command) > 0 || command->expected != 0);
@@ -141,7 +138,7 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 
 	if (len < 1)
 		return KV_DECODE_SHORT;
-	if (buf[OFFSET_VERSION] < KV_COMMAND_VERSION || buf[OFFSET_VERSION] > KV_COMMAND_VERSION_LEASE)
+	if (buf[OFFSET_VERSION] < KV_COMMAND_VERSION || buf[OFFSET_VERSION] > KV_COMMAND_VERSION_MAX)
 		return KV_DECODE_VERSION;
 	if (len < KV_COMMAND_HEADER_SIZE)
 		return KV_DECODE_SHORT;

@@ -4,7 +4,7 @@
  * Little-endian, fixed header of 48 bytes, then the key, then the value:
  *
  *   offset size field
- *   0      1    version: 1, 2 if the command has a nonce, 3 for KV_TRANSACTION and KV_EXPIRE, or 4 if it needs leases
+ *   0      1    version: 1, 2 if the command has a nonce, 3 for KV_TRANSACTION and KV_EXPIRE; from 4 on the feature level that it needs
  *   1      1    operation (enum kv_operation)
  *   2      2    key size
  *   4      4    value size
@@ -12,7 +12,7 @@
  *   16     8    sequence number in the session, from 1
  *   24     8    acknowledged: the client has the replies of all sequence numbers below this
  *   32     8    expected revision (KV_CAS; 0: the key must not exist); KV_LEASE: the lease; KV_REGISTER, version 1: any number
- *   40     8    version 2: nonce of the session, never 0. Versions 3 and 4: nonce of the session, or 0. Version 1: reserved, zero
+ *   40     8    version 2: nonce of the session, never 0. From version 3 on: nonce of the session, or 0. Version 1: reserved, zero
  *
  * The entry itself is protected by the checksum of its log record.
  */
@@ -30,9 +30,11 @@
 #define KV_COMMAND_VERSION 1u
 #define KV_COMMAND_VERSION_NONCE 2u
 #define KV_COMMAND_VERSION_TRANSACTION 3u
-#define KV_COMMAND_VERSION_LEASE 4u
+#define KV_COMMAND_VERSION_MAX 5u
 #define KV_COMMAND_LEVEL_NONCE 3u /* feature level from which a command with a nonce may be in the log */
 #define KV_COMMAND_LEVEL_LEASE 4u /* the same for KV_LEASE, and for steps with leases */
+#define KV_COMMAND_LEVEL_MESSAGE                                                                                       \
+	5u /* the same for steps that publish, list keys, compare numbers or depend on the step before */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -64,7 +66,7 @@ struct kv_command {
 	uint16_t key_size;
 	const uint8_t *value; /* not owned */
 	uint32_t value_size;
-	bool has_leases; /* KV_TRANSACTION: as kv_steps_check says. Set by the decoder; kv_command_encode finds out by itself */
+	uint8_t steps_level; /* KV_TRANSACTION: as kv_steps_check says. Set by the decoder; kv_command_encode finds out by itself */
 };
 
 /* Why a command cannot be decoded. The store answers such an entry with KV_BAD_COMMAND on every member alike. */

@@ -10,6 +10,7 @@
 #include "daemon/base/hash.h"
 #include "kv/bytes.h"
 #include "kv/number.h"
+#include "kv/range.h"
 #include "kv/state.h"
 
 #include <stdlib.h>
@@ -24,6 +25,7 @@ struct run {
 	uint64_t returned;		      /* bytes of values */
 	uint64_t touched;		      /* the same */
 	uint64_t removed_keys, removed_bytes; /* by CLEAR */
+	bool mismatched;		      /* the last step ended with KV_STEP_MISMATCH */
 };
 
 /* One operation under way. */
@@ -102,6 +104,7 @@ static bool has_digest(const struct kv_record *record, uint64_t digest)
 static bool holds_for(const struct kv_record *record, const struct kv_step *step)
 {
 	uint32_t size = kv_record_value_size(record);
+	int64_t number;
 
 	switch ((enum kv_condition)(step->condition & ~KV_OR_ABSENT)) {
 	case KV_IF_ANY:
@@ -126,6 +129,8 @@ static bool holds_for(const struct kv_record *record, const struct kv_step *step
 		return !has_digest(record, step->revision);
 	case KV_IF_LEASED:
 		return step->revision != 0 && kv_record_lease(record) == step->revision;
+	case KV_IF_ABOVE:
+		return kv_integer_parse(kv_record_value(record), size, &number) && number > (int64_t)step->revision;
 	}
 	return false;
 }
@@ -518,6 +523,66 @@ static uint8_t run_clear(struct operation *operation)
 	return KV_STEP_OK;
 }
 
+static uint8_t run_publish(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+
+	note_change(operation, KV_EVENT_MESSAGE,
+		    &(struct kv_content){.value = step->argument, .value_size = step->argument_size});
+	return KV_STEP_OK;
+}
+
+/* Moves to the first key that a KEYS step may list. False: the tree ends before. */
+static bool seek_listed(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+	struct kv_node *root = operation->run->store->tree.root;
+	struct kv_path *path = &operation->path;
+
+	kv_tree_seek(root, step->key, step->key_size, path);
+	if (!kv_path_settle(path))
+		return false;
+	if (step->argument_size == 0 ||
+	    kv_record_compare(kv_path_record(path), step->argument, step->argument_size, 0) > 0)
+		return true;
+	kv_tree_seek(root, step->argument, step->argument_size, path);
+	return path->found ? kv_path_next(path) : kv_path_settle(path);
+}
+
+static uint8_t run_keys(struct operation *operation)
+{
+	struct run *run = operation->run;
+	const struct kv_step *step = operation->step;
+	struct kv_result *result = &operation->result;
+
+	if ((step->flags & KV_STEP_VALUE) == 0) {
+		result->number = (int64_t)kv_prefix_usage(run->store, step->key, step->key_size).keys;
+		return KV_STEP_OK;
+	}
+	result->has_value = true;
+	for (bool more = seek_listed(operation); more; more = kv_path_next(&operation->path)) {
+		const struct kv_record *record = kv_path_record(&operation->path);
+		uint16_t key_size = (uint16_t)kv_record_key_size(record);
+		uint32_t size = (uint32_t)sizeof(key_size) + key_size;
+
+		if (key_size < step->key_size || memcmp(kv_record_key(record), step->key, step->key_size) != 0)
+			break;
+		result->more = result->number == step->first || result->value_size + size > KV_LISTED_SIZE_MAX;
+		if (result->more)
+			break;
+		if (size > KV_RETURNED_SIZE_MAX - run->returned)
+			return KV_STEP_LIMIT;
+		uint8_t *item = extend(&run->store->results, size);
+		kv_put_u16(item, key_size);
+		kv_put_bytes(item + sizeof(key_size), kv_record_key(record), key_size);
+		kv_store_count_effort(run->store, size);
+		run->returned += size;
+		result->value_size += size;
+		result->number++;
+	}
+	return KV_STEP_OK;
+}
+
 /* Steps ------------------------------------------------------------------------------------------------------- */
 
 static uint8_t dispatch(struct operation *operation, const struct kv_record *other)
@@ -550,6 +615,10 @@ static uint8_t dispatch(struct operation *operation, const struct kv_record *oth
 		return run_copy(operation, other);
 	case KV_STEP_CLEAR:
 		return run_clear(operation);
+	case KV_STEP_PUBLISH:
+		return run_publish(operation);
+	case KV_STEP_KEYS:
+		return run_keys(operation);
 	}
 	raft_assert(false); /* the decoder lets no other through */
 	return KV_STEP_OK;
@@ -562,13 +631,15 @@ static uint8_t run_operation(struct operation *operation)
 	const struct kv_record *other = NULL;
 	uint8_t status;
 
+	if ((step->flags & KV_STEP_THEN) != 0 && operation->run->mismatched)
+		return KV_STEP_MISMATCH;
 	if (step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE) {
 		other = kv_tree_find(root, step->argument, step->argument_size);
 		if (other == NULL)
 			return KV_STEP_NOT_FOUND;
 	}
-	if (step->operation == KV_STEP_CLEAR)
-		return run_clear(operation);
+	if (step->operation >= KV_STEP_CLEAR) /* these name no single key */
+		return dispatch(operation, NULL);
 	kv_tree_seek(root, step->key, step->key_size, &operation->path);
 	operation->record = operation->path.found ? kv_path_record(&operation->path) : NULL;
 	operation->result.revision = operation->record != NULL ? kv_record_revision(operation->record) : 0;
@@ -589,6 +660,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned nu
 
 	(void)extend(results, KV_RESULT_HEADER_SIZE);
 	operation.result.status = run_operation(&operation);
+	run->mismatched = operation.result.status == KV_STEP_MISMATCH;
 	if (step->operation == KV_STEP_CHECK)
 		operation.result.number = number;
 	kv_result_encode(&operation.result, results->bytes + header);

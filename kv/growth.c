@@ -29,6 +29,8 @@ static bool would_step_grow(const struct kv_store *store, const struct kv_step *
 	case KV_STEP_DELETE:
 	case KV_STEP_MOVE:
 	case KV_STEP_CLEAR:
+	case KV_STEP_PUBLISH:
+	case KV_STEP_KEYS:
 		return false;
 	case KV_STEP_PUT:
 		return record == NULL || size < step->argument_size || adds_deadline || adds_lease;

@@ -67,6 +67,8 @@ static const struct operation {
 	[KV_STEP_COPY] = {"copy", 1, KV_KEY_SIZE_MAX, 0, 1, 0, true},
 	[KV_STEP_MOVE] = {"move", 1, KV_KEY_SIZE_MAX, 0, 1, 0, true},
 	[KV_STEP_CLEAR] = {"clear", 0, 0, 0, 1, 1, true},
+	[KV_STEP_PUBLISH] = {"publish", 0, KV_VALUE_SIZE_MAX, 0, 1, 0, true},
+	[KV_STEP_KEYS] = {"keys", 0, KV_KEY_SIZE_MAX, KV_STEP_VALUE, 1, 1, false},
 };
 #define N_OPERATIONS (sizeof(operations) / sizeof(operations[0]))
 
@@ -102,7 +104,7 @@ static bool has_revision(uint8_t condition)
 {
 	condition &= (uint8_t)~KV_OR_ABSENT;
 	return condition == KV_IF_REVISION || condition == KV_IF_UNCHANGED || condition == KV_IF_DIGEST ||
-	       condition == KV_IF_OTHER_DIGEST || condition == KV_IF_LEASED;
+	       condition == KV_IF_OTHER_DIGEST || condition == KV_IF_LEASED || condition == KV_IF_ABOVE;
 }
 
 static bool has_wanted_deadline(uint8_t condition)
@@ -174,19 +176,20 @@ static bool fits_operation(const struct kv_step *step)
 	const struct operation *operation = &operations[step->operation];
 	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
 	unsigned deadline_rules = step->flags & (FLAGS_EXPIRE & ~KV_STEP_VALUE);
+	bool has_prefix = step->operation == KV_STEP_CLEAR || step->operation == KV_STEP_KEYS;
 
-	if (step->key_size > KV_KEY_SIZE_MAX || (step->key_size == 0 && step->operation != KV_STEP_CLEAR))
+	if (step->key_size > KV_KEY_SIZE_MAX || (step->key_size == 0 && !has_prefix))
 		return false;
 	if (step->argument_size < operation->argument_min || step->argument_size > operation->argument_max)
 		return false;
-	if (condition > KV_IF_LEASED || step->wanted_size > (has_wanted(condition) ? KV_VALUE_SIZE_MAX : 0))
+	if (condition > KV_IF_ABOVE || step->wanted_size > (has_wanted(condition) ? KV_VALUE_SIZE_MAX : 0))
 		return false;
 	/* A check without a condition checks nothing, and keys that are not named have none. */
 	if (step->operation == KV_STEP_CHECK && step->condition == KV_IF_ANY)
 		return false;
-	if (step->operation == KV_STEP_CLEAR && step->condition != KV_IF_ANY)
+	if ((has_prefix || step->operation == KV_STEP_PUBLISH) && step->condition != KV_IF_ANY)
 		return false;
-	if ((step->flags & ~operation->flags) != 0)
+	if ((step->flags & ~(operation->flags | (step->operation != KV_STEP_CHECK ? KV_STEP_THEN : 0))) != 0)
 		return false;
 	if ((deadline_rules & KV_STEP_IF_NO_DEADLINE) != 0 && deadline_rules != KV_STEP_IF_NO_DEADLINE)
 		return false;
@@ -201,6 +204,9 @@ static bool numbers_in_range(const struct kv_step *step)
 		return step->first >= 0;
 	if (step->operation == KV_STEP_CLEAR)
 		return step->first >= 1 && step->first <= (int64_t)KV_REMOVED_KEYS_MAX;
+	if (step->operation == KV_STEP_KEYS)
+		return (step->flags & KV_STEP_VALUE) != 0 ? step->first > 0
+							  : step->first == 0 && step->argument_size == 0;
 	return true;
 }
 
@@ -256,16 +262,28 @@ static size_t decode_step(const uint8_t *bytes, size_t size, struct kv_step *ret
 
 bool kv_steps_valid(const uint8_t *bytes, size_t size)
 {
-	bool has_leases;
+	uint8_t level;
 
-	return kv_steps_check(bytes, size, &has_leases);
+	return kv_steps_check(bytes, size, &level);
 }
 
-bool kv_steps_check(const uint8_t *bytes, size_t size, bool *ret_has_leases)
+static uint8_t level_of(const struct kv_step *step)
+{
+	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
+
+	if (step->operation >= KV_STEP_PUBLISH || condition == KV_IF_ABOVE || (step->flags & KV_STEP_THEN) != 0)
+		return KV_COMMAND_LEVEL_MESSAGE;
+	if ((step->flags & KV_STEP_LEASE) != 0 || condition == KV_IF_LEASED)
+		return KV_COMMAND_LEVEL_LEASE;
+	return KV_COMMAND_LEVEL_NONCE;
+}
+
+bool kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level)
 {
 	struct kv_step step;
 	unsigned n = 0;
-	bool operates = false, has_leases = false;
+	uint8_t level = 0;
+	bool operates = false;
 
 	if (size == 0 || size > KV_STEPS_SIZE_MAX)
 		return false;
@@ -275,10 +293,11 @@ bool kv_steps_check(const uint8_t *bytes, size_t size, bool *ret_has_leases)
 		if (step_size == 0 || n == KV_STEPS_MAX || (operates && step.operation == KV_STEP_CHECK))
 			return false;
 		operates |= step.operation != KV_STEP_CHECK;
-		has_leases |= (step.flags & KV_STEP_LEASE) != 0 || (step.condition & ~KV_OR_ABSENT) == KV_IF_LEASED;
+		if (level < level_of(&step))
+			level = level_of(&step);
 		at += step_size;
 	}
-	*ret_has_leases = has_leases;
+	*ret_level = level;
 	return true;
 }
 
@@ -315,6 +334,24 @@ bool kv_steps_write(const uint8_t *bytes, size_t size)
 		if (operations[step.operation].writes)
 			return true;
 	return false;
+}
+
+bool kv_steps_mute(uint8_t *bytes, size_t size)
+{
+	struct kv_steps steps = {.cursor = bytes, .size = size};
+	struct kv_step step;
+	bool muted = false;
+
+	for (uint8_t *header = bytes; kv_steps_next(&steps, &step); header = bytes + (size - steps.size)) {
+		if (step.operation != KV_STEP_PUBLISH)
+			continue;
+		header[STEP_OFFSET_OPERATION] = KV_MUTED_OPERATION;
+		header[STEP_OFFSET_CONDITION] = KV_MUTED_CONDITION;
+		kv_put_u32(header + STEP_OFFSET_WANTED_SIZE, step.argument_size);
+		kv_put_u32(header + STEP_OFFSET_ARGUMENT_SIZE, 0);
+		muted = true;
+	}
+	return muted;
 }
 
 /* Results ------------------------------------------------------------------------------------------------- */

@@ -38,7 +38,13 @@ enum kv_step_operation {
 	KV_STEP_COPY = 12,	 /* argument: another key, whose value and deadline this key gets */
 	KV_STEP_MOVE = 13,	 /* the same, and the other key is removed */
 	KV_STEP_CLEAR = 14, /* removes the first keys that begin with this key, at most `first`. number: how many */
+	/* These two need KV_COMMAND_LEVEL_MESSAGE, as do KV_IF_ABOVE and KV_STEP_THEN. */
+	KV_STEP_PUBLISH = 15, /* argument: a message for watchers (KV_EVENT_MESSAGE). No key changes */
+	/* number: how many keys begin with this key. With KV_STEP_VALUE the value lists them instead, each as size u16 and bytes: at most `first`
+	 * keys and KV_LISTED_SIZE_MAX bytes, and only keys after the argument. */
+	KV_STEP_KEYS = 16,
 };
+#define KV_LISTED_SIZE_MAX (256u * 1024u)
 const char *kv_step_name(uint8_t operation); /* "get" …, or NULL */
 
 /* What must hold for a step to be carried out. The key is the step's, for COPY and MOVE the one that is written. */
@@ -54,6 +60,7 @@ enum kv_condition {
 	KV_IF_DIGEST = 8,	/* `revision` is the XXH3-64 of the value */
 	KV_IF_OTHER_DIGEST = 9, /* it is not, or the key is absent */
 	KV_IF_LEASED = 10,	/* the key belongs to the lease `revision` */
+	KV_IF_ABOVE = 11,	/* the value is a decimal integer above `revision`, which is signed here */
 };
 #define KV_OR_ABSENT 0x80u /* flag of a condition: it also holds when the key is absent */
 
@@ -79,6 +86,8 @@ enum kv_deadline {
  * it keeps its deadline: what keeps the deadline keeps the lease. A copy belongs to none. If the condition does not hold, the number of
  * the result is the lease that the key belongs to, 0: none. */
 #define KV_STEP_LEASE 32u
+/* Any operation: it is skipped, with KV_STEP_MISMATCH, if the step before it ended with that status. So one condition can guard several steps. */
+#define KV_STEP_THEN 64u
 
 /* What the operation, the condition and the deadline do not use is 0. */
 struct kv_step {
@@ -109,13 +118,19 @@ struct kv_steps {
 	size_t size; /* left */
 };
 bool kv_steps_valid(const uint8_t *bytes, size_t size);
-/* The same. *ret_has_leases: whether a step has KV_STEP_LEASE or KV_IF_LEASED, which members below KV_COMMAND_LEVEL_LEASE cannot decode. */
-bool kv_steps_check(const uint8_t *bytes, size_t size, bool *ret_has_leases);
+/* The same. *ret_level: members below this feature level cannot decode the steps. */
+bool kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level);
 bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step); /* false: that was the last one */
 /* The key of the first step, without a look at the others. False: it has none, or there is no step. */
 bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_key, uint16_t *ret_size);
-/* Whether one of the valid steps can change the state. A transaction without such a step is a read and needs no log entry. */
+/* Whether one of the valid steps can change the state, or publishes. A transaction without such a step is a read and needs no log entry. */
 bool kv_steps_write(const uint8_t *bytes, size_t size);
+
+/* A muted message is a step of the same size that older members accept and that does nothing. Its `wanted` is the message. */
+#define KV_MUTED_OPERATION KV_STEP_SIZE
+#define KV_MUTED_CONDITION KV_IF_DIFFERENT
+/* Mutes each KV_STEP_PUBLISH of the valid steps. False: there is none. */
+bool kv_steps_mute(uint8_t *bytes, size_t size);
 
 /* Results ------------------------------------------------------------------------------------------------ */
 
@@ -134,7 +149,7 @@ const char *kv_step_status_name(uint8_t status); /* "not_found" …, or NULL */
 struct kv_result {
 	uint8_t status;	      /* enum kv_step_status */
 	bool has_value;	      /* else there is no such key, or no value was asked for */
-	bool more;	      /* CLEAR: there are further keys */
+	bool more;	      /* CLEAR, KEYS: there are further keys */
 	uint64_t revision;    /* of the key after the step; 0: there is no such key */
 	int64_t number;	      /* as the operation says. Of a check: which step it is, from 0 */
 	const uint8_t *value; /* not owned */

@@ -80,9 +80,11 @@ static size_t decode_prefixes(const uint8_t *at, size_t size, struct kv_watch *w
 
 static bool are_flags_possible(const struct kv_watch *watch)
 {
+	unsigned how = watch->flags & ~KV_WATCH_MESSAGES;
+
 	if ((watch->flags & KV_WATCH_NOW) != 0 && (watch->position.after != 0 || watch->position.skip != 0))
 		return false;
-	return watch->flags <= KV_WATCH_WAIT || watch->flags == KV_WATCH_NOW;
+	return how <= KV_WATCH_WAIT || how == KV_WATCH_NOW;
 }
 
 bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watch)
@@ -136,6 +138,8 @@ bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *
 
 bool kv_watch_wants(const struct kv_watch *watch, const struct kv_event *event)
 {
+	if (event->kind == KV_EVENT_MESSAGE)
+		return (watch->flags & KV_WATCH_MESSAGES) != 0;
 	for (unsigned i = 0; i < watch->n_prefixes; i++) {
 		const struct kv_watch_prefix *prefix = &watch->prefixes[i];
 
@@ -207,12 +211,13 @@ size_t kv_watch_page_end(struct kv_watch_writer *writer)
 
 static bool is_event_possible(const struct kv_event *event)
 {
-	if (event->kind < KV_EVENT_PUT || event->kind > KV_EVENT_TIMELESS || event->key_size == 0)
+	bool has_value = event->kind == KV_EVENT_PUT || event->kind == KV_EVENT_MESSAGE;
+
+	if (event->kind < KV_EVENT_PUT || event->kind > KV_EVENT_MESSAGE || event->key_size == 0)
 		return false;
 	if (event->timed && event->kind != KV_EVENT_PUT)
 		return false;
-	return event->key_size <= KV_KEY_SIZE_MAX &&
-	       event->value_size <= (event->kind == KV_EVENT_PUT ? KV_VALUE_SIZE_MAX : 0);
+	return event->key_size <= KV_KEY_SIZE_MAX && event->value_size <= (has_value ? KV_VALUE_SIZE_MAX : 0);
 }
 
 bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_event)

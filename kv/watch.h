@@ -21,6 +21,9 @@
 #define KV_WATCH_WAIT                                                                                                  \
 	2u /* the leader answers as soon as there is an event. A client has one such request: a later one replaces it */
 #define KV_WATCH_NOW 4u /* the position is the present one, and the page has no events */
+/* Beside any of these: the page also has all messages, whatever their keys. Members of 0.4 refuse this flag, and bridges of 0.4 a page with a
+ * message. */
+#define KV_WATCH_MESSAGES 8u
 
 /* The client asks for all keys that begin with one of these. It chooses few that cover what it needs, and picks from the answer. */
 #define KV_WATCH_PREFIXES_MAX 32u

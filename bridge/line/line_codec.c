@@ -412,6 +412,7 @@ static size_t put_change(struct writer writer, const struct kv_event *event)
 		break;
 	case KV_EVENT_TIME:
 	case KV_EVENT_TIMELESS:
+	case KV_EVENT_MESSAGE:
 		return 0;
 	}
 	put_number(&writer, event->index);

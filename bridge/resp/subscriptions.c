@@ -429,6 +429,8 @@ static const char *name_of(const struct kv_event *event)
 		return "expire";
 	case KV_EVENT_TIMELESS:
 		return "persist";
+	case KV_EVENT_MESSAGE:
+		break;
 	}
 	return "set";
 }

@@ -36,6 +36,7 @@ struct request {
 	uint64_t value; /* unique; the first bytes of what is written */
 	uint32_t value_size;
 	uint64_t expected; /* of a cas; the lease that a transaction uses, 0: none */
+	unsigned level;	   /* of a transaction: the cluster's feature level when it was drawn */
 	uint64_t history;  /* its operation there */
 	uint64_t floor;	   /* highest index that anybody had seen when it began */
 	uint64_t begun_us;

@@ -144,6 +144,7 @@ void client_begin_request(struct sim *sim, unsigned number)
 	if (kind == REQUEST_TRANSACTION) {
 		request->value = sim_random_u64(&sim->random_client);
 		request->expected = sim->lease;
+		request->level = sim->committed.level;
 	}
 	if (kind == REQUEST_LEASE)
 		draw_lease(sim, request);
@@ -199,7 +200,8 @@ static struct replicator_command encode(const struct request *request, uint64_t 
 	}
 	if (request->kind == REQUEST_TRANSACTION) {
 		command.value = steps;
-		command.value_size = sim_transaction_draw(request->value, request->floor, request->expected, steps);
+		command.value_size =
+			sim_transaction_draw(request->value, request->floor, request->expected, request->level, steps);
 		command.expected = 0;
 	}
 	if (request->kind == REQUEST_LEASE) {

@@ -65,13 +65,15 @@ static bool needs_level(const struct sim_member *member, const struct replicator
 {
 	struct replicator_status status;
 	struct kv_command command;
-	bool needs = false;
-	for (uint32_t k = 0; k < n && !needs; k++)
-		needs = kv_command_decode(commands[k].data, commands[k].size, &command) == KV_DECODE_OK &&
-			kv_command_level(&command) > RAFT_LEVEL_MIN;
-	if (needs)
-		replica_get_status(member->replica, &status);
-	return needs && status.level < KV_COMMAND_LEVEL_NONCE;
+	unsigned needed = RAFT_LEVEL_MIN;
+	for (uint32_t k = 0; k < n; k++)
+		if (kv_command_decode(commands[k].data, commands[k].size, &command) == KV_DECODE_OK &&
+		    kv_command_level(&command) > needed)
+			needed = kv_command_level(&command);
+	if (needed == RAFT_LEVEL_MIN)
+		return false;
+	replica_get_status(member->replica, &status);
+	return status.level < needed;
 }
 
 /* Clients stay with a member that says so. */

@@ -109,6 +109,12 @@ static void note(struct model *model, const struct model_key *key, enum kv_event
 				      .kind = (uint8_t)kind};
 }
 
+void model_publish(struct model *model, const struct model_key *key, const uint8_t *message, uint32_t size)
+{
+	note(model, key, KV_EVENT_MESSAGE);
+	model->changes[model->n_changes - 1].value = model_hash(message, size);
+}
+
 const struct model_change *model_changes(const struct model *model, size_t *ret_n)
 {
 	*ret_n = model->n_changes;

@@ -36,7 +36,7 @@ struct model_effect {
 /* What an entry did to a key. */
 struct model_change {
 	uint64_t index;
-	uint64_t value; /* its hash, if the kind is KV_EVENT_PUT */
+	uint64_t value; /* its hash, if the kind is KV_EVENT_PUT or KV_EVENT_MESSAGE */
 	const uint8_t *key;
 	uint16_t key_size;
 	uint8_t kind; /* enum kv_event_kind */

@@ -42,6 +42,7 @@ struct model {
 struct model_key *model_find(struct model *model, const uint8_t *name, uint16_t size);
 void model_set(struct model *model, struct model_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size,
 	       uint64_t deadline, uint64_t lease);
+void model_publish(struct model *model, const struct model_key *key, const uint8_t *message, uint32_t size);
 void model_remove(struct model *model, struct model_key *key, enum kv_event_kind why);
 void model_set_deadline(struct model *model, struct model_key *key, uint64_t deadline);
 

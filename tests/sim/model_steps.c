@@ -22,11 +22,23 @@ struct run {
 	uint8_t *results;
 	size_t size;
 	uint64_t removed;
+	uint8_t last_status;
 };
 
 static bool equals(const struct model_key *key, const uint8_t *bytes, uint32_t size)
 {
 	return key->value_size == size && (size == 0 || memcmp(key->bytes, bytes, size) == 0);
+}
+
+static bool is_above(const struct model_key *key, int64_t limit)
+{
+	char text[32] = "", canonical[32];
+	if (key->value_size >= sizeof text)
+		return false;
+	memcpy(text, key->bytes, key->value_size);
+	long long number = strtoll(text, NULL, 10);
+	int size = snprintf(canonical, sizeof canonical, "%lld", number);
+	return equals(key, (const uint8_t *)canonical, (uint32_t)size) && number > limit;
 }
 
 static bool holds(const struct model_key *key, const struct kv_step *step)
@@ -58,6 +70,8 @@ static bool holds(const struct model_key *key, const struct kv_step *step)
 		return !there || model_hash(key->bytes, key->value_size) != step->revision;
 	case KV_IF_LEASED:
 		return there && key->lease != 0 && key->lease == step->revision;
+	case KV_IF_ABOVE:
+		return there && is_above(key, (int64_t)step->revision);
 	}
 	return false;
 }
@@ -234,6 +248,8 @@ static uint8_t run_there(struct run *run, const struct kv_step *step, struct mod
 	case KV_STEP_COPY:
 	case KV_STEP_MOVE:
 	case KV_STEP_CLEAR:
+	case KV_STEP_PUBLISH:
+	case KV_STEP_KEYS:
 		break;
 	}
 	abort(); /* these do not need the key to be there */
@@ -266,14 +282,15 @@ static int compare_names(const struct model_key *a, const struct model_key *b)
 	return order != 0 ? order : (int)a->size - (int)b->size;
 }
 
-/* The first key in order that begins so; NULL: there is none. */
-static struct model_key *first_with(struct model *model, const struct kv_step *step)
+/* The first key in order that begins with the step's key, after `after` unless that is NULL. NULL: there is none. */
+static struct model_key *first_with(struct model *model, const struct kv_step *step, const struct model_key *after)
 {
 	struct model_key *first = NULL;
 	for (size_t k = 0; k < model->n_keys; k++) {
 		struct model_key *key = &model->keys[k];
 		if (key->revision > 0 && key->size >= step->key_size &&
 		    (step->key_size == 0 || memcmp(key->name, step->key, step->key_size) == 0) &&
+		    (after == NULL || compare_names(key, after) > 0) &&
 		    (first == NULL || compare_names(key, first) < 0))
 			first = key;
 	}
@@ -283,7 +300,7 @@ static struct model_key *first_with(struct model *model, const struct kv_step *s
 static void run_clear(struct run *run, const struct kv_step *step, struct kv_result *result)
 {
 	struct model_key *key;
-	while ((key = first_with(run->model, step)) != NULL && result->number < step->first &&
+	while ((key = first_with(run->model, step, NULL)) != NULL && result->number < step->first &&
 	       run->removed < KV_REMOVED_KEYS_MAX) {
 		model_remove(run->model, key, KV_EVENT_DELETE);
 		run->removed++;
@@ -292,8 +309,38 @@ static void run_clear(struct run *run, const struct kv_step *step, struct kv_res
 	result->more = key != NULL;
 }
 
+static void run_keys(struct run *run, const struct kv_step *step, struct kv_result *result)
+{
+	uint8_t *list = run->results + run->size + KV_RESULT_HEADER_SIZE;
+	const struct model_key *key =
+		step->argument_size > 0 ? model_find(run->model, step->argument, (uint16_t)step->argument_size) : NULL;
+	result->has_value = (step->flags & KV_STEP_VALUE) != 0;
+	while ((key = first_with(run->model, step, key)) != NULL &&
+	       (!result->has_value || result->number < step->first)) {
+		result->number++;
+		if (!result->has_value)
+			continue;
+		list[result->value_size++] = (uint8_t)key->size;
+		list[result->value_size++] = (uint8_t)(key->size >> 8);
+		memcpy(list + result->value_size, key->name, key->size);
+		result->value_size += key->size;
+	}
+	result->more = key != NULL;
+}
+
 static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_result *result)
 {
+	if ((step->flags & KV_STEP_THEN) != 0 && run->last_status == KV_STEP_MISMATCH)
+		return KV_STEP_MISMATCH;
+	if (step->operation == KV_STEP_PUBLISH) {
+		model_publish(run->model, model_find(run->model, step->key, step->key_size), step->argument,
+			      step->argument_size);
+		return KV_STEP_OK;
+	}
+	if (step->operation == KV_STEP_KEYS) {
+		run_keys(run, step, result);
+		return KV_STEP_OK;
+	}
 	if (step->operation == KV_STEP_CLEAR) {
 		run_clear(run, step, result);
 		return KV_STEP_OK;
@@ -336,7 +383,7 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 		run.results[run.size++] = (uint8_t)(time_ms >> (8 * k));
 	for (int64_t number = 0; kv_steps_next(&steps, &step); number++) {
 		struct kv_result result = {.status = KV_STEP_OK};
-		result.status = run_step(&run, &step, &result);
+		result.status = run.last_status = run_step(&run, &step, &result);
 		if (step.operation == KV_STEP_CHECK && result.status == KV_STEP_OK)
 			continue;
 		if (step.operation == KV_STEP_CHECK)

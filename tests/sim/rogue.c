@@ -115,8 +115,8 @@ static void draw_steps(struct sim_random *random, const struct sim *sim, struct 
 	command->operation = KV_TRANSACTION;
 	command->value = steps;
 	do
-		command->value_size =
-			sim_transaction_draw(sim_random_u64(random), sim->acknowledged, sim->lease, steps);
+		command->value_size = sim_transaction_draw(sim_random_u64(random), sim->acknowledged, sim->lease,
+							   sim->committed.level, steps);
 	while (kv_command_size(command) > COMMAND_MAX);
 }
 

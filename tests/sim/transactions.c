@@ -148,7 +148,35 @@ static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease
 	draw_lease(random, lease, step);
 }
 
-uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, uint8_t ret_steps[SIM_STEPS_SIZE_MAX])
+/* Replaces or changes some steps with what KV_COMMAND_LEVEL_MESSAGE brings. */
+static void draw_newer(struct sim_random *random, struct parts *parts, struct kv_step *step)
+{
+	uint64_t choice = below(random, 12);
+	if (choice == 0 && step->operation != KV_STEP_CLEAR) {
+		step->condition = KV_IF_ABOVE;
+		step->revision = below(random, 200) - 100;
+		step->wanted_size = 0;
+	}
+	if (step->operation == KV_STEP_CHECK)
+		return;
+	if (choice == 1 || choice == 2) {
+		*step = (struct kv_step){.operation = KV_STEP_PUBLISH, .key = parts->key, .key_size = TXN_KEY_SIZE};
+		step->argument_size = draw_text(random, parts->text);
+		step->argument = parts->text;
+	} else if (choice == 3) {
+		*step = (struct kv_step){.operation = KV_STEP_KEYS, .key = parts->key, .argument = parts->other};
+		step->key_size = (uint16_t)(TXN_KEY_SIZE - below(random, 2));
+		step->first = (int64_t)below(random, 4);
+		step->flags = step->first > 0 ? KV_STEP_VALUE : 0;
+		step->argument_size = step->first > 0 && below(random, 2) == 0 ? TXN_KEY_SIZE : 0;
+		draw_key(random, parts->other);
+	}
+	if (below(random, 6) == 0)
+		step->flags |= KV_STEP_THEN;
+}
+
+uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, unsigned level,
+			      uint8_t ret_steps[SIM_STEPS_SIZE_MAX])
 {
 	struct sim_random random = {number};
 	struct kv_step step;
@@ -158,6 +186,8 @@ uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, 
 	uint64_t n = checks + 1 + below(&random, STEPS_MAX);
 	for (uint64_t k = 0; k < n; k++) {
 		draw_step(&random, recent, lease, k < checks, &parts, &step);
+		if (level >= KV_COMMAND_LEVEL_MESSAGE)
+			draw_newer(&random, &parts, &step);
 		raft_assert(size + kv_step_size(&step) <= SIM_STEPS_SIZE_MAX);
 		kv_step_encode(&step, ret_steps + size);
 		size += (uint32_t)kv_step_size(&step);

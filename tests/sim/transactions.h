@@ -11,7 +11,9 @@
 
 #define SIM_STEPS_SIZE_MAX 2048u
 #define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* some keys have one that no run reaches */
-/* recent: an index; conditions want revisions just before it. lease: some keys belong to it; 0: there is none. Returns the size. */
-uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, uint8_t ret_steps[SIM_STEPS_SIZE_MAX]);
+/* recent: an index; conditions want revisions just before it. lease: some keys belong to it; 0: there is none. level: the
+ * cluster's. Returns the size. */
+uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, unsigned level,
+			      uint8_t ret_steps[SIM_STEPS_SIZE_MAX]);
 
 #endif

@@ -66,6 +66,8 @@ const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number)
 
 static bool wants(const struct kv_watch *watch, const struct model_change *change)
 {
+	if (change->kind == KV_EVENT_MESSAGE)
+		return (watch->flags & KV_WATCH_MESSAGES) != 0;
 	const struct kv_event event = {.key = change->key, .key_size = change->key_size};
 	return kv_watch_wants(watch, &event);
 }
@@ -90,7 +92,7 @@ static void check_event(const struct sim *sim, unsigned member, const struct mod
 	struct kv_event event;
 	bool same = kv_watch_event_decode(page, &event) && event.index == change->index && event.kind == change->kind &&
 		    event.key_size == change->key_size && memcmp(event.key, change->key, event.key_size) == 0;
-	if (same && event.kind == KV_EVENT_PUT)
+	if (same && (event.kind == KV_EVENT_PUT || event.kind == KV_EVENT_MESSAGE))
 		same = model_hash(event.value, event.value_size) == change->value;
 	if (!same)
 		sim_fail(sim, "member %u does not tell a watcher what entry %" PRIu64 " did to a key", member + 1,
@@ -254,8 +256,12 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	if (watcher->watch.flags != KV_WATCH_NOW)
 		watcher->watch.flags =
 			leads(member) && sim_random_below(&random, 2) == 0 ? KV_WATCH_WAIT : KV_WATCH_STALE;
+	/* Every second watcher wants messages, too. */
+	if (watcher->watch.flags != KV_WATCH_NOW && (watcher - sim->watchers->watchers) % 2 == 1 &&
+	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_MESSAGE)
+		watcher->watch.flags |= KV_WATCH_MESSAGES;
 	raft_assert(kv_watch_size(&watcher->watch) <= BODY_MAX);
-	if (watcher->watch.flags == KV_WATCH_WAIT) {
+	if ((watcher->watch.flags & KV_WATCH_WAIT) != 0) {
 		wait(sim, number, watcher);
 		sim_watchers_turn(sim, number);
 	} else {

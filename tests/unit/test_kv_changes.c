@@ -74,6 +74,8 @@ static bool follow(void *arg, const struct kv_event *event)
 	case KV_EVENT_TIMELESS:
 		assert_true(key->exists);
 		return true;
+	case KV_EVENT_MESSAGE:
+		break;
 	}
 	fail();
 	return false;

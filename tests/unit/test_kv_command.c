@@ -107,7 +107,7 @@ static void unknown_version_operation_and_reserved_bytes_are_refused(void **stat
 	assert_int_equal(decode_with_byte(0, 2), KV_DECODE_FORMAT); /* that version has a nonce */
 	assert_int_equal(decode_with_byte(0, 3), KV_DECODE_FORMAT); /* that one is of transactions */
 	assert_int_equal(decode_with_byte(0, 4), KV_DECODE_FORMAT); /* that one is of leases */
-	assert_int_equal(decode_with_byte(0, 5), KV_DECODE_VERSION);
+	assert_int_equal(decode_with_byte(0, KV_COMMAND_VERSION_MAX + 1), KV_DECODE_VERSION);
 	assert_int_equal(decode_with_byte(0, 0), KV_DECODE_VERSION);
 	assert_int_equal(decode_with_byte(1, 0), KV_DECODE_FORMAT);
 	assert_int_equal(decode_with_byte(1, KV_TRANSACTION), KV_DECODE_FORMAT);

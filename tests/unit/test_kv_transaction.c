@@ -173,14 +173,14 @@ static void an_operation_has_no_parts_that_it_does_not_use(void **state)
 	static uint8_t big[KV_VALUE_SIZE_MAX + 1];
 
 	(void)state;
-	for (unsigned operation = KV_STEP_CHECK; operation <= KV_STEP_CLEAR; operation++) {
+	for (unsigned operation = KV_STEP_CHECK; operation <= KV_STEP_KEYS; operation++) {
 		struct kv_step step = plain(operation);
-		bool clears = operation == KV_STEP_CLEAR;
+		bool has_prefix = operation == KV_STEP_CLEAR || operation == KV_STEP_KEYS;
 
 		assert_true(is_valid(&step));
 		assert_non_null(kv_step_name((uint8_t)operation));
 		step.key_size = 0;
-		assert_true(is_valid(&step) == clears);
+		assert_true(is_valid(&step) == has_prefix);
 		step.key = big;
 		step.key_size = KV_KEY_SIZE_MAX;
 		assert_true(is_valid(&step));
@@ -188,8 +188,8 @@ static void an_operation_has_no_parts_that_it_does_not_use(void **state)
 		assert_false(is_valid(&step));
 		step = plain(operation);
 		step.condition = KV_IF_PRESENT;
-		assert_true(is_valid(&step) == !clears);
-		step.condition = KV_IF_LEASED + 1;
+		assert_true(is_valid(&step) == (!has_prefix && operation != KV_STEP_PUBLISH));
+		step.condition = KV_IF_ABOVE + 1;
 		assert_false(is_valid(&step));
 		step = plain(operation);
 		step.argument = big;
@@ -201,7 +201,7 @@ static void an_operation_has_no_parts_that_it_does_not_use(void **state)
 		assert_false(is_valid(&step));
 	}
 	assert_null(kv_step_name(0));
-	assert_null(kv_step_name(KV_STEP_CLEAR + 1));
+	assert_null(kv_step_name(KV_STEP_KEYS + 1));
 }
 
 static void deadlines_and_flags_belong_to_their_operations(void **state)
@@ -221,16 +221,49 @@ static void deadlines_and_flags_belong_to_their_operations(void **state)
 			struct kv_step step = plain(operation);
 			bool returns = operation == KV_STEP_GET || operation == KV_STEP_PUT ||
 				       operation == KV_STEP_DELETE || operation == KV_STEP_EXPIRE;
-			unsigned rules = flags & ~KV_STEP_VALUE;
+			unsigned rules = flags & ~(KV_STEP_VALUE | KV_STEP_THEN);
 			bool leases = operation == KV_STEP_PUT && rules == KV_STEP_LEASE;
 			bool consistent = rules == 0 || rules == 2 || rules == 4 || rules == 8 || rules == 16 ||
 					  rules == 12 || rules == 20;
 
 			step.flags = (uint8_t)flags;
+			if (flags == KV_STEP_THEN) {
+				assert_true(is_valid(&step) == (operation != KV_STEP_CHECK));
+				continue;
+			}
 			assert_true(is_valid(&step) ==
 				    (returns && (rules == 0 || leases || (operation == KV_STEP_EXPIRE && consistent))));
 		}
 	}
+}
+
+static void newer_steps_need_their_level_unless_they_are_muted(void **state)
+{
+	const struct kv_step newer[] = {
+		{.operation = KV_STEP_KEYS},
+		{.operation = KV_STEP_GET, .key = TEXT("k"), .key_size = 1, .flags = KV_STEP_THEN},
+		{.operation = KV_STEP_GET, .key = TEXT("k"), .key_size = 1, .condition = KV_IF_ABOVE},
+		{.operation = KV_STEP_PUBLISH,
+		 .key = TEXT("k"),
+		 .key_size = 1,
+		 .argument = TEXT("hi"),
+		 .argument_size = 2},
+	};
+	uint8_t bytes[64], level;
+	struct kv_step step;
+	size_t size = 0;
+
+	(void)state;
+	for (size_t k = 0; k < sizeof(newer) / sizeof(newer[0]); k++) {
+		size = kv_step_size(&newer[k]);
+		kv_step_encode(&newer[k], bytes);
+		assert_true(kv_steps_check(bytes, size, &level) && level == KV_COMMAND_LEVEL_MESSAGE);
+		assert_true(kv_steps_mute(bytes, size) == (newer[k].operation == KV_STEP_PUBLISH));
+	}
+	assert_true(kv_steps_check(bytes, size, &level) && level == KV_COMMAND_LEVEL_NONCE);
+	assert_false(kv_steps_write(bytes, size));
+	assert_true(kv_steps_next(&(struct kv_steps){bytes, size}, &step) && step.wanted_size == 2);
+	assert_memory_equal(step.wanted, "hi", 2);
 }
 
 static void numbers_out_of_range_are_refused(void **state)
@@ -345,6 +378,7 @@ int main(void)
 		cmocka_unit_test(every_changed_byte_is_refused_or_read_as_it_stands),
 		cmocka_unit_test(an_operation_has_no_parts_that_it_does_not_use),
 		cmocka_unit_test(deadlines_and_flags_belong_to_their_operations),
+		cmocka_unit_test(newer_steps_need_their_level_unless_they_are_muted),
 		cmocka_unit_test(numbers_out_of_range_are_refused),
 		cmocka_unit_test(checks_come_first_and_steps_are_counted),
 		cmocka_unit_test(results_have_the_documented_bytes),
