@@ -131,7 +131,7 @@ $(eval $(call archive,metrics,$(METRICS)))
 $(eval $(call archive,page,$(PAGE)))
 $(eval $(call archive,clients,$(CLIENTS)))
 # What the simulator shares with raftd and raft-bridge.
-$(eval $(call archive,shared,daemon/answers.c daemon/changes.c daemon/expiry.c bridge/engine/holds.c bridge/engine/holds_lease.c bridge/engine/deadlines.c))
+$(eval $(call archive,shared,daemon/admission.c daemon/answers.c daemon/changes.c daemon/expiry.c bridge/engine/holds.c bridge/engine/holds_lease.c bridge/engine/deadlines.c))
 
 REPLICATOR_LIBS := $(foreach l,replicator raft storage transport keys config,$(OUT)/lib$(l).a)
 

@@ -1,6 +1,6 @@
 /*
  * The limit on the memory of the store. All members hold the same state: without a limit, one client that writes in a loop lets all of
- * them run out of memory together. The leader refuses writes that add to a full store (requests.c); this file knows the limit, raises
+ * them run out of memory together. The leader accepts only writes that fit (admission.h); this file knows the limit, raises
  * the alarms, and tells the journal. This file must not know clients.
  */
 #include "server.h"
@@ -44,7 +44,7 @@ uint64_t server_store_alarms(const struct server *server)
 {
 	uint64_t bytes = kv_store_memory(server->store);
 
-	if (bytes >= server->store_max)
+	if (bytes >= admission_full_from(server->store_max))
 		return KV_ALARM_STORE_FULL;
 	return bytes / NEARLY_FULL_PERCENT >= server->store_max / 100u ? KV_ALARM_STORE_NEARLY_FULL : 0;
 }
@@ -52,8 +52,8 @@ uint64_t server_store_alarms(const struct server *server)
 /* Returns whether the state has changed. Called in every turn: cheap. */
 static bool note_state(struct server *server, uint64_t bytes)
 {
-	bool full = server->store_was_full ? bytes / ROOM_AGAIN_PERCENT >= server->store_max / 100u
-					   : bytes >= server->store_max;
+	uint64_t full_from = admission_full_from(server->store_max);
+	bool full = server->store_was_full ? bytes / ROOM_AGAIN_PERCENT >= full_from / 100u : bytes >= full_from;
 	bool changed = full != server->store_was_full;
 	server->store_was_full = full;
 	return changed;
@@ -63,7 +63,10 @@ void server_watch_store(struct server *server)
 {
 	static const uint64_t mib = 1024 * 1024;
 	uint64_t bytes = kv_store_memory(server->store);
+	const struct replicator_status *status = &server->status;
 
+	admission_update(&server->admission, status->role == RAFT_LEADER ? status->term : 0, status->last_index,
+			 status->applied);
 	if (!note_state(server, bytes))
 		return;
 	struct service_fields fields = server_log_fields(server);

@@ -21,7 +21,8 @@ void server_answer_result(struct server *server, struct client *client, uint64_t
 struct frame_work {
 	struct client *client;
 	bool leads;
-	bool store_full;   /* and this member leads: nothing may be added */
+	struct admission_limit store_limit;
+	uint64_t now_us;
 	bool out_of_order; /* a command of a session was refused: its next ones would be out of order, and come again */
 	uint64_t returning; /* as in struct client */
 	uint32_t n_commands;
@@ -80,16 +81,20 @@ static uint64_t expect_size(struct server *server, struct client *client, const 
 static bool refuse_as_leader(struct server *server, struct frame_work *work, uint64_t id,
 			     const struct kv_command *command, uint64_t returning)
 {
-	if (work->store_full && kv_store_would_grow(server->store, command)) {
+	bool waits = (returning > 0 && returns_too_much(work, returning)) || (work->out_of_order && command->session != 0);
+	enum admission_verdict verdict = ADMISSION_WAIT;
+	if (!waits)
+		verdict = admission_judge(&server->admission, &work->store_limit, server->store, command, work->now_us);
+	else if (admission_is_too_large(&work->store_limit, server->store, command))
+		verdict = ADMISSION_FULL; /* or the client would need a round for each write of its pipeline */
+	if (verdict == ADMISSION_FULL) {
 		server->counters.refused_growth++;
 		refuse_command(server, work, id, command, KV_ANSWER_DISK_FULL, KV_FULL_STORE);
-		return true;
+	} else if (verdict == ADMISSION_WAIT) {
+		server->counters.proposals[KV_ANSWER_BUSY]++;
+		refuse_command(server, work, id, command, KV_ANSWER_BUSY, 0);
 	}
-	if (!returns_too_much(work, returning) && (!work->out_of_order || command->session == 0))
-		return false;
-	server->counters.proposals[KV_ANSWER_BUSY]++;
-	refuse_command(server, work, id, command, KV_ANSWER_BUSY, 0);
-	return true;
+	return verdict != ADMISSION_ACCEPT;
 }
 
 static void take_command(struct server *server, struct frame_work *work, const struct kv_frame_item *item)
@@ -104,8 +109,7 @@ static void take_command(struct server *server, struct frame_work *work, const s
 	uint64_t returning = 0;
 	if (work->leads && command.operation == KV_TRANSACTION)
 		returning = expect_size(server, work->client, &command);
-	if ((work->store_full || work->out_of_order || returning > 0) &&
-	    refuse_as_leader(server, work, item->id, &command, returning))
+	if (work->leads && refuse_as_leader(server, work, item->id, &command, returning))
 		return;
 	server->commands[work->n_commands] = (struct replicator_command){item->body, item->size};
 	server->command_proposals[work->n_commands] =
@@ -262,7 +266,8 @@ void server_take_frame(struct server *server, const struct zmq_identity *from, c
 	bool leads = server->status.role == RAFT_LEADER;
 	struct frame_work work = {.client = clients_find(&server->clients, from),
 				  .leads = leads,
-				  .store_full = leads && kv_store_memory(server->store) >= server->store_max};
+				  .store_limit = admission_store_limit(server->store, server->store_max),
+				  .now_us = metrics_now_us()};
 	if (work.client == NULL || reserve_commands(server, reader.left) < 0)
 		return; /* too many wait, or no memory: the client's deadline tells it */
 	struct kv_frame_reader second = reader;

@@ -10,6 +10,7 @@
 #define RAFT_KV_SERVER_H
 
 #include "accept.h"
+#include "admission.h"
 #include "callers.h"
 #include "changes.h"
 #include "clients.h"
@@ -131,7 +132,8 @@ struct server {
 	struct replicator_status status; /* refreshed once a turn */
 	struct kv_store *store;
 	bool has_data;			/* as of the last server_has_data */
-	uint64_t store_max;		/* bytes of it above which writes that add to it are refused */
+	uint64_t store_max;		/* bytes that it may take */
+	struct admission admission;	/* what accepted writes may add to it */
 	bool store_was_full;		/* and the journal has it */
 	struct kv_store_loader *loader; /* while a snapshot is being loaded */
 	struct kv_pins pins;		/* of dumps and backups under way */
@@ -265,8 +267,8 @@ bool server_write_state(void *arg, struct metrics_text *text);
 /* limit.c */
 void server_set_store_max(struct server *server);
 uint64_t server_store_alarms(const struct server *server);
-void server_watch_store(
-	struct server *server); /* once a turn: says in the journal when the store is full, and no longer */
+/* Once a turn: ends reservations, and says in the journal when the store is full, and no longer. */
+void server_watch_store(struct server *server);
 
 /* monitor.c: metrics, where the configuration wants them. 0 or negative errno, noted for the start that waits. */
 int server_open_metrics(struct server *server);

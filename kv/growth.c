@@ -1,83 +1,219 @@
 /*
- * Which commands add to the state: a leader whose store is full refuses them. See kv_store_would_grow in store.h.
- *
- * Steps of a transaction are judged by the state before it, and in doubt they add: the store has a limit, and an answer that is too
- * strict costs the client a try after deleting something.
+ * See growth.h. What a command removes is not subtracted, and a key that is not known counts as absent. So the bounds of steps can be added
+ * up, whatever the steps do to each other's keys.
  */
+#include "kv/growth.h"
+
+#include "kv/number.h"
 #include "kv/state.h"
 #include "kv/transaction.h"
 
-static bool would_put_grow(const struct kv_store *store, const uint8_t *key, size_t key_size, uint64_t value_size)
-{
-	const struct kv_record *record = kv_tree_find(store->tree.root, key, key_size);
+#include <string.h>
 
-	return record == NULL || kv_record_value_size(record) < value_size;
+/* A record that becomes longer may also be rounded up to the allocator's next size. */
+#define ROUNDING 15U
+/* The bytes of a record besides key and value, rounded up. */
+#define RECORD_OVERHEAD 41U
+/* A leaf and its part of the inner nodes, divided by the least number of keys in a leaf. */
+#define NODE_SHARE ((sizeof(struct kv_node) + sizeof(struct kv_node) / 4) / KV_NODE_SLOTS_MIN)
+
+struct estimate {
+	const struct kv_store *store; /* NULL: no key is known */
+	const uint8_t *prefix;
+	size_t prefix_size;
+	uint64_t largest;  /* no value is larger that earlier steps wrote, or that a key which is not known has */
+	uint64_t computed; /* bytes of values that are not in the command; KV_TOUCHED_SIZE_MAX limits them */
+	struct kv_growth growth;
+};
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
 }
 
-static bool would_step_grow(const struct kv_store *store, const struct kv_step *step)
+static uint64_t larger(uint64_t a, uint64_t b)
 {
-	const struct kv_record *record = kv_tree_find(store->tree.root, step->key, step->key_size);
-	uint64_t size = record != NULL ? kv_record_value_size(record) : 0;
-	bool adds_deadline = step->deadline >= KV_DEADLINE_AT && (record == NULL || !kv_record_has_deadline(record));
-	bool adds_lease = (step->flags & KV_STEP_LEASE) != 0 && (record == NULL || kv_record_lease(record) == 0);
+	return a > b ? a : b;
+}
 
-	switch ((enum kv_step_operation)step->operation) {
-	case KV_STEP_CHECK:
-	case KV_STEP_GET:
-	case KV_STEP_SIZE:
-	case KV_STEP_PART:
-	case KV_STEP_DELETE:
-	case KV_STEP_MOVE:
-	case KV_STEP_CLEAR:
-	case KV_STEP_PUBLISH:
-	case KV_STEP_KEYS:
-		return false;
-	case KV_STEP_PUT:
-		return record == NULL || size < step->argument_size || adds_deadline || adds_lease;
-	case KV_STEP_ADD:
-	case KV_STEP_ADD_DECIMAL:
-		return record == NULL; /* a number stays short */
-	case KV_STEP_APPEND:
-		return record == NULL || step->argument_size > 0;
-	case KV_STEP_OVERWRITE:
-		return step->argument_size > 0 &&
-		       (record == NULL || size < (uint64_t)step->first + step->argument_size);
-	case KV_STEP_EXPIRE:
-		return record != NULL && adds_deadline;
-	case KV_STEP_COPY:
-		break;
+static bool has_prefix(const struct estimate *estimate, const uint8_t *key, size_t key_size)
+{
+	return estimate->prefix_size == 0 ||
+	       (key_size >= estimate->prefix_size && memcmp(key, estimate->prefix, estimate->prefix_size) == 0);
+}
+
+static const struct kv_record *find(const struct estimate *estimate, const uint8_t *key, size_t key_size)
+{
+	return estimate->store != NULL ? kv_tree_find(estimate->store->tree.root, key, key_size) : NULL;
+}
+
+static uint64_t value_size_of(const struct kv_record *record)
+{
+	return record != NULL ? kv_record_value_size(record) : 0;
+}
+
+/* The nodes and the separator that a key needs in a tree. */
+static uint64_t tree_share(size_t key_size)
+{
+	return NODE_SHARE + (RECORD_OVERHEAD + key_size) / KV_NODE_SLOTS_MIN + 1;
+}
+
+static void add_bytes(struct estimate *estimate, uint64_t bytes)
+{
+	estimate->growth.most.bytes += bytes;
+	estimate->growth.most.memory += bytes;
+}
+
+/* Returns whether the key is new, or the value is larger than the record's. */
+static bool add_value(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint64_t value_size)
+{
+	if (record == NULL) {
+		estimate->growth.most.keys++;
+		estimate->growth.most.memory += tree_share(key_size);
+		add_bytes(estimate, RECORD_OVERHEAD + key_size + value_size);
+	} else if (value_size > value_size_of(record)) {
+		add_bytes(estimate, value_size - value_size_of(record) + ROUNDING);
 	}
+	return record == NULL || value_size > value_size_of(record);
+}
+
+/* The same for a value that may be much larger than the step that makes it. */
+static bool add_computed_value(struct estimate *estimate, const struct kv_record *record, size_t key_size,
+			       uint64_t value_size)
+{
+	uint64_t old_size = value_size_of(record);
+	uint64_t gain = value_size > old_size ? value_size - old_size : 0;
+
+	gain = smaller(gain, (uint64_t)KV_TOUCHED_SIZE_MAX - estimate->computed);
+	estimate->computed += gain;
+	return add_value(estimate, record, key_size, old_size + gain);
+}
+
+/* A deadline or a lease: a number in the record, and a key in an index. Returns whether the record lacks it. */
+static bool add_number(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint16_t flag)
+{
+	size_t index_key_size = KV_RECORD_NUMBER_SIZE + key_size;
+
+	if (record != NULL && (kv_record_flags(record) & flag) != 0)
+		return false;
+	add_bytes(estimate, KV_RECORD_NUMBER_SIZE + ROUNDING);
+	estimate->growth.most.memory += RECORD_OVERHEAD + index_key_size + tree_share(index_key_size);
 	return true;
 }
 
-static bool writes_value(const struct kv_step *step)
+/* The size of the value that the step gives its key, at most. For APPEND and OVERWRITE the key may have a longer value already. */
+static uint64_t written_size(const struct estimate *estimate, const struct kv_step *step,
+			     const struct kv_record *record)
 {
-	return step->operation == KV_STEP_PUT || step->operation == KV_STEP_ADD ||
-	       step->operation == KV_STEP_ADD_DECIMAL || step->operation == KV_STEP_APPEND ||
-	       step->operation == KV_STEP_OVERWRITE;
+	switch (step->operation) {
+	case KV_STEP_PUT:
+		return step->argument_size;
+	case KV_STEP_ADD:
+		return KV_INTEGER_TEXT_MAX;
+	case KV_STEP_ADD_DECIMAL:
+		return KV_DECIMAL_TEXT_MAX;
+	case KV_STEP_APPEND:
+		return value_size_of(record) + step->argument_size;
+	case KV_STEP_OVERWRITE:
+		/* Beyond the limit the step fails. */
+		return step->first <= (int64_t)KV_VALUE_SIZE_MAX ? (uint64_t)step->first + step->argument_size : 0;
+	case KV_STEP_COPY:
+	case KV_STEP_MOVE:
+		return larger(estimate->largest, value_size_of(find(estimate, step->argument, step->argument_size)));
+	default:
+		return 0;
+	}
 }
 
-static bool would_steps_grow(const struct kv_store *store, const uint8_t *bytes, size_t size)
+/* The record and its key in the index of deadlines get the longer name. Returns whether the name is longer. */
+static bool add_longer_name(struct estimate *estimate, const struct kv_step *step)
 {
-	struct kv_steps steps = {.cursor = bytes, .size = size};
+	uint64_t gain;
+
+	if (step->key_size <= step->argument_size)
+		return false;
+	gain = step->key_size - step->argument_size + ROUNDING;
+	add_bytes(estimate, gain);
+	estimate->growth.most.memory += gain + 2 * (gain / KV_NODE_SLOTS_MIN + 1);
+	return true;
+}
+
+/* Returns whether the step enlarges. */
+static bool add_step(struct estimate *estimate, const struct kv_step *step, const struct kv_record *record,
+		     uint64_t size)
+{
+	bool timed = step->deadline >= KV_DEADLINE_AT;
+	bool enlarges = false;
+
+	switch (step->operation) {
+	case KV_STEP_PUT:
+		if (timed)
+			enlarges |= add_number(estimate, record, step->key_size, KV_RECORD_HAS_DEADLINE);
+		if ((step->flags & KV_STEP_LEASE) != 0)
+			enlarges |= add_number(estimate, record, step->key_size, KV_RECORD_HAS_LEASE);
+		return add_value(estimate, record, step->key_size, size) || enlarges;
+	case KV_STEP_ADD:
+	case KV_STEP_ADD_DECIMAL:
+		return add_value(estimate, record, step->key_size, size) && record == NULL;
+	case KV_STEP_APPEND:
+		return add_value(estimate, record, step->key_size, size);
+	case KV_STEP_OVERWRITE:
+		return step->argument_size > 0 && add_computed_value(estimate, record, step->key_size, size);
+	case KV_STEP_EXPIRE:
+		return timed && add_number(estimate, record, step->key_size, KV_RECORD_HAS_DEADLINE) && record != NULL;
+	case KV_STEP_COPY:
+	case KV_STEP_MOVE:
+		if (step->operation == KV_STEP_MOVE && has_prefix(estimate, step->argument, step->argument_size))
+			return add_longer_name(estimate, step);
+		/* As a new key: a write in flight may have changed the other key, whose size is then not known. */
+		(void)add_number(estimate, NULL, step->key_size, KV_RECORD_HAS_DEADLINE);
+		return add_computed_value(estimate, NULL, step->key_size, size);
+	default:
+		return false; /* reads and removes */
+	}
+}
+
+static void add_steps(struct estimate *estimate, const struct kv_command *command)
+{
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_step step;
-	bool moved = false; /* a key that was there before may be written anew, beside the one that it became */
 
 	while (kv_steps_next(&steps, &step)) {
-		if (would_step_grow(store, &step) || (moved && writes_value(&step)))
-			return true;
-		moved |= step.operation == KV_STEP_MOVE;
+		const struct kv_record *record = find(estimate, step.key, step.key_size);
+		uint64_t size = written_size(estimate, &step, record);
+		uint64_t appended = step.operation == KV_STEP_APPEND ? step.argument_size : 0;
+
+		estimate->largest = smaller(larger(estimate->largest + appended, size), (uint64_t)KV_VALUE_SIZE_MAX);
+		/* After a move, a key of the state before may be written anew beside the key that it became. */
+		if (estimate->growth.moves) {
+			size = step.operation == KV_STEP_APPEND ? appended : size;
+			record = NULL;
+		}
+		if (has_prefix(estimate, step.key, step.key_size)) {
+			estimate->growth.enlarges |= add_step(estimate, &step, record, size);
+			estimate->growth.moves |= step.operation == KV_STEP_MOVE;
+		}
 	}
-	return false;
 }
 
-bool kv_store_would_grow(const struct kv_store *store, const struct kv_command *command)
+struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command,
+				   const uint8_t *prefix, size_t prefix_size)
 {
-	if (command->operation != KV_PUT && command->operation != KV_CAS && command->operation != KV_TRANSACTION)
-		return false;
-	if (command->session != 0 && kv_sessions_has_applied(&store->sessions, command->session, command->sequence))
-		return false;
+	struct estimate estimate = {.store = store,
+				    .prefix = prefix,
+				    .prefix_size = prefix_size,
+				    .largest = store != NULL ? 0 : KV_VALUE_SIZE_MAX};
+
 	if (command->operation == KV_TRANSACTION)
-		return would_steps_grow(store, command->value, command->value_size);
-	return would_put_grow(store, command->key, command->key_size, command->value_size);
+		add_steps(&estimate, command);
+	if ((command->operation == KV_PUT || command->operation == KV_CAS) &&
+	    has_prefix(&estimate, command->key, command->key_size))
+		estimate.growth.enlarges = add_value(&estimate, find(&estimate, command->key, command->key_size),
+						     command->key_size, command->value_size);
+	return estimate.growth;
+}
+
+bool kv_store_has_applied(const struct kv_store *store, const struct kv_command *command)
+{
+	return command->session != 0 && kv_sessions_has_applied(&store->sessions, command->session, command->sequence);
 }

@@ -111,9 +111,6 @@ void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats);
 
 /* kv_stats.memory_bytes, for frequent use. */
 uint64_t kv_store_memory(const struct kv_store *store);
-/* Whether the command could add to the state: a new key, a larger value than the key has, or a deadline or lease where there is none. False
- * for deletes, for requests that were applied before, and for sessions, whose number is limited. */
-bool kv_store_would_grow(const struct kv_store *store, const struct kv_command *command);
 
 /* How many bytes of values the answer to the command would have now, or a few more. */
 uint64_t kv_store_answer_size(const struct kv_store *store, const struct kv_command *command);

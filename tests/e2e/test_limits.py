@@ -147,7 +147,7 @@ def test_full_store_takes_deletes_and_says_so(env):
         cluster.wait_agreement()
         status = cluster.member_status()
         assert all(member["alarms"] == ["store_full"] for member in status.values()), f"{status}"
-        assert status[leader]["store_bytes"] > status[leader]["store_max_bytes"] == 1 << 20
+        assert status[leader]["store_bytes"] <= status[leader]["store_max_bytes"] == 1 << 20
         assert b"ALARM store_full" in cluster.raftctl("status").stdout
         assert b"[!]store_full" in cluster.raftctl("health").stdout
         metrics = Metrics(f"{cluster.dir}/{leader}.metrics")
@@ -162,7 +162,6 @@ def test_full_store_takes_deletes_and_says_so(env):
         replies = ask_all(cluster.socket, [join("put", b"new%d" % n, b"v") for n in range(50)] + [join("delete", b"k0")])
         assert all(words[1] == b"store_full" for words in replies[:-1]), f"{replies}"
         words_ok(replies[-1])
-        words_ok(client.ask("delete", b"k1"))
         words_ok(client.ask("put", b"more", b"v"))
         nearly = cluster.member_status()[cluster.leader()]["alarms"]
         assert nearly == ["store_nearly_full"], f"{nearly}"

@@ -353,6 +353,7 @@ static void release(struct sim_member *member)
 	member->spoilt = false;
 	member->doom.armed = false;
 	member->expiry = (struct expiry){0};
+	member->admission = (struct admission){0};
 }
 
 static void excuse_start(struct sim *sim, unsigned number, int why, const char *message)

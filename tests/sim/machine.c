@@ -47,6 +47,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 				   .size = size};
 	sim_check_applied(sim, machine->member, index, &entry);
 	sim_sessions_applied(sim, machine->member, index, time_ms, data, size, reply);
+	sim_member_check_memory(sim, machine->member);
 	sim_snapshots_applied(sim, machine->member);
 	if (ticket == sim_ticket_expiry())
 		expiry_finished(&member->expiry, index % 8 == 0);

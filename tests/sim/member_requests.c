@@ -2,6 +2,8 @@
 #include "cluster_internal.h"
 #include "machine.h"
 
+#include "kv/range.h"
+
 void sim_member_transfer(struct sim *sim, unsigned number, uint64_t target)
 {
 	int r = replica_transfer(sim->members[number].replica, target, sim_clock_us(sim, number));
@@ -39,23 +41,50 @@ void sim_member_snapshot(struct sim *sim, unsigned number)
 	sim_member_go_on(sim, number, r);
 }
 
-/* How many commands the member proposes. As in raftd, a leader whose store is full refuses the first one that adds to it; those after it
- * would be out of order. In the calm the operator has raised the limit. */
-static uint32_t count_admitted(struct sim *sim, unsigned number, const struct replicator_command *commands, uint32_t n)
+/* Half of the runs with a limit have raftd's. The others limit the bytes of records, which the state then reaches exactly. */
+static struct admission_limit limit_of(const struct sim *sim, const struct kv_store *store)
 {
-	const struct sim_member *member = &sim->members[number];
-	struct raft_status status;
+	if (sim->plan.store_bytes % 2 == 0)
+		return admission_store_limit(store, sim->plan.store_bytes);
+	return (struct admission_limit){.used = {.bytes = kv_prefix_usage(store, NULL, 0).bytes},
+					.max = {ADMISSION_UNLIMITED, sim->plan.store_bytes / 8, ADMISSION_UNLIMITED}};
+}
+
+void sim_member_check_memory(struct sim *sim, unsigned number)
+{
+	const struct kv_store *store = sim->members[number].store;
+	if (sim->plan.store_bytes == 0 || sim->calm)
+		return;
+	struct admission_limit limit = limit_of(sim, store);
+	uint64_t bytes = kv_prefix_usage(store, NULL, 0).bytes;
+	if (bytes > limit.max.bytes || bytes > limit.max.memory)
+		sim_fail(sim, "member %u runs out of memory: its keys take %llu bytes", number + 1,
+			 (unsigned long long)bytes);
+}
+
+/* How many commands the member proposes. As in raftd, those after the first one that is refused would be out of order. In the calm the
+ * operator has raised the limit. */
+static uint32_t count_admitted(struct sim *sim, unsigned number, const struct replicator_command *commands, uint32_t n,
+			       enum admission_verdict *ret_verdict)
+{
+	struct sim_member *member = &sim->members[number];
+	struct replicator_status status;
 	struct kv_command command;
-	raft_get_status(replica_core(member->replica), &status);
-	if (sim->plan.store_bytes == 0 || sim->calm || status.role != RAFT_LEADER ||
-	    kv_store_memory(member->store) < sim->plan.store_bytes)
+	if (sim->plan.store_bytes == 0 || sim->calm)
 		return n;
+	replica_get_status(member->replica, &status);
+	if (status.role != RAFT_LEADER)
+		return n;
+	struct admission_limit limit = limit_of(sim, member->store);
+	admission_update(&member->admission, status.term, status.last_index, status.applied);
 	for (uint32_t k = 0; k < n; k++) {
-		int r = kv_command_decode(commands[k].data, commands[k].size, &command);
-		if (r == KV_DECODE_OK && kv_store_would_grow(member->store, &command)) {
-			sim->counts.growth_refused++;
+		if (kv_command_decode(commands[k].data, commands[k].size, &command) != KV_DECODE_OK)
+			continue;
+		*ret_verdict =
+			admission_judge(&member->admission, &limit, member->store, &command, sim_clock_us(sim, number));
+		sim->counts.growth_refused += *ret_verdict == ADMISSION_FULL;
+		if (*ret_verdict != ADMISSION_ACCEPT)
 			return k;
-		}
 	}
 	return n;
 }
@@ -94,7 +123,8 @@ void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket,
 	struct sim_member *member = &sim->members[number];
 	if (!sim_member_listens(sim, number))
 		return;
-	uint32_t admitted = count_admitted(sim, number, commands, n);
+	enum admission_verdict verdict = ADMISSION_ACCEPT;
+	uint32_t admitted = count_admitted(sim, number, commands, n, &verdict);
 	int r = 0;
 	if (needs_level(member, commands, n)) {
 		for (uint32_t k = 0; k < n; k++)
@@ -114,7 +144,7 @@ void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket,
 		sim_machine_refuse(sim, number, first_ticket + k, r);
 	for (uint32_t k = admitted; r >= 0 && k < n; k++)
 		sim_machine_refuse(sim, number, first_ticket + k,
-				   k == admitted ? REPLICATOR_E_DISK_FULL : REPLICATOR_E_BUSY);
+				   k == admitted && verdict == ADMISSION_FULL ? REPLICATOR_E_DISK_FULL : REPLICATOR_E_BUSY);
 	sim_member_go_on(sim, number, r);
 }
 

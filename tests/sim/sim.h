@@ -42,6 +42,7 @@
 #ifndef RAFT_KV_SIM_H
 #define RAFT_KV_SIM_H
 
+#include "daemon/admission.h"
 #include "daemon/changes.h"
 #include "daemon/expiry.h"
 #include "daemon/replicator/replica.h"
@@ -147,6 +148,7 @@ struct sim_member {
 	void *machine;		    /* owned; what the state machine's functions get */
 	struct kv_pins pins;	    /* states that operators read page by page */
 	struct changes_waits waits; /* watchers that it is to answer */
+	struct admission admission; /* what the writes that it accepted may add */
 	struct expiry expiry;	    /* of keys whose deadline has passed */
 	uint64_t effort;	    /* kv_store_effort when its turn began */
 	uint64_t wake_us;	    /* of its own clock */
@@ -399,6 +401,8 @@ struct sim_answer {
 };
 void sim_member_write(struct sim *sim, unsigned member, uint64_t first_ticket,
 		      const struct replicator_command *commands, uint32_t n);
+/* After an entry was applied: a member has no memory beyond the limit of the store. */
+void sim_member_check_memory(struct sim *sim, unsigned number);
 void sim_member_read(struct sim *sim, unsigned member, uint64_t ticket);
 
 /* The same from a client, in a frame that may be damaged on its way: protocol.c. Whoever does not listen is not asked. */

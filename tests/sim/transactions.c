@@ -10,6 +10,7 @@
 #define KEYS 9u
 #define TXN_KEY_SIZE 5u
 #define TEXT_MAX 40u
+#define FAR_PLACE 600 /* few bytes make a value that is large for the small stores of simulated members */
 #define TTL_MAX_MS 3000u
 
 /* What one step points to. */
@@ -88,6 +89,8 @@ static void draw_argument(struct sim_random *random, struct parts *parts, struct
 		step->argument_size = draw_text(random, parts->text);
 		step->argument = parts->text;
 		step->first = step->operation == KV_STEP_OVERWRITE ? (int64_t)below(random, 50) : 0;
+		if (step->first == 49)
+			step->first = FAR_PLACE;
 		return;
 	case KV_STEP_ADD:
 		step->first = (int64_t)below(random, 2000) - 1000;

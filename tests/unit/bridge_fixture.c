@@ -1,5 +1,6 @@
 /* See bridge_fixture.h. */
 #include "bridge_fixture.h"
+#include "kv/growth.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -118,7 +119,8 @@ static bool store_refuses(const struct fixture *fixture, const struct kv_frame_i
 {
 	struct kv_command command;
 	return fixture->store_full && kv_command_decode(item->body, item->size, &command) == KV_DECODE_OK &&
-	       kv_store_would_grow(fixture->store, &command);
+	       !kv_store_has_applied(fixture->store, &command) &&
+	       kv_command_growth(fixture->store, &command, NULL, 0).enlarges;
 }
 
 static void take_command(struct fixture *fixture, struct fake_member *member, const struct kv_frame_item *item)

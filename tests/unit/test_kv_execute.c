@@ -1,6 +1,7 @@
 /*
  * What each step of a transaction does to the store (kv/execute.c), as clients of Redis and of the line protocol rely on it.
  */
+#include "kv/growth.h"
 #include "tests/unit/kv_steps.h"
 
 #include <xxhash.h>
@@ -417,7 +418,7 @@ static void a_key_that_is_moved_and_written_again_adds_to_the_store(void **state
 
 		command.value = bytes;
 		command.value_size = (uint32_t)size;
-		assert_int_equal(kv_store_would_grow(bench.store, &command), n == 3);
+		assert_int_equal(kv_command_growth(bench.store, &command, NULL, 0).enlarges, n == 3);
 		free(bytes);
 	}
 	bench_free(&bench);

@@ -1,0 +1,126 @@
+/* See admission.h. */
+#include "admission.h"
+
+#include "daemon/base/hash.h"
+
+/* A twentieth of store_max, and at most the size of two largest values. */
+#define MARGIN_PARTS 20U
+#define MARGIN_MAX (2 * (uint64_t)KV_VALUE_SIZE_MAX)
+
+static struct kv_amount sum(struct kv_amount a, struct kv_amount b)
+{
+	return (struct kv_amount){.keys = a.keys + b.keys, .bytes = a.bytes + b.bytes, .memory = a.memory + b.memory};
+}
+
+static bool is_nothing(const struct kv_growth *growth)
+{
+	return growth->most.memory == 0 && !growth->moves;
+}
+
+/* An amount that is above its limit already stops only what adds to it. */
+static bool fits(const struct admission_limit *limit, struct kv_amount reserved, struct kv_amount added)
+{
+	struct kv_amount total = sum(sum(limit->used, reserved), added);
+
+	return (added.keys == 0 || total.keys <= limit->max.keys) &&
+	       (added.bytes == 0 || total.bytes <= limit->max.bytes) &&
+	       (added.memory == 0 || total.memory <= limit->max.memory);
+}
+
+void admission_update(struct admission *admission, uint64_t term, uint64_t last_index, uint64_t applied)
+{
+	if (term != admission->term)
+		*admission = (struct admission){.term = term, .inherited = last_index};
+	if (applied >= admission->inherited)
+		admission->inherited = 0;
+	if (applied < admission->older_until)
+		return;
+	admission->older = applied < last_index ? admission->newer : (struct kv_growth){.moves = false};
+	admission->older_until = last_index;
+	admission->newer = (struct kv_growth){.moves = false};
+}
+
+static enum admission_verdict let_wait(struct admission *admission, const struct kv_command *command, uint64_t now_us)
+{
+	const uint64_t request[] = {command->session, command->sequence};
+	uint64_t hash = hash_bytes(request, sizeof request);
+	uint64_t *slot = &admission->waited[hash % ADMISSION_WAITED_SLOTS];
+
+	if (*slot == hash) {
+		admission->priority_session = command->session;
+		admission->priority_until_us = now_us + ADMISSION_PRIORITY_US;
+	}
+	*slot = hash;
+	return ADMISSION_WAIT;
+}
+
+static bool is_too_large(const struct admission_limit *limit, const struct kv_growth *growth)
+{
+	return (limit->full && growth->enlarges) || !fits(limit, (struct kv_amount){.keys = 0}, growth->most);
+}
+
+bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
+			    const struct kv_command *command)
+{
+	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
+
+	return is_too_large(limit, &now) && !kv_store_has_applied(store, command);
+}
+
+/* The reservation of a write is `any`, its growth in any state. */
+static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit,
+				    const struct kv_store *store, const struct kv_command *command,
+				    const struct kv_growth *any)
+{
+	const struct kv_growth reserved = {.most = sum(admission->older.most, admission->newer.most),
+					   .moves = admission->older.moves || admission->newer.moves};
+	bool reservation_fits = fits(limit, reserved.most, any->most);
+
+	if ((reservation_fits && !limit->full) || kv_store_has_applied(store, command))
+		return ADMISSION_ACCEPT;
+	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
+	if (is_too_large(limit, &now))
+		return ADMISSION_FULL;
+	if (reservation_fits || is_nothing(&reserved))
+		return ADMISSION_ACCEPT;
+	/* A write in flight may make a key smaller, and this write larger again. Its reservation keeps that room from others. But after a move
+	 * the value is still there, under another name. */
+	return now.most.memory == 0 && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
+}
+
+enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,
+				       const struct kv_store *store, const struct kv_command *command, uint64_t now_us)
+{
+	struct kv_growth any = kv_command_growth(NULL, command, limit->prefix, limit->prefix_size);
+
+	if (is_nothing(&any))
+		return ADMISSION_ACCEPT;
+	if (admission->inherited != 0 ||
+	    (now_us < admission->priority_until_us && command->session != admission->priority_session))
+		return ADMISSION_WAIT;
+	enum admission_verdict verdict = judge(admission, limit, store, command, &any);
+	if (verdict == ADMISSION_WAIT)
+		return let_wait(admission, command, now_us);
+	admission->priority_until_us = 0;
+	if (verdict == ADMISSION_ACCEPT) {
+		admission->newer.most = sum(admission->newer.most, any.most);
+		admission->newer.moves |= any.moves;
+	}
+	return verdict;
+}
+
+uint64_t admission_full_from(uint64_t store_max)
+{
+	return store_max - (store_max / MARGIN_PARTS < MARGIN_MAX ? store_max / MARGIN_PARTS : MARGIN_MAX);
+}
+
+struct admission_limit admission_store_limit(const struct kv_store *store, uint64_t store_max)
+{
+	uint64_t memory = kv_store_memory(store);
+
+	return (struct admission_limit){
+		.used = {.memory = memory},
+		.max = {.keys = ADMISSION_UNLIMITED, .bytes = ADMISSION_UNLIMITED, .memory = store_max},
+		.full = memory >= admission_full_from(store_max),
+	};
+}
