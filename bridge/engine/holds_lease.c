@@ -39,13 +39,14 @@ bool holds_lease_is_former(const struct holds *holds, uint64_t lease)
 	return false;
 }
 
-static void leave_lease(struct holds *holds, uint64_t now_ms)
+/* The lease ends `lasts_ms` after the members hear of this. */
+static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
 {
 	for (unsigned k = HOLDS_FORMER_MAX - 1; k > 0; k--)
 		holds->former[k] = holds->former[k - 1];
 	holds->former[0] = holds->lease;
 	/* If there is no room for this, the lease ends by itself: nobody renews it. */
-	(void)hand_over(holds, WRITE_END, holds->lease, 0, now_ms);
+	(void)hand_over(holds, WRITE_END, holds->lease, lasts_ms, now_ms);
 	holds->lease = 0;
 	holds->next_ms = now_ms;
 }
@@ -53,7 +54,7 @@ static void leave_lease(struct holds *holds, uint64_t now_ms)
 void holds_lease_lose(struct holds *holds, const struct line_problem *why, uint64_t now_ms)
 {
 	raft_assert(holds->lease != 0);
-	leave_lease(holds, now_ms);
+	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS, now_ms); /* clients need time to stop their work */
 	holds_lose_all(holds, why);
 }
 
@@ -66,7 +67,7 @@ static void renew_former(struct holds *holds, uint64_t now_ms)
 static void renew(struct holds *holds, uint64_t now_ms)
 {
 	if (TAILQ_EMPTY(&holds->keys)) {
-		leave_lease(holds, now_ms);
+		leave_lease(holds, 0, now_ms);
 		remember(holds, 0);
 		return;
 	}

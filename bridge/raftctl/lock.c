@@ -1,36 +1,32 @@
 /*
- * raftctl lock: runs a command while it holds a key, or holds the key until it is told to end.
+ * raftctl lock: runs a job (job.h) while it holds a key, or holds the key until it is told to end.
  *
- * It is a client of the bridge on this host, which removes the key when the connection ends (bridge/engine/holds.h). After a restart of the bridge,
- * raftctl asks for the key with the same value, and gets it with a new token. A command knows only its first token, so it ends then.
+ * It is a client of the bridge on this host, which removes the key when the connection ends (bridge/engine/holds.h). After a restart of the
+ * bridge, raftctl asks for the key with the same value, and gets it with a new token. A job knows only its first token, so it ends then.
  *
- * A bridge that hangs closes no connection and does not renew the key. Others can have the key seven seconds later: it lasts ten seconds, and is
- * renewed every three (bridge/engine/holds_internal.h). So raftctl asks the bridge all the time, and the command has ended before that.
+ * The key lasts ten seconds and is renewed every three. So after a read that finds the key, no other host gets it for seven seconds, whatever
+ * happens to the bridge or the network. raftctl reads the key all the time, and each answer moves the deadlines of the job.
  */
 #include "raftctl.h"
 #include "connection.h"
-#include "links.h"
+#include "job.h"
 
+#include "bridge/clock.h"
 #include "bridge/common/line.h"
 
 #include <errno.h>
 #include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/signalfd.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#define WAIT_LONG "1h"	   /* then it asks again */
-#define COME_BACK_MS 5000u /* to a bridge that restarts: the key is there for ten seconds at most */
-#define PING_MS 500u	   /* from one question to the bridge to the next */
-#define SILENT_MS 3000u	   /* a bridge hangs that has not answered for this long. A busy one may need a while */
-#define HUNG_MS 5000u	   /* after the question without an answer, the command has ended */
+#define WAIT_LONG "1h" /* of one request for the key */
+#define READ_EVERY_MS 500u
+#define TERM_AFTER_MS 5000u /* from the last read that found the key to the job's SIGTERM */
+#define KILL_AFTER_MS 6500u /* from that read to SIGKILL */
 #define VALUE_SIZE 320u
-#define STILL_RUNS (-1) /* in place of an exit status */
 
 struct lock {
 	const struct ctl *ctl;
@@ -38,11 +34,12 @@ struct lock {
 	const char *value;
 	struct connection connection;
 	uint64_t token;
-	uint64_t asked_ms;    /* when the last ping was sent */
-	bool asked;	      /* it has no answer */
-	pid_t child;	      /* 0: none */
-	void (*on_pipe)(int); /* what SIGPIPE did before this program ignored it: the command has it again */
-	int signals;	      /* signalfd */
+	uint64_t confirmed_ms; /* when the last read that found the key was sent */
+	uint64_t read_ms;      /* when the last read was sent */
+	bool read_in_flight;
+	bool token_ended; /* the bridge has restarted, and the job was told to end */
+	struct job job;
+	int signals; /* signalfd */
 	char own_value[VALUE_SIZE];
 };
 
@@ -113,18 +110,47 @@ static int take(struct lock *lock)
 	return CTL_OK;
 }
 
+/* Keeping the key -------------------------------------------------------------------------------------- */
+
+static struct job_deadlines deadlines_of(const struct lock *lock)
+{
+	return (struct job_deadlines){.term_ms = lock->token_ended ? 0 : lock->confirmed_ms + TERM_AFTER_MS,
+				      .kill_ms = lock->confirmed_ms + KILL_AFTER_MS};
+}
+
+static void confirm(struct lock *lock, uint64_t sent_ms)
+{
+	lock->confirmed_ms = sent_ms;
+	job_set_deadlines(&lock->job, deadlines_of(lock));
+}
+
+static int ms_until(uint64_t end_ms)
+{
+	uint64_t now_ms = clock_boot_ms();
+	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
+}
+
+static void send_read(struct lock *lock)
+{
+	lock->read_in_flight = true;
+	lock->read_ms = clock_boot_ms();
+	if (connection_begin(&lock->connection, "get") && connection_add(&lock->connection, lock->key))
+		(void)connection_send(&lock->connection); /* reading reports a closed connection */
+}
+
 /* The bridge has closed the connection without a word: it ends or restarts. The key stays for a while, and its revision says whether somebody
  * else had it meanwhile. */
-static bool take_again(struct lock *lock)
+static bool take_again(struct lock *lock, uint64_t end_ms)
 {
 	char *answer = NULL;
-	uint64_t now_ms, end_ms = ctl_now_ms() + COME_BACK_MS;
-	lock->asked = false;
-	for (; (now_ms = ctl_now_ms()) < end_ms; connection_pause()) {
+	lock->read_in_flight = false;
+	for (; ms_until(end_ms) > 0; connection_pause()) {
 		connection_close(&lock->connection);
 		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 			continue;
-		connection_limit(&lock->connection, end_ms - now_ms); /* without a majority the bridge answers late */
+		/* Without a majority the bridge answers late. */
+		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
+		uint64_t sent_ms = clock_boot_ms();
 		if (!ask(lock, "get", NULL, &answer))
 			continue;
 		if (begins(answer, "NOT_FOUND") ||
@@ -132,151 +158,61 @@ static bool take_again(struct lock *lock)
 			return false;
 		if (begins(answer, "VALUE ") && try(lock, NULL, &answer) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
+			job_guard(&lock->job, lock->connection.fd);
+			confirm(lock, sent_ms);
 			return true;
 		}
 	}
 	return false;
 }
 
-/* Does the bridge still answer? ------------------------------------------------------------------------ */
-
-/* How long the next ping, or the answer to the last one, may take from now on. */
-static uint32_t patience_ms(const struct lock *lock)
-{
-	uint64_t now_ms = ctl_now_ms(), end_ms = lock->asked_ms + (lock->asked ? SILENT_MS : PING_MS);
-	return end_ms > now_ms ? (uint32_t)(end_ms - now_ms) : 0;
-}
-
-/* The time is over. False: the bridge hangs. */
-static bool ping(struct lock *lock)
-{
-	if (lock->asked)
-		return false;
-	lock->asked = true;
-	lock->asked_ms = ctl_now_ms();
-	if (connection_begin(&lock->connection, "ping"))
-		(void)connection_send(&lock->connection); /* reading reports a closed connection */
-	return true;
-}
-
-/* The command ------------------------------------------------------------------------------------------ */
-
-static bool start(struct lock *lock, const sigset_t *before)
-{
-	char token[32];
-	pid_t parent = getpid();
-	(void)snprintf(token, sizeof token, "%llu", (unsigned long long)lock->token);
-	lock->child = fork();
-	if (lock->child != 0)
-		return lock->child > 0;
-	(void)sigprocmask(SIG_SETMASK, before, NULL);
-	(void)signal(SIGPIPE, lock->on_pipe);
-	(void)prctl(PR_SET_PDEATHSIG, SIGTERM); /* the key is released when this program is killed */
-	if (getppid() != parent)
-		_exit(CTL_FAILED); /* it was killed before that */
-	if (setenv("RAFT_LOCK_KEY", lock->key, 1) == 0 && setenv("RAFT_LOCK_TOKEN", token, 1) == 0)
-		(void)execvp(lock->ctl->arguments[1], lock->ctl->arguments + 1);
-	(void)ctl_fail(CTL_FAILED, "cannot run %s: %s", lock->ctl->arguments[1], strerror(errno));
-	_exit(errno == ENOENT ? 127 : 126);
-}
-
-static int status_of(int status)
-{
-	return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
-}
-
-/* A signal for this process or its command. True: it is over, with this exit status. */
-static bool take_signal(const struct lock *lock, int *ret_code)
-{
-	struct signalfd_siginfo info;
-	int status;
-	if (read(lock->signals, &info, sizeof info) != (ssize_t)sizeof info)
-		return false;
-	if (info.ssi_signo == SIGCHLD) {
-		if (lock->child == 0 || waitpid(lock->child, &status, WNOHANG) != lock->child)
-			return false;
-		*ret_code = status_of(status);
-		return true;
-	}
-	*ret_code = CTL_OK;
-	if (lock->child == 0)
-		return true;
-	if (info.ssi_code != SI_KERNEL) /* a terminal has sent it to the command, too */
-		(void)kill(lock->child, (int)info.ssi_signo);
-	return false;
-}
-
-/* The exit status of a command that was told to end, never 0. STILL_RUNS after this time. */
-static int await_end(const struct lock *lock, uint32_t ms)
-{
-	struct pollfd signals = {.fd = lock->signals, .events = POLLIN};
-	uint64_t now_ms, end_ms = ctl_now_ms() + ms;
-	int code;
-	while ((now_ms = ctl_now_ms()) <= end_ms && poll(&signals, 1, (int)(end_ms - now_ms)) > 0)
-		if (take_signal(lock, &code))
-			return code != CTL_OK ? code : CTL_FAILED;
-	return STILL_RUNS;
-}
-
-static int kill_command(const struct lock *lock)
-{
-	(void)kill(lock->child, SIGKILL);
-	(void)waitpid(lock->child, NULL, 0);
-	return 128 + SIGKILL;
-}
-
-/* The key is lost: the command gets this time to end, and is killed then. */
-static int end_command(const struct lock *lock, uint32_t ms)
-{
-	if (lock->child == 0)
-		return CTL_FAILED;
-	(void)kill(lock->child, SIGTERM);
-	int code = await_end(lock, ms);
-	return code != STILL_RUNS ? code : kill_command(lock);
-}
-
-static int give_up(const struct lock *lock)
-{
-	return end_command(lock, lock->ctl->options.timeout_ms);
-}
-
-/* The connection stays open until the command has ended: a bridge that goes on would release the key when it is closed. */
-static int give_up_in_time(const struct lock *lock)
-{
-	uint64_t now_ms = ctl_now_ms(), end_ms = lock->asked_ms + HUNG_MS;
-	uint32_t ms = end_ms > now_ms ? (uint32_t)(end_ms - now_ms) : 0, timeout_ms = lock->ctl->options.timeout_ms;
-	(void)ctl_fail(CTL_FAILED, "lost %s: the bridge of this host does not answer", lock->key);
-	return end_command(lock, ms < timeout_ms ? ms : timeout_ms);
-}
-
 /* Waits for the answer: others can have the key before this process ends. */
 static void release(struct lock *lock)
 {
 	char *line;
-	connection_limit(&lock->connection, lock->ctl->options.timeout_ms); /* it may hang */
-	if (ask(lock, "release --", NULL, &line) && lock->asked)
-		(void)connection_read(&lock->connection, &line); /* the first one was for the ping */
+	connection_limit(&lock->connection, lock->ctl->options.timeout_ms); /* the bridge may hang */
+	if (ask(lock, "release --", NULL, &line) && lock->read_in_flight)
+		(void)connection_read(&lock->connection, &line); /* the first answer was that of the read */
 }
 
-/* The bridge restarts. The command's token is valid until the key is taken again. So the command can still write while it ends, and the key is
- * taken again after that. A command that needs longer than the key stays loses its token, but nobody else gets the key. */
-static int end_with_token(struct lock *lock)
+/* Ends the job. The connection stays open meanwhile: a bridge that goes on would release the key when it is closed. */
+static int give_up(struct lock *lock, const char *why)
 {
-	uint32_t all_ms = lock->ctl->options.timeout_ms, first_ms = all_ms < COME_BACK_MS ? all_ms : COME_BACK_MS;
+	uint64_t kill_ms = clock_boot_ms() + KILL_AFTER_MS - TERM_AFTER_MS, latest_ms = deadlines_of(lock).kill_ms;
+	int code = CTL_FAILED;
+	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = kill_ms < latest_ms ? kill_ms : latest_ms});
+	(void)ctl_fail(CTL_FAILED, "lost %s: %s", lock->key, why);
+	(void)job_reap(&lock->job, true, &code);
+	return code != CTL_OK ? code : CTL_FAILED;
+}
+
+/* A signal for this process or its job. True: it is over, with this exit status. */
+static bool take_signal(struct lock *lock, int *ret_code)
+{
+	struct signalfd_siginfo info;
+	if (read(lock->signals, &info, sizeof info) != (ssize_t)sizeof info)
+		return false;
+	if (info.ssi_signo == SIGCHLD)
+		return job_reap(&lock->job, false, ret_code);
+	*ret_code = CTL_OK;
+	if (info.ssi_code != SI_KERNEL) /* a terminal has sent it to the command, too */
+		job_signal_command(&lock->job, (int)info.ssi_signo);
+	return lock->job.keeper == 0;
+}
+
+/* The bridge restarts. The job's token is valid until the key is taken again, so the job gets some time to write while it ends.
+ * True: it has ended, with this exit status. */
+static bool end_with_token(struct lock *lock, int *ret_code)
+{
+	struct pollfd signals = {.fd = lock->signals, .events = POLLIN};
+	lock->token_ended = true;
+	job_set_deadlines(&lock->job, deadlines_of(lock));
 	(void)ctl_fail(CTL_OK, "the token of %s ends, because the bridge of this host has stopped: ending the command",
 		       lock->key);
-	(void)kill(lock->child, SIGTERM);
-	int code = await_end(lock, first_ms);
-	if (code == STILL_RUNS && first_ms == all_ms)
-		code = kill_command(lock);
-	bool held = take_again(lock);
-	if (code == STILL_RUNS)
-		code = await_end(lock, all_ms - first_ms);
-	if (code == STILL_RUNS)
-		code = kill_command(lock);
-	if (held)
-		release(lock);
-	return code;
+	while (poll(&signals, 1, ms_until(lock->confirmed_ms + TERM_AFTER_MS)) > 0)
+		if (take_signal(lock, ret_code))
+			return true;
+	return false;
 }
 
 static void print_token(const struct lock *lock)
@@ -285,42 +221,66 @@ static void print_token(const struct lock *lock)
 	(void)fflush(stdout);
 }
 
-/* Until the command has ended, this process is to end, or the key is lost. */
+/* True: the key is held again. False: it is over, with this exit status. */
+static bool outlive_bridge(struct lock *lock, int *ret_code)
+{
+	bool has_job = lock->job.keeper != 0;
+	bool job_ended = has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
+	bool held = take_again(lock, lock->confirmed_ms + (lock->token_ended ? KILL_AFTER_MS : TERM_AFTER_MS));
+	if (job_ended && held)
+		release(lock);
+	else if (!job_ended && !held)
+		*ret_code = give_up(lock, "the bridge has ended, and did not give the key back");
+	else if (!has_job)
+		print_token(lock);
+	return held && !job_ended;
+}
+
+/* Until the job has ended, this process is to end, or the key is lost. */
 static int stay(struct lock *lock)
 {
 	for (;;) {
 		struct pollfd polls[] = {{.fd = lock->signals, .events = POLLIN},
 					 {.fd = lock->connection.fd, .events = POLLIN}};
+		uint64_t lost_ms = lock->confirmed_ms + TERM_AFTER_MS;
 		char *line = NULL;
-		int code, n = poll(polls, 2, (int)patience_ms(lock));
-		if (n < 0)
-			continue;
-		if (n == 0 && !ping(lock))
-			return give_up_in_time(lock);
+		int code = CTL_FAILED;
+		if (!lock->read_in_flight && ms_until(lock->read_ms + READ_EVERY_MS) == 0)
+			send_read(lock);
+		(void)poll(polls, 2, ms_until(lock->read_in_flight ? lost_ms : lock->read_ms + READ_EVERY_MS));
+		if (ms_until(lost_ms) == 0)
+			return give_up(lock, "the bridge of this host does not answer, or reaches no majority");
 		if (polls[0].revents != 0 && take_signal(lock, &code)) {
 			release(lock);
 			return code;
 		}
 		if (polls[1].revents == 0)
 			continue;
-		if (connection_read(&lock->connection, &line)) {
-			if (strcmp(line, "PONG") == 0) {
-				lock->asked = false;
+		if (!connection_read(&lock->connection, &line)) {
+			if (outlive_bridge(lock, &code))
 				continue;
-			}
-			(void)ctl_fail(CTL_FAILED, "lost %s: %s", lock->key, line);
-			return give_up(lock);
+			return code;
 		}
-		if (lock->child != 0 && !lock->ctl->options.keep_running)
-			return end_with_token(lock);
-		if (!take_again(lock)) {
-			(void)ctl_fail(CTL_FAILED, "lost %s: the bridge has ended, and did not give the key back",
-				       lock->key);
-			return give_up(lock);
-		}
-		if (lock->child == 0)
-			print_token(lock);
+		if (begins(line, "ERR lost "))
+			return give_up(lock, line);
+		if (begins(line, "VALUE ") && strtoull(line + 6, NULL, 10) == lock->token)
+			confirm(lock, lock->read_ms);
+		lock->read_in_flight = false;
 	}
+}
+
+static bool start_job(struct lock *lock, const sigset_t *signal_mask, void (*on_pipe)(int))
+{
+	char token[32];
+	const struct job_options options = {.command = lock->ctl->arguments + 1,
+					    .signal_mask = signal_mask,
+					    .on_pipe = on_pipe,
+					    .grace_ms = lock->ctl->options.timeout_ms,
+					    .deadlines = deadlines_of(lock),
+					    .guarded_fd = lock->connection.fd};
+	(void)snprintf(token, sizeof token, "%llu", (unsigned long long)lock->token);
+	return setenv("RAFT_LOCK_KEY", lock->key, 1) == 0 && setenv("RAFT_LOCK_VALUE", lock->value, 1) == 0 &&
+	       setenv("RAFT_LOCK_TOKEN", token, 1) == 0 && job_start(&lock->job, &options);
 }
 
 /* "host:pid" */
@@ -340,9 +300,10 @@ int ctl_lock(struct ctl *ctl)
 	if (code != CTL_OK)
 		return code;
 	lock.value = ctl->options.value != NULL ? ctl->options.value : default_value(&lock);
-	lock.on_pipe = signal(SIGPIPE, SIG_IGN);
+	void (*on_pipe)(int) = signal(SIGPIPE, SIG_IGN);
 	code = take(&lock);
 	if (code == CTL_OK) {
+		lock.confirmed_ms = lock.read_ms = clock_boot_ms();
 		(void)sigemptyset(&signals);
 		(void)sigaddset(&signals, SIGCHLD);
 		(void)sigaddset(&signals, SIGTERM);
@@ -352,7 +313,7 @@ int ctl_lock(struct ctl *ctl)
 		lock.signals = signalfd(-1, &signals, SFD_CLOEXEC);
 		if (ctl->n_arguments == 1)
 			print_token(&lock);
-		if (lock.signals < 0 || (ctl->n_arguments > 1 && !start(&lock, &before)))
+		if (lock.signals < 0 || (ctl->n_arguments > 1 && !start_job(&lock, &before, on_pipe)))
 			code = ctl_fail(CTL_FAILED, "cannot run a command: %s", strerror(errno));
 		else
 			code = stay(&lock);

@@ -46,6 +46,10 @@ class Host(Machine):
         in_network(self.switch.pid, f"ip link set p{self.k} master br0 up")
         in_network(self.pid, f"ip address add {self.address}/16 dev eth0; ip link set eth0 up")
 
+    def set_link(self, state):
+        """The state "down" cuts the host off, "up" connects it again."""
+        in_network(self.switch.pid, f"ip link set p{self.k} {state}")
+
     def write_config(self, text):
         self.path("/etc/raft/raft.conf").write_text(text, encoding="utf-8")
 

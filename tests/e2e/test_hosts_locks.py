@@ -1,5 +1,5 @@
-"""The sample units of /usr/share/doc/raft-kv/examples on three hosts with a systemd of their own: a job that runs on one host at a time, and
-a service that is registered while it runs."""
+"""The sample units of /usr/share/doc/raft-kv/examples on three hosts with a systemd of their own: a job that runs on one host at a time, one
+that runs once a day, and a service that is registered while it runs."""
 
 from cluster import wait_for
 from test_hosts import healthy, on_each, shows_journals
@@ -97,3 +97,36 @@ def test_a_service_is_registered_while_it_runs(_env):
     host.plug()
     host.systemctl("disable", "web-registration")
     healthy()
+
+
+@shows_journals
+def test_a_job_has_ended_when_its_host_is_cut_off(_env):
+    """The host of scheduler.service loses its network. Its job ignores SIGTERM, and still has ended before another host runs it."""
+    hosts = healthy()
+    for host in hosts:
+        host.path("/usr/local/bin/scheduler").write_text("#!/bin/sh\ntrap '' TERM\nsleep infinity\n", encoding="ascii")
+        host.run("chmod", "+x", "/usr/local/bin/scheduler")
+        install_unit(host, "scheduler.service")
+    on_each(hosts, lambda host: host.systemctl("start", "scheduler"))
+    first = wait_job(hosts)
+    first.set_link("down")
+    wait_job(hosts, other_than=first)
+    first.set_link("up")
+    on_each(hosts, lambda host: host.systemctl("stop", "scheduler"))
+    healthy()
+
+
+@shows_journals
+def test_a_job_runs_once_a_day(_env):
+    """nightly-report.service and its timer, installed as raftctl(1) says: all hosts start the service, and one runs the job."""
+    hosts = healthy()
+    for host in hosts:
+        host.path("/usr/local/bin/report").write_text("#!/bin/sh\nexec raftctl put report/$(uname -n) done\n", encoding="ascii")
+        host.run("chmod", "+x", "/usr/local/bin/report")
+        host.run("cp", f"{EXAMPLES}/once-a-day", "/usr/local/bin/")
+        install_unit(host, "nightly-report.service")
+        install_unit(host, "nightly-report.timer")
+        host.systemctl("enable", "--now", "nightly-report.timer")
+    on_each(hosts, lambda host: host.systemctl("start", "--wait", "nightly-report.service"))
+    assert sum(get(hosts[0], f"report/{host.name}") is not None for host in hosts) == 1
+    on_each(hosts, lambda host: host.systemctl("disable", "--now", "nightly-report.timer"))

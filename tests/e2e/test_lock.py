@@ -7,7 +7,18 @@ import signal
 import subprocess
 import sys
 
-from cluster import Cluster, wait_for, words_ok
+from cluster import Cluster, slow, wait_for, words_ok
+
+ONCE_A_DAY = pathlib.Path(__file__).resolve().parents[2] / "packaging/examples/locks/once-a-day"
+# A shell that ends on SIGTERM, a program below it, and one that has left its session and its parent. Both programs ignore SIGTERM.
+STUBBORN_JOB = '''
+exec >/dev/null 2>&1
+program='trap "" TERM; echo $$ >>"$0"; while [ -e "$0" ]; do sleep 0.1; done'
+setsid -f sh -c "$program" "$0"
+sh -c "$program" "$0" &
+while [ ! -e "$0.end" ] && [ -e "$0" ]; do sleep 0.1; done
+'''
+LOOK_FOR_JOB = 'for pid in $(cat "$0"); do [ ! -e /proc/$pid ] || echo "$pid runs"; done; echo alone'
 
 
 class Locks:
@@ -33,8 +44,23 @@ class Locks:
         self.client.close()
         return self.cluster.__exit__(*error)
 
-    def start(self, *arguments):
-        command = self.cluster.raftctl_command("lock", *arguments)
+    def other_host(self, name="other"):
+        """The configuration of a host with a bridge of its own."""
+        _, path = self.cluster.add_bridge(name)
+        config = pathlib.Path(self.cluster.dir, f"{name}-host.conf")
+        config.write_text(pathlib.Path(self.cluster.config).read_text(encoding="ascii").replace(self.cluster.socket, path), encoding="ascii")
+        return config
+
+    def start_stubborn(self, key, there, *options):
+        """(raftctl with STUBBORN_JOB, one that waits for the key on the other host and looks for that job, the file with its pids)"""
+        pids = pathlib.Path(self.cluster.dir, f"{key}.pids")
+        pids.touch()
+        holder = self.start(*options, key, "--", "sh", "-c", STUBBORN_JOB, pids)
+        wait_for(lambda: len(pids.read_text().split()) == 2, 20, "the job to run")
+        return holder, self.start(key, "--", "sh", "-c", LOOK_FOR_JOB, pids, config=there), pids
+
+    def start(self, *arguments, config=None):
+        command = self.cluster.raftctl_command("lock", *arguments, config=config)
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.running.append(process)
         return process
@@ -62,8 +88,8 @@ def test_a_command_runs_while_its_host_holds_the_key(env):
     with Locks(env) as locks:
         token = locks.client.ask("get", b"job")
         assert token == [b"NOT_FOUND"]
-        code, out, error = locks.run("job", "--value", "me", "--", "sh", "-c", "echo $RAFT_LOCK_KEY $RAFT_LOCK_TOKEN; exit 7")
-        assert code == 7 and error == "" and out.split()[0] == "job" and int(out.split()[1]) > 0, (code, out, error)
+        code, out, error = locks.run("job", "--value", "me", "--", "sh", "-c", "echo $RAFT_LOCK_KEY $RAFT_LOCK_TOKEN $RAFT_LOCK_VALUE; exit 7")
+        assert code == 7 and error == "" and out.split()[::2] == ["job", "me"] and int(out.split()[1]) > 0, (code, out, error)
         assert locks.client.ask("get", b"job") == [b"NOT_FOUND"]
         assert locks.run("job", "--", "sh", "-c", "yes | head -n 1") == (0, "y\n", ""), "the command has other signals than without raftctl"
         assert locks.run("job", "no-such-command")[0] == 127
@@ -174,7 +200,7 @@ def test_a_terminal_interrupts_the_command_once(env):
 
 
 def test_a_command_does_not_outlive_raftctl(env):
-    """The key is free as soon as raftctl is killed, so its command gets SIGTERM."""
+    """When raftctl is killed, its command gets SIGTERM, and the key is released."""
     with Locks(env) as locks:
         ready, ended = (pathlib.Path(locks.cluster.dir, name) for name in ("ready", "ended"))
         process = locks.start("job", "--", "sh", "-c", f"exec >&- 2>&-; trap ': >{ended}; exit' TERM; : >{ready}; while :; do sleep 0.1; done")
@@ -245,9 +271,7 @@ def test_a_command_has_ended_before_another_host_gets_the_key(env):
     """A bridge that hangs closes no connection and renews nothing. The command on its host ends in time, whether it wants to or not."""
     with Locks(env) as locks:
         cluster = locks.cluster
-        _, path = cluster.add_bridge("other")
-        config = pathlib.Path(cluster.dir, "other-host.conf")
-        config.write_text(pathlib.Path(cluster.config).read_text(encoding="ascii").replace(cluster.socket, path), encoding="ascii")
+        config = locks.other_host()
         here, there = [], []
         for trap in ("exit 3", ""):
             key = f"job-{len(here)}"
@@ -264,3 +288,98 @@ def test_a_command_has_ended_before_another_host_gets_the_key(env):
         for process, status in zip(here, (3, 128 + 9)):
             _, error = process.communicate(timeout=60)
             assert process.returncode == status and "does not answer" in error, (process.returncode, error)
+
+
+def expect_alone(successor):
+    assert successor.communicate(timeout=60)[0] == "alone\n", "the jobs of two hosts ran at the same time"
+
+
+def test_the_whole_job_ends_before_the_key_is_released(env):
+    """Processes that the command leaves behind end first: when the command ends, and when one of raftctl's two processes is killed."""
+    with Locks(env) as locks:
+        there = locks.other_host()
+        holder, successor, pids = locks.start_stubborn("ends", there, "--timeout", "500")
+        pathlib.Path(f"{pids}.end").touch()
+        expect_alone(successor)
+        assert holder.wait(20) == 0
+        holder, successor, _ = locks.start_stubborn("keeper", there)
+        os.kill(int(pathlib.Path(f"/proc/{holder.pid}/task/{holder.pid}/children").read_text(encoding="ascii")), signal.SIGKILL)
+        expect_alone(successor)
+        assert holder.wait(20) == 128 + 9
+        holder, successor, _ = locks.start_stubborn("killed", there, "--timeout", "1000", "--keep-running")
+        token = locks.client.ask("get", b"killed")[1]
+        locks.restart_bridge()
+        wait_for(lambda: locks.client.ask("get", b"killed")[1] != token, 20, "the key to be held again")
+        wait_for(lambda: int(locks.client.ask("put", b"later", b"")[1]) > int(token) + 50, 20, "raftctl to have the answer, too")
+        holder.kill()
+        expect_alone(successor)
+
+
+@slow
+def test_the_whole_job_ends_before_its_lease(env):
+    """A job that ignores SIGTERM for a minute has ended when another host gets the key: its bridge hangs, or is killed."""
+    for harm in ("pause", "kill"):
+        with Locks(env) as locks:
+            there = locks.other_host()
+            jobs = [locks.start_stubborn(f"job{len(more)}", there, "--timeout", "60000", *more) for more in ([], ["--keep-running"])]
+            getattr(locks.cluster.bridge, harm)()
+            for holder, successor, _ in jobs:
+                expect_alone(successor)
+                assert holder.wait(20) == 128 + 15
+
+
+class Night:
+    """Hosts that all start once-a-day, and start it again after a failure as its unit does."""
+
+    def __init__(self, locks):
+        self.locks, self.dir = locks, pathlib.Path(locks.cluster.dir)
+        self.paths = []
+        for number, config in enumerate((locks.cluster.config, locks.other_host("second"), locks.other_host("third"))):
+            folder = self.dir / f"bin{number}"
+            folder.mkdir()
+            (folder / "raftctl").write_text(f'#!/bin/sh\nexec {" ".join(locks.cluster.raftctl_command(config=str(config)))} "$@"\n')
+            (folder / "raftctl").chmod(0o755)
+            self.paths.append(f"{folder}:{os.environ['PATH']}")
+
+    def start(self, name, host):
+        job = f'echo began >>{name}; until [ -e {name}.may-end ]; do sleep 0.1; done; echo ended >>{name}'
+        again = f'until "$@" || [ ! -e {self.dir} ]; do sleep 0.1; done'
+        command = ["sh", "-c", again, "sh", ONCE_A_DAY, name, "sh", "-c", job]
+        self.locks.running.append(subprocess.Popen(command, cwd=self.dir, env=os.environ | {"PATH": self.paths[host]}, stderr=subprocess.DEVNULL))
+        return self.locks.running[-1]
+
+    def runs(self, name, harm):
+        """What the job wrote in a night in which `harm` happened while it ran on the first host. The third host comes when all is over."""
+        hosts = [self.start(name, 0)]
+        wait_for((self.dir / name).exists, 20, "the job to begin")
+        hosts.append(self.start(name, 1))
+        harm()
+        (self.dir / f"{name}.may-end").touch()
+        assert [host.wait(60) for host in hosts] == [0, 0]
+        assert self.start(name, 2).wait(60) == 0
+        return (self.dir / name).read_text().split()
+
+
+@slow
+def test_a_job_once_a_night(env):
+    """The sample once-a-day on three hosts: the job is completed once, although the leader dies, the bridge restarts or the majority is lost."""
+    with Locks(env) as locks:
+        cluster, night = locks.cluster, Night(locks)
+
+        def kill_leader():
+            leader = cluster.wait_leader()
+            cluster.members[leader].kill()
+            cluster.wait_leader()
+            cluster.members[leader].start()
+
+        def lose_majority():
+            holder = int(locks.client.ask("get", b"locks/outage")[2].split(b":")[1])
+            for k in cluster.ids[1:]:
+                cluster.members[k].pause()
+            wait_for(lambda: not os.path.exists(f"/proc/{holder}"), 30, "the job to be ended")
+            for k in cluster.ids[1:]:
+                cluster.members[k].resume()
+
+        assert night.runs("election", kill_leader) == ["began", "ended"]
+        assert night.runs("upgrade", locks.restart_bridge) == ["began", "ended"]
+        assert night.runs("outage", lose_majority) == ["began", "began", "ended"]

@@ -317,7 +317,11 @@ static void clients_are_told_before_the_lease_can_end(void **state)
 	world.now_ms += 1;
 	holds_turn(world.holds, world.now_ms);
 	assert_true(world.clients[0].lost);
-	settle(&world);
+	settle(&world); /* the members answer again: the client still has two seconds to stop its work */
+	world.bench.time_ms += 1000;
+	expire(&world.bench);
+	assert_string_equal(get(&world.bench, "k"), "v");
+	world.bench.time_ms += 1000;
 	expire(&world.bench);
 	assert_string_equal(get(&world.bench, "k"), "");
 	teardown(&world);
