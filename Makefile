@@ -169,8 +169,9 @@ $(OUT)/raft-linearizability: $(call obj,$(LINEARIZABILITY) tests/linearizability
 FAST_LINKER = $(eval FAST_LINKER := $$(if $$(shell command -v ld.gold),-fuse-ld=gold))$(FAST_LINKER)
 # In an archive, or every unit test would hold it.
 $(eval $(call archive,linearizability,$(LINEARIZABILITY)))
-# This one links the part of the simulator that it tests.
+# These link the part of the simulator, or of raftd, that they test.
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
+$(OUT)/tests/test_applications: $(call obj,daemon/applications.c daemon/admission.c)
 # These use sockets as raftd does.
 $(OUT)/tests/test_signals $(OUT)/tests/test_zmq_socket $(OUT)/tests/test_zmq_transport $(OUT)/tests/test_disk_posix: $(SIGNALS_OBJ)
 $(OUT)/tests/%: $(OUT)/obj/tests/unit/%.o $(call obj,$(UNIT_LIB)) $(call obj,$(BRIDGE_PURE)) $(LIBS) $(OUT)/liblinearizability.a

@@ -64,9 +64,10 @@ void server_watch_store(struct server *server)
 	static const uint64_t mib = 1024 * 1024;
 	uint64_t bytes = kv_store_memory(server->store);
 	const struct replicator_status *status = &server->status;
+	uint64_t term = status->role == RAFT_LEADER ? status->term : 0;
 
-	admission_update(&server->admission, status->role == RAFT_LEADER ? status->term : 0, status->last_index,
-			 status->applied);
+	admission_update(&server->admission, term, status->last_index, status->applied);
+	applications_update(&server->applications, term, status->last_index, status->applied);
 	if (!note_state(server, bytes))
 		return;
 	struct service_fields fields = server_log_fields(server);

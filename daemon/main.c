@@ -423,7 +423,8 @@ static int server_open_store(struct server *server)
 	server_set_store_max(server);
 	kv_pins_init(&server->pins);
 	server->base = event_base_new();
-	if (server->store != NULL && server->base != NULL && event_base_priority_init(server->base, n_priorities) == 0)
+	if (server->store != NULL && server->base != NULL && event_base_priority_init(server->base, n_priorities) == 0 &&
+	    applications_configure(&server->applications, server->config))
 		return 0;
 	wait_note(server->wait, "no-memory", "there is no memory");
 	return -ENOMEM;

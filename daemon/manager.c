@@ -227,10 +227,22 @@ static void note_mistake(void *arg, const char *line)
 	add_text(reload->text->text, sizeof reload->text->text, reload->text->text[0] != '\0' ? "\n" : "", line);
 }
 
+static bool is_socket(const char *name)
+{
+	return strncmp(name, "[socket ", strlen("[socket ")) == 0;
+}
+
+/* Members use a socket's name, prefix and quota. */
+static bool is_of_application(const char *name)
+{
+	const char *key = strchr(name, ']');
+	return is_socket(name) && (strcmp(key, "]") == 0 || strcmp(key, "] prefix") == 0 || strcmp(key, "] max") == 0);
+}
+
 /* Of raft-bridge, which reads them itself. */
 static bool is_for_bridge(const char *name)
 {
-	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || strncmp(name, "[socket ", strlen("[socket ")) == 0;
+	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !is_of_application(name));
 }
 
 /* Where the other members are, the log says. */
@@ -251,6 +263,7 @@ static void note_difference(void *arg, const char *name)
 	if (is_for_bridge(name) || (founded && !is_ours(reload->server, name)))
 		return;
 	now = !is_ours(reload->server, name); /* another member, before there is a cluster */
+	now |= is_of_application(name);
 	for (size_t k = 0; k < sizeof reloadable / sizeof reloadable[0]; k++)
 		now |= strcmp(name, reloadable[k]) == 0;
 	if (now)
@@ -280,6 +293,10 @@ static void take_over(struct server *server, const struct config *config)
 	server->config->snapshot_log_percent = config->snapshot_log_percent;
 	server->config->store_max = config->store_max;
 	server->config->feature_level_max = config->feature_level_max;
+	server->config->n_sockets = config->n_sockets;
+	memcpy(server->config->sockets, config->sockets, sizeof config->sockets);
+	if (!applications_configure(&server->applications, server->config))
+		service_log(3, "reload-failed", "the quotas stay as they were: out of memory");
 	server_set_store_max(server);
 	replicator_set_feature_level_max(server->replicator, config->feature_level_max);
 	service_set_level((int)config->log_level);

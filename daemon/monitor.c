@@ -257,6 +257,26 @@ static void render_requests(const struct view *view)
 			label_outcome(view, outcomes[k].answer, counters->reads);
 }
 
+static void render_applications(const struct view *view)
+{
+	const struct applications *applications = &view->server->applications;
+	struct kv_applications list;
+
+	applications_list(applications, view->server->store, metrics_now_us(), &list);
+	begin(view, METRICS_GAUGE, "raftkv_application_bytes", "Memory of the keys with the prefix of each socket.");
+	for (unsigned k = 0; k < list.n; k++)
+		labelled(view, "socket", list.rows[k].name, list.rows[k].bytes);
+	begin(view, METRICS_GAUGE, "raftkv_application_keys", "Keys with the prefix of each socket.");
+	for (unsigned k = 0; k < list.n; k++)
+		labelled(view, "socket", list.rows[k].name, list.rows[k].keys);
+	begin(view, METRICS_GAUGE, "raftkv_application_limit_bytes", "Limit of raftkv_application_bytes: max in raft.conf.");
+	for (unsigned k = 0; k < applications->n_quotas; k++)
+		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].limit.max.bytes);
+	begin(view, METRICS_COUNTER, "raftkv_application_refused_total", "Writes that did not fit the limit of a socket.");
+	for (unsigned k = 0; k < applications->n_quotas; k++)
+		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].refused);
+}
+
 static void render_timings(const struct view *view)
 {
 	begin(view, METRICS_HISTOGRAM, "raftkv_write_duration_seconds",
@@ -303,6 +323,7 @@ static void render(void *arg, struct metrics_text *text)
 	render_queues(&view);
 	render_syncs(&view);
 	render_requests(&view);
+	render_applications(&view);
 	render_timings(&view);
 	render_process(&view);
 }

@@ -46,11 +46,13 @@ bool server_write_state(void *arg, struct metrics_text *text)
 	struct replicator_metrics metrics;
 	struct replicator_membership membership;
 	struct page_member members[RAFT_MEMBERS_MAX];
+	struct kv_applications applications;
 	unsigned n = list_members(server, &membership, members);
 	struct page_state state = {.member = server->member->id,
 				   .cluster = server->config->cluster_name,
 				   .members = members,
 				   .n_members = n,
+				   .applications = &applications,
 				   .story = &server->story,
 				   .now_ms = metrics_now_us() / 1000u};
 	for (unsigned k = 0; k < n; k++) {
@@ -62,6 +64,7 @@ bool server_write_state(void *arg, struct metrics_text *text)
 		server_get_facts(server, &metrics, &members[k].status);
 		members[k].status.told = KV_FACTS;
 	}
+	applications_list(&server->applications, server->store, metrics_now_us(), &applications);
 	page_write(&state, text);
 	return true;
 }

@@ -5,6 +5,7 @@
 #include "server.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/hash.h"
 #include "daemon/metrics/process.h"
 #include "kv/admin.h"
 
@@ -37,6 +38,21 @@ void server_answer_status(struct server *server, struct client *client, uint64_t
 	uint8_t *data = clients_answer_data(&server->clients, client, id, (uint32_t)KV_STATUS_SIZE);
 	if (data != NULL)
 		kv_status_encode(data, &facts);
+}
+
+void server_answer_applications(struct server *server, struct client *client, const struct kv_frame_item *item)
+{
+	struct kv_applications list;
+	if (item->type == KV_REQUEST_USAGE) {
+		uint64_t bridge = hash_bytes(client->identity.bytes, client->identity.size);
+		bool taken = applications_take_report(&server->applications, bridge, item->body, item->size, metrics_now_us());
+		clients_answer_plain(&server->clients, client, item->id, taken ? KV_ANSWER_OK : KV_ANSWER_BAD_REQUEST, 0, false);
+		return;
+	}
+	applications_list(&server->applications, server->store, metrics_now_us(), &list);
+	uint8_t *data = clients_answer_data(&server->clients, client, item->id, list.n * KV_APPLICATION_SIZE);
+	if (data != NULL)
+		kv_applications_encode(data, &list);
 }
 
 /* The snapshot that a page is of: the one of the page before, or a new one. NULL: the client was told why not. */

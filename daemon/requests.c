@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 void server_answer_result(struct server *server, struct client *client, uint64_t id, int result, bool held)
 {
@@ -77,13 +78,31 @@ static uint64_t expect_size(struct server *server, struct client *client, const 
 	return size;
 }
 
+static void refuse_quota(struct server *server, struct frame_work *work, uint64_t id, const struct kv_command *command,
+			 const char *application)
+{
+	const struct kv_answer_body answer = {.answer = KV_ANSWER_DISK_FULL,
+					      .number = KV_FULL_STORE,
+					      .term = server->status.term,
+					      .data = (const uint8_t *)application,
+					      .size = (uint32_t)strlen(application)};
+	work->out_of_order |= command->session != 0;
+	clients_answer(&server->clients, work->client, id, &answer, false);
+}
+
 /* Only a leader refuses: a follower says who leads. True: the command was answered. */
 static bool refuse_as_leader(struct server *server, struct frame_work *work, uint64_t id,
 			     const struct kv_command *command, uint64_t returning)
 {
 	bool waits = (returning > 0 && returns_too_much(work, returning)) || (work->out_of_order && command->session != 0);
-	enum admission_verdict verdict = ADMISSION_WAIT;
-	if (!waits)
+	const char *application = NULL;
+	enum admission_verdict verdict =
+		applications_judge(&server->applications, server->store, command, waits, work->now_us, &application);
+	if (verdict == ADMISSION_FULL) {
+		refuse_quota(server, work, id, command, application);
+		return true;
+	}
+	if (verdict == ADMISSION_ACCEPT)
 		verdict = admission_judge(&server->admission, &work->store_limit, server->store, command, work->now_us);
 	else if (admission_is_too_large(&work->store_limit, server->store, command))
 		verdict = ADMISSION_FULL; /* or the client would need a round for each write of its pipeline */
@@ -141,6 +160,8 @@ static void take_page(struct server *server, struct frame_work *work, const stru
 		clients_answer_plain(&server->clients, work->client, item->id, KV_ANSWER_BUSY, 0, false);
 	else if (item->type == KV_REQUEST_STATUS)
 		server_answer_status(server, work->client, item->id);
+	else if (item->type == KV_REQUEST_USAGE || item->type == KV_REQUEST_APPLICATIONS)
+		server_answer_applications(server, work->client, item);
 	else if (item->type == KV_REQUEST_DUMP)
 		server_answer_dump(server, work->client, item);
 	else if (item->type == KV_REQUEST_BACKUP)
@@ -184,6 +205,8 @@ static void take_item(struct server *server, struct frame_work *work, const stru
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
+	case KV_REQUEST_USAGE:
+	case KV_REQUEST_APPLICATIONS:
 		take_page(server, work, item);
 		break;
 	case KV_REQUEST_TRANSFER:
@@ -291,6 +314,7 @@ void server_requests_fini(struct server *server)
 		pending_free(queues[k]);
 	}
 	pending_free(&server->proposals);
+	applications_fini(&server->applications);
 	changes_end_waits(&server->waits, NULL, NULL);
 	free(server->page);
 	free(server->commands);

@@ -11,6 +11,7 @@
 
 #include "accept.h"
 #include "admission.h"
+#include "applications.h"
 #include "callers.h"
 #include "changes.h"
 #include "clients.h"
@@ -134,6 +135,7 @@ struct server {
 	bool has_data;			/* as of the last server_has_data */
 	uint64_t store_max;		/* bytes that it may take */
 	struct admission admission;	/* what accepted writes may add to it */
+	struct applications applications;
 	bool store_was_full;		/* and the journal has it */
 	struct kv_store_loader *loader; /* while a snapshot is being loaded */
 	struct kv_pins pins;		/* of dumps and backups under way */
@@ -280,6 +282,7 @@ unsigned server_count_members(const struct server *server);
 void server_get_facts(struct server *server, struct replicator_metrics *ret_metrics,
 		      struct kv_member_status *ret_facts);
 void server_answer_status(struct server *server, struct client *client, uint64_t id);
+void server_answer_applications(struct server *server, struct client *client, const struct kv_frame_item *item);
 void server_answer_dump(struct server *server, struct client *client, const struct kv_frame_item *item);
 void server_answer_backup(struct server *server, struct client *client, const struct kv_frame_item *item);
 void server_answer_log(struct server *server, struct client *client, const struct kv_frame_item *item);

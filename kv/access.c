@@ -33,6 +33,8 @@ static const struct {
 	[KV_REQUEST_READ] = {"read", ALL}, /* as GET */
 	[KV_REQUEST_RANGE] = {"read", ALL},
 	[KV_REQUEST_WATCH] = {"read", ALL}, /* as GET */
+	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
+	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
 };
 #define N_REQUESTS (sizeof(requests) / sizeof(requests[0]))
 

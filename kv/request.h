@@ -62,6 +62,8 @@ enum kv_request_type {
 		17, /* body: an encoded kv_watch (watch.h). Reply: KV_ANSWER_OK with an encoded kv_watch_page.
 				* number: last entry that the member has applied */
 	KV_REQUEST_STORY = 19, /* body and reply: story.h */
+	KV_REQUEST_USAGE = 28, /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */
+	KV_REQUEST_APPLICATIONS = 29, /* body: empty. Reply: KV_ANSWER_OK with the applications of the cluster */
 };
 #define KV_READ_LEVEL 3u /* feature level from which members answer READ and RANGE */
 #define KV_GET_STALE 1u
@@ -87,7 +89,8 @@ enum kv_answer {
 const char *kv_answer_name(uint8_t answer); /* as in labels of metrics: not_leader */
 const char *kv_answer_text(uint8_t answer); /* for the operator who asked */
 
-/* A full store shares its answer with a full disk: bridges before 0.3 know no other, and wait until there is room. */
+/* A full store shares its answer with a full disk: bridges before 0.3 know no other, and wait until there is room.
+ * KV_FULL_STORE with data: the write does not fit the quota of the application that the data name. */
 enum kv_full { KV_FULL_DISK = 0, KV_FULL_STORE = 1 };
 
 /* Writing a frame: reserve the header, add items, finish. The builder owns its buffer, which grows up to

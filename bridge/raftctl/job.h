@@ -3,7 +3,6 @@
  *
  * A keeper process stands between raftctl and the command. It inherits every orphan of the job, and exits when the last process has ended.
  * The keeper ends the job by itself at a deadline, so the job ends in time although raftctl is blocked or was killed.
- * Times are those of clock_boot_ms.
  */
 #ifndef RAFTCTL_JOB_H
 #define RAFTCTL_JOB_H
@@ -12,6 +11,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
+
+/* The clock of deadlines. It goes on while the machine sleeps, as the time of other hosts does. */
+uint64_t job_now_ms(void);
 
 struct job_deadlines {
 	uint64_t term_ms; /* all processes get SIGTERM */

@@ -11,7 +11,6 @@
 #include "connection.h"
 #include "job.h"
 
-#include "bridge/clock.h"
 #include "bridge/common/line.h"
 
 #include <errno.h>
@@ -126,14 +125,14 @@ static void confirm(struct lock *lock, uint64_t sent_ms)
 
 static int ms_until(uint64_t end_ms)
 {
-	uint64_t now_ms = clock_boot_ms();
+	uint64_t now_ms = job_now_ms();
 	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
 }
 
 static void send_read(struct lock *lock)
 {
 	lock->read_in_flight = true;
-	lock->read_ms = clock_boot_ms();
+	lock->read_ms = job_now_ms();
 	if (connection_begin(&lock->connection, "get") && connection_add(&lock->connection, lock->key))
 		(void)connection_send(&lock->connection); /* reading reports a closed connection */
 }
@@ -150,7 +149,7 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 			continue;
 		/* Without a majority the bridge answers late. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
-		uint64_t sent_ms = clock_boot_ms();
+		uint64_t sent_ms = job_now_ms();
 		if (!ask(lock, "get", NULL, &answer))
 			continue;
 		if (begins(answer, "NOT_FOUND") ||
@@ -178,7 +177,7 @@ static void release(struct lock *lock)
 /* Ends the job. The connection stays open meanwhile: a bridge that goes on would release the key when it is closed. */
 static int give_up(struct lock *lock, const char *why)
 {
-	uint64_t kill_ms = clock_boot_ms() + KILL_AFTER_MS - TERM_AFTER_MS, latest_ms = deadlines_of(lock).kill_ms;
+	uint64_t kill_ms = job_now_ms() + KILL_AFTER_MS - TERM_AFTER_MS, latest_ms = deadlines_of(lock).kill_ms;
 	int code = CTL_FAILED;
 	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = kill_ms < latest_ms ? kill_ms : latest_ms});
 	(void)ctl_fail(CTL_FAILED, "lost %s: %s", lock->key, why);
@@ -303,7 +302,7 @@ int ctl_lock(struct ctl *ctl)
 	void (*on_pipe)(int) = signal(SIGPIPE, SIG_IGN);
 	code = take(&lock);
 	if (code == CTL_OK) {
-		lock.confirmed_ms = lock.read_ms = clock_boot_ms();
+		lock.confirmed_ms = lock.read_ms = job_now_ms();
 		(void)sigemptyset(&signals);
 		(void)sigaddset(&signals, SIGCHLD);
 		(void)sigaddset(&signals, SIGTERM);

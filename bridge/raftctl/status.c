@@ -2,6 +2,7 @@
  * raftctl status: asks every member for itself and puts the answers side by side, as a table or as one JSON object.
  */
 #include "raftctl.h"
+#include "call.h"
 #include "ports.h"
 #include "daemon/metrics/json.h"
 #include "survey.h"
@@ -65,13 +66,45 @@ static uint64_t lowest_bit(uint64_t bits)
 	return bits & -bits;
 }
 
+/* Applications ---------------------------------------------------------------------------------------- */
+
+struct applications_question {
+	uint64_t leader;
+	const struct survey *survey;
+	struct kv_applications *list;
+};
+
+static bool take_applications(void *arg, unsigned link, const struct kv_answer_body *answer)
+{
+	const struct applications_question *question = arg;
+	return question->survey->members[link].id == question->leader &&
+	       kv_applications_decode(answer->data, answer->size, question->list);
+}
+
+/* The leader is asked, because its quotas count. The list stays empty without a leader, and with one before 0.5. */
+static void ask_applications(const struct ctl *ctl, struct survey *survey, struct kv_applications *ret_list)
+{
+	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
+	ret_list->n = 0;
+	if (leader == NULL || !kv_status_tells(leader, KV_FACT_identity))
+		return;
+	struct applications_question question = {.leader = leader->id, .survey = survey, .list = ret_list};
+	const struct ctl_round round = {.type = KV_REQUEST_APPLICATIONS,
+					.answer_us = ctl_deadline_us(ctl),
+					.take = take_applications,
+					.arg = &question};
+	if (ctl_call_all(&survey->links, &round) != 0)
+		ret_list->n = 0;
+}
+
 /* As JSON --------------------------------------------------------------------------------------------- */
 
-static void print_json(const struct survey *survey)
+static void print_json(const struct survey *survey, const struct kv_applications *applications)
 {
 	struct json json = {.file = stdout};
 	json_begin_object(&json, NULL);
 	page_write_members(&json, survey->config->cluster_name, survey->members, survey->n_members);
+	page_write_applications(&json, applications);
 	json_end_object(&json);
 	(void)putchar('\n');
 }
@@ -174,7 +207,24 @@ static void print_lease(const struct kv_member_status *leader)
 		       "have promised one, or a hand-over was tried in this term\n");
 }
 
-static void print_table(const struct survey *survey)
+static void print_applications(const struct kv_applications *applications)
+{
+	if (applications->n > 0)
+		printf("\n%-20s %10s %10s %10s %12s %11s  %s\n", "application", "keys", "memory", "max", "connections",
+		       "requests/s", "prefix");
+	for (unsigned k = 0; k < applications->n; k++) {
+		const struct kv_application *row = &applications->rows[k];
+		char bytes[TEXT_SIZE];
+		char max[TEXT_SIZE] = "-";
+		format_bytes(bytes, row->bytes);
+		if (row->max != 0)
+			format_bytes(max, row->max);
+		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes, max,
+		       row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
+	}
+}
+
+static void print_table(const struct survey *survey, const struct kv_applications *applications)
 {
 	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
 	int width = index_width(survey);
@@ -198,6 +248,7 @@ static void print_table(const struct survey *survey)
 	for (unsigned k = survey->n_members; k < survey->links.n; k++)
 		if (survey_shows(survey, k))
 			print_member(&survey->members[k].status, NULL, width);
+	print_applications(applications);
 	print_warnings(survey);
 	if (leader != NULL)
 		print_lease(leader);
@@ -224,11 +275,14 @@ static void print_table(const struct survey *survey)
 int ctl_status(struct ctl *ctl)
 {
 	struct survey survey;
+	struct kv_applications applications;
 	int r = survey_take(ctl, &survey);
+	if (r == 0)
+		ask_applications(ctl, &survey, &applications);
 	if (r == 0 && ctl->options.json)
-		print_json(&survey);
+		print_json(&survey, &applications);
 	else if (r == 0)
-		print_table(&survey);
+		print_table(&survey, &applications);
 	if (r == 0 && !ctl->options.json && ctl->options.id == 0 && !survey.refused && survey_reachable(&survey) == 0)
 		printf("\nno member answers. On their hosts, 'systemctl status raft@N' shows whether they run. If they "
 		       "run,\nlet this host through the packet filter there, to their client ports. If raft.conf has "

@@ -26,6 +26,11 @@ static int send_command(struct ctl_call *call, const struct kv_command *command,
 	call->wrote = call->wrote || (question.write && code == CTL_OK && ret_answer->answer == KV_ANSWER_OK);
 	if (code != CTL_OK || ret_answer->answer == KV_ANSWER_OK)
 		return code;
+	if (ret_answer->answer == KV_ANSWER_DISK_FULL && ret_answer->size > 0)
+		return ctl_fail(CTL_FAILED,
+				"the write does not fit the quota of [socket %.*s]. Nothing was changed. Delete keys with "
+				"its prefix, or raise its max in raft.conf",
+				(int)ret_answer->size, (const char *)ret_answer->data);
 	if (ret_answer->answer == KV_ANSWER_DISK_FULL)
 		return ctl_fail(CTL_FAILED,
 				"the store has reached its memory limit. Nothing was changed. Delete keys, or "

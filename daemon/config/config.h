@@ -64,6 +64,7 @@
  * [socket billing]               ; optional: a socket of one application, at most 64
  * prefix = billing/              ; the keys that it reaches, which the application names without the prefix; *: all keys
  * access = write                 ; read, write
+ * max = 64MiB                    ; of the keys with the prefix; 64KiB … 64TiB; by default no limit
  * connections_max = 16384        ; of those of [bridge]; 1 … 1000000
  * path = /run/raft/billing.sock  ; without systemd. By default the name follows from the section
  * mode = 0660                    ; octal, without systemd
@@ -108,6 +109,7 @@ struct config_socket {
 	char name[CONFIG_NAME_MAX + 1];
 	char prefix[CONFIG_PREFIX_MAX + 1]; /* "": all keys */
 	enum config_access access;
+	uint64_t max; /* quota in bytes; 0: none */
 	uint32_t connections_max;
 	char path[CONFIG_SOCKET_PATH_MAX + 1];
 	uint32_t mode;

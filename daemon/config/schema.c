@@ -96,6 +96,8 @@ static const struct schema_field fields[] = {
 	{SCHEMA_BRIDGE, "redis_flush", FIELD_SWITCH, IN_CONFIG(redis_flush), 0, 0, "yes or no"},
 	{SCHEMA_SOCKET, "prefix", FIELD_PREFIX, IN_SOCKET(prefix), 0, 0, NULL},
 	{SCHEMA_SOCKET, "access", FIELD_ACCESS, IN_SOCKET(access), 0, 0, "read or write"},
+	{SCHEMA_SOCKET, "max", FIELD_SIZE64, IN_SOCKET(max), 64 * KIB, 65536 * GIB,
+	 "a size from 64KiB to 65536GiB, written like 65536, 64MiB or 4GiB"},
 	{SCHEMA_SOCKET, "connections_max", FIELD_NUMBER, IN_SOCKET(connections_max), 1, 1000000,
 	 "a whole number from 1 to 1000000"},
 	{SCHEMA_SOCKET, "path", FIELD_SOCKET_PATH, IN_SOCKET(path), 0, CONFIG_SOCKET_PATH_MAX, NULL},

@@ -149,3 +149,24 @@ void page_write_members(struct json *json, const char *cluster, const struct pag
 		write_member(json, &members[k], leader);
 	json_end_array(json);
 }
+
+void page_write_applications(struct json *json, const struct kv_applications *applications)
+{
+	json_begin_array(json, "applications");
+	for (unsigned k = 0; k < applications->n; k++) {
+		const struct kv_application *row = &applications->rows[k];
+		json_begin_object(json, NULL);
+		json_string(json, "name", row->name);
+		json_string(json, "prefix", row->prefix);
+		json_u64(json, "keys", row->keys);
+		json_u64(json, "bytes", row->bytes);
+		if (row->max != 0)
+			json_u64(json, "max_bytes", row->max);
+		else
+			json_null(json, "max_bytes");
+		json_u64(json, "connections", row->connections);
+		json_u64(json, "requests_per_second", row->requests_per_s);
+		json_end_object(json);
+	}
+	json_end_array(json);
+}

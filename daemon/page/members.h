@@ -6,6 +6,7 @@
 #define RAFT_KV_PAGE_MEMBERS_H
 
 #include "daemon/metrics/json.h"
+#include "kv/applications.h"
 #include "kv/facts.h"
 
 struct page_member {
@@ -36,5 +37,7 @@ void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version);
 
 /* Into an object that is open: cluster, leader, term, feature_level, copies_agree, members. */
 void page_write_members(struct json *json, const char *cluster, const struct page_member *members, unsigned n);
+/* Into the same object: applications. */
+void page_write_applications(struct json *json, const struct kv_applications *applications);
 
 #endif

@@ -253,6 +253,23 @@ function showMembers(state) {
 	say(byId("data"), best === undefined ? "" : `${whole.format(best.keys)} keys use ${size(best.store_bytes)}${limit} in each member's memory`);
 }
 
+function showApplications(applications) {
+	const rows = applications.map((application) => {
+		const limited = application.max_bytes !== null;
+		const nearlyFull = limited && application.bytes >= 0.9 * application.max_bytes;
+		const name = element("th", "", application.name);
+		name.scope = "row";
+		return element("tr", "", name,
+			element("td", "wide soft", application.prefix || "*"),
+			element("td", "number wide", whole.format(application.keys)),
+			element("td", nearlyFull ? "number bad" : "number", size(application.bytes), limited ? ` of ${size(application.max_bytes)}` : null),
+			element("td", "number", whole.format(application.connections)),
+			element("td", "number", whole.format(application.requests_per_second)));
+	});
+	byId("applications").hidden = rows.length === 0;
+	document.querySelector("#applications tbody").replaceChildren(...rows);
+}
+
 // Story --------------------------------------------------------------------------------------------------
 
 const shownEvents = new Map(); // so that what the reader has opened stays open
@@ -288,6 +305,7 @@ function show(state) {
 	showProblems(groups);
 	showCharts(state);
 	showMembers(state);
+	showApplications(state.applications || []);
 	showStory(state);
 	say(byId("version"), `raft-kv ${state.version}`);
 	last = state;

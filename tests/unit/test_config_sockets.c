@@ -87,7 +87,7 @@ static void test_mistakes_are_named(void **state)
 	expect_mistake(*state, "[socket a]\nprefix = *\naccess = no\n",
 		       ":8: [socket a] access: 'no' is not allowed; allowed is read or write");
 	expect_mistake(*state, "[socket a]\nprefix = *\nkeys = b\n",
-		       "allowed here are prefix, access, connections_max, path, mode, redis_flush");
+		       "allowed here are prefix, access, max, connections_max, path, mode, redis_flush");
 	(void)snprintf(text, sizeof(text), "[socket a]\nprefix = %0256d\n", 0);
 	expect_mistake(*state, text, "at most 255 bytes");
 	(void)snprintf(text, sizeof(text), "[socket a]\nprefix = %0255d\n", 0);
