@@ -56,9 +56,7 @@ endif
 KV         := $(wildcard kv/*.c)
 RAFT       := $(wildcard daemon/raft/*.c)
 STORAGE    := $(wildcard daemon/storage/*.c)
-# Replaces functions of the C library, which sanitizers do, too. In raftd and raft-bridge, and in no library.
-SIGNALS    := daemon/transport/signals.c
-TRANSPORT  := $(filter-out $(SIGNALS),$(wildcard daemon/transport/*.c))
+TRANSPORT  := $(wildcard daemon/transport/*.c)
 REPLICATOR := $(wildcard daemon/replicator/*.c)
 CONFIG     := $(wildcard daemon/config/*.c)
 KEYS_SRC   := $(wildcard daemon/keys/*.c)
@@ -81,7 +79,6 @@ BRIDGE_PURE := $(CLIENTS) bridge/engine/deadlines.c bridge/engine/window.c bridg
 	$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/raftctl/compare.c bridge/raftctl/rolling.c bridge/raftctl/terminal.c
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
-SIGNALS_OBJ = $(if $(SAN),,$(call obj,$(SIGNALS)))
 
 PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raftctl)
 LIBS     := $(foreach l,kv replicator raft storage transport keys config service page metrics,$(OUT)/lib$(l).a)
@@ -144,10 +141,10 @@ $(OUT)/libreplicator.pc: packaging/libreplicator.pc.in Makefile
 	$(Q)mkdir -p $(@D)
 	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@VERSION@|$(VERSION)|' $< >$@
 
-$(OUT)/raftd: $(call obj,$(RAFTD)) $(SIGNALS_OBJ) $(REPLICATOR_LIBS) $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
+$(OUT)/raftd: $(call obj,$(RAFTD)) $(REPLICATOR_LIBS) $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
-$(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(SIGNALS_OBJ) $(OUT)/libclients.a $(OUT)/libtransport.a $(OUT)/libkeys.a $(OUT)/libconfig.a $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
+$(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(OUT)/libclients.a $(OUT)/libtransport.a $(OUT)/libkeys.a $(OUT)/libconfig.a $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
 # raftctl reads and makes data directories of stopped members, hence the storage and the codec of configurations.
@@ -172,8 +169,6 @@ $(eval $(call archive,linearizability,$(LINEARIZABILITY)))
 # These link the part of the simulator, or of raftd, that they test.
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/applications.c daemon/admission.c)
-# These use sockets as raftd does.
-$(OUT)/tests/test_signals $(OUT)/tests/test_zmq_socket $(OUT)/tests/test_zmq_transport $(OUT)/tests/test_disk_posix: $(SIGNALS_OBJ)
 $(OUT)/tests/%: $(OUT)/obj/tests/unit/%.o $(call obj,$(UNIT_LIB)) $(call obj,$(BRIDGE_PURE)) $(LIBS) $(OUT)/liblinearizability.a
 	@mkdir -p $(@D)
 	$(call say,LINK $@)
@@ -304,7 +299,7 @@ bench-calls: all
 bench-large: all
 	python3 tests/bench/large.py --bin $(OUT) --json $(BUILD)/bench-large.json $(if $(KEYS),--keys $(KEYS)) $(BENCH_OPTIONS)
 
-check-layering: $(LIBS)
+check-layering: $(LIBS) programs
 	@tests/check-layering $(OUT)
 check-journal:
 	@tests/check-journal
@@ -313,7 +308,7 @@ check-journal:
 lint: $(PAGE_TEXTS:%=$(OUT)/generated/%.inc) $(OUT)/generated/raft_conf.inc $(OUT)/generated/raft_catalog.inc
 	@tests/lint $(ALL_CPPFLAGS)
 
-SOURCES := $(KV) $(RAFT) $(STORAGE) $(TRANSPORT) $(SIGNALS) $(REPLICATOR) $(CONFIG) $(KEYS_SRC) $(SERVICE) $(METRICS) $(PAGE) $(RAFTD) $(BRIDGE) $(RAFTCTL) $(CLIENTS) $(SIM) \
+SOURCES := $(KV) $(RAFT) $(STORAGE) $(TRANSPORT) $(REPLICATOR) $(CONFIG) $(KEYS_SRC) $(SERVICE) $(METRICS) $(PAGE) $(RAFTD) $(BRIDGE) $(RAFTCTL) $(CLIENTS) $(SIM) \
            $(BENCH) $(LINEARIZABILITY) tests/linearizability/main.c $(FUZZ) $(UNIT) $(UNIT_LIB)
 
 tidy:

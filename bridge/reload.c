@@ -37,8 +37,7 @@ static void add_name(char text[TEXT_MAX], const char *name)
 static void note_difference(void *arg, const char *name)
 {
 	struct changes *changes = arg;
-	if (strcmp(name, "[raft] log_level") == 0 || strcmp(name, "[raft] local_sockets") == 0 ||
-	    strcmp(name, "[cluster] keyed_ports") == 0 ||
+	if (strcmp(name, "[raft] log_level") == 0 || strcmp(name, "[cluster] keyed_ports") == 0 ||
 	    (starts_with(name, "[member ") && (strstr(name, "] client") != NULL || name[strlen(name) - 1] == ']')))
 		add_name(changes->now, name);
 	else if (starts_with(name, "[bridge]") || starts_with(name, "[socket ") || starts_with(name, "[cluster]"))
@@ -51,7 +50,6 @@ static void take_over(const char *path, struct config *config, const struct conf
 	config_compare(config, fresh, note_difference, &changes);
 	config->log_level = fresh->log_level;
 	config->keyed_ports = fresh->keyed_ports;
-	memcpy(config->local_sockets, fresh->local_sockets, sizeof config->local_sockets); /* for the next connections */
 	config->n_members = fresh->n_members;
 	memcpy(config->members, fresh->members, sizeof config->members);
 	service_set_level((int)config->log_level);

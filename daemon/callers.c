@@ -1,35 +1,28 @@
 /* See callers.h. */
 #include "callers.h"
 
-#include <string.h>
-
 #define HERE_US 11000000u /* twice the time between two questions of a bridge for the membership */
 #define LOST_US 2000000u  /* a client that still asks after this time does not reach the leader */
 #define AGAIN_US 2000000u /* a client that asks again later than this has had a leader meanwhile */
 
-static bool is_same(const struct zmq_identity *a, const struct zmq_identity *b)
-{
-	return a->size == b->size && memcmp(a->bytes, b->bytes, a->size) == 0;
-}
-
 /* Its slot, or the one of the client that was silent for longest. */
-static struct caller *find_caller(struct callers *callers, const struct zmq_identity *identity)
+static struct caller *find_caller(struct callers *callers, uint64_t connection)
 {
 	struct caller *oldest = &callers->slots[0];
 	for (unsigned k = 0; k < CALLERS_MAX; k++) {
 		struct caller *caller = &callers->slots[k];
-		if (caller->last_us != 0 && is_same(&caller->identity, identity))
+		if (caller->last_us != 0 && caller->connection == connection)
 			return caller;
 		if (caller->last_us < oldest->last_us)
 			oldest = caller;
 	}
-	*oldest = (struct caller){.identity = *identity};
+	*oldest = (struct caller){.connection = connection};
 	return oldest;
 }
 
-void callers_note(struct callers *callers, const struct zmq_identity *identity, bool asks_leader, uint64_t now_us)
+void callers_note(struct callers *callers, uint64_t connection, bool asks_leader, uint64_t now_us)
 {
-	struct caller *caller = find_caller(callers, identity);
+	struct caller *caller = find_caller(callers, connection);
 	caller->last_us = now_us;
 	if (!asks_leader)
 		return;

@@ -9,15 +9,13 @@
 #ifndef RAFT_KV_CALLERS_H
 #define RAFT_KV_CALLERS_H
 
-#include "daemon/transport/zmq_socket.h"
-
 #include <stdbool.h>
 #include <stdint.h>
 
 #define CALLERS_MAX 64u /* more than this are not counted */
 
 struct caller {
-	struct zmq_identity identity;
+	uint64_t connection;
 	uint64_t last_us;	/* of any question; 0: the slot is free */
 	uint64_t asks_since_us; /* who leads, again and again; 0: it does not */
 	uint64_t asked_us;	/* that, the last time */
@@ -29,7 +27,7 @@ struct callers {
 };
 
 /* A client asked who leads, or (asks_leader is false) who the members are. */
-void callers_note(struct callers *callers, const struct zmq_identity *identity, bool asks_leader, uint64_t now_us);
+void callers_note(struct callers *callers, uint64_t connection, bool asks_leader, uint64_t now_us);
 /* Another leader is known: whoever asks after this has not been told of it. */
 void callers_forget_questions(struct callers *callers);
 /* Clients that asked anything in the last seconds. */

@@ -9,7 +9,7 @@
 #define READ_ENTRIES_MAX 512u
 
 struct changes_wait {
-	struct zmq_identity client;
+	uint64_t client;
 	uint64_t id;
 	uint64_t since_us;
 	uint8_t *body; /* the watch points into it */
@@ -87,13 +87,11 @@ static void remove_wait(struct changes_waits *waits, unsigned number)
 	*waits = (struct changes_waits){.n = 0};
 }
 
-static void remove_former(struct changes_waits *waits, const struct zmq_identity *client, uint64_t now_us)
+static void remove_former(struct changes_waits *waits, uint64_t client, uint64_t now_us)
 {
 	for (unsigned k = waits->n; k > 0; k--) {
 		const struct changes_wait *wait = &waits->waits[k - 1];
-		bool same = wait->client.size == client->size &&
-			    memcmp(wait->client.bytes, client->bytes, client->size) == 0;
-		if (same || now_us > wait->since_us + CHANGES_FORGOTTEN_US)
+		if (wait->client == client || now_us > wait->since_us + CHANGES_FORGOTTEN_US)
 			remove_wait(waits, k - 1);
 	}
 }
@@ -113,14 +111,14 @@ static bool reserve_wait(struct changes_waits *waits)
 	return true;
 }
 
-bool changes_wait(struct changes_waits *waits, const struct zmq_identity *client, uint64_t id, const uint8_t *body,
+bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body,
 		  size_t size, uint64_t now_us)
 {
 	remove_former(waits, client, now_us);
 	if (!reserve_wait(waits))
 		return false;
 	struct changes_wait *wait = &waits->waits[waits->n];
-	*wait = (struct changes_wait){.client = *client, .id = id, .since_us = now_us, .body = malloc(size)};
+	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .body = malloc(size)};
 	if (wait->body == NULL)
 		return false;
 	waits->n++;
@@ -199,7 +197,7 @@ void changes_wake(struct changes_waits *waits, const struct changes_source *sour
 			wait->found = false;
 			continue;
 		}
-		answer(arg, &wait->client, wait->id, data, kv_watch_page_end(&writer));
+		answer(arg, wait->client, wait->id, data, kv_watch_page_end(&writer));
 		remove_wait(waits, k - 1);
 	}
 }
@@ -209,7 +207,7 @@ void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void
 	while (waits->n > 0) {
 		const struct changes_wait *wait = &waits->waits[waits->n - 1];
 		if (answer != NULL)
-			answer(arg, &wait->client, wait->id, NULL, 0);
+			answer(arg, wait->client, wait->id, NULL, 0);
 		remove_wait(waits, waits->n - 1);
 	}
 }

@@ -11,7 +11,6 @@
 #define RAFT_KV_CHANGES_H
 
 #include "daemon/base/entry.h"
-#include "daemon/transport/zmq_socket.h"
 #include "kv/store.h"
 #include "kv/watch.h"
 
@@ -52,11 +51,11 @@ struct changes_waits {
 };
 
 /* The request is a valid one with KV_WATCH_WAIT. It replaces the one that waits for the same client. False: too many wait, or no memory. */
-bool changes_wait(struct changes_waits *waits, const struct zmq_identity *client, uint64_t id, const uint8_t *body,
+bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body,
 		  size_t size, uint64_t now_us);
 
 /* Hands out the answer to a request, which does not wait any more. */
-typedef void changes_answer(void *arg, const struct zmq_identity *client, uint64_t id, const uint8_t *page,
+typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page,
 			    size_t size);
 /* Answers the requests for which there is a change. data: as for changes_write_page. Call it when entries were applied or requests came. */
 void changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,

@@ -6,17 +6,14 @@
 #include <errno.h>
 #include <string.h>
 
-static bool same_identity(const struct zmq_identity *a, const struct zmq_identity *b)
-{
-	return a->size == b->size && memcmp(a->bytes, b->bytes, a->size) == 0;
-}
+_Static_assert(KV_FRAME_SIZE_MAX == TRANSPORT_CLIENT_FRAME_MAX, "the transport takes every frame");
 
-struct client *clients_find(struct clients *clients, const struct zmq_identity *identity)
+struct client *clients_find(struct clients *clients, uint64_t connection)
 {
 	struct client *empty = NULL;
 	for (unsigned k = 0; k < clients->n_slots; k++) {
 		struct client *client = &clients->slots[k];
-		if (client->used && same_identity(&client->identity, identity))
+		if (client->used && client->connection == connection)
 			return client;
 		if (!client->used && empty == NULL)
 			empty = client;
@@ -32,7 +29,7 @@ struct client *clients_find(struct clients *clients, const struct zmq_identity *
 	empty->waiting = 0;
 	empty->returning = 0;
 	empty->looks = empty->unseen = 0;
-	empty->identity = *identity;
+	empty->connection = connection;
 	kv_frame_begin(&empty->frame);
 	return empty;
 }
@@ -51,7 +48,11 @@ static bool client_send(struct clients *clients, struct client *client)
 	if (client->frame.n_items == 0)
 		return true;
 	kv_frame_finish(&client->frame, KV_FRAME_REPLIES, clients->cluster);
-	int r = zmq_socket_send(clients->socket, &client->identity, client->frame.buf, client->frame.len);
+	struct transport *transport = clients->transport;
+	uint8_t *buf = transport->ops->prepare(transport, client->frame.len);
+	if (buf != NULL)
+		memcpy(buf, client->frame.buf, client->frame.len);
+	int r = buf != NULL ? transport->ops->reply(transport, client->connection) : -EAGAIN;
 	if (r == -EAGAIN) {
 		client->blocked = true;
 		return false;

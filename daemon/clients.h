@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_CLIENTS_H
 #define RAFT_KV_CLIENTS_H
 
-#include "daemon/transport/zmq_socket.h"
+#include "daemon/transport/transport.h"
 #include "kv/request.h"
 
 #include <stdbool.h>
@@ -20,7 +20,7 @@ struct client {
 	bool used;
 	bool dirty;   /* has replies to be sent */
 	bool blocked; /* its queue was full at the last try: the frame waits, and nothing large is added to it */
-	struct zmq_identity identity;
+	uint64_t connection;
 	uint32_t waiting;   /* requests not answered yet */
 	uint64_t returning; /* bytes of values that the answers to some of them will have, as their owner counts them */
 	uint16_t looks, unseen; /* requests.c: which of them are looked at */
@@ -28,7 +28,7 @@ struct client {
 };
 
 struct clients {
-	struct zmq_socket *socket; /* not owned */
+	struct transport *transport; /* not owned */
 	uint64_t cluster;
 	uint64_t term;		 /* put into every reply; the owner keeps it current */
 	uint64_t dropped_frames; /* replies that could not be sent: the client is gone or does not read */
@@ -36,8 +36,8 @@ struct clients {
 	struct client slots[CLIENTS_MAX];
 };
 
-/* The client with this identity, new if need be; NULL when CLIENTS_MAX wait. */
-struct client *clients_find(struct clients *clients, const struct zmq_identity *identity);
+/* The client at this connection, new if need be; NULL when CLIENTS_MAX wait. */
+struct client *clients_find(struct clients *clients, uint64_t connection);
 
 /* A request of this client will be answered later: keeps it. */
 void clients_hold(struct client *client);

@@ -2,7 +2,6 @@
  * raftd: one member of the cluster as a service. Options, configuration, the libevent loop, signals, watchdog and the
  * orderly stop. What a request means is in requests.c, what a member does in daemon/replicator.
  */
-#include "handshakes.h"
 #include "heap.h"
 #include "server.h"
 
@@ -37,10 +36,6 @@ enum exit_code {
 #define STOP_LINGER_MS 50u
 /* How soon a full client's queue is tried again. ZeroMQ does not tell when one of many has room. */
 #define RETRY_US 1000u
-/* Frames that may wait for one client, and from one. A frame has up to 4 MiB, and libzmq counts no bytes: so few frames keep a
- * client below 64 MiB. The rest waits in TCP, and with the sender. */
-#define CLIENT_SEND_QUEUE 32
-#define CLIENT_RECEIVE_QUEUE 16
 
 struct options {
 	const char *config;
@@ -64,22 +59,15 @@ static void server_refresh(struct server *server)
 
 static void server_take_frames(struct server *server)
 {
-	struct zmq_identity from;
-	const uint8_t *data;
-	size_t len;
+	struct transport *transport = server->transport;
+	struct transport_event event;
 	size_t bytes = 0;
-	for (unsigned k = 0; k < SERVER_FRAMES_MAX && bytes < SERVER_FRAME_BYTES_MAX; k++) {
-		int r = zmq_socket_receive(server->socket, &from, &data, &len);
-		if (r == 0)
+	for (unsigned k = 0; server->clients_ready && k < SERVER_FRAMES_MAX && bytes < SERVER_FRAME_BYTES_MAX; k++) {
+		if (transport->ops->receive(transport, &event) == 0)
 			return;
-		if (r < 0) {
-			service_log(2, "client-socket-failed", "the client endpoint failed: %s", strerror(-r));
-			server_stop_now(server, EXIT_CODE_IO);
-			return;
-		}
-		bytes += len;
-		if (server_identify(server))
-			server_take_frame(server, &from, data, len);
+		bytes += event.len;
+		if (server_identify(server, &event))
+			server_take_frame(server, event.connection, event.data, event.len);
 	}
 }
 
@@ -145,7 +133,7 @@ static void server_come_again(struct server *server, suseconds_t wait_us)
 
 static void server_watch_connections(struct server *server)
 {
-	uint64_t refused = accept_refused();
+	uint64_t refused = transport_count_refused(server->transport);
 	if (refused == server->refused_connections)
 		return;
 	struct service_fields fields = server_log_fields(server);
@@ -182,7 +170,8 @@ static void server_turn(struct server *server)
 	server_check_stop(server);
 	/* Reads that waited for a client's full queue go on once that has room, and nothing else may call for a turn then. */
 	reads_left |= !blocked && server->ready_batches.count > 0;
-	if (reads_left || expires || zmq_socket_pending(server->socket))
+	server->clients_ready = server->transport->ops->pending(server->transport);
+	if (reads_left || expires || server->clients_ready)
 		server_come_again(server, 0);
 	else if (blocked)
 		server_come_again(server, RETRY_US);
@@ -207,6 +196,13 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 	struct server *server = arg;
 	(void)fd;
 	event_active(server->turn_event, what, 0);
+}
+
+static void on_clients(evutil_socket_t fd, short what, void *arg)
+{
+	struct server *server = arg;
+	server->clients_ready = true;
+	on_readable(fd, what, arg);
 }
 
 static void on_expiry(evutil_socket_t fd, short what, void *arg)
@@ -283,17 +279,11 @@ static int server_add_event(struct server *server, struct event **event, evutil_
 
 static int server_add_descriptors(struct server *server)
 {
-	int fds[REPLICATOR_SIGNALS];
-	int r = replicator_hand_over_signals(server->replicator, fds);
-	for (unsigned k = 0; k < REPLICATOR_SIGNALS && r == 0; k++)
-		r = server_add_event(server, &server->signal_events[k], fds[k], EV_READ | EV_PERSIST | EV_ET,
-				     on_readable, NULL, 1);
+	int r = server_add_event(server, &server->replicator_event, replicator_fd(server->replicator),
+				 EV_READ | EV_PERSIST, on_readable, NULL, 1);
 	if (r == 0)
-		r = server_add_event(server, &server->replicator_event, replicator_fd(server->replicator),
-				     EV_READ | EV_PERSIST, on_readable, NULL, 1);
-	if (r == 0)
-		r = server_add_event(server, &server->clients_event, zmq_socket_fd(server->socket),
-				     EV_READ | EV_PERSIST | EV_ET, on_readable, NULL, 1);
+		r = server_add_event(server, &server->clients_event, server->transport->ops->fd(server->transport),
+				     EV_READ | EV_PERSIST, on_clients, NULL, 1);
 	return r;
 }
 
@@ -328,46 +318,21 @@ static int server_add_events(struct server *server)
 	return r;
 }
 
-static int server_listen(struct server *server, const char *endpoint)
-{
-	int r = zmq_socket_bind_also(server->socket, endpoint, config_is_keyed(server->config, endpoint));
-	if (r < 0)
-		wait_note(server->wait, "bind-failed", "cannot listen on %s: %s", endpoint, endpoint_explain(r));
-	return r;
-}
-
-/* For bridges of this host. They connect to the client endpoint, and then look for this one: it is bound first. */
-static void server_listen_locally(struct server *server)
-{
-	char endpoint[CONFIG_ENDPOINT_MAX + 1];
-	if (!config_local_endpoint(server->config, server->member->id, server->member->client, endpoint))
-		return;
-	int r = zmq_socket_bind_local(server->socket, endpoint);
-	if (r < 0 && r != -ENOENT)
-		service_log(5, "no-local-socket",
-			    "bridges of this host use %s, because this member cannot listen on %s: %s",
-			    server->member->client, endpoint,
-			    r == -EPERM ? "others than its owner can write to the directory" : endpoint_explain(r));
-}
-
 static int server_open_clients(struct server *server)
 {
-	const struct zmq_socket_options options = {.kind = ZMQ_SOCKET_ROUTER,
-						   .send_queue_frames = CLIENT_SEND_QUEUE,
-						   .receive_queue_frames = CLIENT_RECEIVE_QUEUE,
-						   .frame_size_max = KV_FRAME_SIZE_MAX};
-	int r = zmq_context_new(&server->zmq);
-	if (r == 0)
-		r = server_open_keys(server);
-	if (r == 0)
-		r = zmq_socket_open(server->zmq, &options, NULL, &server->socket);
-	if (r == 0)
-		server_listen_locally(server);
-	if (r == 0)
-		r = server_listen(server, server->member->client);
-	if (r == 0 && server->member->also_client[0] != '\0')
-		r = server_listen(server, server->member->also_client);
-	server->clients.socket = server->socket;
+	struct transport_options options = {.use = TRANSPORT_SERVER, .listen = server->member->client};
+	char message[TRANSPORT_MESSAGE_SIZE];
+	int r = server_open_keys(server);
+	if (r != 0)
+		return r;
+	if (server->member->also_client[0] != '\0')
+		options.also_listen = server->member->also_client;
+	if (server->keys != NULL)
+		member_keys_fill(server->keys, &options);
+	r = transport_open(&options, NULL, 0, &server->transport, message);
+	if (r < 0)
+		wait_note(server->wait, "bind-failed", "%s", message);
+	server->clients.transport = server->transport;
 	return r;
 }
 
@@ -438,11 +403,8 @@ static int server_open(struct server *server)
 		r = server_check_endpoints(server);
 	if (r == 0)
 		r = server_open_metrics(server); /* answers when the loop runs */
-	handshakes_set_config(server->config);
 	if (r == 0)
 		r = server_open_replicator(server);
-	if (r == 0)
-		accept_members_listen();
 	if (r == 0)
 		r = server_open_clients(server);
 	return r == 0 ? server_add_events(server) : r;
@@ -457,13 +419,10 @@ static void server_close(struct server *server)
 	for (size_t k = 0; k < sizeof events / sizeof events[0]; k++)
 		if (events[k] != NULL)
 			event_free(events[k]);
-	for (size_t k = 0; k < REPLICATOR_SIGNALS; k++)
-		if (server->signal_events[k] != NULL)
-			event_free(server->signal_events[k]);
 	server->metrics = metrics_endpoint_free(server->metrics);
 	replicator_free(server->replicator);
-	zmq_socket_free(server->socket);
-	zmq_context_free(server->zmq);
+	if (server->transport != NULL)
+		server->transport->ops->close(server->transport);
 	member_keys_free(server->keys);
 	if (server->base != NULL)
 		event_base_free(server->base);

@@ -5,7 +5,6 @@
 #include "server.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/metrics/process.h"
 #include "kv/admin.h"
 
@@ -44,7 +43,7 @@ void server_answer_applications(struct server *server, struct client *client, co
 {
 	struct kv_applications list;
 	if (item->type == KV_REQUEST_USAGE) {
-		uint64_t bridge = hash_bytes(client->identity.bytes, client->identity.size);
+		uint64_t bridge = client->connection;
 		bool taken = applications_take_report(&server->applications, bridge, item->body, item->size, metrics_now_us());
 		clients_answer_plain(&server->clients, client, item->id, taken ? KV_ANSWER_OK : KV_ANSWER_BAD_REQUEST, 0, false);
 		return;

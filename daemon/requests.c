@@ -177,7 +177,7 @@ static void note_caller(struct server *server, const struct client *client, bool
 	if (server->status.leader == 0 || server->status.leader != server->callers_leader)
 		callers_forget_questions(&server->callers);
 	server->callers_leader = server->status.leader;
-	callers_note(&server->callers, &client->identity, asks_leader, now);
+	callers_note(&server->callers, client->connection, asks_leader, now);
 	replicator_set_clients(server->replicator, callers_count(&server->callers, now),
 			       callers_count_lost(&server->callers, now));
 }
@@ -273,7 +273,7 @@ static void propose_commands(struct server *server, const struct frame_work *wor
 	}
 }
 
-void server_take_frame(struct server *server, const struct zmq_identity *from, const uint8_t *frame, size_t len)
+void server_take_frame(struct server *server, uint64_t from, const uint8_t *frame, size_t len)
 {
 	struct kv_frame_reader reader;
 	struct kv_frame_item item;

@@ -9,7 +9,6 @@
 #ifndef RAFT_KV_SERVER_H
 #define RAFT_KV_SERVER_H
 
-#include "accept.h"
 #include "admission.h"
 #include "applications.h"
 #include "callers.h"
@@ -23,7 +22,6 @@
 #include "daemon/metrics/endpoint.h"
 #include "daemon/replicator/pending.h"
 #include "daemon/replicator/replicator.h"
-#include "daemon/replicator/signals.h"
 #include "daemon/service/service.h"
 #include "daemon/transport/endpoint.h"
 #include "kv/pins.h"
@@ -107,7 +105,6 @@ struct server {
 	char loopback_host[ENDPOINT_TEXT_SIZE], loopback_address[ENDPOINT_TEXT_SIZE];
 	struct event_base *base;
 	struct event *replicator_event;
-	struct event *signal_events[REPLICATOR_SIGNALS];
 	struct event *clients_event;
 	struct event *turn_event; /* one turn, whatever has called for it */
 	struct event *terminate_event;
@@ -119,11 +116,12 @@ struct server {
 	struct event *stop_event;   /* bounds the hand-over at a stop */
 	struct event *expiry_event; /* the next deadline of a key */
 
-	struct zmq_context *zmq;
-	struct zmq_socket *socket;
+	struct transport *transport; /* for clients */
+	bool clients_ready;	     /* it may have events */
 	struct member_keys *keys;	    /* NULL: no port uses keys */
 	uint32_t caller;		    /* of the frame being taken: bits of enum kv_caller */
 	const struct key_line *caller_line; /* NULL: it came to an endpoint without keys */
+	const char *caller_address;
 	unsigned n_open_endpoints;	    /* that other hosts can reach without a key */
 	char open_endpoints[4 * ENDPOINT_TEXT_SIZE];
 	struct clients clients;
@@ -170,7 +168,7 @@ struct server {
 	uint64_t started_ms;
 	uint64_t reads_answered;
 	uint64_t bad_frames;
-	uint64_t refused_connections; /* as last reported: accept.h */
+	uint64_t refused_connections; /* as last reported */
 	struct server_counters counters;
 	struct metrics_endpoint *metrics; /* NULL: not served */
 	bool stopping;
@@ -183,11 +181,11 @@ void server_warn_of_loopback(const struct server *server);
 void server_warn_of_open(const struct server *server);
 
 /* access.c */
-int server_open_keys(struct server *server); /* before the clients' socket. As replicator_new */
+int server_open_keys(struct server *server); /* before the clients' transport. As replicator_new */
 /* Reads authorized_keys again. False: message (REPLICATOR_MESSAGE_MAX bytes) has the mistakes, one a line, and nothing changed. */
 bool server_reload_keys(struct server *server, char *message);
-/* Whose frame was received last. False: its key was removed, and the frame is not to be read. */
-bool server_identify(struct server *server);
+/* Notes whose frame this is. False: the event is no frame, and the journal has it. */
+bool server_identify(struct server *server, const struct transport_event *event);
 /* False: the sender of the frame may not make this request, and has its answer. */
 bool server_may_ask(struct server *server, struct client *client, const struct kv_frame_item *item);
 void server_report_refused(struct server *server); /* once a turn: a connection that was not let in */
@@ -208,7 +206,7 @@ bool server_reload(struct server *server, struct server_text *ret_text);
 void server_watch_file(struct server *server); /* reads a changed one by itself while there is no cluster */
 
 /* requests.c */
-void server_take_frame(struct server *server, const struct zmq_identity *from, const uint8_t *frame, size_t len);
+void server_take_frame(struct server *server, uint64_t from, const uint8_t *frame, size_t len);
 void server_requests_fini(struct server *server);
 /* What a result of the replicator means to the client. held: clients_hold was called for this request. */
 void server_answer_result(struct server *server, struct client *client, uint64_t id, int result, bool held);

@@ -64,15 +64,15 @@ bool server_take_wait(struct server *server, struct client *client, const struct
 	if (server->status.role != RAFT_LEADER || server->status.former)
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_NOT_LEADER, server->status.leader,
 				     false);
-	else if (!changes_wait(&server->waits, &client->identity, item->id, item->body, item->size, metrics_now_us()))
+	else if (!changes_wait(&server->waits, client->connection, item->id, item->body, item->size, metrics_now_us()))
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BUSY, 0, false);
 	return true;
 }
 
-static void answer_wait(void *arg, const struct zmq_identity *identity, uint64_t id, const uint8_t *page, size_t size)
+static void answer_wait(void *arg, uint64_t connection, uint64_t id, const uint8_t *page, size_t size)
 {
 	struct server *server = arg;
-	struct client *client = clients_find(&server->clients, identity);
+	struct client *client = clients_find(&server->clients, connection);
 	struct kv_answer_body answer = {.answer = size > 0 ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
 					.number = size > 0 ? server->status.applied : server->status.leader,
 					.term = server->clients.term,

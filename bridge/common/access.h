@@ -14,7 +14,7 @@
 
 struct access {
 	const char *role;	/* of the private key: "client" or "operator" */
-	struct zmq_keys keys;	/* none (n_cluster_keys == 0) when something is missing … */
+	struct transport_keys keys;	/* none (n_cluster_keys == 0) when something is missing … */
 	char why[KEY_WHY_SIZE]; /* … which this names, with what to do; otherwise "" */
 };
 

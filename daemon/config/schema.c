@@ -413,7 +413,6 @@ void schema_compare(enum schema_section section, const void *a, const void *b,
 void schema_set_defaults(struct config *config)
 {
 	static const char socket[] = "/run/raft/kv.sock";
-	static const char local_sockets[] = "/run/raft/%i"; /* RuntimeDirectory= of raft@.service */
 
 	raft_assert(config != NULL);
 	_Static_assert(sizeof(socket) - 1 <= CONFIG_SOCKET_PATH_MAX, "the default must be allowed");
@@ -428,7 +427,6 @@ void schema_set_defaults(struct config *config)
 	config->snapshot_log_size = 32 * MIB;
 	config->snapshot_log_percent = 100;
 	config->log_level = CONFIG_LOG_INFO;
-	memcpy(config->local_sockets, local_sockets, sizeof(local_sockets));
 	memcpy(config->bridge_socket, socket, sizeof(socket));
 	config->bridge_socket_mode = 0660;
 	config->request_timeout_ms = 5000;

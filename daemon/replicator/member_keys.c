@@ -27,7 +27,7 @@ static void add_line(void *arg, const char *line)
 }
 
 /* The list of accepted keys, and this member's own. */
-static int read_files(const struct member_keys *keys, struct keyring **ret_ring, struct zmq_keys *ret_zmq,
+static int read_files(const struct member_keys *keys, struct keyring **ret_ring, struct transport_keys *ret_zmq,
 		      char *message)
 {
 	struct lines lines = {.text = message};

@@ -10,14 +10,13 @@
 #include "../config/config.h"
 #include "../keys/guard.h"
 #include "../transport/transport.h"
-#include "../transport/zmq_socket.h"
 
 struct member_keys {
 	char *config_path;
 	uint64_t id;
 	struct config config;	 /* as it was at the start: ports do not change later */
 	struct key_guard *guard; /* NULL: no port uses keys */
-	struct zmq_keys zmq;
+	struct transport_keys zmq;
 };
 
 /* roles: whose keys are accepted, a bit 1 << enum key_role for each. *ret is NULL when no port uses keys. 0; REPLICATOR_E_CONFIG or
@@ -29,7 +28,7 @@ struct member_keys *member_keys_free(struct member_keys *keys); /* after the tra
 void member_keys_fill(const struct member_keys *keys, struct transport_options *options);
 
 /* Reads authorized_keys and the private keys again. A failure changes nothing. Results as above. The owner hands keys->zmq to its
- * sockets. */
+ * transport. */
 int member_keys_reload(struct member_keys *keys, char *message) __attribute__((warn_unused_result));
 
 #endif

@@ -214,6 +214,10 @@ static int replica_take_event(struct replica *replica, const struct transport_ev
 	case TRANSPORT_PEER_REFUSED:
 		replica_note_refused(replica, arrived);
 		return 0;
+	case TRANSPORT_KEY_REMOVED:
+	case TRANSPORT_STRANGER_CLOSED:
+		replica_note_closed(replica, arrived);
+		return 0;
 	case TRANSPORT_PEER_DOWN: {
 		struct replica_peer *peer = replica_find_peer(replica, arrived->peer);
 		if (peer != NULL)

@@ -11,7 +11,6 @@
 #include "member_keys.h"
 #include "owner.h"
 #include "replica.h"
-#include "signals.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -217,7 +216,7 @@ static int open_transport(struct replicator *replicator, const struct config *co
 		options.also_listen = member->also_peer;
 	if (replicator->keys != NULL)
 		member_keys_fill(replicator->keys, &options);
-	return zmq_transport_open(&options, peers, n, &replicator->transport, message);
+	return transport_open(&options, peers, n, &replicator->transport, message);
 }
 
 static int watch(int epoll_fd, int fd)
@@ -405,19 +404,6 @@ int replicator_fd(const struct replicator *replicator)
 	return replicator->epoll_fd;
 }
 
-int replicator_hand_over_signals(struct replicator *replicator, int ret_fds[REPLICATOR_SIGNALS])
-{
-	int disk_fd = storage_fd(replica_storage(replicator->replica));
-	int transport_fd = zmq_transport_hand_over_fd(replicator->transport);
-	if (transport_fd < 0)
-		return transport_fd;
-	if (epoll_ctl(replicator->epoll_fd, EPOLL_CTL_DEL, disk_fd, NULL) < 0)
-		return -errno;
-	ret_fds[REPLICATOR_SIGNAL_FRAME] = transport_fd;
-	ret_fds[REPLICATOR_SIGNAL_WRITTEN] = disk_fd;
-	return 0;
-}
-
 int replicator_process(struct replicator *replicator)
 {
 	struct key_refused refused;
@@ -521,7 +507,7 @@ int replicator_reload_keys(struct replicator *replicator, char *message)
 		return 0;
 	int r = member_keys_reload(replicator->keys, message);
 	if (r == 0)
-		zmq_transport_set_keys(replicator->transport, &replicator->keys->zmq);
+		transport_set_keys(replicator->transport, &replicator->keys->zmq);
 	return r;
 }
 

@@ -21,6 +21,16 @@ void replica_note_refused(const struct replica *replica, const struct transport_
 			    reasons[refused->refusal]);
 }
 
+void replica_note_closed(const struct replica *replica, const struct transport_event *closed)
+{
+	if (closed->type == TRANSPORT_KEY_REMOVED)
+		replica_log(replica, 5, "refused-key", "closed the connection of a member at %s: its key %s was removed",
+			    closed->address, closed->text);
+	else
+		replica_log(replica, 4, "refused-handshake", "closed a connection from %s in its handshake: %s",
+			    closed->address, closed->text);
+}
+
 void replica_refuse_sender(struct replica *replica, const struct wire_message *wire,
 			   const struct transport_event *arrived)
 {

@@ -63,9 +63,9 @@ static int load_pair(const char *config_path, const char *name, struct key *ret_
 }
 
 int curve_load(const char *config_path, const struct keyring *ring, const char *own_name, bool serves,
-	       struct zmq_keys *ret, char ret_why[KEY_WHY_SIZE])
+	       struct transport_keys *ret, char ret_why[KEY_WHY_SIZE])
 {
-	struct zmq_keys keys = {.serves = serves};
+	struct transport_keys keys = {.serves = serves};
 	struct key cluster_public;
 	bool fits = !serves;
 

@@ -4,7 +4,7 @@
 
 #include "../keys/keys.h"
 
-struct zmq_keys;
+struct transport_keys;
 
 /* A new pair. 0, or -ENOTSUP: this libzmq was built without CURVE. */
 int curve_new(struct key *ret_private, struct key *ret_public) __attribute__((warn_unused_result));
@@ -15,6 +15,6 @@ int curve_public(const struct key *private_key, struct key *ret_public) __attrib
  * private key, such as "bridge.key" (key_read_private tells where that is). serves: also the cluster's private key, with which members
  * serve. 0, or negative errno; *ret_why then says what is missing and what to do. */
 int curve_load(const char *config_path, const struct keyring *ring, const char *own_name, bool serves,
-	       struct zmq_keys *ret, char ret_why[KEY_WHY_SIZE]) __attribute__((warn_unused_result));
+	       struct transport_keys *ret, char ret_why[KEY_WHY_SIZE]) __attribute__((warn_unused_result));
 
 #endif

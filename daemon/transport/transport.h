@@ -1,6 +1,8 @@
 /*
- * Frames to and from the other members, behind an interface that ZeroMQ (zmq_transport.c) and the simulated
- * network (tests/sim) both implement. Delivery is best effort: frames may be lost, and Raft repeats.
+ * The one interface for frames: between members, and between a member and its clients. ZeroMQ (zmq_transport.c) and the simulated
+ * network (tests/sim) both implement it. Delivery is best effort: frames may be lost, and the sender repeats what matters.
+ *
+ * A transport connects to its peers, and may listen for connections of others. It belongs to one thread.
  *
  * What this must not know: Raft, what is in a frame, the disk.
  */
@@ -8,6 +10,7 @@
 #define RAFT_KV_TRANSPORT_H
 
 #include "../base/entry.h"
+#include "../keys/keys.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -21,21 +24,24 @@ enum transport_event_type {
 	TRANSPORT_PEER_DOWN,	     /* an established connection to peer was closed */
 	TRANSPORT_PEER_UNKNOWN_HOST, /* not connected: the name in the peer's endpoint has had no address for some seconds */
 	TRANSPORT_PEER_REFUSED,	     /* not connected: peer refused the handshake; refusal says why */
+	TRANSPORT_KEY_REMOVED,	     /* closed the connection from address, because its key was removed; text is the key */
+	TRANSPORT_STRANGER_CLOSED,   /* a connection from address has ended before its first frame; text says why */
 };
 enum transport_refusal {
-	TRANSPORT_REFUSAL_KEY,	     /* it does not accept this member's key */
+	TRANSPORT_REFUSAL_KEY,	     /* it does not accept the key of this process */
 	TRANSPORT_REFUSAL_HANDSHAKE, /* only one of the two uses keys, or the peer has an unknown cluster key */
 };
 struct transport_event {
 	enum transport_event_type type;
-	uint64_t peer; /* of all but FRAME */
+	uint64_t peer; /* of the PEER events; of a FRAME that is a peer's reply, otherwise 0 */
 	enum transport_refusal refusal;
-	const uint8_t *data; /* FRAME: valid until the next transport_receive */
+	const uint8_t *data; /* FRAME: valid until the next receive, as all pointers here */
 	size_t len;
-	uint64_t connection; /* FRAME: the number of the connection that brought it; 0: not known */
-	const char *address; /* of the other end, if connection is not 0; valid like data */
-	uint64_t
-		sender; /* FRAME: the member whose key the other end has proved; 0: it came to an endpoint without keys */
+	uint64_t connection;		 /* FRAME: the number of the accepted connection that brought it; 0: not known */
+	const char *address;		 /* of the other end of an accepted connection */
+	const struct key_line *key_line; /* FRAME: of the key that the other end has proved; NULL: the endpoint uses no keys */
+	uint64_t sender;		 /* FRAME: the member to which that key belongs, or 0 */
+	const char *text;
 };
 
 struct transport_peer_stats {
@@ -52,12 +58,14 @@ struct transport_ops {
 	uint8_t *(*prepare)(struct transport *transport, size_t len);
 	/* Sends the buffer that the last prepare returned to peer. Never blocks. 0, or -EAGAIN: dropped and counted. */
 	int (*send)(struct transport *transport, uint64_t peer);
-	/* Next event, never blocks: 1 and *ret_event, or 0 when there is none now. Must be called until it returns
-	 * 0, or called again without waiting for fd (edge-triggered underneath). */
+	/* The same, back through the accepted connection that a frame came with. 0; -EAGAIN: its queue is full; -EHOSTUNREACH: it has
+	 * ended. NULL: this transport listens for members only. */
+	int (*reply)(struct transport *transport, uint64_t connection);
+	/* Next event, never blocks: 1 and *ret_event, or 0 when there is none now. A peer's replies come before the end of its connection. */
 	int (*receive)(struct transport *transport, struct transport_event *ret_event);
-	/* Descriptor to poll for reading (an epoll descriptor over all sockets), or -1. */
+	/* Descriptor to watch for reading, level-triggered, or -1. */
 	int (*fd)(struct transport *transport);
-	/* True when receive would return an event although fd may not become readable. Ask before sleeping. */
+	/* True when receive would return an event although fd may not become readable. Ask after the last use, before sleeping. */
 	bool (*pending)(struct transport *transport);
 	bool (*peer_stats)(struct transport *transport, uint64_t peer, struct transport_peer_stats *ret);
 	/* The membership changed. set_peer: from now on there is this peer at this endpoint (copied); one that is there
@@ -85,27 +93,46 @@ struct transport_peer {
 };
 
 struct key_guard;
-struct zmq_keys;
 
-/* Where to listen, and the keys. Zero for a transport without keys. */
+/* What a process needs for endpoints with keys. */
+struct transport_keys {
+	bool serves; /* it has the private half of the cluster's key, to listen with */
+	struct key server_private;
+	unsigned n_cluster_keys; /* to connect with: the cluster's public keys, and a pair of its own. 0: none of this */
+	struct key cluster_keys[KEYRING_CLUSTER_KEYS_MAX];
+	struct key own_private, own_public;
+};
+
+enum transport_use {
+	TRANSPORT_MEMBER, /* listens for members, and sends to them as peers */
+	TRANSPORT_SERVER, /* listens for clients, and replies */
+	TRANSPORT_CLIENT, /* sends to members as peers, and receives their replies */
+};
+
+#define TRANSPORT_CLIENT_FRAME_MAX (4u * 1024u * 1024u) /* between a client and a member */
+/* A server refuses connections while the process has this many descriptors, so that members and files find one. */
+#define TRANSPORT_DESCRIPTORS_MAX 4096u
+#define TRANSPORT_MESSAGE_SIZE 256u
+
+/* The keys are all zero for a transport without keys. */
 struct transport_options {
-	const char *listen;
+	enum transport_use use;
+	const char *listen;	 /* NULL for a client */
 	const char *also_listen; /* a second endpoint, or NULL */
 	/* Of which endpoints, here and at peers, connections use keys. NULL: of none. arg lives as long as the transport. */
 	bool (*is_keyed)(const void *arg, const char *endpoint);
 	const void *arg;
-	const struct zmq_keys *keys; /* copied */
-	struct key_guard *guard;     /* of members' keys; lives longer than the transport */
+	const struct transport_keys *keys; /* copied */
+	struct key_guard *guard;	   /* whose keys are accepted; lives longer than the transport */
 };
 
-/* ZeroMQ: binds one ROUTER for receiving, connects one DEALER per peer for sending. Copies all strings.
- * ret_message (256 bytes): on failure what went wrong and with which endpoint. 0 or negative errno. */
-int zmq_transport_open(const struct transport_options *options, const struct transport_peer *peers, unsigned n_peers,
-		       struct transport **ret_transport, char *ret_message) __attribute__((warn_unused_result));
-/* The descriptor that announces frames, for a caller that watches it itself from now on, edge-triggered. The other one tells only of
- * connections then. Negative errno on failure. */
-int zmq_transport_hand_over_fd(struct transport *transport);
-/* The keys after authorized_keys was read again. Copies them. The guard is for the owner to change. */
-void zmq_transport_set_keys(struct transport *transport, const struct zmq_keys *keys);
+/* Opens a transport over ZeroMQ. Copies all strings. 0 or negative errno; ret_message (TRANSPORT_MESSAGE_SIZE bytes) then says what went
+ * wrong, and with which endpoint. The functions after this one are for such transports only. */
+int transport_open(const struct transport_options *options, const struct transport_peer *peers, unsigned n_peers,
+		   struct transport **ret_transport, char *ret_message) __attribute__((warn_unused_result));
+/* The keys after their files were read again, for the next connections. Copies them. The guard is for the owner to change. */
+void transport_set_keys(struct transport *transport, const struct transport_keys *keys);
+/* Connections that a server has refused for lack of descriptors. */
+uint64_t transport_count_refused(struct transport *transport);
 
 #endif

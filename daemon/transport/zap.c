@@ -2,10 +2,10 @@
 #include "zap.h"
 
 #include "../base/assert.h"
+#include "zmq_context_internal.h"
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <zmq.h>
@@ -67,7 +67,7 @@ static bool receive(void *socket, struct frame frames[N_FRAMES])
 	return true;
 }
 
-/* The user id becomes a property of each message of the connection: the key as text, ZAP_LOCAL, or nothing. */
+/* The user id becomes a property of each message of the connection: the key as text, or nothing. */
 static void answer(void *socket, const struct frame *id, bool allowed, const char *user)
 {
 	const struct {
@@ -104,25 +104,12 @@ static void *run(void *arg)
 			memcpy(key.bytes, frames[FRAME_CREDENTIAL].text, KEY_SIZE);
 			allowed = zap->allows(zap->arg, &key, zap_plain_address(frames[FRAME_ADDRESS].text));
 			(void)key_format(&key, user);
-		} else if (allowed && strcmp(frames[FRAME_DOMAIN].text, ZAP_LOCAL) == 0) {
-			memcpy(user, ZAP_LOCAL, sizeof(ZAP_LOCAL));
 		}
 		answer(zap->socket, &frames[FRAME_ID], allowed, user);
 	}
 	int r = zmq_close(zap->socket); /* zmq_ctx_term waits for this */
 	raft_assert(r == 0);
 	return NULL;
-}
-
-static int start_thread(struct zap *zap)
-{
-	sigset_t all, before;
-
-	(void)sigfillset(&all); /* signals are for the program's own threads */
-	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
-	int r = pthread_create(&zap->thread, NULL, run, zap);
-	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return -r;
 }
 
 int zap_start(void *zmq_context, zap_allows *allows, void *arg, struct zap **ret)
@@ -137,7 +124,7 @@ int zap_start(void *zmq_context, zap_allows *allows, void *arg, struct zap **ret
 	int r = zap->socket == NULL || zmq_setsockopt(zap->socket, ZMQ_LINGER, &no_linger, sizeof(no_linger)) < 0 ||
 				zmq_bind(zap->socket, "inproc://zeromq.zap.01") < 0
 			? -zmq_errno()
-			: start_thread(zap);
+			: zmq_start_thread(&zap->thread, run, zap);
 	if (r < 0) {
 		if (zap->socket != NULL)
 			(void)zmq_close(zap->socket); /* fails only for something that is not a socket */

@@ -12,8 +12,6 @@
 /* The domain of a ROUTER's endpoints. A domain keeps peers of ZMTP 1 and 2 out, whether this thread runs or not. With them, libzmq
  * 4.3.4 aborts: a connection that comes while a ROUTER is being closed, and says anything but 0xFF, is enough. */
 #define ZAP_DOMAIN "raft-kv"
-/* The domain of endpoints for programs of this host, and the user id that its connections get. */
-#define ZAP_LOCAL "raft-kv-local"
 
 /* Called in the thread. address: of the other end, without a port. */
 typedef bool zap_allows(void *arg, const struct key *key, const char *address);

@@ -10,8 +10,12 @@
 #include "zap.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <zmq.h>
 
 int zmq_error(void)
@@ -19,6 +23,26 @@ int zmq_error(void)
 	int r = zmq_errno();
 
 	raft_assert(r > 0);
+	return -r;
+}
+
+int64_t zmq_now_ms(void)
+{
+	struct timespec now;
+	int r = clock_gettime(CLOCK_MONOTONIC, &now);
+
+	raft_assert(r == 0);
+	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+int zmq_start_thread(pthread_t *ret_thread, void *(*run)(void *), void *arg)
+{
+	sigset_t all, before;
+
+	(void)sigfillset(&all); /* these three cannot fail */
+	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
+	int r = pthread_create(ret_thread, NULL, run, arg);
+	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
 	return -r;
 }
 
@@ -52,7 +76,7 @@ struct zmq_context *zmq_context_free(struct zmq_context *context)
 	return NULL;
 }
 
-void zmq_context_set_keys(struct zmq_context *context, const struct zmq_keys *keys)
+void zmq_context_set_keys(struct zmq_context *context, const struct transport_keys *keys)
 {
 	raft_assert(keys->n_cluster_keys <= KEYRING_CLUSTER_KEYS_MAX);
 	context->keys = *keys;
@@ -76,11 +100,11 @@ struct int_option {
 static const struct int_option fixed_options[] = {
 	{ZMQ_LINGER, 0},
 	{ZMQ_IPV6, 1},
-	{ZMQ_BACKLOG, 256},
+	{ZMQ_BACKLOG, 2048},
 	{ZMQ_RECONNECT_IVL, 20},
 	{ZMQ_RECONNECT_IVL_MAX, 500},
 	{ZMQ_CONNECT_TIMEOUT, 1000},
-	{ZMQ_HANDSHAKE_IVL, 5000},
+	{ZMQ_HANDSHAKE_IVL, ZMQ_HANDSHAKE_MS},
 	{ZMQ_TCP_MAXRT, 5000},
 	{ZMQ_TCP_KEEPALIVE, 1},
 	{ZMQ_TCP_KEEPALIVE_IDLE, 5},
@@ -93,9 +117,11 @@ int zmq_set_int(void *handle, int name, int value)
 	return zmq_setsockopt(handle, name, &value, sizeof(value)) < 0 ? zmq_error() : 0;
 }
 
-int zmq_set_zap_domain(void *handle, const char *domain)
+int zmq_get_fd(void *handle, int *ret_fd)
 {
-	return zmq_setsockopt(handle, ZMQ_ZAP_DOMAIN, domain, strlen(domain)) < 0 ? zmq_error() : 0;
+	size_t size = sizeof(*ret_fd);
+
+	return zmq_getsockopt(handle, ZMQ_FD, ret_fd, &size) < 0 ? zmq_error() : 0;
 }
 
 int zmq_set_options(void *handle, const struct zmq_socket_options *options)
@@ -113,8 +139,8 @@ int zmq_set_options(void *handle, const struct zmq_socket_options *options)
 		r = zmq_set_int(handle, ZMQ_IMMEDIATE, 1);
 	if (r == 0 && options->kind == ZMQ_SOCKET_ROUTER) {
 		r = zmq_set_int(handle, ZMQ_ROUTER_MANDATORY, 1);
-		if (r == 0)
-			r = zmq_set_zap_domain(handle, ZAP_DOMAIN);
+		if (r == 0 && zmq_setsockopt(handle, ZMQ_ZAP_DOMAIN, ZAP_DOMAIN, strlen(ZAP_DOMAIN)) < 0)
+			r = zmq_error();
 	}
 	if (r == 0 &&
 	    zmq_setsockopt(handle, ZMQ_MAXMSGSIZE, &options->frame_size_max, sizeof(options->frame_size_max)) < 0)
@@ -140,7 +166,7 @@ int zmq_set_server_keys(void *handle, const struct zmq_context *context)
 
 int zmq_set_client_keys(void *handle, const struct zmq_context *context, unsigned *cluster_key)
 {
-	const struct zmq_keys *keys = &context->keys;
+	const struct transport_keys *keys = &context->keys;
 
 	if (keys->n_cluster_keys == 0)
 		return -ENOKEY;
@@ -151,4 +177,72 @@ int zmq_set_client_keys(void *handle, const struct zmq_context *context, unsigne
 	if (r == 0)
 		r = set_key(handle, ZMQ_CURVE_SECRETKEY, &keys->own_private);
 	return r;
+}
+
+/* Messages and monitors ------------------------------------------------------------------------------------ */
+
+int zmq_receive_part(void *handle, zmq_msg_t *part)
+{
+	int r;
+
+	(void)zmq_msg_init(part); /* never fails */
+	do {
+		r = zmq_msg_recv(part, handle, ZMQ_DONTWAIT);
+	} while (r < 0 && zmq_errno() == EINTR);
+	if (r >= 0)
+		return 1;
+	r = zmq_error();
+	(void)zmq_msg_close(part);
+	return r == -EAGAIN ? 0 : r;
+}
+
+void zmq_drain_parts(void *handle)
+{
+	zmq_msg_t part;
+	bool more = true;
+
+	while (more && zmq_receive_part(handle, &part) == 1) {
+		more = zmq_msg_more(&part) != 0;
+		(void)zmq_msg_close(&part);
+	}
+}
+
+/* Each monitor reports to an inproc endpoint with a new name, because a closed socket may hold on to its name for a while. */
+int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor,
+		     int *ret_fd)
+{
+	char endpoint[64];
+
+	(void)snprintf(endpoint, sizeof(endpoint), "inproc://monitor-%" PRIu64, ++context->n_monitors);
+	if (zmq_socket_monitor(handle, endpoint, events) < 0)
+		return zmq_error();
+	void *monitor = *ret_monitor = zmq_socket(context->handle, ZMQ_PAIR);
+	if (monitor == NULL)
+		return zmq_error();
+	int r = zmq_set_int(monitor, ZMQ_RCVHWM, queue_events);
+	if (r == 0)
+		r = zmq_set_int(monitor, ZMQ_LINGER, 0);
+	if (r == 0 && zmq_connect(monitor, endpoint) < 0)
+		r = zmq_error();
+	return r == 0 ? zmq_get_fd(monitor, ret_fd) : r;
+}
+
+/* An event has two parts: number (16 bits) and value (32 bits), and the endpoint. */
+unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value)
+{
+	zmq_msg_t part;
+	uint16_t event = 0;
+
+	if (zmq_receive_part(monitor, &part) != 1)
+		return 0;
+	if (zmq_msg_size(&part) >= sizeof(event) + sizeof(*ret_value)) {
+		const uint8_t *data = zmq_msg_data(&part);
+		memcpy(&event, data, sizeof(event));
+		memcpy(ret_value, data + sizeof(event), sizeof(*ret_value));
+	}
+	bool more = zmq_msg_more(&part) != 0;
+	(void)zmq_msg_close(&part);
+	if (more)
+		zmq_drain_parts(monitor);
+	return event;
 }

@@ -1,28 +1,20 @@
 /*
- * What the ZeroMQ sockets of a process share: libzmq's context, and the keys for endpoints that use keys. zmq_socket.h has the sockets.
+ * What the ZeroMQ sockets of a transport share: libzmq's context, and the keys for endpoints that use keys. zmq_socket.h has the sockets.
  */
 #ifndef RAFT_KV_ZMQ_CONTEXT_H
 #define RAFT_KV_ZMQ_CONTEXT_H
 
-#include "../keys/keys.h"
+#include "transport.h"
 
 #include <stdbool.h>
 
-struct zmq_context; /* one per process; one I/O thread */
+struct zmq_context; /* one for each transport; one I/O thread */
 
 int zmq_context_new(struct zmq_context **ret) __attribute__((warn_unused_result));
 struct zmq_context *zmq_context_free(struct zmq_context *context); /* after all its sockets; NULL is fine */
 
-/* What a process needs for endpoints with keys. */
-struct zmq_keys {
-	bool serves; /* ROUTERs: has the private half of the cluster's key */
-	struct key server_private;
-	unsigned n_cluster_keys; /* DEALERs: the cluster's public keys, and a pair of their own. 0: none of this */
-	struct key cluster_keys[KEYRING_CLUSTER_KEYS_MAX];
-	struct key own_private, own_public;
-};
 /* Copies the keys, for sockets that are opened later. A DEALER that is open uses them when it connects again. */
-void zmq_context_set_keys(struct zmq_context *context, const struct zmq_keys *keys);
+void zmq_context_set_keys(struct zmq_context *context, const struct transport_keys *keys);
 /* Who may connect to ROUTERs on endpoints with keys. allows is called in a thread of its own. Call this before the first ROUTER is
  * opened. 0 or negative errno. */
 int zmq_context_set_guard(struct zmq_context *context,

@@ -14,27 +14,23 @@
 #include "../base/assert.h"
 #include "endpoint.h"
 #include "lookup.h"
+#include "strangers.h"
 #include "zap.h"
 #include "zmq_context_internal.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 #include <zmq.h>
 
-#define MONITOR_ENDPOINT_SIZE 64u
 #define MONITOR_EVENTS                                                                                                 \
 	(ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH |                    \
 	 ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
 
-/* A connection that was lost this long ago and did not come back is opened anew: see revive(). Longer
+/* A connection that was lost this long ago and did not come back is opened anew: see connect_again(). Longer
  * than ZMQ_CONNECT_TIMEOUT, so that an attempt of libzmq's own can end well. */
 #define REVIVE_AFTER_MS 1500
 
@@ -52,6 +48,7 @@ struct zmq_socket {
 	struct zmq_context *context;
 	void *handle;
 	void *monitor; /* the reading end of the monitor, or NULL */
+	struct strangers *strangers; /* of a ROUTER */
 	int fd;
 	int monitor_fd;
 	int link_fd;	       /* an epoll descriptor over monitor_fd and the lookup's, or -1 */
@@ -68,9 +65,7 @@ struct zmq_socket {
 	enum zmq_refusal refusal;
 	struct key sender_key;
 	bool has_received;
-	bool has_prepared;
 	zmq_msg_t received; /* the payload that the caller looks at, if has_received */
-	zmq_msg_t prepared; /* the buffer that the caller fills, if has_prepared */
 	uint64_t bad_messages;
 };
 
@@ -90,38 +85,6 @@ static int set_server_keys(struct zmq_socket *socket, bool keyed)
 static int set_client_keys(struct zmq_socket *socket)
 {
 	return socket->keyed ? zmq_set_client_keys(socket->handle, socket->context, &socket->cluster_key) : 0;
-}
-
-static int get_fd(void *handle, int *ret_fd)
-{
-	size_t size = sizeof(*ret_fd);
-
-	return zmq_getsockopt(handle, ZMQ_FD, ret_fd, &size) < 0 ? zmq_error() : 0;
-}
-
-/* The monitor reports to an inproc endpoint of its own; a closed socket may hold on to its name for a while, so none
- * is used twice. Must be there before connecting, or the first event is lost. */
-static int open_monitor(struct zmq_context *context, struct zmq_socket *socket)
-{
-	char endpoint[MONITOR_ENDPOINT_SIZE];
-	int n = snprintf(endpoint, sizeof(endpoint), "inproc://monitor-%" PRIu64, ++context->n_monitors);
-
-	raft_assert(n > 0 && (size_t)n < sizeof(endpoint));
-	if (zmq_socket_monitor(socket->handle, endpoint, MONITOR_EVENTS) < 0)
-		return zmq_error();
-	socket->monitor = zmq_socket(context->handle, ZMQ_PAIR);
-	if (socket->monitor == NULL)
-		return zmq_error();
-	/* libzmq's I/O thread blocks, and with it all connections, when the monitor's queue is full: no limit. What
-	 * gets in is two small events for each reconnection, and those are spaced in time. */
-	int r = zmq_set_int(socket->monitor, ZMQ_RCVHWM, 0);
-	if (r == 0)
-		r = zmq_set_int(socket->monitor, ZMQ_LINGER, 0);
-	if (r == 0 && zmq_connect(socket->monitor, endpoint) < 0)
-		r = zmq_error();
-	if (r == 0)
-		r = get_fd(socket->monitor, &socket->monitor_fd);
-	return r;
 }
 
 /* One line in raft.conf says where to listen and where to connect to. It may hold a name, which may have several addresses. */
@@ -145,22 +108,10 @@ int zmq_socket_bind_also(struct zmq_socket *socket, const char *endpoint, bool k
 	return r < 0 ? r : bind_endpoint(socket, endpoint, keyed);
 }
 
-int zmq_socket_bind_local(struct zmq_socket *socket, const char *endpoint)
+struct strangers *zmq_socket_strangers(const struct zmq_socket *socket)
 {
-	int r = endpoint_check(endpoint);
-
-	if (r == 0)
-		r = endpoint_check_directory(endpoint);
-	if (r == 0)
-		r = zmq_set_zap_domain(socket->handle, ZAP_LOCAL);
-	if (r < 0)
-		return r;
-	r = zmq_socket_bind_also(socket, endpoint, false);
-	if (r == 0 && chmod(endpoint + strlen("ipc://"), 0660) < 0)
-		r = -errno;
-	int restored = zmq_set_zap_domain(socket->handle, ZAP_DOMAIN);
-	raft_assert(restored == 0); /* it was allowed before */
-	return r;
+	raft_assert(socket->strangers != NULL);
+	return socket->strangers;
 }
 
 static int watch(int epoll_fd, int fd)
@@ -199,15 +150,19 @@ static int open_handles(struct zmq_context *context, const struct zmq_socket_opt
 			struct zmq_socket *socket)
 {
 	bool router = options->kind == ZMQ_SOCKET_ROUTER;
+	const struct strangers_options limits = {(uint64_t)options->frame_size_max, options->descriptors_max};
 
 	socket->handle = zmq_socket(context->handle, router ? ZMQ_ROUTER : ZMQ_DEALER);
 	if (socket->handle == NULL)
 		return zmq_error();
 	int r = zmq_set_options(socket->handle, options);
 	if (r == 0)
-		r = get_fd(socket->handle, &socket->fd);
+		r = zmq_get_fd(socket->handle, &socket->fd);
+	/* The queue has no limit, so that a busy owner blocks no connection. Each reconnection adds two small events, spaced in time. */
 	if (r == 0 && options->monitor)
-		r = open_monitor(context, socket);
+		r = zmq_open_monitor(context, socket->handle, MONITOR_EVENTS, 0, &socket->monitor, &socket->monitor_fd);
+	if (r == 0 && router)
+		r = strangers_start(context, socket->handle, &limits, &socket->strangers);
 	if (r == 0 && router)
 		r = endpoint != NULL ? bind_endpoint(socket, endpoint, options->keyed) : 0;
 	else if (r == 0)
@@ -257,19 +212,12 @@ static void drop_received(struct zmq_socket *socket)
 	socket->has_received = false;
 }
 
-static void drop_prepared(struct zmq_socket *socket)
-{
-	if (socket->has_prepared)
-		(void)zmq_msg_close(&socket->prepared); /* as above */
-	socket->has_prepared = false;
-}
-
 struct zmq_socket *zmq_socket_free(struct zmq_socket *socket)
 {
 	if (socket == NULL)
 		return NULL;
 	drop_received(socket);
-	drop_prepared(socket);
+	strangers_stop(socket->strangers);
 	if (socket->monitor != NULL) {
 		/* In this order: an event without a reader blocks libzmq's I/O thread. */
 		(void)zmq_socket_monitor(socket->handle, NULL, 0); /* switches it off */
@@ -284,15 +232,6 @@ struct zmq_socket *zmq_socket_free(struct zmq_socket *socket)
 	return NULL;
 }
 
-static int64_t now_ms(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-
-	raft_assert(r == 0);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 /* libzmq connects again after errors of the network, but never after one of the protocol: a peer's port on which some
  * other program answered for a while would be lost until this process restarts. It does not tell which of the two it
  * was, so a DEALER that has been without a link for long enough is connected anew by hand; that does no harm to a
@@ -303,20 +242,22 @@ static void connect_again(struct zmq_socket *socket)
 	(void)zmq_disconnect(socket->handle, socket->endpoint); /* ENOENT when libzmq forgot it already */
 	if (set_client_keys(socket) == 0)
 		(void)zmq_connect(socket->handle, socket->endpoint); /* worked once; if not now, then the next time */
-	socket->revive_at_ms = now_ms() + REVIVE_AFTER_MS;
+	socket->revive_at_ms = zmq_now_ms() + REVIVE_AFTER_MS;
 }
 
-static void revive(struct zmq_socket *socket)
+bool zmq_socket_revive(struct zmq_socket *socket)
 {
-	if (socket->revive_at_ms != 0 && now_ms() >= socket->revive_at_ms && socket->endpoint[0] != '\0')
-		connect_again(socket);
+	if (socket->revive_at_ms == 0 || zmq_now_ms() < socket->revive_at_ms || socket->endpoint[0] == '\0')
+		return false;
+	connect_again(socket);
+	return true;
 }
 
 /* While the cluster's key is replaced, some members have the old one and some the new one. libzmq does not tell that a
  * handshake failed because of it: the other end just closes the connection. */
 static void try_other_key(struct zmq_socket *socket)
 {
-	int64_t now = now_ms();
+	int64_t now = zmq_now_ms();
 
 	if (!socket->keyed || socket->context->keys.n_cluster_keys < 2 || socket->endpoint[0] == '\0' ||
 	    now < socket->cluster_key_since_ms + OTHER_KEY_AFTER_MS)
@@ -352,10 +293,14 @@ static int read_events(void *handle)
 	return events;
 }
 
+bool zmq_socket_has_frame(struct zmq_socket *socket)
+{
+	return (read_events(socket->handle) & ZMQ_POLLIN) != 0;
+}
+
 bool zmq_socket_pending(struct zmq_socket *socket)
 {
-	raft_assert(socket->handle != NULL);
-	if ((read_events(socket->handle) & ZMQ_POLLIN) != 0)
+	if (zmq_socket_has_frame(socket))
 		return true;
 	return socket->monitor != NULL && (read_events(socket->monitor) & ZMQ_POLLIN) != 0;
 }
@@ -373,41 +318,12 @@ void zmq_socket_connect_now(struct zmq_socket *socket)
 
 /* Receiving -------------------------------------------------------------------------------------------- */
 
-/* One part of a message. 1: *part holds it; 0: nothing now; or negative errno. In the last two *part is not to be
- * closed. */
-static int receive_part(void *handle, zmq_msg_t *part)
-{
-	int r;
-
-	(void)zmq_msg_init(part); /* never fails */
-	do {
-		r = zmq_msg_recv(part, handle, ZMQ_DONTWAIT);
-	} while (r < 0 && zmq_errno() == EINTR);
-	if (r >= 0)
-		return 1;
-	r = zmq_error();
-	(void)zmq_msg_close(part);
-	return r == -EAGAIN ? 0 : r;
-}
-
-/* Takes the remaining parts of a message away. They are there: a message arrives whole or not at all. */
-static void drain_parts(void *handle)
-{
-	zmq_msg_t part;
-	bool more = true;
-
-	while (more && receive_part(handle, &part) == 1) {
-		more = zmq_msg_more(&part) != 0;
-		(void)zmq_msg_close(&part);
-	}
-}
-
 /* The identity that a ROUTER puts in front of each message. 1, 0 or negative errno; *ret_valid: it is one that
  * struct zmq_identity can hold, and a payload follows. */
 static int receive_identity(struct zmq_socket *socket, struct zmq_identity *ret_from, bool *ret_valid)
 {
 	zmq_msg_t part;
-	int r = receive_part(socket->handle, &part);
+	int r = zmq_receive_part(socket->handle, &part);
 
 	if (r != 1)
 		return r;
@@ -418,7 +334,7 @@ static int receive_identity(struct zmq_socket *socket, struct zmq_identity *ret_
 		ret_from->size = (uint8_t)size;
 		memcpy(ret_from->bytes, zmq_msg_data(&part), size);
 	} else if (more) {
-		drain_parts(socket->handle);
+		zmq_drain_parts(socket->handle);
 	}
 	(void)zmq_msg_close(&part);
 	*ret_valid = valid;
@@ -434,7 +350,7 @@ static int receive_message(struct zmq_socket *socket, struct zmq_identity *ret_f
 		if (r != 1 || !*ret_valid)
 			return r;
 	}
-	int r = receive_part(socket->handle, &socket->received);
+	int r = zmq_receive_part(socket->handle, &socket->received);
 	if (r != 1)
 		return r;
 	*ret_valid = zmq_msg_more(&socket->received) == 0;
@@ -443,7 +359,7 @@ static int receive_message(struct zmq_socket *socket, struct zmq_identity *ret_f
 		return 1;
 	}
 	(void)zmq_msg_close(&socket->received);
-	drain_parts(socket->handle);
+	zmq_drain_parts(socket->handle);
 	return 1;
 }
 
@@ -463,6 +379,9 @@ int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from,
 			continue;
 		}
 		raft_assert(socket->has_received);
+		if (socket->strangers != NULL)
+			strangers_note_frame(socket->strangers, zmq_identity_number(&from),
+					     zmq_msg_get(&socket->received, ZMQ_SRCFD));
 		*ret_from = from;
 		*ret_data = zmq_msg_data(&socket->received);
 		*ret_len = zmq_msg_size(&socket->received);
@@ -495,13 +414,6 @@ const struct key *zmq_socket_sender_key(struct zmq_socket *socket)
 	return &socket->sender_key;
 }
 
-bool zmq_socket_sender_is_local(struct zmq_socket *socket)
-{
-	raft_assert(socket->has_received);
-	const char *text = socket->keyed ? zmq_msg_gets(&socket->received, "User-Id") : NULL;
-	return text != NULL && strcmp(text, ZAP_LOCAL) == 0;
-}
-
 void zmq_socket_hang_up(struct zmq_socket *socket)
 {
 	raft_assert(socket->has_received);
@@ -518,30 +430,9 @@ uint64_t zmq_socket_bad_messages(const struct zmq_socket *socket)
 
 /* Sending ---------------------------------------------------------------------------------------------- */
 
-uint8_t *zmq_socket_prepare(struct zmq_socket *socket, size_t len)
-{
-	raft_assert(socket->handle != NULL);
-	drop_prepared(socket);
-	if (zmq_msg_init_size(&socket->prepared, len) < 0)
-		return NULL;
-	socket->has_prepared = true;
-	return zmq_msg_data(&socket->prepared);
-}
-
-void zmq_socket_move_prepared(struct zmq_socket *holder, struct zmq_socket *socket)
-{
-	raft_assert(holder != socket);
-	raft_assert(holder->has_prepared);
-	drop_prepared(socket);
-	(void)zmq_msg_init(&socket->prepared);			  /* never fails */
-	(void)zmq_msg_move(&socket->prepared, &holder->prepared); /* fails only for an invalid message */
-	socket->has_prepared = true;
-	drop_prepared(holder);
-}
-
 /* Both parts of a ROUTER's message, or the one of a DEALER's. When the identity was taken, the payload is taken too:
  * libzmq checks the queue with the identity, and drops the payload if the connection ends in between. */
-static int try_send(struct zmq_socket *socket, const struct zmq_identity *to)
+static int try_send(struct zmq_socket *socket, const struct zmq_identity *to, zmq_msg_t *message)
 {
 	int r = 0;
 
@@ -553,60 +444,39 @@ static int try_send(struct zmq_socket *socket, const struct zmq_identity *to)
 			return zmq_error();
 	}
 	do {
-		r = zmq_msg_send(&socket->prepared, socket->handle, ZMQ_DONTWAIT);
+		r = zmq_msg_send(message, socket->handle, ZMQ_DONTWAIT);
 	} while (r < 0 && zmq_errno() == EINTR);
 	return r < 0 ? zmq_error() : 0;
 }
 
-int zmq_socket_send_prepared(struct zmq_socket *socket, const struct zmq_identity *to)
+int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity *to, zmq_msg_t *message)
 {
-	raft_assert(socket->has_prepared);
 	raft_assert(socket->kind == ZMQ_SOCKET_DEALER || (to != NULL && to->size <= ZMQ_IDENTITY_MAX));
 
-	int r = try_send(socket, to);
+	int r = try_send(socket, to, message);
 	if (r == -EAGAIN || r == -EHOSTUNREACH) {
 		(void)read_events(socket->handle); /* for its effect: see the top of this file */
-		r = try_send(socket, to);
+		r = try_send(socket, to, message);
 	}
-	drop_prepared(socket); /* a sent one is empty by now */
+	(void)zmq_msg_close(message); /* a sent one is empty by now */
 	if (r == -EAGAIN)
-		revive(socket);
+		(void)zmq_socket_revive(socket);
 	return r;
 }
 
 int zmq_socket_send(struct zmq_socket *socket, const struct zmq_identity *to, const uint8_t *data, size_t len)
 {
-	uint8_t *buf = zmq_socket_prepare(socket, len);
+	zmq_msg_t message;
 
 	raft_assert(data != NULL || len == 0);
-	if (buf == NULL)
+	if (zmq_msg_init_size(&message, len) < 0)
 		return -EAGAIN; /* dropped for want of memory: to the caller the same as a full queue */
 	if (len > 0)
-		memcpy(buf, data, len);
-	return zmq_socket_send_prepared(socket, to);
+		memcpy(zmq_msg_data(&message), data, len);
+	return zmq_socket_send_message(socket, to, &message);
 }
 
 /* Connections ------------------------------------------------------------------------------------------ */
-
-/* The next event's number, or 0. Two parts: number (16 bits) and value (32 bits), and the endpoint. */
-static unsigned receive_monitor_event(void *monitor, uint32_t *ret_value)
-{
-	zmq_msg_t part;
-	uint16_t event = 0;
-
-	if (receive_part(monitor, &part) != 1)
-		return 0;
-	if (zmq_msg_size(&part) >= sizeof(event) + sizeof(*ret_value)) {
-		const uint8_t *data = zmq_msg_data(&part);
-		memcpy(&event, data, sizeof(event));
-		memcpy(ret_value, data + sizeof(event), sizeof(*ret_value));
-	}
-	bool more = zmq_msg_more(&part) != 0;
-	(void)zmq_msg_close(&part);
-	if (more)
-		drain_parts(monitor);
-	return event;
-}
 
 /* Tries the address that was found last. */
 static enum zmq_socket_link follow_lookup(struct zmq_socket *socket)
@@ -616,7 +486,7 @@ static enum zmq_socket_link follow_lookup(struct zmq_socket *socket)
 	switch (lookup_take(socket->lookup, endpoint)) {
 	case LOOKUP_ADDRESS:
 		raft_assert(!socket->link_up);
-		(void)connect_to(socket, endpoint); /* if not, revive() tries again */
+		(void)connect_to(socket, endpoint); /* if not, zmq_socket_revive() tries again */
 		break;
 	case LOOKUP_UNKNOWN:
 		return ZMQ_LINK_UNKNOWN_HOST;
@@ -656,13 +526,13 @@ static enum zmq_socket_link follow_monitor(struct zmq_socket *socket)
 	unsigned event;
 	uint32_t value = 0;
 
-	while ((event = receive_monitor_event(socket->monitor, &value)) != 0) {
+	while ((event = zmq_take_monitor_event(socket->monitor, &value)) != 0) {
 		if (event != ZMQ_EVENT_HANDSHAKE_SUCCEEDED && event != ZMQ_EVENT_DISCONNECTED) {
 			note_reason(socket, event, value);
 			continue;
 		}
 		bool up = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
-		socket->revive_at_ms = up ? 0 : now_ms() + REVIVE_AFTER_MS;
+		socket->revive_at_ms = up ? 0 : zmq_now_ms() + REVIVE_AFTER_MS;
 		/* DISCONNECTED without a link: keys do not fit, or what answered there is no ZeroMQ peer. */
 		if (up == socket->link_up) {
 			if (!up && note_failure(socket))
@@ -688,7 +558,7 @@ enum zmq_socket_link zmq_socket_link_event(struct zmq_socket *socket)
 	enum zmq_socket_link event = follow_monitor(socket);
 	if (event != ZMQ_LINK_NONE)
 		return event;
-	revive(socket); /* for owners that send only where there is a link */
+	(void)zmq_socket_revive(socket); /* for owners that send only where there is a link */
 	return socket->lookup != NULL ? follow_lookup(socket) : ZMQ_LINK_NONE;
 }
 

@@ -3,8 +3,7 @@
  *
  * ZMQ_FD signals changes, not states: a message may be waiting while the descriptor stays silent, and any
  * call on the socket may consume the signal. So: every use goes through these functions, each re-reads
- * ZMQ_EVENTS, and before sleeping the owner asks zmq_socket_pending(). zmq_transport.c, raftd's client endpoint and
- * raft-bridge use this header.
+ * ZMQ_EVENTS, and before sleeping the owner asks zmq_socket_pending(). Other folders use transport.h.
  *
  * ZeroMQ's own heartbeats are never switched on: libzmq 4.3.4 aborts (see README.md).
  * A socket belongs to one thread.
@@ -17,7 +16,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
+struct strangers;
 struct zmq_socket;
 
 enum zmq_socket_kind {
@@ -33,13 +34,23 @@ struct zmq_socket_options {
 	bool immediate;		  /* queue only to established connections */
 	bool monitor;		  /* DEALER only: report when the connection is ready for use, and when it is lost */
 	bool keyed;		  /* connections to the endpoint are encrypted, and both ends prove their keys */
+	unsigned descriptors_max; /* ROUTER only: see strangers.h */
 };
 
-#define ZMQ_IDENTITY_MAX 16u
+#define ZMQ_IDENTITY_MAX 7u /* libzmq gives out 5 bytes. With its size an identity is a number of 64 bits */
 struct zmq_identity {
 	uint8_t size; /* ROUTER: of the sender or receiver; DEALER: 0 */
 	uint8_t bytes[ZMQ_IDENTITY_MAX];
 };
+_Static_assert(sizeof(struct zmq_identity) == sizeof(uint64_t), "an identity is a number");
+
+/* The number of a connection is its identity at the ROUTER. */
+static inline uint64_t zmq_identity_number(const struct zmq_identity *identity)
+{
+	uint64_t number;
+	memcpy(&number, identity, sizeof(number));
+	return number;
+}
 
 /* endpoint (tcp:// or ipc:///) is bound by a ROUTER, connected by a DEALER. A name in it is looked up at once for a ROUTER; for a
  * DEALER, which then needs a monitor, in the background and as often as it takes. A ROUTER without an endpoint (NULL) does not listen
@@ -53,9 +64,8 @@ struct zmq_socket *zmq_socket_free(struct zmq_socket *socket);
 int zmq_socket_bind_also(struct zmq_socket *socket, const char *endpoint, bool keyed)
 	__attribute__((warn_unused_result));
 
-/* ROUTER only: the same for an ipc endpoint of programs of this host. The user and the group of this process may connect. Errors as
- * above, and of endpoint_check_directory. */
-int zmq_socket_bind_local(struct zmq_socket *socket, const char *endpoint) __attribute__((warn_unused_result));
+/* ROUTER only: the watch over its connections. */
+struct strangers *zmq_socket_strangers(const struct zmq_socket *socket);
 
 /* Descriptors to watch for reading: the socket's, and the monitor's or -1. They are edge-triggered. */
 int zmq_socket_fd(const struct zmq_socket *socket);
@@ -63,6 +73,8 @@ int zmq_socket_monitor_fd(const struct zmq_socket *socket);
 
 /* True when a frame or a monitor event can be taken now. Ask after the last use in a loop turn, before sleeping. */
 bool zmq_socket_pending(struct zmq_socket *socket);
+/* The same without the monitor. */
+bool zmq_socket_has_frame(struct zmq_socket *socket);
 
 /* Receives one message of exactly one payload frame; others are drained, counted (zmq_socket_bad_messages), skipped. 1:
  * *ret_data, *ret_len are valid until the next receive on this socket; 0: nothing now, or enough skipped for one call
@@ -74,21 +86,12 @@ int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from,
 const char *zmq_socket_sender_address(struct zmq_socket *socket);
 /* The public key that the sender has proved, valid until the next receive. NULL: the message came to an endpoint without keys. */
 const struct key *zmq_socket_sender_key(struct zmq_socket *socket);
-/* The message came to an endpoint of zmq_socket_bind_local. Known only if another endpoint uses keys. */
-bool zmq_socket_sender_is_local(struct zmq_socket *socket);
 /* Ends the connection that the last received message came with. The other end may connect again. */
 void zmq_socket_hang_up(struct zmq_socket *socket);
 
 /* Sends one frame, copying data. 0; -EAGAIN: queue full, not connected or no memory, dropped; -EHOSTUNREACH: that identity
  * is gone. */
 int zmq_socket_send(struct zmq_socket *socket, const struct zmq_identity *to, const uint8_t *data, size_t len);
-
-/* The same without a copy: fill the returned buffer (len bytes), then send it. NULL when memory is short. A second prepare
- * before send drops the first buffer. */
-uint8_t *zmq_socket_prepare(struct zmq_socket *socket, size_t len);
-int zmq_socket_send_prepared(struct zmq_socket *socket, const struct zmq_identity *to);
-/* Moves the prepared buffer of holder, where it lies, to another socket: for whoever fills before choosing. */
-void zmq_socket_move_prepared(struct zmq_socket *holder, struct zmq_socket *socket);
 
 enum zmq_socket_link {
 	ZMQ_LINK_NONE,
@@ -100,6 +103,9 @@ enum zmq_socket_link {
 /* The next connection event from the monitor, ZMQ_LINK_NONE when there is none. A link that was lost and that libzmq gave
  * up for good (README.md, "Connections") is opened anew by this or by a send that finds no connection. */
 enum zmq_socket_link zmq_socket_link_event(struct zmq_socket *socket);
+
+/* Does the same without looking for events. True: it has used the socket. */
+bool zmq_socket_revive(struct zmq_socket *socket);
 
 /* The other end was heard: a DEALER that has lost its link connects at once, not after libzmq's pause. Once for each lost link, so that a
  * slow handshake is not cut off again and again. */

@@ -1,65 +1,82 @@
 /*
- * Frames over ZeroMQ: one bound ROUTER that only receives, and one DEALER per peer that only sends.
- *
- * Two connections for each pair of members, one in each direction. A frame says itself from whom it is, so no
- * routing ids are set; their handover has races. README.md says more.
+ * Frames over ZeroMQ: one ROUTER for the connections of others, and one DEALER for each peer. README.md says more.
  *
  * What this must not know: what is in a frame, Raft, event loops.
  *
- * The descriptor handed out is an epoll descriptor over the ROUTER and the monitors of the DEALERs. A DEALER's own
- * descriptor is not in it: nothing that we want arrives there. ready flags remember which descriptors were readable
- * until the socket was drained, because ZeroMQ's descriptors do not repeat themselves.
+ * Each look at a ZeroMQ socket costs two system calls, so only sockets with news are looked at. One epoll descriptor tells which these are.
+ * ZeroMQ's descriptors do not repeat themselves, and a send may take their signal away. A socket therefore counts as ready from its
+ * signal or its last send until it was found empty.
  */
 #include "transport.h"
 
 #include "../base/assert.h"
 #include "../keys/guard.h"
 #include "endpoint.h"
+#include "strangers.h"
 #include "wire.h"
-#include "zmq_socket.h"
+#include "zmq_context_internal.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#define MESSAGE_SIZE 256u /* of ret_message: transport.h */
+/* libzmq's queues count frames, not bytes. README.md, "Settings", has the reason for each size. */
+static const struct {
+	struct zmq_socket_options router, dealer;
+} uses[] = {
+	[TRANSPORT_MEMBER] = {.router = {.send_queue_frames = 1,
+					 .receive_queue_frames = 16,
+					 .frame_size_max = WIRE_FRAME_SIZE_MAX},
+			      .dealer = {.send_queue_frames = 256, .receive_queue_frames = 1, .frame_size_max = 4096}},
+	[TRANSPORT_SERVER] = {.router = {.send_queue_frames = 32,
+					 .receive_queue_frames = 16,
+					 .frame_size_max = TRANSPORT_CLIENT_FRAME_MAX,
+					 .descriptors_max = TRANSPORT_DESCRIPTORS_MAX}},
+	[TRANSPORT_CLIENT] = {.dealer = {.send_queue_frames = 4096,
+					 .receive_queue_frames = 4096,
+					 .frame_size_max = TRANSPORT_CLIENT_FRAME_MAX}},
+};
 
-/* Frames queued to one peer before more are dropped. Raft's window bounds their bytes. */
-#define SEND_QUEUE_FRAMES 256
-/* Frames queued from one peer before its sender is held up: 8 MiB each at most. Any process that reaches the port counts as a peer. */
-#define RECEIVE_QUEUE_FRAMES 16
+/* Events taken in a row before the descriptors are asked again: a flood must not hide that a peer died. */
+#define EVENTS_IN_A_ROW 64u
 
-/* Peers send nothing on the connections that we opened but the handshake. So little is let in. */
-#define DEALER_RECEIVE_FRAMES 1
-#define DEALER_FRAME_SIZE_MAX 4096
-
-/* Frames taken in a row before the monitors are looked at again: a flood must not hide that a peer died. */
-#define FRAMES_IN_A_ROW 64u
+/* Where events come from. Each source is a bit in a set; the peer in slot k is source k. */
+#define SOURCE_ROUTER TRANSPORT_PEERS_MAX
+#define SOURCE_STRANGERS (SOURCE_ROUTER + 1u)
+#define SOURCES (SOURCE_STRANGERS + 1u)
+#define BIT(source) (UINT64_C(1) << (source))
+#define WATCHED_LINK 0x100u /* added to the source in the epoll descriptor: the monitor of that peer */
 
 /* A slot; free while it has no dealer. */
 struct peer {
 	struct zmq_socket *dealer;
 	char endpoint[TRANSPORT_ENDPOINT_MAX + 1];
-	bool link_ready;
 	struct transport_peer_stats stats; /* its id too */
 };
 
 struct zmq_transport {
 	struct transport base; /* first: it is what callers hold */
+	enum transport_use use;
 	struct zmq_context *context;
-	struct zmq_socket *router;
+	struct zmq_socket *router; /* NULL in a client */
 	bool (*is_keyed)(const void *arg, const char *endpoint);
 	const void *arg;
 	struct key_guard *guard; /* NULL: no endpoint uses keys */
 	int epoll_fd;
-	bool router_ready;
-	unsigned frames_in_a_row;
-	size_t prepared_len;
-	bool prepared;
+
+	uint64_t ready;	      /* sources that may have frames, or reports of strangers */
+	uint64_t ready_links; /* peers whose monitors may have events */
+	uint64_t unconnected; /* peers */
+	unsigned next_source; /* the sources take turns */
+	unsigned events_left; /* until the descriptors are asked again */
+
+	bool has_prepared;
+	zmq_msg_t prepared;
+	struct stranger_report report; /* of the last event, as key_text */
+	char key_text[KEY_TEXT_SIZE];
 	struct peer peers[TRANSPORT_PEERS_MAX];
 };
 
@@ -77,10 +94,23 @@ static struct peer *find_peer(struct zmq_transport *transport, uint64_t id)
 	return NULL;
 }
 
+static uint64_t peer_bit(const struct zmq_transport *transport, const struct peer *peer)
+{
+	return BIT(peer - transport->peers);
+}
+
+static void drop_prepared(struct zmq_transport *transport)
+{
+	if (transport->has_prepared)
+		(void)zmq_msg_close(&transport->prepared); /* fails only for an invalid message */
+	transport->has_prepared = false;
+}
+
 static void transport_close(struct transport *base)
 {
 	struct zmq_transport *transport = from_base(base);
 
+	drop_prepared(transport);
 	for (unsigned k = 0; k < TRANSPORT_PEERS_MAX; k++)
 		transport->peers[k].dealer = zmq_socket_free(transport->peers[k].dealer);
 	transport->router = zmq_socket_free(transport->router);
@@ -97,11 +127,16 @@ static uint8_t *transport_prepare(struct transport *base, size_t len)
 	struct zmq_transport *transport = from_base(base);
 
 	raft_assert(len > 0 && len <= WIRE_FRAME_SIZE_MAX);
-	/* The ROUTER sends nothing itself; it keeps the buffer until it is known to whom it goes. */
-	uint8_t *buf = zmq_socket_prepare(transport->router, len);
-	transport->prepared = buf != NULL;
-	transport->prepared_len = len;
-	return buf;
+	drop_prepared(transport);
+	transport->has_prepared = zmq_msg_init_size(&transport->prepared, len) == 0;
+	return transport->has_prepared ? zmq_msg_data(&transport->prepared) : NULL;
+}
+
+static int send_prepared(struct zmq_transport *transport, struct zmq_socket *socket, const struct zmq_identity *to)
+{
+	raft_assert(transport->has_prepared);
+	transport->has_prepared = false;
+	return zmq_socket_send_message(socket, to, &transport->prepared);
 }
 
 static int transport_send(struct transport *base, uint64_t id)
@@ -109,144 +144,192 @@ static int transport_send(struct transport *base, uint64_t id)
 	struct zmq_transport *transport = from_base(base);
 	struct peer *peer = find_peer(transport, id);
 
-	raft_assert(transport->prepared);
-	transport->prepared = false;
-	if (peer == NULL)
-		return -EAGAIN; /* nobody's counter; the next prepare drops the buffer */
-	zmq_socket_move_prepared(transport->router, peer->dealer);
-	if (zmq_socket_send_prepared(peer->dealer, NULL) < 0) {
+	if (peer == NULL) {
+		drop_prepared(transport);
+		return -EAGAIN; /* nobody's counter */
+	}
+	if (transport->use == TRANSPORT_CLIENT)
+		transport->ready |= peer_bit(transport, peer);
+	size_t len = zmq_msg_size(&transport->prepared);
+	if (send_prepared(transport, peer->dealer, NULL) < 0) {
 		peer->stats.dropped_frames++;
 		peer->stats.dropped_unconnected += !peer->stats.connected;
 		return -EAGAIN;
 	}
 	peer->stats.sent_frames++;
-	peer->stats.sent_bytes += transport->prepared_len;
+	peer->stats.sent_bytes += len;
 	return 0;
+}
+
+static int transport_reply(struct transport *base, uint64_t connection)
+{
+	struct zmq_transport *transport = from_base(base);
+	struct zmq_identity to;
+
+	memcpy(&to, &connection, sizeof(to));
+	transport->ready |= BIT(SOURCE_ROUTER);
+	return send_prepared(transport, transport->router, &to);
 }
 
 /* Receiving -------------------------------------------------------------------------------------------- */
 
-/* Asks which sockets have news. Not the epoll descriptor: poll() needs no system call where signals.c is linked. */
-static void note_ready(struct zmq_transport *transport)
+static unsigned first_source(uint64_t sources)
 {
-	struct pollfd fds[TRANSPORT_PEERS_MAX + 1] = {{.fd = zmq_socket_fd(transport->router), .events = POLLIN}};
-	struct peer *peers[TRANSPORT_PEERS_MAX + 1];
-	nfds_t n = 1;
-
-	for (unsigned k = 0; k < TRANSPORT_PEERS_MAX; k++) {
-		struct peer *peer = &transport->peers[k];
-		if (peer->dealer == NULL)
-			continue;
-		fds[n] = (struct pollfd){.fd = zmq_socket_monitor_fd(peer->dealer), .events = POLLIN};
-		peers[n++] = peer;
-	}
-	int r = poll(fds, n, 0);
-	raft_assert(r >= 0 || errno == EINTR ||
-		    errno == ENOMEM); /* nothing noted, and the epoll descriptor is still readable */
-	for (nfds_t k = 1; r > 0 && k < n; k++)
-		peers[k]->link_ready |= fds[k].revents != 0;
-	transport->router_ready |= r > 0 && fds[0].revents != 0;
-	transport->frames_in_a_row = 0;
+	return (unsigned)__builtin_ctzll(sources);
 }
 
-static struct transport_event link_event(struct peer *peer, enum zmq_socket_link link)
+/* News of a peer's connection. A client takes the peer's replies first: they count even if the peer has died since. */
+static void note_link_ready(struct zmq_transport *transport, uint64_t bit)
 {
-	struct transport_event event = {.peer = peer->stats.id};
+	transport->ready_links |= bit;
+	if (transport->use == TRANSPORT_CLIENT)
+		transport->ready |= bit;
+}
 
+static void ask_descriptors(struct zmq_transport *transport)
+{
+	struct epoll_event events[2 * SOURCES];
+	int n = epoll_wait(transport->epoll_fd, events, 2 * SOURCES, 0);
+
+	raft_assert(n >= 0 || errno == EINTR); /* nothing noted, and the epoll descriptor is still readable */
+	for (int k = 0; k < n; k++) {
+		uint32_t watched = events[k].data.u32;
+		if (watched >= WATCHED_LINK)
+			note_link_ready(transport, BIT(watched - WATCHED_LINK));
+		else
+			transport->ready |= BIT(watched);
+	}
+	/* For owners that send only where there is a connection. */
+	for (uint64_t left = transport->unconnected; left != 0; left &= left - 1)
+		if (zmq_socket_revive(transport->peers[first_source(left)].dealer))
+			note_link_ready(transport, BIT(first_source(left)));
+	transport->events_left = EVENTS_IN_A_ROW;
+}
+
+static bool take_link_event(struct zmq_transport *transport, struct peer *peer, struct transport_event *ret_event)
+{
+	enum zmq_socket_link link = zmq_socket_link_event(peer->dealer);
+	uint64_t bit = peer_bit(transport, peer);
+
+	note_link_ready(transport, bit); /* the look may have taken the signal of the DEALER, too */
+	*ret_event = (struct transport_event){.peer = peer->stats.id};
 	switch (link) {
+	case ZMQ_LINK_NONE:
+		transport->ready_links &= ~bit;
+		return false;
 	case ZMQ_LINK_UNKNOWN_HOST:
-		event.type = TRANSPORT_PEER_UNKNOWN_HOST;
+		ret_event->type = TRANSPORT_PEER_UNKNOWN_HOST;
 		break;
 	case ZMQ_LINK_REFUSED:
-		event.type = TRANSPORT_PEER_REFUSED;
-		event.refusal = zmq_socket_refusal(peer->dealer) == ZMQ_REFUSAL_KEY ? TRANSPORT_REFUSAL_KEY
-										    : TRANSPORT_REFUSAL_HANDSHAKE;
+		ret_event->type = TRANSPORT_PEER_REFUSED;
+		ret_event->refusal = zmq_socket_refusal(peer->dealer) == ZMQ_REFUSAL_KEY ? TRANSPORT_REFUSAL_KEY
+											 : TRANSPORT_REFUSAL_HANDSHAKE;
 		break;
 	case ZMQ_LINK_UP:
 	case ZMQ_LINK_DOWN:
-	case ZMQ_LINK_NONE:
-		raft_assert(link != ZMQ_LINK_NONE && peer->stats.connected == (link == ZMQ_LINK_DOWN));
+		raft_assert(peer->stats.connected == (link == ZMQ_LINK_DOWN));
 		peer->stats.connected = link == ZMQ_LINK_UP;
-		event.type = link == ZMQ_LINK_UP ? TRANSPORT_PEER_UP : TRANSPORT_PEER_DOWN;
+		transport->unconnected ^= bit;
+		ret_event->type = link == ZMQ_LINK_UP ? TRANSPORT_PEER_UP : TRANSPORT_PEER_DOWN;
 		break;
 	}
-	return event;
-}
-
-static bool take_link_event(struct zmq_transport *transport, struct transport_event *ret_event)
-{
-	for (unsigned k = 0; k < TRANSPORT_PEERS_MAX; k++) {
-		struct peer *peer = &transport->peers[k];
-		if (!peer->link_ready)
-			continue;
-		enum zmq_socket_link link = zmq_socket_link_event(peer->dealer);
-		if (link == ZMQ_LINK_NONE) {
-			peer->link_ready = false;
-			continue;
-		}
-		*ret_event = link_event(peer, link);
-		return true;
-	}
-	return false;
-}
-
-/* libzmq numbers the connections of a ROUTER: 5 bytes, the first of them zero. */
-static uint64_t connection_number(const struct zmq_identity *from)
-{
-	uint64_t number = 0;
-	memcpy(&number, from->bytes, from->size < sizeof number ? from->size : sizeof number);
-	return number;
-}
-
-static bool take_frame(struct zmq_transport *transport, struct transport_event *ret_event)
-{
-	struct zmq_identity from;
-	const uint8_t *data;
-	size_t len;
-
-	if (!transport->router_ready)
-		return false;
-	int r = zmq_socket_receive(transport->router, &from, &data, &len);
-	raft_assert(r >= 0); /* it fails only after zmq_ctx_term, which close alone calls */
-	if (r == 0) {
-		/* Drained, or it took a rest from skipping garbage. */
-		transport->router_ready = zmq_socket_pending(transport->router);
-		return false;
-	}
-	transport->frames_in_a_row++;
-	const struct key *key = zmq_socket_sender_key(transport->router);
-	const struct key_line *line = key != NULL ? key_guard_find(transport->guard, key) : NULL;
-	if (key != NULL && line == NULL) {
-		/* The key was removed after the connection was opened. */
-		zmq_socket_hang_up(transport->router);
-		return take_frame(transport, ret_event);
-	}
-	*ret_event = (struct transport_event){.type = TRANSPORT_FRAME,
-					      .data = data,
-					      .len = len,
-					      .connection = connection_number(&from),
-					      .address = zmq_socket_sender_address(transport->router),
-					      .sender = line != NULL ? line->member : 0};
 	return true;
 }
 
-static bool links_ready(const struct zmq_transport *transport)
+static struct zmq_socket *socket_of(const struct zmq_transport *transport, unsigned source)
 {
-	for (unsigned k = 0; k < TRANSPORT_PEERS_MAX; k++)
-		if (transport->peers[k].link_ready)
-			return true;
-	return false;
+	return source == SOURCE_ROUTER ? transport->router : transport->peers[source].dealer;
 }
 
-/* When this returns 0, every socket that was noted as ready is drained, and the epoll descriptor, which goes by
- * level, tells of the others and of everything new. */
+static bool take_frame(struct zmq_transport *transport, unsigned source, struct transport_event *ret_event)
+{
+	struct zmq_socket *socket = socket_of(transport, source);
+	uint64_t n_bad = zmq_socket_bad_messages(socket);
+	struct zmq_identity from;
+
+	*ret_event = (struct transport_event){.type = TRANSPORT_FRAME};
+	int r = zmq_socket_receive(socket, &from, &ret_event->data, &ret_event->len);
+	raft_assert(r >= 0); /* it fails only after zmq_ctx_term, which close alone calls */
+	if (r == 1)
+		ret_event->connection = zmq_identity_number(&from);
+	else if (zmq_socket_bad_messages(socket) == n_bad) /* otherwise it may only have paused while it skipped them */
+		transport->ready &= ~BIT(source);
+	return r == 1;
+}
+
+/* Adds who has sent the frame that the ROUTER has received last. */
+static void identify(struct zmq_transport *transport, struct transport_event *event)
+{
+	const struct key *key = zmq_socket_sender_key(transport->router);
+
+	event->address = zmq_socket_sender_address(transport->router);
+	if (key == NULL)
+		return;
+	event->key_line = key_guard_find(transport->guard, key);
+	if (event->key_line != NULL) {
+		event->sender = event->key_line->member;
+		return;
+	}
+	zmq_socket_hang_up(transport->router);
+	*event = (struct transport_event){
+		.type = TRANSPORT_KEY_REMOVED, .address = event->address, .text = key_format(key, transport->key_text)};
+}
+
+static bool take_stranger(struct zmq_transport *transport, struct transport_event *ret_event)
+{
+	static const char *const reasons[] = {
+		[STRANGER_OTHER_MECHANISM] = "only one of the two ends uses keys for this port",
+		[STRANGER_OTHER_CLUSTER] = "it expects another cluster key",
+		[STRANGER_LARGE] = "it sent more than a handshake has",
+		[STRANGER_CROWD] = "too many connections wait there for their handshake",
+	};
+	struct stranger_report *report = &transport->report;
+
+	if (!strangers_take_report(zmq_socket_strangers(transport->router), report)) {
+		transport->ready &= ~BIT(SOURCE_STRANGERS);
+		return false;
+	}
+	*ret_event = (struct transport_event){
+		.type = TRANSPORT_STRANGER_CLOSED, .address = report->address, .text = reasons[report->why]};
+	/* While the cluster's key is replaced, all try both. */
+	return report->why != STRANGER_OTHER_CLUSTER || transport->context->keys.n_cluster_keys < 2;
+}
+
+static bool take_event(struct zmq_transport *transport, unsigned source, struct transport_event *ret_event)
+{
+	if (source == SOURCE_STRANGERS)
+		return take_stranger(transport, ret_event);
+	if ((transport->ready & BIT(source)) != 0 && take_frame(transport, source, ret_event)) {
+		if (source == SOURCE_ROUTER)
+			identify(transport, ret_event);
+		else
+			ret_event->peer = transport->peers[source].stats.id;
+		return true;
+	}
+	return (transport->ready_links & BIT(source)) != 0 &&
+	       take_link_event(transport, &transport->peers[source], ret_event);
+}
+
+/* Asks the descriptors once, and then takes events until the sources that were ready are empty. The epoll descriptor tells of newer ones. */
 static int transport_receive(struct transport *base, struct transport_event *ret_event)
 {
 	struct zmq_transport *transport = from_base(base);
 
-	if (transport->frames_in_a_row >= FRAMES_IN_A_ROW || (!transport->router_ready && !links_ready(transport)))
-		note_ready(transport);
-	return take_link_event(transport, ret_event) || take_frame(transport, ret_event) ? 1 : 0;
+	if (transport->events_left == 0)
+		ask_descriptors(transport);
+	for (uint64_t untried = transport->ready | transport->ready_links; untried != 0;) {
+		uint64_t later = untried & ~(BIT(transport->next_source) - 1);
+		unsigned source = first_source(later != 0 ? later : untried);
+		untried &= ~BIT(source);
+		if (take_event(transport, source, ret_event)) {
+			transport->next_source = source + 1;
+			transport->events_left--;
+			return 1;
+		}
+	}
+	transport->next_source = 0;
+	transport->events_left = 0;
+	return 0;
 }
 
 static int transport_fd(struct transport *base)
@@ -258,9 +341,10 @@ static bool transport_pending(struct transport *base)
 {
 	struct zmq_transport *transport = from_base(base);
 
-	if (transport->router_ready)
-		transport->router_ready = zmq_socket_pending(transport->router);
-	return transport->router_ready || links_ready(transport);
+	for (uint64_t left = transport->ready & ~BIT(SOURCE_STRANGERS); left != 0; left &= left - 1)
+		if (!zmq_socket_has_frame(socket_of(transport, first_source(left))))
+			transport->ready &= ~BIT(first_source(left));
+	return (transport->ready | transport->ready_links) != 0;
 }
 
 static bool transport_peer_stats(struct transport *base, uint64_t id, struct transport_peer_stats *ret)
@@ -278,13 +362,13 @@ static bool transport_peer_stats(struct transport *base, uint64_t id, struct tra
 static int fail(char *ret_message, int r, const char *what, const char *endpoint)
 {
 	raft_assert(r < 0);
-	(void)snprintf(ret_message, MESSAGE_SIZE, "cannot %s %.100s: %s", what, endpoint, endpoint_explain(r));
+	(void)snprintf(ret_message, TRANSPORT_MESSAGE_SIZE, "cannot %s %.100s: %s", what, endpoint, endpoint_explain(r));
 	return r;
 }
 
-static int watch(struct zmq_transport *transport, int fd)
+static int watch(struct zmq_transport *transport, int fd, unsigned watched)
 {
-	struct epoll_event event = {.events = EPOLLIN};
+	struct epoll_event event = {.events = EPOLLIN, .data.u32 = watched};
 
 	raft_assert(fd >= 0);
 	return epoll_ctl(transport->epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
@@ -297,17 +381,16 @@ static bool is_keyed(const struct zmq_transport *transport, const char *endpoint
 
 static int open_router(struct zmq_transport *transport, const char *endpoint)
 {
-	const struct zmq_socket_options options = {
-		.kind = ZMQ_SOCKET_ROUTER,
-		.send_queue_frames = 1, /* never used */
-		.receive_queue_frames = RECEIVE_QUEUE_FRAMES,
-		.frame_size_max = WIRE_FRAME_SIZE_MAX,
-		.keyed = is_keyed(transport, endpoint),
-	};
-	int r = zmq_socket_open(transport->context, &options, endpoint, &transport->router);
+	struct zmq_socket_options options = uses[transport->use].router;
 
+	options.kind = ZMQ_SOCKET_ROUTER;
+	options.keyed = is_keyed(transport, endpoint);
+	int r = zmq_socket_open(transport->context, &options, endpoint, &transport->router);
 	if (r == 0)
-		r = watch(transport, zmq_socket_fd(transport->router));
+		r = watch(transport, zmq_socket_fd(transport->router), SOURCE_ROUTER);
+	if (r == 0)
+		r = watch(transport, strangers_report_fd(zmq_socket_strangers(transport->router)), SOURCE_STRANGERS);
+	transport->ready |= BIT(SOURCE_ROUTER); /* look once, whatever the descriptor says */
 	return r;
 }
 
@@ -321,35 +404,47 @@ static struct peer *find_free_slot(struct zmq_transport *transport)
 	return NULL;
 }
 
+/* libzmq closes descriptors later, in a thread of its own. Until then they would stay in the epoll descriptor. */
+static void close_peer(struct zmq_transport *transport, struct peer *peer)
+{
+	uint64_t others = ~peer_bit(transport, peer);
+
+	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_fd(peer->dealer), NULL); /* if it is there */
+	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_monitor_fd(peer->dealer), NULL);
+	transport->ready &= others;
+	transport->ready_links &= others;
+	transport->unconnected &= others;
+	peer->dealer = zmq_socket_free(peer->dealer);
+}
+
 static int open_peer(struct zmq_transport *transport, uint64_t id, const char *endpoint)
 {
-	const struct zmq_socket_options options = {
-		.kind = ZMQ_SOCKET_DEALER,
-		.send_queue_frames = SEND_QUEUE_FRAMES,
-		.receive_queue_frames = DEALER_RECEIVE_FRAMES,
-		.frame_size_max = DEALER_FRAME_SIZE_MAX,
-		.immediate = true, /* frames for a member that is away are stale when it comes back */
-		.monitor = true,
-		.keyed = is_keyed(transport, endpoint),
-	};
+	struct zmq_socket_options options = uses[transport->use].dealer;
 	struct peer *peer = find_free_slot(transport);
 	size_t len = strlen(endpoint);
 
+	raft_assert(transport->use != TRANSPORT_SERVER);
 	if (peer == NULL)
 		return -E2BIG;
 	if (len > TRANSPORT_ENDPOINT_MAX)
 		return -ENAMETOOLONG;
+	options.kind = ZMQ_SOCKET_DEALER;
+	options.immediate = true; /* frames for a member that is away are stale when it comes back */
+	options.monitor = true;
+	options.keyed = is_keyed(transport, endpoint);
 	int r = zmq_socket_open(transport->context, &options, endpoint, &peer->dealer);
 	if (r < 0)
 		return r;
+	unsigned source = (unsigned)(peer - transport->peers);
 	peer->stats = (struct transport_peer_stats){.id = id};
 	memcpy(peer->endpoint, endpoint, len + 1);
-	peer->link_ready = true; /* look once, whatever the descriptor says */
-	r = watch(transport, zmq_socket_monitor_fd(peer->dealer));
-	if (r < 0) {
-		peer->link_ready = false;
-		peer->dealer = zmq_socket_free(peer->dealer);
-	}
+	transport->unconnected |= BIT(source);
+	note_link_ready(transport, BIT(source)); /* look once, whatever the descriptor says */
+	r = watch(transport, zmq_socket_monitor_fd(peer->dealer), WATCHED_LINK + source);
+	if (r == 0 && transport->use == TRANSPORT_CLIENT) /* members send nothing back to members */
+		r = watch(transport, zmq_socket_fd(peer->dealer), source);
+	if (r < 0)
+		close_peer(transport, peer);
 	return r;
 }
 
@@ -358,11 +453,8 @@ static void transport_remove_peer(struct transport *base, uint64_t id)
 	struct zmq_transport *transport = from_base(base);
 	struct peer *peer = find_peer(transport, id);
 
-	if (peer == NULL)
-		return;
-	peer->link_ready = false;
-	peer->dealer =
-		zmq_socket_free(peer->dealer); /* closes the monitor, which leaves the epoll descriptor by that */
+	if (peer != NULL)
+		close_peer(transport, peer);
 }
 
 static int transport_set_peer(struct transport *base, uint64_t id, const char *endpoint)
@@ -370,7 +462,7 @@ static int transport_set_peer(struct transport *base, uint64_t id, const char *e
 	struct zmq_transport *transport = from_base(base);
 	const struct peer *peer = find_peer(transport, id);
 
-	raft_assert(!transport->prepared);
+	raft_assert(!transport->has_prepared);
 	if (peer != NULL && strcmp(peer->endpoint, endpoint) == 0)
 		return 0;
 	transport_remove_peer(base, id);
@@ -379,18 +471,20 @@ static int transport_set_peer(struct transport *base, uint64_t id, const char *e
 
 static void transport_connect_now(struct transport *base, uint64_t id)
 {
-	struct peer *peer = find_peer(from_base(base), id);
+	struct zmq_transport *transport = from_base(base);
+	struct peer *peer = find_peer(transport, id);
 
 	if (peer == NULL)
 		return;
 	zmq_socket_connect_now(peer->dealer);
-	peer->link_ready = true; /* it looked for events, and the descriptor does not repeat itself */
+	note_link_ready(transport, peer_bit(transport, peer)); /* it looked for events, and the descriptor does not repeat itself */
 }
 
 static const struct transport_ops zmq_transport_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
 	.send = transport_send,
+	.reply = transport_reply,
 	.receive = transport_receive,
 	.fd = transport_fd,
 	.pending = transport_pending,
@@ -415,14 +509,13 @@ static int open_all(struct zmq_transport *transport, const struct transport_opti
 		    const struct transport_peer *peers, unsigned n_peers, char *ret_message)
 {
 	transport->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-	if (transport->epoll_fd < 0)
-		return fail(ret_message, -errno, "wait for", options->listen);
-	int r = zmq_context_new(&transport->context);
+	int r = transport->epoll_fd < 0 ? -errno : zmq_context_new(&transport->context);
 	if (r == 0)
 		r = prepare_keys(transport, options);
 	if (r < 0)
-		return fail(ret_message, r, "start ZeroMQ for", options->listen);
-	r = open_router(transport, options->listen);
+		return fail(ret_message, r, "start", "ZeroMQ");
+	if (options->listen != NULL)
+		r = open_router(transport, options->listen);
 	if (r < 0)
 		return fail(ret_message, r, "listen on", options->listen);
 	if (options->also_listen != NULL)
@@ -439,20 +532,20 @@ static int open_all(struct zmq_transport *transport, const struct transport_opti
 	return 0;
 }
 
-int zmq_transport_open(const struct transport_options *options, const struct transport_peer *peers, unsigned n_peers,
+int transport_open(const struct transport_options *options, const struct transport_peer *peers, unsigned n_peers,
 		       struct transport **ret_transport, char *ret_message)
 {
-	raft_assert(options != NULL && options->listen != NULL && (peers != NULL || n_peers == 0));
+	raft_assert((options->listen == NULL) == (options->use == TRANSPORT_CLIENT) && (peers != NULL || n_peers == 0));
 	raft_assert(ret_transport != NULL && ret_message != NULL);
 
 	if (n_peers > TRANSPORT_PEERS_MAX)
-		return fail(ret_message, -E2BIG, "connect to more peers than there are places, from", options->listen);
+		return fail(ret_message, -E2BIG, "connect to", peers[TRANSPORT_PEERS_MAX].endpoint);
 	struct zmq_transport *transport = calloc(1, sizeof(*transport));
 	if (transport == NULL)
-		return fail(ret_message, -ENOMEM, "listen on", options->listen);
+		return fail(ret_message, -ENOMEM, "start", "ZeroMQ");
 	transport->base.ops = &zmq_transport_ops;
 	transport->epoll_fd = -1;
-	transport->router_ready = true; /* look once, whatever the descriptor says */
+	transport->use = options->use;
 	int r = open_all(transport, options, peers, n_peers, ret_message);
 	if (r < 0) {
 		transport_close(&transport->base);
@@ -462,15 +555,12 @@ int zmq_transport_open(const struct transport_options *options, const struct tra
 	return 0;
 }
 
-void zmq_transport_set_keys(struct transport *base, const struct zmq_keys *keys)
+void transport_set_keys(struct transport *base, const struct transport_keys *keys)
 {
 	zmq_context_set_keys(from_base(base)->context, keys);
 }
 
-int zmq_transport_hand_over_fd(struct transport *base)
+uint64_t transport_count_refused(struct transport *base)
 {
-	const struct zmq_transport *transport = from_base(base);
-	int fd = zmq_socket_fd(transport->router);
-
-	return epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, fd, NULL) < 0 ? -errno : fd;
+	return strangers_count_refused(zmq_socket_strangers(from_base(base)->router));
 }

@@ -128,9 +128,7 @@ class RaftKv:
             text += (f"[member {k + 1}]\npeer = tcp://127.0.0.1:{ports[2 * k]}\n"
                      f"client = tcp://127.0.0.1:{ports[2 * k + 1]}\ndata = {data}\n")
         text += f"[bridge]\nsocket = {self.socket}\n[raft]\nlog_level = warning\n{settings}"
-        self.write_config(text + f"local_sockets = {directory}\n")
-        if subprocess.run([self.program("raftd"), "--config", self.config, "--check-config"], capture_output=True, check=False).returncode != 0:
-            self.write_config(text)  # an older revision
+        self.write_config(text)
         if keys:
             subprocess.run([self.program("raftctl"), "--config", self.config, "init", "--keys"], stdout=subprocess.DEVNULL, check=True)
 

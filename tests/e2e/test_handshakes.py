@@ -1,67 +1,128 @@
-"""Connections whose handshake is not complete: a member holds few of them, and little for each. tests/unit/test_access.c has more."""
+"""Connections whose handshake is not complete: a member holds few of them, and little for each. tests/unit/test_access.c has more.
+
+They go to members that the test has started, on the loopback interface.
+"""
 
 import contextlib
 import os
+import struct
 
+import curve
 import zmtp
-from cluster import Cluster, Skip, wait_for, words_ok
+from cluster import Cluster, Skip, process_field, wait_for, words_ok
+from test_keys import WithKeys
 
 MIB = 1024 * 1024
-HANDSHAKES_MAX = 256  # daemon/handshakes.h: for members and for clients each
+COUNT = 1500  # strangers at one port
+STRANGERS_MAX = 512  # daemon/transport/strangers.h: for members and for clients each
+COMMAND_SIZE = 4_000_000  # fits the frames of both ports
+REQUEST_LEADER = 7  # kv/request.h
 
 
 def count_descriptors(pid):
     return len(os.listdir(f"/proc/{pid}/fd"))
 
 
+def need_descriptors(env):
+    if env.files < 2 * COUNT + 300:
+        raise Skip(f"only {env.files} descriptors are allowed")
+
+
+def send_what_fits(connection, data):
+    """False: the member has closed the connection."""
+    try:
+        connection.send(data)
+    except BlockingIOError:
+        pass
+    except OSError:
+        return False
+    return True
+
+
+def assert_serves(cluster):
+    with cluster.connect() as client:  # the bridge had its connection before
+        words_ok(client.ask("put", b"k", b"v"))
+    assert cluster.raftctl("status").returncode == 0  # a new one
+
+
 def test_unfinished_handshakes_are_few(env):
     """1,500 connections that never finish their handshake, at each port: a member keeps the newest, and others get in."""
-    count = 1500
-    if env.files < 2 * count + 300:
-        raise Skip(f"only {env.files} descriptors are allowed")
-    with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
-        member = cluster.members[1]
+    need_descriptors(env)
+    with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
+        member, other, absent = cluster.members.values()
         before, rss = count_descriptors(member.pid), member.rss()
         for endpoint in cluster.endpoints[1]:
-            connections = [stack.enter_context(zmtp.connect(endpoint)) for _ in range(count)]
-            for connection in connections[-HANDSHAKES_MAX:]:
-                with contextlib.suppress(ConnectionError):
-                    connection.sendall(zmtp.GREETING[:20])
-        held = wait_for(
-            lambda: (n := count_descriptors(member.pid) - before) <= 2 * HANDSHAKES_MAX + 8 and n,
-            10,
-            "the member to close old connections",
-        )
-        growth = member.rss() - rss
-        assert growth < 64 * MIB, f"{growth} bytes for {held} connections"
-        with cluster.connect() as client:  # it had its connection before
-            words_ok(client.ask("put", b"k", b"v"))
-        assert cluster.raftctl("status").returncode == 0  # a new one
-        env.note(f"{held} connections held, {growth // held} bytes each")
+            for _ in range(COUNT):
+                send_what_fits(stack.enter_context(zmtp.connect(endpoint)), zmtp.GREETING[:20])
+        wait_for(lambda: "too many connections wait" in member.log_since_start(), 10, "the journal to say it")
+        wait_for(lambda: count_descriptors(member.pid) - before <= 2 * STRANGERS_MAX + 8, 10, "the member to close old connections")
+        growth = process_field(member.pid, "VmHWM") - rss
+        assert growth < 64 * MIB, f"{growth} bytes"
+        assert_serves(cluster)
+        other.stop()
+        absent.stop()
+        other.start()  # the two that run are a majority only if the first one accepts its connections
+        with cluster.connect() as client:
+            wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", 20, "the other member to come back")
+        env.note(f"{growth / MIB:.0f} MiB at most")
+
+
+def check_large_handshakes(env, cluster, greeting):
+    """Each stranger announces a command of 4 MB, and sends up to half of it."""
+    member = cluster.members[1]
+    rss = member.rss()
+    piece = b"x" * (MIB // 16)
+    for endpoint in cluster.endpoints[1]:
+        with contextlib.ExitStack() as stack:
+            connections = [stack.enter_context(zmtp.connect(endpoint)) for _ in range(COUNT)]
+            for connection in connections:
+                connection.setblocking(False)
+                send_what_fits(connection, greeting + b"\x06" + struct.pack(">Q", COMMAND_SIZE))
+            for _ in range(COMMAND_SIZE // 2 // len(piece)):
+                connections = [connection for connection in connections if send_what_fits(connection, piece)]
+            assert_serves(cluster)
+    growth = process_field(member.pid, "VmHWM") - rss
+    assert growth < 64 * MIB, f"{growth} bytes"
+    env.note(f"{growth / MIB:.0f} MiB at most")
+
+
+def test_large_unfinished_handshakes_cost_little(env):
+    """1,500 strangers send megabytes in place of a handshake, at one port and then at the other: at no moment do they cost 64 MiB."""
+    need_descriptors(env)
+    with WithKeys(env, n_members=1) as cluster:
+        check_large_handshakes(env, cluster, curve.GREETING)
+
+
+def test_large_unfinished_handshakes_without_keys_cost_little(env):
+    """The same at ports without keys, where the member says that it is ready before the other end has."""
+    need_descriptors(env)
+    with Cluster(env, n_members=1) as cluster:
+        check_large_handshakes(env, cluster, zmtp.GREETING)
+
+
+def test_a_large_first_frame_gets_through_among_strangers(env):
+    """Programs of 0.4 send frames of any size at once. After its first frame a connection is not closed for strangers."""
+    need_descriptors(env)
+    xxh3 = zmtp.load_xxh3()
+    if not xxh3:
+        raise Skip("there is no libxxhash")
+    with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
+        endpoint = cluster.endpoints[1][1]
+        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(1, REQUEST_LEADER, b"x" * COMMAND_SIZE)]))
+        for _ in range(COUNT):
+            stack.enter_context(zmtp.connect(endpoint))
+        client = stack.enter_context(zmtp.connect(endpoint))
+        zmtp.shake_hands(client)
+        for _ in range(5):  # more bytes than all strangers may send, and more strangers than are kept
+            client.sendall(frame)
+            assert b"RKVC" in client.recv(4096)
+            for _ in range(STRANGERS_MAX // 2):
+                stack.enter_context(zmtp.connect(endpoint))
 
 
 def test_a_large_first_request_gets_through(env):
-    """The limit ends with the handshake: a client's first value may be a mebibyte."""
+    """A client's first value may be a mebibyte."""
     with Cluster(env, n_members=3) as cluster:
         with cluster.connect() as client:
             words_ok(client.ask("put", b"k", b"x" * MIB))
         cluster.wait_agreement()
-
-
-def test_a_descriptor_is_used_again(env):
-    """Connections to a member ended just below the limit for handshakes. Its next connection to another member has the number of one of them."""
-    received = 2040  # of 2048
-    with Cluster(env, n_members=3, raft={"log_level": "debug"}) as cluster:
-        member = cluster.members[3]
-        wait_for(lambda: "connected to member 1" in member.log_since_start(), 20, "a connection between the members")
-        cluster.members[1].kill()
-        wait_for(lambda: "the connection to member 1 closed" in member.log_since_start(), 20, "the end of the connection")
-        before = count_descriptors(member.pid)
-        with contextlib.ExitStack() as stack:
-            for _ in range(30):
-                connection = stack.enter_context(zmtp.connect(cluster.endpoints[3][0]))
-                sent = zmtp.shake_hands(connection)
-                connection.sendall(zmtp.message(b"x" * (received - sent - 9)))
-        wait_for(lambda: count_descriptors(member.pid) <= before + 1, 20, "the member to close the connections")
-        cluster.members[1].start()
-        wait_for(lambda: member.log_since_start().count("connected to member 1") == 2, 20, "the members to connect again")

@@ -6,7 +6,6 @@ import os
 import random
 import re
 import resource
-import socket
 
 import zmtp
 from cluster import Cluster, Skip, slow, wait_for, words_error, words_ok, words_value
@@ -14,6 +13,8 @@ from kvclient import ask_all, join
 from scrape import Metrics
 
 FAILED = 4  # of raftctl
+REQUEST_LEADER = 7  # kv/request.h
+XXH3 = zmtp.load_xxh3()
 KEY_MAX = 1024
 VALUE_MAX = 1024 * 1024
 VALUE_LIMIT_NAMED = re.compile(r"1048576|1 ?MiB")
@@ -175,22 +176,40 @@ def test_full_store_takes_deletes_and_says_so(env):
         assert cluster.member_status()[cluster.leader()]["alarms"] == []
 
 
+def become_client(cluster, endpoint):
+    """A connection that has sent a frame and got the answer. None: the member has closed it."""
+    connection = zmtp.connect(endpoint)
+    with contextlib.suppress(ConnectionError):
+        zmtp.shake_hands(connection)
+        connection.sendall(zmtp.message(zmtp.client_frame(XXH3, cluster.name, [(1, REQUEST_LEADER, b"")])))
+        if connection.recv(4096):
+            return connection
+    connection.close()
+    return None
+
+
+def open_clients(stack, cluster, count):
+    """Connects to member 1 so many times, and keeps the connections."""
+    if not XXH3:
+        raise Skip("there is no libxxhash")
+    for _ in range(count):
+        if connection := become_client(cluster, cluster.endpoints[1][1]):
+            stack.enter_context(connection)
+
+
+def count_descriptors(member):
+    return len(os.listdir(f"/proc/{member.pid}/fd"))
+
+
 def test_ipc_endpoint_without_free_descriptors(env):
     """More connections to a member's ipc endpoint than it has descriptors for: they are refused, and it answers afterwards."""
+    limit = 256  # libzmq would end the process if an ipc endpoint found no descriptor
     with Cluster(env, n_members=1, endpoints="ipc") as cluster:
         member = cluster.members[1]
-        path = cluster.endpoints[1][1].removeprefix("ipc://")
-        resource.prlimit(member.pid, resource.RLIMIT_NOFILE, (64, 64))
-        opened = []
-        for _ in range(200):
-            connection = socket.socket(socket.AF_UNIX)
-            connection.connect(path)
-            opened.append(connection)
-        for connection in opened[-20:]:
-            connection.settimeout(10)
-            assert connection.recv(1) == b"", "a connection without a descriptor for it is to be closed"
-        for connection in opened:
-            connection.close()
+        resource.prlimit(member.pid, resource.RLIMIT_NOFILE, (limit, limit))
+        with contextlib.ExitStack() as stack:
+            open_clients(stack, cluster, 2 * limit)
+            wait_for(lambda: count_descriptors(member) <= limit * 3 // 4 + 8, 10, "the member to close the last connections")
         wait_for(lambda: cluster.raftctl("put", "k", "v").returncode == 0, 20, "the member to answer")
 
 
@@ -201,14 +220,8 @@ def test_connections_of_clients_leave_room_for_members(env):
         raise Skip(f"only {env.files} descriptors are allowed")
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
         full, other, absent = cluster.members.values()
-        refused = 0
-        for _ in range(limit + 100):
-            connection = stack.enter_context(zmtp.connect(cluster.endpoints[1][1]))
-            try:
-                zmtp.shake_hands(connection)  # those that do not are closed for new ones
-            except ConnectionError:
-                refused += 1
-        assert refused >= 100, f"{refused} connections over the limit were closed"
+        open_clients(stack, cluster, limit + 100)
+        wait_for(lambda: count_descriptors(full) <= limit + 8, 10, "the member to close the last connections")
         wait_for(lambda: "refused connections" in full.log_since_start(), 10, "the journal to say it")
         with cluster.connect() as client:
             words_ok(client.ask("put", b"k", b"v"))

@@ -290,28 +290,6 @@ def test_clients_need_the_group(env):
 
 
 @shows_journal
-def test_the_bridge_uses_the_sockets_of_members(env):
-    """The units give the bridge, and no user, a way to the members of its host without encryption. After a restart of a member too."""
-    machine = healthy()
-    paths = {k: f"/run/raft/{k}/example-127.0.0.1:750{k}" for k in IDS}
-
-    def used():
-        """The members' sockets that have a connection, one line each."""
-        fields = [line.split() for line in machine.run("cat", "/proc/net/unix").stdout.splitlines()]
-        return sorted(line[-1] for line in fields if line[5] == "03" and line[-1] in paths.values())
-
-    with connect(machine) as client:
-        assert client.ask("put", b"local", b"1")[0] == b"OK"
-    wait_for(lambda: used() == sorted(paths.values()), 20, "a connection of the bridge to each member's socket")
-    machine.systemctl("restart", "raft@1")
-    wait_for(lambda: used() == sorted(paths.values()), 20, "the same after a restart")
-    assert machine.run("stat", "-c", "%U %G %a", paths[1]).stdout == "raft raft 660\n"
-    if machine.run("id", "alice", check=False).returncode != 0:
-        machine.run("useradd", "--groups", "raft-client", "alice")
-    assert "Permission denied" in as_user(machine, "alice", f"nc -N -U {paths[1]} </dev/null").stderr
-
-
-@shows_journal
 def test_an_application_has_a_socket_of_its_own(env):
     """raft-socket@NAME.socket, opened as raft-bridge(8) says: its group sees its keys there, and neither the others nor other users."""
     machine = healthy()

@@ -211,10 +211,10 @@ static bool leads(const struct sim_member *member)
 static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
 {
 	struct sim_member *member = &sim->members[number];
-	const struct zmq_identity client = {.size = 1, .bytes = {(uint8_t)(watcher - sim->watchers->watchers)}};
+	uint64_t client = (uint64_t)(watcher - sim->watchers->watchers);
 	uint8_t body[BODY_MAX];
 	kv_watch_encode(body, &watcher->watch);
-	bool taken = changes_wait(&member->waits, &client, client.bytes[0], body, kv_watch_size(&watcher->watch), 0);
+	bool taken = changes_wait(&member->waits, client, client, body, kv_watch_size(&watcher->watch), 0);
 	raft_assert(taken);
 	watcher->waits_at = number + 1;
 	watcher->life = member->life;
@@ -282,11 +282,11 @@ struct turn {
 	unsigned member;
 };
 
-static void take_answer(void *arg, const struct zmq_identity *client, uint64_t id, const uint8_t *page, size_t size)
+static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size)
 {
 	const struct turn *turn = arg;
 	struct watcher *watcher = &turn->sim->watchers->watchers[id];
-	raft_assert(client->size == 1 && client->bytes[0] == id);
+	raft_assert(client == id);
 	if (watcher->waits_at != turn->member + 1 || watcher->life != turn->sim->members[turn->member].life)
 		return; /* it has gone elsewhere */
 	watcher->waits_at = 0;

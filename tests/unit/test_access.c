@@ -2,9 +2,10 @@
  * A raftd with keys, asked by those who may and those who may not: what each role can request, what happens to a key that is removed, and
  * what a member does when its files are missing or broken.
  */
-#include "bridge/common/link.h"
 #include "daemon/transport/curve.h"
+#include "daemon/transport/zmq_socket.h"
 #include "kv/access.h"
+#include "kv/request.h"
 #include "tests/unit/zmtp_raw.h"
 
 #include <setjmp.h>
@@ -145,7 +146,7 @@ static void caller_open(struct host *host, enum who who, bool keyed, struct call
 					     .frame_size_max = KV_FRAME_SIZE_MAX,
 					     .monitor = true,
 					     .keyed = keyed};
-	struct zmq_keys keys = {.n_cluster_keys = 1,
+	struct transport_keys keys = {.n_cluster_keys = 1,
 				.cluster_keys = {host->public_keys[CLUSTER]},
 				.own_private = host->private_keys[who],
 				.own_public = host->public_keys[who]};
@@ -415,9 +416,10 @@ static void test_a_connection_without_keys_is_named(void **state)
 	start_logged(host, &client);
 	int fd = raw_connect((uint16_t)atoi(strrchr(host->keyed, ':') + 1));
 	assert_true(fd >= 0);
+	wait_leader(&client); /* meanwhile the member notes the address */
 	assert_false(raw_handshake(fd, NULL, 0));
 	close(fd);
-	wait_logged(host, &client, "from 127.0.0.1 in its handshake: it uses no key");
+	wait_logged(host, &client, "from 127.0.0.1 in its handshake: only one of the two ends uses keys");
 	caller_close(&client);
 }
 

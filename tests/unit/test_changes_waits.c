@@ -57,7 +57,7 @@ static struct changes_source source_of(struct member *member, uint64_t applied)
 }
 
 /* The keys of all answers, one after the other. */
-static void take_answer(void *arg, const struct zmq_identity *client, uint64_t id, const uint8_t *data, size_t size)
+static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *data, size_t size)
 {
 	char *told = arg;
 	struct kv_watch_page page;
@@ -74,7 +74,6 @@ static void take_answer(void *arg, const struct zmq_identity *client, uint64_t i
 static void a_new_leader_tells_no_change_again(void **state)
 {
 	struct member member = {.store = kv_store_new()};
-	const struct zmq_identity client = {.size = 1};
 	struct kv_watch watch = {.position = {.after = 1, .skip = 1}, .flags = KV_WATCH_WAIT, .n_prefixes = 1};
 	struct changes_waits waits = {0};
 	struct changes_source source;
@@ -86,7 +85,7 @@ static void a_new_leader_tells_no_change_again(void **state)
 	append_pair(&member, "c", "d");
 	source = source_of(&member, 1);
 	kv_watch_encode(body, &watch);
-	assert_true(changes_wait(&waits, &client, 1, body, kv_watch_size(&watch), 0));
+	assert_true(changes_wait(&waits, 1, 1, body, kv_watch_size(&watch), 0));
 	changes_wake(&waits, &source, data, take_answer, told);
 	assert_string_equal(told, "");
 	source = source_of(&member, 2);

@@ -50,7 +50,7 @@ static void server_bind(struct server *server, bool keyed)
 /* lines: who may connect as a member. */
 static void server_open(struct server *server, const char *lines)
 {
-	struct zmq_keys keys = {.serves = true};
+	struct transport_keys keys = {.serves = true};
 	assert_int_equal(curve_new(&keys.server_private, &server->cluster_public), 0);
 	server->guard = key_guard_new(make_ring(&server->cluster_public, lines), 1u << KEY_MEMBER);
 	assert_int_equal(zmq_context_new(&server->context), 0);
@@ -70,14 +70,14 @@ static void server_close(struct server *server)
 struct client {
 	struct zmq_context *context;
 	struct zmq_socket *dealer;
-	struct zmq_keys keys;
+	struct transport_keys keys;
 	char line[80]; /* of authorized_keys, as member 1 */
 };
 
 static void client_new(struct client *client)
 {
 	char text[KEY_TEXT_SIZE];
-	client->keys = (struct zmq_keys){0};
+	client->keys = (struct transport_keys){0};
 	client->dealer = NULL;
 	assert_int_equal(curve_new(&client->keys.own_private, &client->keys.own_public), 0);
 	(void)snprintf(client->line, sizeof client->line, "member 1 %s\n", key_format(&client->keys.own_public, text));

@@ -452,24 +452,6 @@ static void test_an_answer_reaches_the_asker_or_fails_with_unreachable(void **st
 	pair_close(&pair);
 }
 
-static void test_prepared_buffers_are_sent_dropped_and_moved(void **state)
-{
-	(void)state;
-	struct pair pair;
-	pair_open(&pair);
-	memcpy(zmq_socket_prepare(pair.dealer, 5), "first", 5);
-	memcpy(zmq_socket_prepare(pair.dealer, 6), "second", 6);
-	assert_int_equal(zmq_socket_send_prepared(pair.dealer, NULL), 0);
-	assert_takes(pair.router, "second");
-	memcpy(zmq_socket_prepare(pair.dealer, 7), "dropped", 7);
-	memcpy(zmq_socket_prepare(pair.router, 5), "moved", 5);
-	zmq_socket_move_prepared(pair.router, pair.dealer);
-	assert_int_equal(zmq_socket_send_prepared(pair.dealer, NULL), 0);
-	assert_takes(pair.router, "moved");
-	assert_non_null(zmq_socket_prepare(pair.router, 100)); /* freed with the socket */
-	pair_close(&pair);
-}
-
 /* Connections ------------------------------------------------------------------------------------------ */
 
 static void test_links_go_down_and_up_with_the_other_side(void **state)
@@ -597,7 +579,6 @@ int main(void)
 		cmocka_unit_test(test_a_queue_of_one_never_refuses_what_it_has_room_for),
 		cmocka_unit_test(test_nobody_there_means_no_queue_when_immediate),
 		cmocka_unit_test(test_an_answer_reaches_the_asker_or_fails_with_unreachable),
-		cmocka_unit_test(test_prepared_buffers_are_sent_dropped_and_moved),
 		cmocka_unit_test(test_links_go_down_and_up_with_the_other_side),
 		cmocka_unit_test(test_something_else_on_the_port_is_no_link),
 		cmocka_unit_test(test_a_link_recovers_from_a_stranger_on_the_port),

@@ -49,7 +49,7 @@ static int member_open(struct member *members, unsigned n, unsigned self)
 	for (unsigned k = 0; k < n; k++)
 		if (k != self)
 			peers[n_peers++] = (struct transport_peer){members[k].id, members[k].endpoint};
-	return zmq_transport_open(&(struct transport_options){.listen = members[self].endpoint}, peers, n_peers,
+	return transport_open(&(struct transport_options){.listen = members[self].endpoint}, peers, n_peers,
 				  &members[self].transport, message);
 }
 
@@ -579,7 +579,7 @@ static void test_zeromq_heartbeats_are_off_on_every_socket(void **state)
 	struct member members[3];
 	n_seen_sockets = 0;
 	open_mesh(members, 3);
-	assert_int_equal(n_seen_sockets, 3 + 3 * 6); /* ROUTERs; DEALERs, each with both ends of its monitor */
+	assert_int_equal(n_seen_sockets, 3 * 3 + 3 * 6); /* ROUTERs and DEALERs, each with both ends of its monitor */
 	for (unsigned k = 0; k < n_seen_sockets; k++) {
 		static const int names[] = {ZMQ_HEARTBEAT_IVL, ZMQ_HEARTBEAT_TTL};
 		for (unsigned n = 0; n < 2; n++) {
@@ -592,6 +592,97 @@ static void test_zeromq_heartbeats_are_off_on_every_socket(void **state)
 	close_mesh(members, 3);
 }
 
+/* Clients ---------------------------------------------------------------------------------------------- */
+
+static struct transport *open_as(enum transport_use use, const char *listen, const struct transport_peer *peers,
+				 unsigned n_peers)
+{
+	struct transport *transport = NULL;
+	char message[MESSAGE_SIZE];
+	const struct transport_options options = {.use = use, .listen = listen};
+	assert_int_equal(transport_open(&options, peers, n_peers, &transport, message), 0);
+	return transport;
+}
+
+static int reply_bytes(struct transport *server, uint64_t connection, const void *data, size_t len)
+{
+	memcpy(server->ops->prepare(server, len), data, len);
+	return server->ops->reply(server, connection);
+}
+
+/* Two servers, and a client that is connected to both. */
+static struct transport *open_client_and_servers(struct member servers[2])
+{
+	struct transport_peer peers[2];
+	struct transport_event event;
+	for (unsigned k = 0; k < 2; k++) {
+		member_init(&servers[k], k + 1);
+		servers[k].transport = open_as(TRANSPORT_SERVER, servers[k].endpoint, NULL, 0);
+		peers[k] = (struct transport_peer){servers[k].id, servers[k].endpoint};
+	}
+	struct transport *client = open_as(TRANSPORT_CLIENT, NULL, peers, 2);
+	for (unsigned k = 0; k < 2; k++) {
+		assert_true(next_event(client, &event));
+		assert_int_equal(event.type, TRANSPORT_PEER_UP);
+	}
+	return client;
+}
+
+static void test_a_reply_names_its_peer_and_a_gone_client_is_noticed(void **state)
+{
+	(void)state;
+	struct member servers[2];
+	struct transport_event request, reply;
+	struct transport *client = open_client_and_servers(servers);
+	for (unsigned round = 0; round < 2000; round++) {
+		struct member *server = &servers[round % 2];
+		assert_int_equal(send_bytes(client, server->id, &round, sizeof(round)), 0);
+		assert_true(next_event(server->transport, &request));
+		assert_int_equal(reply_bytes(server->transport, request.connection, request.data, request.len), 0);
+		assert_true(next_event(client, &reply));
+		assert_int_equal(reply.type, TRANSPORT_FRAME);
+		assert_int_equal(reply.peer, server->id);
+		assert_memory_equal(reply.data, &round, sizeof(round));
+	}
+	client->ops->close(client);
+	int64_t deadline = now_ms() + DEADLINE_MS;
+	while (reply_bytes(servers[1].transport, request.connection, "late", 4) != -EHOSTUNREACH) {
+		assert_true(now_ms() < deadline);
+		(void)servers[1].transport->ops->receive(servers[1].transport, &reply);
+	}
+	close_mesh(servers, 2);
+}
+
+/* libzmq looks into a socket's mailbox when it sends, at most once a millisecond. The descriptor is silent afterwards. */
+static void test_a_send_hides_no_frame_that_has_arrived(void **state)
+{
+	(void)state;
+	static const struct timespec pause = {.tv_nsec = 20000000};
+	struct member servers[2];
+	struct transport_event event;
+	struct transport *client = open_client_and_servers(servers), *server = servers[0].transport;
+	assert_int_equal(send_bytes(client, 1, "first", 5), 0);
+	assert_true(next_event(server, &event));
+	uint64_t connection = event.connection;
+	assert_int_equal(server->ops->receive(server, &event), 0);
+	while (client->ops->receive(client, &event) != 0 || client->ops->pending(client))
+		;
+
+	assert_int_equal(reply_bytes(server, connection, "one", 3), 0);
+	assert_false(server->ops->pending(server));
+	assert_true(wait_readable(client->ops->fd(client), DEADLINE_MS));
+	nanosleep(&pause, NULL);
+	assert_int_equal(send_bytes(client, 1, "second", 6), 0);
+	assert_true(client->ops->pending(client));
+
+	assert_true(wait_readable(server->ops->fd(server), DEADLINE_MS));
+	nanosleep(&pause, NULL);
+	assert_int_equal(reply_bytes(server, connection, "two", 3), 0);
+	assert_true(server->ops->pending(server));
+	client->ops->close(client);
+	close_mesh(servers, 2);
+}
+
 /* Opening ---------------------------------------------------------------------------------------------- */
 
 static void assert_open_fails(const char *listen, const struct transport_peer *peers, unsigned n, int expected,
@@ -601,7 +692,7 @@ static void assert_open_fails(const char *listen, const struct transport_peer *p
 	char message[MESSAGE_SIZE];
 	memset(message, 'x', sizeof(message));
 	assert_int_equal(
-		zmq_transport_open(&(struct transport_options){.listen = listen}, peers, n, &transport, message),
+		transport_open(&(struct transport_options){.listen = listen}, peers, n, &transport, message),
 		expected);
 	assert_null(transport);
 	assert_non_null(memchr(message, 0, sizeof(message)));
@@ -626,7 +717,7 @@ static void test_a_failure_names_the_endpoint(void **state)
 	assert_open_fails(longest, NULL, 0, -EINVAL, "tcp://hhh");
 	assert_open_fails(fresh, &bad, 1, -EINVAL, "tcp://nobody");
 	assert_open_fails(fresh, twice, 2, -ENOTUNIQ, members[1].endpoint);
-	assert_open_fails(fresh, many, TRANSPORT_PEERS_MAX + 1, -E2BIG, fresh);
+	assert_open_fails(fresh, many, TRANSPORT_PEERS_MAX + 1, -E2BIG, members[1].endpoint);
 	close_mesh(members, 2);
 }
 
@@ -706,6 +797,8 @@ int main(void)
 		cmocka_unit_test(test_the_descriptor_rests_when_nothing_happens),
 		cmocka_unit_test(test_whoever_stops_draining_is_told_that_more_is_pending),
 		cmocka_unit_test(test_a_flood_of_frames_does_not_hide_that_a_peer_is_gone),
+		cmocka_unit_test(test_a_reply_names_its_peer_and_a_gone_client_is_noticed),
+		cmocka_unit_test(test_a_send_hides_no_frame_that_has_arrived),
 		cmocka_unit_test(test_a_failure_names_the_endpoint),
 		cmocka_unit_test(test_peers_can_come_move_and_go),
 		cmocka_unit_test(test_slots_of_removed_peers_are_used_again),

@@ -1,0 +1,390 @@
+/* See strangers.h. */
+#include "strangers.h"
+
+#include "../base/assert.h"
+#include "../keys/reports.h"
+#include "zap.h"
+#include "zmq_context_internal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/tcp.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define MONITOR_EVENTS (ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
+
+/* This many strangers may send a whole frame each. More strangers share the same number of bytes. */
+#define FRAMES_MAX 2u
+/* More than any handshake sends. A stranger below it is never closed for its bytes. */
+#define HANDSHAKE_BYTES 2048u
+/* How often the bytes are counted while there are more than FRAMES_MAX strangers. */
+#define COUNT_MS 2
+/* libzmq has closed an older connection unless its handshake is complete. */
+#define AGE_MAX_MS (ZMQ_HANDSHAKE_MS + 1000)
+#define HEARD_SLOTS 8192u
+
+struct stranger {
+	int fd;		 /* libzmq's, which may close it at any time; another part of the process may then get its number */
+	uint64_t cookie; /* the kernel's number of the socket, which is never used again */
+	int64_t since_ms;
+	uint64_t bytes;
+	bool unwanted;			/* to be closed */
+	char address[KEY_ADDRESS_SIZE]; /* "": not known */
+};
+
+struct strangers {
+	struct strangers_options options;
+	void *router, *monitor;
+	int monitor_fd;
+	int owner_fd, thread_fd; /* a pair of sockets: reports go to the owner, whose shutdown stops the thread */
+	pthread_t thread;
+	bool started;
+
+	/* Connections that frames came from, each in the slot of its descriptor's remainder. */
+	struct heard {
+		uint64_t connection; /* for the owner alone */
+		atomic_uint_least64_t cookie;
+	} heard[HEARD_SLOTS];
+	atomic_uint_least64_t n_refused;
+
+	/* The rest belongs to the thread. */
+	uint32_t failure; /* why the connection of the next ZMQ_EVENT_DISCONNECTED ends; 0: not known */
+	struct reports reports;
+	struct stranger *list; /* oldest first */
+	unsigned n, capacity;
+};
+
+/* The list ------------------------------------------------------------------------------------------------- */
+
+static struct stranger *find(struct strangers *strangers, int fd)
+{
+	for (unsigned k = 0; k < strangers->n; k++)
+		if (strangers->list[k].fd == fd)
+			return &strangers->list[k];
+	return NULL;
+}
+
+static void forget(struct strangers *strangers, struct stranger *stranger)
+{
+	strangers->n--;
+	memmove(stranger, stranger + 1, (size_t)(strangers->list + strangers->n - stranger) * sizeof(*stranger));
+}
+
+static struct heard *heard_slot(struct strangers *strangers, int fd)
+{
+	return &strangers->heard[(unsigned)fd % HEARD_SLOTS];
+}
+
+/* 0: the descriptor is no socket. */
+static uint64_t cookie_of(int fd)
+{
+	uint64_t cookie = 0;
+	socklen_t size = sizeof(cookie);
+
+	return getsockopt(fd, SOL_SOCKET, SO_COOKIE, &cookie, &size) == 0 ? cookie : 0;
+}
+
+/* Connections that have sent a frame, or have outlived the time for a handshake, are strangers no longer. */
+static void forget_known(struct strangers *strangers)
+{
+	int64_t now = zmq_now_ms();
+	unsigned n = 0;
+
+	for (unsigned k = 0; k < strangers->n; k++) {
+		const struct stranger *stranger = &strangers->list[k];
+		bool heard = atomic_load(&heard_slot(strangers, stranger->fd)->cookie) == stranger->cookie;
+		if (stranger->unwanted || (!heard && now < stranger->since_ms + AGE_MAX_MS))
+			strangers->list[n++] = *stranger;
+	}
+	strangers->n = n;
+}
+
+static void report(struct strangers *strangers, const struct stranger *stranger, enum stranger_end why)
+{
+	struct stranger_report report = {.why = why};
+	uint64_t now_us = (uint64_t)zmq_now_ms() * 1000U;
+
+	(void)snprintf(report.address, sizeof(report.address), "%s",
+		       stranger->address[0] != '\0' ? stranger->address : "an unknown address");
+	reports_expire(&strangers->reports, now_us);
+	if (!reports_has(&strangers->reports, report.address) &&
+	    reports_add(&strangers->reports, report.address, now_us))
+		(void)send(strangers->thread_fd, &report, sizeof(report), MSG_NOSIGNAL); /* they are few, and fit */
+}
+
+/* Events of the monitor ------------------------------------------------------------------------------------ */
+
+static rlim_t descriptor_limit(void)
+{
+	struct rlimit limit;
+
+	return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : RLIM_INFINITY;
+}
+
+/* A quarter of the descriptors that the process may open stay free for files and members. */
+static bool is_too_high(const struct strangers *strangers, int fd)
+{
+	unsigned max = strangers->options.descriptors_max;
+	rlim_t limit = descriptor_limit();
+
+	return max != 0 && ((unsigned)fd >= max || (rlim_t)fd >= limit - limit / 4);
+}
+
+static void note_accepted(struct strangers *strangers, int fd)
+{
+	struct stranger *stranger = &strangers->list[strangers->n++];
+	struct sockaddr_storage address = {0};
+	socklen_t size = sizeof(address);
+	char host[NI_MAXHOST];
+
+	*stranger = (struct stranger){.fd = fd, .cookie = cookie_of(fd), .since_ms = zmq_now_ms()};
+	if (is_too_high(strangers, fd)) {
+		stranger->unwanted = true;
+		atomic_fetch_add(&strangers->n_refused, 1);
+	} else if (getpeername(fd, (struct sockaddr *)&address, &size) == 0 && address.ss_family != AF_UNIX &&
+		   getnameinfo((struct sockaddr *)&address, size, host, sizeof(host), NULL, 0, NI_NUMERICHOST) == 0) {
+		(void)snprintf(stranger->address, sizeof(stranger->address), "%.*s", (int)KEY_ADDRESS_SIZE - 1,
+			       zap_plain_address(host));
+	}
+}
+
+static void note_disconnected(struct strangers *strangers, int fd)
+{
+	struct stranger *stranger = find(strangers, fd);
+
+	if (stranger == NULL)
+		return;
+	if (strangers->failure == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH)
+		report(strangers, stranger, STRANGER_OTHER_MECHANISM);
+	else if (strangers->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC)
+		report(strangers, stranger, STRANGER_OTHER_CLUSTER);
+	forget(strangers, stranger);
+}
+
+static bool reserve(struct strangers *strangers)
+{
+	unsigned capacity = 2 * strangers->capacity + 8;
+
+	if (strangers->n < strangers->capacity)
+		return true;
+	struct stranger *list = reallocarray(strangers->list, capacity, sizeof(*list));
+	if (list == NULL)
+		return false;
+	strangers->list = list;
+	strangers->capacity = capacity;
+	return true;
+}
+
+/* libzmq reports the end of a connection before it closes the descriptor. So when no event is left, each cookie in the list is of a
+ * connection of this socket. False: memory is short, and events may be left. */
+static bool take_events(struct strangers *strangers)
+{
+	uint32_t value = 0;
+
+	while (reserve(strangers)) {
+		unsigned event = zmq_take_monitor_event(strangers->monitor, &value);
+		if (event == 0)
+			return true;
+		if (event == ZMQ_EVENT_ACCEPTED)
+			note_accepted(strangers, (int)value);
+		else if (event == ZMQ_EVENT_DISCONNECTED)
+			note_disconnected(strangers, (int)value);
+		strangers->failure = event == ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL ? value : 0;
+	}
+	return false;
+}
+
+/* Closing -------------------------------------------------------------------------------------------------- */
+
+/* libzmq notices the end, and closes its descriptor. After a shutdown it would still read all that has arrived, so a TCP connection with
+ * much unread data is reset. */
+static void hang_up(int fd)
+{
+	static const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
+	int unread = 0;
+
+	(void)ioctl(fd, FIONREAD, &unread); /* stays 0 if the connection has ended */
+	if (unread <= (int)HANDSHAKE_BYTES || connect(fd, &nowhere, sizeof(nowhere)) < 0)
+		(void)shutdown(fd, SHUT_RDWR);
+}
+
+/* Works on a copy of the descriptor, which stays the same socket after its cookie was compared. */
+static void close_stranger(const struct stranger *stranger)
+{
+	int copy = fcntl(stranger->fd, F_DUPFD_CLOEXEC, 0);
+	int fd = copy >= 0 ? copy : stranger->fd; /* there may be no free descriptor */
+
+	if (cookie_of(fd) == stranger->cookie)
+		hang_up(fd);
+	if (copy >= 0)
+		(void)close(copy); /* nothing was written */
+}
+
+static void close_unwanted(struct strangers *strangers)
+{
+	unsigned n = 0;
+
+	for (unsigned k = 0; k < strangers->n; k++) {
+		if (strangers->list[k].unwanted)
+			close_stranger(&strangers->list[k]);
+		else
+			strangers->list[n++] = strangers->list[k];
+	}
+	strangers->n = n;
+}
+
+/* The two rules -------------------------------------------------------------------------------------------- */
+
+static void limit_number(struct strangers *strangers)
+{
+	rlim_t limit = descriptor_limit();
+	unsigned max = limit / 4 < STRANGERS_MAX ? (unsigned)(limit / 4) : STRANGERS_MAX;
+	unsigned n_newer = 0;
+
+	for (unsigned k = strangers->n; k-- > 0;) {
+		struct stranger *stranger = &strangers->list[k];
+		if (!stranger->unwanted && n_newer++ >= max) {
+			stranger->unwanted = true;
+			report(strangers, stranger, STRANGER_CROWD);
+		}
+	}
+}
+
+/* 0 for a Unix socket: the mode of its file keeps strangers out. */
+static uint64_t bytes_received(int fd)
+{
+	struct tcp_info info = {0};
+	socklen_t size = sizeof(info);
+
+	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_bytes_received : 0;
+}
+
+static void limit_bytes(struct strangers *strangers)
+{
+	uint64_t sum = 0;
+
+	for (unsigned k = 0; k < strangers->n; k++) {
+		struct stranger *stranger = &strangers->list[k];
+		uint64_t bytes = stranger->unwanted ? 0 : bytes_received(stranger->fd);
+		stranger->bytes = bytes > HANDSHAKE_BYTES ? bytes : 0;
+		sum += stranger->bytes;
+	}
+	while (sum > FRAMES_MAX * strangers->options.frame_size_max) {
+		struct stranger *largest = &strangers->list[0];
+		for (unsigned k = 1; k < strangers->n; k++)
+			if (strangers->list[k].bytes > largest->bytes)
+				largest = &strangers->list[k];
+		sum -= largest->bytes;
+		largest->bytes = 0;
+		largest->unwanted = true;
+		report(strangers, largest, STRANGER_LARGE);
+	}
+}
+
+static void *run(void *arg)
+{
+	struct strangers *strangers = arg;
+	struct pollfd fds[] = {{.fd = strangers->thread_fd, .events = POLLIN},
+			       {.fd = strangers->monitor_fd, .events = POLLIN}};
+	int64_t counted_ms = 0;
+
+	(void)pthread_setname_np(pthread_self(), "raft-strangers"); /* for top -H only */
+	while (fds[0].revents == 0) {
+		bool events_left = !take_events(strangers);
+		forget_known(strangers);
+		limit_number(strangers);
+		if (strangers->n > FRAMES_MAX && zmq_now_ms() >= counted_ms + COUNT_MS) {
+			counted_ms = zmq_now_ms();
+			limit_bytes(strangers);
+		}
+		if (!events_left)
+			close_unwanted(strangers);
+		int wait_ms = strangers->n > FRAMES_MAX || events_left ? COUNT_MS : -1;
+		(void)poll(fds, 2, wait_ms); /* after an error the loop looks again */
+	}
+	return NULL;
+}
+
+/* The owner ------------------------------------------------------------------------------------------------ */
+
+int strangers_start(struct zmq_context *context, void *router, const struct strangers_options *options,
+		    struct strangers **ret)
+{
+	struct strangers *strangers = calloc(1, sizeof(*strangers));
+	int pair[2] = {-1, -1};
+
+	if (strangers == NULL)
+		return -ENOMEM;
+	int r = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) < 0 ? -errno : 0;
+	strangers->options = *options;
+	strangers->router = router;
+	strangers->owner_fd = pair[0];
+	strangers->thread_fd = pair[1];
+	/* With a queue that is bounded, libzmq waits for the thread rather than accept ever more connections. */
+	if (r == 0)
+		r = zmq_open_monitor(context, router, MONITOR_EVENTS, 1, &strangers->monitor, &strangers->monitor_fd);
+	if (r == 0)
+		r = zmq_start_thread(&strangers->thread, run, strangers);
+	strangers->started = r == 0;
+	if (r < 0)
+		strangers_stop(strangers);
+	else
+		*ret = strangers;
+	return r;
+}
+
+void strangers_stop(struct strangers *strangers)
+{
+	if (strangers == NULL)
+		return;
+	/* First, because libzmq's I/O thread blocks on an event that nobody reads. */
+	(void)zmq_socket_monitor(strangers->router, NULL, 0);
+	if (strangers->started) {
+		(void)shutdown(strangers->owner_fd, SHUT_WR); /* cannot fail for a connected pair */
+		int r = pthread_join(strangers->thread, NULL);
+		raft_assert(r == 0);
+	}
+	if (strangers->monitor != NULL)
+		(void)zmq_close(strangers->monitor); /* fails only for something that is not a socket */
+	if (strangers->owner_fd >= 0) {
+		(void)close(strangers->owner_fd); /* reports that nobody took are lost */
+		(void)close(strangers->thread_fd);
+	}
+	free(strangers->list);
+	free(strangers);
+}
+
+void strangers_note_frame(struct strangers *strangers, uint64_t connection, int fd)
+{
+	struct heard *heard = heard_slot(strangers, fd);
+
+	if (heard->connection == connection)
+		return;
+	heard->connection = connection;
+	atomic_store(&heard->cookie, cookie_of(fd));
+}
+
+int strangers_report_fd(const struct strangers *strangers)
+{
+	return strangers->owner_fd;
+}
+
+bool strangers_take_report(struct strangers *strangers, struct stranger_report *ret)
+{
+	return recv(strangers->owner_fd, ret, sizeof(*ret), 0) == (ssize_t)sizeof(*ret);
+}
+
+uint64_t strangers_count_refused(const struct strangers *strangers)
+{
+	return atomic_load(&strangers->n_refused);
+}
