@@ -41,7 +41,6 @@ enum codec_result {
 /* What stands first in the input. What it points to is valid until the next call. */
 struct codec_input {
 	size_t taken; /* so many bytes are done with, also of a request that is not complete */
-	bool follows; /* with CODEC_ANSWERED: it is answered when changes of keys are told (client_notify.c) */
 	bool pauses;  /* it took long: other connections get their turn before the next request */
 	bool last;    /* nothing after it is served: the connection is closed when the answers are out */
 	struct request_call call;

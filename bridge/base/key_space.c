@@ -37,7 +37,8 @@ size_t key_space_add(const struct key_space *space, const uint8_t *key, size_t s
 /* The argument of these is a key, too. */
 static bool has_other_key(const struct kv_step *step)
 {
-	return step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE;
+	return step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE ||
+	       (step->operation == KV_STEP_KEYS && step->argument != NULL);
 }
 
 const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step,

@@ -164,6 +164,8 @@ int session_submit(struct session *session, struct request *request, uint64_t re
 	raft_assert(!request->in_session && request->answer == ANSWER_NONE);
 	switch ((enum request_kind)request->kind) {
 	case REQUEST_WRITE:
+		if (now_ms < session->muted_until_ms && request->operation == KV_TRANSACTION)
+			(void)kv_steps_mute(request->bytes, request->asked_size);
 		submit_write(session, request, read_ms, now_ms);
 		return 0;
 	case REQUEST_READ:

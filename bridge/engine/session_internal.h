@@ -40,6 +40,7 @@ struct session {
 	struct window window;
 	uint64_t write_progress_ms;
 	uint64_t write_hold_until_ms;
+	uint64_t muted_until_ms; /* the cluster has refused a message: until then, new writes carry none */
 	uint64_t write_pace_ms;
 	uint64_t write_resend_ms;
 	struct record write_record;

@@ -4,6 +4,8 @@
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"
 
+#define MUTED_MS 1000u /* each refusal delays all writes, so the next attempt to publish waits this long */
+
 static const char refused_text[] = "the members refused the request as malformed; this is a bug in raft-kv, please "
 				   "report it";
 
@@ -104,13 +106,16 @@ static bool reject_write(struct session *session, struct request *request, uint6
 	return current;
 }
 
-/* It will never be accepted: its place is filled with a command that does nothing. */
+/* The write will never be accepted: its place is filled with a command that does nothing. A transaction that publishes is first tried
+ * without its messages, which clusters below KV_COMMAND_LEVEL_MESSAGE refuse. */
 static void refuse_write(struct session *session, struct request *request, uint64_t epoch, uint64_t now_ms)
 {
 	bool current = reject_write(session, request, epoch, KV_ANSWER_BAD_REQUEST);
 	if (request->write.copies > 0) {
 		session_answer_problem(session, request, LINE_E_UNKNOWN, taken_before_text);
 		request->write.abandoned = true;
+	} else if (request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
+		session->muted_until_ms = now_ms + MUTED_MS;
 	} else {
 		answer_refused(session, request);
 		if (!request->write.voided)

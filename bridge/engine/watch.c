@@ -119,14 +119,41 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 		return NULL;
 	}
 	stream->uncovered |= !watch_cover_has(&stream->cover, wish->prefix, wish->prefix_size);
-	watches->stats.watches++;
+	if (watches->stats.watches++ == 0) { /* no position is left that may be of an earlier founding */
+		watches->founding = members_founding(watches->members);
+		stream->known = false;
+		stream->id = 0;
+	}
+	if (wish->messages) {
+		raft_assert(watches->listener == NULL);
+		watches->listener = watch;
+		stream->id = 0; /* the request under way asks for no messages */
+	}
 	watch_enlist(watches, watch, WATCH_STARTING);
 	return watch;
+}
+
+bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_t *prefix, size_t prefix_size)
+{
+	if (!watch_index_add(&watches->index, watch, prefix, prefix_size))
+		return false;
+	/* The requests under way have the old prefix. */
+	watches->stream.uncovered = true;
+	watches->stream.id = 0;
+	watches->stream.confirmed_ms = 0;
+	if (watch->slot > 0) {
+		watches->reads[watch->slot - 1].watch = NULL;
+		watch->slot = 0;
+		watch_resume(watches, watch);
+	}
+	return true;
 }
 
 uint64_t watch_close(struct watches *watches, struct watch *watch)
 {
 	uint64_t at = watch->at_index;
+	if (watch == watches->listener)
+		watches->listener = NULL;
 	if (watch->slot > 0)
 		watches->reads[watch->slot - 1].watch = NULL;
 	if (watch->is_touched)

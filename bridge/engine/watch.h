@@ -41,6 +41,7 @@ struct watch_wish {
 	void *arg;
 	const uint8_t *prefix; /* of whole keys; copied */
 	size_t prefix_size;
+	bool messages;	/* also tell every KV_EVENT_MESSAGE, whatever its key. At most one watch has this */
 	bool list;	/* begin with the present keys */
 	bool has_after; /* begin after this entry, not now */
 	uint64_t after;
@@ -54,6 +55,8 @@ struct watches *watches_free(struct watches *watches);			   /* NULL is fine; ret
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms);
 /* Returns the entry up to which everything was told; 0: the watch had not begun. `ended` is not called. */
 uint64_t watch_close(struct watches *watches, struct watch *watch);
+/* Changes that were not told yet are chosen by this prefix. Not for a watch with `list`. False: no memory, and the old prefix stays. */
+bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_t *prefix, size_t prefix_size);
 /* There is room again. */
 void watch_resume(struct watches *watches, struct watch *watch);
 

@@ -76,6 +76,7 @@ static bool ask_range(struct watches *watches, const struct watch *watch, unsign
 static bool ask_changes(struct watches *watches, const struct watch *watch, unsigned member, uint64_t id)
 {
 	struct kv_watch request = {.position = watch->position, .flags = KV_WATCH_STALE, .n_prefixes = 1};
+	request.flags |= watch_messages_flag(watches, watch);
 	request.prefixes[0] = (struct kv_watch_prefix){watch->group->prefix, (uint16_t)watch->group->size};
 	uint8_t *body = members_add(watches->members, member, id, KV_REQUEST_WATCH, (uint32_t)kv_watch_size(&request));
 	if (body != NULL)

@@ -72,12 +72,15 @@ static struct watch_group *add_group(struct watch_index *index, const uint8_t *p
 bool watch_index_add(struct watch_index *index, struct watch *watch, const uint8_t *prefix, size_t size)
 {
 	raft_assert(size <= KV_KEY_SIZE_MAX);
-	watch->group = watch_index_find(index, prefix, size);
-	if (watch->group == NULL)
-		watch->group = add_group(index, prefix, size);
-	if (watch->group == NULL)
-		return false;
-	TAILQ_INSERT_TAIL(&watch->group->watches, watch, in_group);
+	struct watch_group *group = watch_index_find(index, prefix, size);
+	if (group == NULL)
+		group = add_group(index, prefix, size);
+	if (group == NULL || group == watch->group)
+		return group != NULL;
+	if (watch->group != NULL)
+		watch_index_remove(index, watch);
+	watch->group = group;
+	TAILQ_INSERT_TAIL(&group->watches, watch, in_group);
 	return true;
 }
 

@@ -92,7 +92,10 @@ struct watch_stream {
 	uint64_t told_bytes; /* of the last answer, to all subscribers */
 	unsigned member;
 	uint64_t generation;
+	uint64_t
+		older_generation; /* of the last leader that refused KV_WATCH_MESSAGES. No log has messages while it leads */
 	uint64_t sent_ms;
+	bool asks_messages;    /* the request under way has that flag */
 	bool waits;	       /* the one under way is answered when there is a change */
 	bool poked;	       /* the leader was asked for a sign of life meanwhile */
 	uint64_t serial;       /* of confirmations asked for */
@@ -113,6 +116,7 @@ struct watches {
 	uint64_t timeout_ms;
 	struct watch_index index;
 	struct watch_queue starting, following, behind, touched; /* following: first the watch that was told the longest ago */
+	struct watch *listener; /* the watch that wants messages; NULL: there is none */
 	struct watch_stream stream;
 	struct watch_read reads[WATCH_READS_MAX];
 	uint64_t founding; /* of members: all positions belong to it */
@@ -136,6 +140,12 @@ static inline bool watch_has_room(const struct watch *watch)
 {
 	return watch->events->has_room == NULL || watch->events->has_room(watch->arg);
 }
+/* The flag that a request for this watch needs beside the others. NULL is fine. */
+static inline uint8_t watch_messages_flag(const struct watches *watches, const struct watch *watch)
+{
+	bool is_known = watches->stream.older_generation != members_generation(watches->members);
+	return watch != NULL && watch == watches->listener && is_known ? KV_WATCH_MESSAGES : 0;
+}
 static inline uint64_t watch_next_id(struct watches *watches, unsigned slot)
 {
 	return request_id(ID_WATCH, ++watches->counter << 8 | slot);
@@ -143,6 +153,7 @@ static inline uint64_t watch_next_id(struct watches *watches, unsigned slot)
 extern const struct line_problem watch_unknown_request;
 
 /* watch_index.c */
+/* A watch that is in the index moves to the prefix. False: no memory, and nothing has changed. */
 bool watch_index_add(struct watch_index *index, struct watch *watch, const uint8_t *prefix, size_t size);
 void watch_index_remove(struct watch_index *index, struct watch *watch);
 struct watch_group *watch_index_find(const struct watch_index *index, const uint8_t *prefix, size_t size);

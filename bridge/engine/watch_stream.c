@@ -36,6 +36,7 @@ static void send(struct watches *watches, unsigned member, bool waits, uint64_t 
 		watch.position = stream->position;
 	else
 		watch.flags = KV_WATCH_NOW;
+	watch.flags |= watch_messages_flag(watches, watches->listener);
 	for (unsigned k = 0; k < watch.n_prefixes; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){stream->cover.prefix[k], stream->cover.size[k]};
 	uint64_t id = watch_next_id(watches, WATCH_STREAM_SLOT);
@@ -48,6 +49,7 @@ static void send(struct watches *watches, unsigned member, bool waits, uint64_t 
 	}
 	stream->id = id;
 	stream->member = member;
+	stream->asks_messages = (watch.flags & KV_WATCH_MESSAGES) != 0;
 	stream->waits = waits;
 	stream->poked = false;
 	stream->sent_ms = now_ms;
@@ -107,37 +109,39 @@ static bool is_too_much(const struct watches *watches, const struct watch *watch
 	       watches->stream.told_bytes + event->key_size + event->value_size > TOLD_BYTES_MAX;
 }
 
-static void tell_group(struct watches *watches, struct watch_group *group, const struct kv_event *event)
+static void tell_follower(struct watches *watches, struct watch *watch, const struct kv_event *event)
 {
-	struct watch *watch;
-	TAILQ_FOREACH(watch, &group->watches, in_group)
-	{
-		if (watch->state != WATCH_FOLLOWING || event->index <= watch->position.after)
-			continue;
-		if (!watch->is_touched && !watch_has_room(watch)) {
-			leave_behind(watches, watch);
-			continue;
-		}
-		if (!watch->is_touched && is_too_much(watches, watch, event)) {
-			leave_behind(watches, watch);
-			watch_enlist(watches, watch, WATCH_BEHIND); /* it has room, and reads on at once */
-			continue;
-		}
-		if (!watch->is_touched)
-			TAILQ_INSERT_TAIL(&watches->touched, watch, in_touched);
-		watch->is_touched = true;
-		watches->stream.told_bytes += event->key_size + event->value_size;
-		watch_tell(watches, watch, event);
+	if (watch->state != WATCH_FOLLOWING || event->index <= watch->position.after)
+		return;
+	if (!watch->is_touched && !watch_has_room(watch)) {
+		leave_behind(watches, watch);
+		return;
 	}
+	if (!watch->is_touched && is_too_much(watches, watch, event)) {
+		leave_behind(watches, watch);
+		watch_enlist(watches, watch, WATCH_BEHIND); /* it has room, and reads on at once */
+		return;
+	}
+	if (!watch->is_touched)
+		TAILQ_INSERT_TAIL(&watches->touched, watch, in_touched);
+	watch->is_touched = true;
+	watches->stream.told_bytes += event->key_size + event->value_size;
+	watch_tell(watches, watch, event);
 }
 
 static void tell_event(struct watches *watches, const struct kv_event *event)
 {
 	const struct watch_index *index = &watches->index;
+	if (event->kind == KV_EVENT_MESSAGE) {
+		if (watches->listener != NULL)
+			tell_follower(watches, watches->listener, event);
+		return;
+	}
 	for (unsigned k = 0; k < index->n_sizes && index->sizes[k] <= event->key_size; k++) {
 		struct watch_group *group = watch_index_find(index, event->key, index->sizes[k]);
-		if (group != NULL)
-			tell_group(watches, group, event);
+		struct watch *watch = group != NULL ? TAILQ_FIRST(&group->watches) : NULL;
+		for (; watch != NULL; watch = TAILQ_NEXT(watch, in_group))
+			tell_follower(watches, watch, event);
 	}
 }
 
@@ -267,6 +271,11 @@ void watch_stream_take(struct watches *watches, unsigned member, const struct kv
 		return;
 	case KV_ANSWER_BAD_REQUEST: /* an older program leads. Those that follow go on when another one does */
 	case KV_ANSWER_REFUSED:
+		if (stream->asks_messages) {
+			stream->older_generation = stream->generation;
+			stream->confirmed_ms = 0; /* a confirmation is asked for at once */
+			return;
+		}
 		end_unknown(watches);
 		stream->retry_ms = now_ms + WATCH_CONFIRM_MS;
 		return;

@@ -403,7 +403,7 @@ void clients_flush(struct clients *clients)
 bool clients_pending(const struct clients *clients)
 {
 	const struct session *session = clients->options.session;
-	return !TAILQ_EMPTY(&clients->ready) || !STAILQ_EMPTY(&clients->dirty) ||
+	return !TAILQ_EMPTY(&clients->ready) || !STAILQ_EMPTY(&clients->dirty) || client_notify_pending(clients) ||
 	       (!TAILQ_EMPTY(&clients->starved) && session_has_room(session)) ||
 	       (!TAILQ_EMPTY(&clients->returning) && session_has_room_for_values(session));
 }

@@ -4,7 +4,9 @@
 #include "bridge/clock.h"
 #include "daemon/config/config.h"
 
+#include <netdb.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <sys/random.h>
 
 static void get_facts(void *arg, struct resp_facts *ret_facts)
@@ -19,12 +21,30 @@ static void get_facts(void *arg, struct resp_facts *ret_facts)
 					 .has_leader = session_has_leader(clients->options.session)};
 }
 
-static size_t get_unread(void *arg, const struct speaker *speaker)
+/* As Redis shows the addresses of TCP. Leaves the text as it is for other sockets. */
+static void write_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
+{
+	struct sockaddr_storage storage = {0};
+	struct sockaddr *address = (struct sockaddr *)&storage;
+	socklen_t size = sizeof storage;
+	char host[INET6_ADDRSTRLEN], port[sizeof "65535"];
+	if ((is_peer ? getpeername(fd, address, &size) : getsockname(fd, address, &size)) == 0 &&
+	    getnameinfo(address, size, host, sizeof host, port, sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+		(void)snprintf(text, RESP_ADDRESS_SIZE, storage.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,
+			       port);
+}
+
+static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
 {
 	const struct client *client =
 		(const struct client *)(const void *)((const uint8_t *)speaker - offsetof(struct client, speaker));
 	(void)arg;
-	return client->out.capacity;
+	*ret_connection =
+		(struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
+	if (client_is_remote(client)) {
+		write_address(client->fd, true, ret_connection->address);
+		write_address(client->fd, false, ret_connection->local_address);
+	}
 }
 
 static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
@@ -41,7 +61,7 @@ bool codecs_start(struct clients *clients)
 				       .time_us = clock_wall_us,
 				       .get_facts = get_facts,
 				       .push = push,
-				       .get_unread = get_unread,
+				       .describe = describe,
 				       .arg = clients,
 				       .password = clients->options.sockets->redis_password};
 	if (getrandom(&options.random, sizeof options.random, 0) != sizeof options.random)

@@ -108,7 +108,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			return len;
 		}
 		input.taken = 0;
-		input.last = input.follows = client->waits = false;
+		input.last = client->waits = false;
 		client->speaker.busy = client->head != NULL;
 		int r = client->speaker.codec->read(&client->speaker, bytes + at, len - at, &input);
 		raft_assert(input.taken <= len - at);
@@ -125,10 +125,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			take_call(client, &input.call, now_ms);
 			break;
 		case CODEC_ANSWERED:
-			if (input.follows && !client->clients->notifying)
-				client_answer_later(client, input.answer, input.answer_size);
-			else
-				client_answer(client, input.answer, input.answer_size);
+			client_answer(client, input.answer, input.answer_size);
 			break;
 		case CODEC_PROBLEM:
 			client_answer_problem(client, &input.problem);

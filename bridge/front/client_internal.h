@@ -7,6 +7,7 @@
 
 #include "bridge/base/key_space.h"
 #include "bridge/front/client.h"
+#include "bridge/front/client_notify.h"
 #include "bridge/front/first_codec.h"
 #include "bridge/engine/holds.h"
 #include "bridge/engine/large_keys.h"
@@ -33,7 +34,7 @@
 #define INPUT_KEPT_MAX (1024u * 1024u)		    /* a larger buffer is not kept for a small rest */
 #define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* of all connections: see client_memory.c */
 #define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)  /* from here on, each may have little unread */
-#define CLIENT_UNREAD_MAX (8u * 1024u * 1024u)	    /* of what it did not ask for */
+#define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)	    /* of what it did not ask for */
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
 #define WATCH_GONE EV_ET /* nothing is read or written, but the end of the connection ends its holds and its watch */
 
@@ -125,9 +126,7 @@ struct clients {
 	struct first_codec first;
 	struct line_protocol line;
 	struct resp *resp;
-	struct watch *notifications; /* client_notify.c; NULL: nobody wants them, or they cannot be had now */
-	bool notifying;		     /* every change from now on is told */
-	uint64_t notify_again_ms;
+	struct notify notify;
 	struct holds *holds;				      /* NULL: nobody has held a key yet */
 	TAILQ_HEAD(key_watch_list, key_watch) broken_watches; /* client_holds.c */
 	uint64_t mend_ms;
@@ -206,8 +205,6 @@ void client_emit_problem(struct client *client, const struct line_problem *probl
 /* Answered by the bridge itself, in its turn. */
 void client_answer(struct client *client, const void *data, size_t size);
 void client_answer_problem(struct client *client, const struct line_problem *problem);
-/* The same, but it waits at the head of the queue, which was empty, until client_notify.c lets it go. */
-void client_answer_later(struct client *client, const void *data, size_t size);
 /* Something that no request asked for, between two answers. Ends the connection if it does not read. */
 void client_push(struct client *client, const void *data, size_t size);
 /* For a call that the codec has made: it writes the problem in the form of the call. */
@@ -224,10 +221,6 @@ static inline void client_count_output(struct client *client, size_t before)
 		client_count_growth(client, before);
 }
 void client_shed_slow(struct client *client); /* it has too many messages */
-
-/* client_notify.c. In each turn, after the requests */
-void client_notify_turn(struct clients *clients, uint64_t now_ms);
-void client_notify_stop(struct clients *clients);
 
 /* client_watch.c. Its request is at the head of the queue. */
 void client_watch_begin(struct client *client, struct request *request, uint64_t now_ms);

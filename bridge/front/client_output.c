@@ -267,20 +267,6 @@ void client_answer_problem(struct client *client, const struct line_problem *pro
 	answer_local(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = problem});
 }
 
-void client_answer_later(struct client *client, const void *data, size_t size)
-{
-	struct request *request = request_new(client->clients->options.pool,
-					      &(struct request_call){.kind = REQUEST_LOCAL}, &key_space_all);
-	raft_assert(client->head == NULL && size <= UINT32_MAX);
-	if (request == NULL || !stash(client, request, data, (uint32_t)size)) {
-		if (request != NULL)
-			request_release(client->clients->options.pool, request);
-		client_kill(client);
-		return;
-	}
-	client_append(client, request);
-}
-
 void client_push(struct client *client, const void *data, size_t size)
 {
 	if (!client->dead && client->out.len > client_output_max(client) + CLIENT_UNREAD_MAX)

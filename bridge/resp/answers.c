@@ -272,6 +272,9 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_RAFT_WATCH:
 	case FORM_EXEC:
 	case FORM_WATCH:
+	case FORM_SUBSCRIBE:
+	case FORM_PSUBSCRIBE:
+	case FORM_NOTED:
 	case FORM_SCAN:
 	case FORM_KEYS:
 	case FORM_RANDOM:
@@ -369,26 +372,6 @@ static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t
 		resp_put_integer(writer, count);
 }
 
-static void write_exec(struct resp *resp, const struct answer *answer, struct kv_results *results,
-		       struct resp_writer *writer)
-{
-	const uint8_t *notes = answer->notes, *end = notes + answer->notes_size;
-	struct resp_note note;
-	uint32_t n;
-	memcpy(&n, notes, sizeof n);
-	notes += sizeof n;
-	resp_put_array(writer, n);
-	while (notes < end) {
-		memcpy(&note, notes, sizeof note);
-		notes += sizeof note;
-		if (note.n_steps > 0)
-			write_results(resp, writer, note.form, results, note.n_steps);
-		else
-			resp_put_bytes(writer, notes, note.size);
-		notes += note.size;
-	}
-}
-
 static uint32_t count_results(struct kv_results results)
 {
 	struct kv_result result;
@@ -398,32 +381,107 @@ static uint32_t count_results(struct kv_results results)
 	return n;
 }
 
+static void write_failed_check(const struct speaker *speaker, uint8_t form, const struct kv_step *check,
+			       const struct kv_result *result, struct resp_writer *writer)
+{
+	if (form == FORM_RAFT_TXN)
+		resp_write_raft_mismatch(speaker, check, result, writer);
+	else if (form == FORM_EXEC)
+		resp_put_null_array(writer);
+	else if (form == FORM_SET || form == FORM_SHORTEST_TTL || form == FORM_NOTED)
+		resp_put_null(writer);
+	else
+		resp_put_integer(writer, 0);
+}
+
+/* The reply to one command whose checks hold. The answer has only this command's steps and notes. */
+static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results,
+			  struct resp_writer *writer)
+{
+	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
+	int64_t number;
+	if (form == FORM_RAFT_TXN) {
+		resp_write_raft_txn(speaker, answer, results, writer);
+	} else if (form == FORM_WATCH) {
+		resp_take_watched(speaker->state, answer);
+		resp_put_simple(writer, "OK");
+	} else if (form == FORM_NOTED) {
+		memcpy(&number, answer->notes, sizeof number);
+		if (!write_left_out(writer, form, &results, count_results(results)))
+			resp_put_integer(writer, number);
+	} else {
+		write_results(speaker->codec->arg, writer, form, &results, count_results(results));
+	}
+}
+
+/* Takes the steps and results of one command of an EXEC, and writes its reply. `part` has its form and notes. */
+static void write_queued(struct speaker *speaker, struct answer *part, const struct resp_note *note,
+			 struct kv_steps *steps, struct kv_results *results, struct resp_writer *writer)
+{
+	struct kv_results own = *results;
+	struct kv_step step;
+	struct kv_result result;
+	bool failed = false;
+	part->body = steps->cursor;
+	for (unsigned k = 0; k < note->n_steps && kv_steps_next(steps, &step) && kv_results_next(results, &result);
+	     k++) {
+		if (k >= note->n_checks || failed)
+			continue;
+		failed = result.status == KV_STEP_MISMATCH;
+		if (failed)
+			write_failed_check(speaker, part->form, &step, &result, writer);
+		part->body = steps->cursor;
+		own = *results;
+	}
+	part->body_size = (uint32_t)(steps->cursor - part->body);
+	own.size -= results->size;
+	if (!failed)
+		write_command(speaker, part, own, writer);
+}
+
+static void write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results,
+		       struct resp_writer *writer)
+{
+	const uint8_t *notes = answer->notes, *end = notes + answer->notes_size;
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
+	struct answer part = *answer;
+	struct kv_step step;
+	struct resp_note note;
+	uint32_t n;
+	while (kv_steps_next(&rest, &step) && step.operation == KV_STEP_CHECK)
+		steps = rest; /* checks that hold have no results */
+	memcpy(&n, notes, sizeof n);
+	resp_put_array(writer, n);
+	for (notes += sizeof n; notes < end; notes += sizeof note + note.size) {
+		memcpy(&note, notes, sizeof note);
+		part.form = note.form;
+		part.notes = notes + sizeof note;
+		part.notes_size = note.size;
+		if (note.n_steps > 0)
+			write_queued(speaker, &part, &note, &steps, &results, writer);
+		else
+			resp_put_bytes(writer, part.notes, note.size);
+	}
+}
+
 static void write_transaction(struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
 {
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_results results;
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
 	raft_assert(valid); /* the session has looked */
-	if (form == FORM_RAFT_TXN) {
-		resp_write_raft_txn(speaker, answer, results, writer);
-		return;
-	}
 	if (answer->kind == ANSWER_CHECK_FAILED) {
-		if (form == FORM_EXEC)
-			resp_put_null_array(writer);
-		else if (form == FORM_SET || form == FORM_SHORTEST_TTL)
-			resp_put_null(writer);
-		else
-			resp_put_integer(writer, 0);
-		return;
-	}
-	if (form == FORM_EXEC) {
-		write_exec(speaker->codec->arg, answer, &results, writer);
-	} else if (form == FORM_WATCH) {
-		resp_take_watched(speaker->state, answer);
-		resp_put_simple(writer, "OK");
+		struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+		struct kv_step check = {0};
+		struct kv_result result = {0};
+		(void)kv_results_next(&results, &result);
+		for (int64_t k = 0; k <= result.number && kv_steps_next(&steps, &check); k++)
+			;
+		write_failed_check(speaker, form, &check, &result, writer);
+	} else if (form == FORM_EXEC) {
+		write_exec(speaker, answer, results, writer);
 	} else {
-		write_results(speaker->codec->arg, writer, form, &results, count_results(results));
+		write_command(speaker, answer, results, writer);
 	}
 }
 
@@ -445,6 +503,14 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 {
 	struct resp_writer writer = {.output = output, .version = (answer->form & RESP_FORM_3) != 0 ? 3 : 2};
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
+	if (form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) {
+		struct resp_client *client = speaker->state;
+		client->subscribing = false;
+		if (answer->notes_size > 0) { /* else the bridge has refused the request itself */
+			resp_begin_subscriptions(speaker->codec->arg, client, answer, &writer);
+			return;
+		}
+	}
 	if (answer->kind == ANSWER_VALUE || answer->kind == ANSWER_NOT_FOUND)
 		count_value(speaker->codec->arg, form, answer->kind == ANSWER_VALUE);
 	switch (answer->kind) {

@@ -13,6 +13,8 @@
 #include <string.h>
 
 #define SHOWN_WORDS_MAX 128u /* bytes of a request's words in an error, as in Redis */
+#define PAUSE_EFFORT 100000u /* of one command: then the other connections get their turn */
+#define EXEC_EFFORT_MAX 50000000u /* of all commands of one transaction */
 
 static const char no_memory_text[] = "OVERLOADED the bridge is short of memory; nothing was written, try again";
 
@@ -66,6 +68,51 @@ void resp_set_value(struct resp_call *call, struct kv_step *step, const struct l
 	step->argument_size = (uint32_t)value->size;
 }
 
+struct resp_scratch {
+	struct resp_scratch *next;
+	uint8_t bytes[];
+};
+
+uint8_t *resp_scratch(struct resp_call *call, size_t size)
+{
+	struct resp_scratch *scratch = malloc(sizeof *scratch + size);
+	if (scratch == NULL) {
+		call->problem = no_memory_text;
+		call->resp->overflow = true;
+		return NULL;
+	}
+	scratch->next = call->resp->scratch;
+	call->resp->scratch = scratch;
+	return scratch->bytes;
+}
+
+/* What the last request's steps pointed to. */
+static void free_parts(struct resp *resp)
+{
+	resp_free_spent(resp);
+	while (resp->scratch != NULL) {
+		struct resp_scratch *scratch = resp->scratch;
+		resp->scratch = scratch->next;
+		free(scratch);
+	}
+}
+
+void resp_add_note(struct resp_call *call, const void *bytes, size_t size)
+{
+	struct output notes = {.pool = call->resp->options.pool, .buffer = &call->resp->notes};
+	output_add(&notes, bytes, size);
+	call->resp->overflow |= notes.failed;
+	if (notes.failed)
+		call->problem = no_memory_text;
+}
+
+void resp_spend(struct resp_call *call, uint64_t effort)
+{
+	call->pauses = effort > PAUSE_EFFORT;
+	call->resp->exec_effort += effort;
+	call->resp->overflow |= call->in_exec && call->resp->exec_effort > EXEC_EFFORT_MAX;
+}
+
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size)
 {
 	struct resp *resp = call->resp;
@@ -117,7 +164,7 @@ static bool finish_simple(const struct resp_call *call, const struct kv_step *st
 static bool writes(const struct kv_step *step)
 {
 	return step->operation != KV_STEP_CHECK && step->operation != KV_STEP_GET && step->operation != KV_STEP_SIZE &&
-	       step->operation != KV_STEP_PART;
+	       step->operation != KV_STEP_PART && step->operation != KV_STEP_KEYS;
 }
 
 void resp_finish(struct resp_call *call, struct codec_input *ret_input)
@@ -133,7 +180,7 @@ void resp_finish(struct resp_call *call, struct codec_input *ret_input)
 	for (size_t k = 0; k < resp->n_steps; k++)
 		if (writes(&resp->steps[k]))
 			made->kind = REQUEST_WRITE;
-	if (made->kind == REQUEST_READ && (call->stale || call->client->stale))
+	if (made->kind == REQUEST_READ && !call->fresh && (call->stale || call->client->stale))
 		made->kind = REQUEST_STALE;
 	if (call->asks_status) {
 		made->kind = REQUEST_STATUS;
@@ -192,8 +239,6 @@ void resp_run(struct resp_call *call)
 		resp_show(call);
 	if (call->problem == NULL)
 		return;
-	if (call->command->run == resp_exec)
-		resp_forget_messages(resp, call->client);
 	resp->reply.len = (uint32_t)reply_size;
 	resp_put_error(&call->reply, "%s", call->problem);
 }
@@ -308,6 +353,9 @@ static void count(struct resp_call *call)
 static void dispatch(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
+	call->waits = client->subscribing;
+	if (call->waits)
+		return;
 	if (is_browser(call)) {
 		call->last = true;
 		return;
@@ -374,6 +422,7 @@ static struct resp_client *client_of(struct speaker *speaker)
 		return NULL;
 	client->speaker = speaker;
 	client->version = 2;
+	TAILQ_INIT(&client->subscriptions);
 	client->stranger = client->reader.stranger = resp_needs_password(resp, speaker);
 	client->id = ++resp->last_id;
 	client->since_us = resp->options.time_us();
@@ -412,7 +461,6 @@ static int execute(struct resp *resp, struct resp_client *client, struct resp_wr
 		.resp = resp, .client = client, .words = resp->words.words, .n = resp->words.n, .reply = reply};
 	dispatch(&call);
 	ret_input->last = call.last;
-	ret_input->follows = call.follows;
 	ret_input->pauses = call.pauses;
 	if (call.waits) {
 		if (resp->line.len > 0)
@@ -468,7 +516,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 		return CODEC_PROBLEM;
 	}
 	reply.version = client->version;
-	resp_free_spent(resp);
+	free_parts(resp);
 	resp_empty(resp, &resp->reply);
 	resp_empty(resp, &resp->notes);
 	resp->n_steps = 0;
@@ -501,17 +549,16 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	return answered(resp, ret_input);
 }
 
-/* The messages of an EXEC come before its reply. */
+/* Muted messages come before the reply. */
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
 	struct resp *resp = speaker->codec->arg;
 	struct resp_client *client = speaker->state;
-	if ((answer->form & (uint8_t)~RESP_FORM_3) == FORM_EXEC && client->messages.len > 0) {
+	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
+	if ((form == FORM_EXEC || form == FORM_NOTED) && answer->kind == ANSWER_RESULTS) {
 		resp->answered = client;
 		resp->answer = output;
-		if (answer->kind == ANSWER_RESULTS)
-			resp_send_messages(resp, client);
-		resp_forget_messages(resp, client);
+		resp_send_muted(resp, speaker, answer);
 		resp->answered = NULL;
 	}
 	uint32_t before = output->buffer->len;
@@ -553,7 +600,6 @@ static void end(struct speaker *speaker)
 		return;
 	resp_forget_subscriptions(resp, client);
 	resp_forget_monitor(resp, client);
-	resp_forget_messages(resp, client);
 	resp_forget_queue(resp, client);
 	resp_forget_watched(client);
 	for (unsigned k = 0; k < sizeof client->names / sizeof client->names[0]; k++)
@@ -591,7 +637,7 @@ struct resp *resp_free(struct resp *resp)
 	if (resp == NULL)
 		return NULL;
 	raft_assert(TAILQ_EMPTY(&resp->clients));
-	resp_free_spent(resp);
+	free_parts(resp);
 	resp_free_cursors(resp);
 	resp_topics_fini(&resp->topics);
 	buffer_release(resp->options.pool, &resp->reply);

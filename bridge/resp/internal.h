@@ -17,6 +17,7 @@
 #define RESP_KEPT_BUFFER_MAX (64u * 1024u) /* a larger one is given back after the request */
 #define RESP_NO_DATABASE                                                                                               \
 	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
+#define RESP_CHANNEL_SIZE_MAX 4096u
 #define RESP_NAME_MAX 64u /* of what CLIENT SETNAME and SETINFO keep */
 
 /* How a result is written. The form of a request has RESP_FORM_3 in addition if the connection spoke version 3. */
@@ -52,6 +53,7 @@ enum resp_form {
 	FORM_DIGEST,	       /* of the value */
 	FORM_PRESENT,	       /* 0, or an error if there is no such key */
 	FORM_MEMORY,	       /* of MEMORY USAGE */
+	FORM_NOTED,	       /* the int64_t in the notes, or null: a check failed */
 	FORM_RAFT_GET,	       /* revision and value, or null */
 	FORM_RAFT_CAS,	       /* whether it was done, and the revision */
 	FORM_RAFT_TXN,
@@ -60,6 +62,8 @@ enum resp_form {
 	FORM_RAFT_WATCH,
 	FORM_EXEC, /* the notes say how */
 	FORM_WATCH,
+	FORM_SUBSCRIBE, /* the notes have the names */
+	FORM_PSUBSCRIBE,
 	FORM_SCAN,
 	FORM_KEYS,
 	FORM_RANDOM,
@@ -124,15 +128,14 @@ struct resp_client {
 	bool stranger;	 /* it has not given the password yet */
 	bool stale;	 /* after READONLY */
 	bool monitors;
+	bool subscribing; /* a SUBSCRIBE is not answered yet: later commands wait */
 	bool in_multi;
 	bool abort;	  /* a command was refused since MULTI */
 	bool watch_lost;  /* a WATCH was not answered: EXEC must not be done */
 	uint32_t watches; /* not answered yet */
 	uint32_t n_watched;
 	uint32_t n_queued;	/* commands since MULTI */
-	bool publishes;		/* one of them is PUBLISH */
 	struct buffer queue;	/* these */
-	struct buffer messages; /* of an EXEC that is not answered yet. There is at most one with messages */
 	struct resp_watched *watched;
 	const struct resp_command *last_command; /* NULL: none yet */
 	char *names[3];				 /* enum resp_name; NULL: none */
@@ -160,7 +163,7 @@ struct resp {
 	TAILQ_HEAD(, resp_client) clients;
 	TAILQ_HEAD(, resp_client) monitors;
 	struct resp_topics topics;
-	uint32_t n_change_subscriptions;  /* that changes of keys can reach */
+	uint64_t first_after;		  /* as resp_wish.after */
 	uint8_t renamed[KV_KEY_SIZE_MAX]; /* a key that a rename has just written */
 	uint16_t renamed_size;		  /* 0: none */
 	struct buffer message;		  /* for a client that did not ask for it now */
@@ -173,7 +176,7 @@ struct resp {
 	struct resp_stats stats;
 	size_t queued_bytes;  /* of all connections between MULTI and EXEC */
 	size_t kept_bytes;    /* of all connections: kept_size */
-	uint64_t exec_effort; /* of the messages of the EXEC that is being read: see subscriptions.c */
+	uint64_t exec_effort; /* of the commands of the EXEC that is being read: see resp_spend */
 	struct resp_cursor cursors[RESP_CURSORS];
 	uint64_t last_cursor;
 	struct resp_script scripts[RESP_SCRIPTS];
@@ -188,6 +191,7 @@ struct resp {
 	struct buffer line;	  /* a copy of it, if it is a line and may have to wait */
 	struct buffer reply;	  /* what the bridge answers itself */
 	struct buffer notes;
+	struct resp_scratch *scratch;
 	struct kv_step *steps;
 	size_t n_steps, steps_capacity;
 	bool overflow; /* there was no room for all of it: nothing of it may be done */
@@ -223,7 +227,7 @@ struct resp_call {
 	uint64_t after;
 	bool repeats;
 	bool stale;   /* any member may answer */
-	bool follows; /* the reply comes when changes of keys are told */
+	bool fresh;   /* the leader answers, even after READONLY */
 	bool last;    /* the connection ends */
 	bool waits;   /* for answers before it */
 	bool pauses;  /* it took long: other connections get their turn */
@@ -233,6 +237,11 @@ struct resp_call {
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
 void resp_check_key(struct resp_call *call, const struct line_word *key); /* that there can be such a key */
 void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value);
+/* Bytes that steps may point to, until the next request is read. NULL: no memory, and the call has its problem. */
+uint8_t *resp_scratch(struct resp_call *call, size_t size);
+void resp_add_note(struct resp_call *call, const void *bytes, size_t size); /* for writing the answer */
+/* The command took about so many nanoseconds. Other connections get their turn after a long one, and a long transaction is refused. */
+void resp_spend(struct resp_call *call, uint64_t effort);
 /* A whole range: all keys that begin with the prefix. */
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size);
 
@@ -261,7 +270,8 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer);
 struct resp_note {
 	uint8_t form;
 	uint16_t n_steps;
-	uint32_t size; /* of the reply that follows, if the command has no steps */
+	uint16_t n_checks; /* the first steps were checks. They guard only this command's other steps */
+	uint32_t size;	   /* of what follows: the command's own notes, or its reply if it has no steps */
 };
 
 /* codec.c: what the connection makes the bridge keep, apart from answers. */
@@ -283,15 +293,24 @@ void resp_forget_monitor(struct resp *resp, struct resp_client *client);
 /* Messages come between the replies. A connection of version 2 cannot tell them from replies, so none may be missing before them. */
 bool resp_waits_for_replies(struct resp_call *call);
 void resp_forget_subscriptions(struct resp *resp, struct resp_client *client);
-/* Messages of the last EXEC: they are sent when all else of it is done. */
-void resp_send_messages(struct resp *resp, struct resp_client *client);
-void resp_forget_messages(struct resp *resp, struct resp_client *client);
+/* Adds the subscriptions of an answered SUBSCRIBE or PSUBSCRIBE, and writes the confirmations. */
+void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer,
+			      struct resp_writer *writer);
+
+/* messages.c */
+extern const struct line_word resp_message_key; /* of steps that need a key and do not care which */
+void resp_add_message(struct resp_call *call, const struct line_word *channel,
+		      const struct line_word *text); /* as a step */
+/* The steps of the answer were executed: sends their muted messages. */
+void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer);
 
 /* raft.c */
 void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
 			  struct resp_writer *writer);
 void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
 			 struct resp_writer *writer);
+void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check,
+			      const struct kv_result *result, struct resp_writer *writer);
 void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
 		       struct output *output);
 /* The error for steps that the store left out (KV_STEP_LIMIT): `n_left_out` of the `n` of a command. */

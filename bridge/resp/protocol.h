@@ -72,6 +72,8 @@ void resp_put_simple(struct resp_writer *writer, const char *text);		 /* +OK */
 void resp_put_error(struct resp_writer *writer, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void resp_put_integer(struct resp_writer *writer, int64_t number);
 void resp_put_string(struct resp_writer *writer, const void *bytes, size_t size);
+void resp_put_joined(struct resp_writer *writer, const struct line_word *first,
+		     const struct line_word *second); /* as one string */
 void resp_put_text(struct resp_writer *writer, const char *text);
 void resp_put_verbatim(struct resp_writer *writer, const void *text, size_t size); /* for people */
 void resp_put_null(struct resp_writer *writer);

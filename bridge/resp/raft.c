@@ -213,18 +213,13 @@ void resp_write_raft_page(const struct speaker *speaker, const struct answer *an
 }
 
 /* [0, revision, key] of the first check that fails. */
-static void write_mismatch(const struct speaker *speaker, struct kv_steps steps, struct kv_results results,
-			   struct resp_writer *writer)
+void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check,
+			      const struct kv_result *result, struct resp_writer *writer)
 {
-	struct kv_step step = {0};
-	struct kv_result result = {0};
-	(void)kv_results_next(&results, &result);
-	for (int64_t k = 0; k <= result.number && kv_steps_next(&steps, &step); k++)
-		;
 	resp_put_array(writer, 3);
 	resp_put_integer(writer, 0);
-	resp_put_integer(writer, (int64_t)result.revision);
-	write_key(speaker, writer, step.key, step.key_size);
+	resp_put_integer(writer, (int64_t)result->revision);
+	write_key(speaker, writer, check->key, check->key_size);
 }
 
 /* [1, revision, [[key, revision, value], …]]: a key for each GET. */
@@ -237,10 +232,6 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 	struct kv_results rest = results;
 	struct kv_result result;
 	uint32_t n = 0, n_results = 0, n_left_out = 0;
-	if (answer->kind == ANSWER_CHECK_FAILED) {
-		write_mismatch(speaker, all, results, writer);
-		return;
-	}
 	while (kv_steps_next(&steps, &step)) {
 		if (step.operation == KV_STEP_CHECK || !kv_results_next(&rest, &result))
 			continue;

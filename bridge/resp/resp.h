@@ -22,6 +22,14 @@ struct resp_facts {
 	bool has_leader;
 };
 
+/* What CLIENT LIST shows of a connection. */
+#define RESP_ADDRESS_SIZE 56u
+struct resp_connection {
+	size_t unread;							   /* bytes that the client has not read */
+	uint64_t idle_ms;						   /* since its last request */
+	char address[RESP_ADDRESS_SIZE], local_address[RESP_ADDRESS_SIZE]; /* with the port; empty for a Unix socket */
+};
+
 struct resp_options {
 	struct pool *pool;
 	uint64_t random;	   /* cursors of SCAN begin here */
@@ -30,7 +38,7 @@ struct resp_options {
 	void *arg;
 	/* A message for a connection that did not ask for it now. */
 	void (*push)(void *arg, struct speaker *speaker, const void *bytes, size_t size);
-	size_t (*get_unread)(void *arg, const struct speaker *speaker); /* bytes that the client has not read */
+	void (*describe)(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection);
 	const char *password; /* for guarded connections; "": they need none. It lives as long as the result */
 };
 
@@ -51,10 +59,19 @@ struct resp_stats resp_get_stats(const struct resp *resp);
 size_t resp_kept_bytes(const struct resp *resp, const struct speaker *speaker);
 size_t resp_all_kept_bytes(const struct resp *resp);
 
-/* While somebody subscribes to notifications of keys, every change of a key is to be handed over, in order. */
+/* The events of the store that subscribers need. */
+#define RESP_AFTER_NOW UINT64_MAX
+struct resp_wish {
+	bool messages;	/* somebody subscribes */
+	bool keys;	/* a subscription wants changes of keys, too */
+	uint64_t after; /* the first subscription began after this entry. RESP_AFTER_NOW: no leader has told when */
+};
+struct resp_wish resp_get_wish(const struct resp *resp);
+/* Sends an event to its subscribers. Events come in the order of the log. Returns the effort, about in nanoseconds. */
 struct kv_event;
-bool resp_wants_changes(const struct resp *resp);
-void resp_changed(struct resp *resp, const struct kv_event *event);
+uint64_t resp_changed(struct resp *resp, const struct kv_event *event);
+/* False: the connection has no subscription, or speaks another protocol. */
+bool resp_end_subscriptions(struct resp *resp, const struct speaker *speaker);
 
 /* Whether the word, of so many bytes, is the name of a command in capitals. With `is_partial` also if it is the beginning of one. */
 bool resp_is_command(const uint8_t *word, size_t size, bool is_partial);

@@ -59,14 +59,13 @@ bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern)
 static struct kv_range *set_pattern(struct resp_call *call, const struct line_word *pattern)
 {
 	struct resp *resp = call->resp;
-	struct output notes = {.pool = resp->options.pool, .buffer = &resp->notes};
 	if (pattern->size > KV_KEY_SIZE_MAX)
 		call->problem = "LIMIT the pattern is longer than 1024 bytes";
 	else
 		(void)resp_check_pattern(call, pattern);
 	size_t size = resp_glob_prefix(pattern->data, pattern->size, resp->range_from, sizeof resp->range_from);
 	struct kv_range *range = resp_range(call, resp->range_from, size);
-	output_add(&notes, pattern->data, pattern->size);
+	resp_add_note(call, pattern->data, pattern->size);
 	range->flags = KV_RANGE_KEYS;
 	return range;
 }

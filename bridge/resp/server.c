@@ -140,12 +140,6 @@ static bool shows_all(const struct resp_call *call)
 	return call->client->speaker->space->prefix_size == 0;
 }
 
-static void add_note(struct resp_call *call, const void *note, size_t size)
-{
-	struct output notes = {.pool = call->resp->options.pool, .buffer = &call->resp->notes};
-	output_add(&notes, note, size);
-}
-
 /* Members know the store. Without them the rest is shown. */
 void resp_info(struct resp_call *call)
 {
@@ -155,7 +149,7 @@ void resp_info(struct resp_call *call)
 		write_info(call->resp, &call->reply, sections, &(struct resp_store){0});
 		return;
 	}
-	add_note(call, &sections, sizeof sections);
+	resp_add_note(call, &sections, sizeof sections);
 	call->form = FORM_INFO;
 	if (shows_all(call)) {
 		call->asks_status = true;
@@ -224,7 +218,7 @@ void resp_config_get(struct resp_call *call)
 		write_settings(&call->reply, wanted, &(struct resp_store){0});
 		return;
 	}
-	add_note(call, &wanted, sizeof wanted);
+	resp_add_note(call, &wanted, sizeof wanted);
 	call->form = FORM_CONFIG;
 	call->asks_status = true;
 }

@@ -1,5 +1,5 @@
 /* See topics.h. */
-#include "bridge/resp/topics.h"
+#include "bridge/resp/internal.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
@@ -31,7 +31,6 @@ static struct resp_audience *get_audience(struct resp_topics *topics, const stru
 	if (audience == NULL)
 		return NULL;
 	audience->space = space;
-	TAILQ_INIT(&audience->patterns);
 	LIST_INSERT_HEAD(&topics->audiences, audience, entry);
 	return audience;
 }
@@ -88,6 +87,64 @@ static bool grow(struct resp_topics *topics)
 	return true;
 }
 
+uint64_t resp_topics_match(const struct resp_topics *topics, const struct resp_audience *audience,
+			   const struct line_word *channel, void (*visit)(void *arg, const struct resp_topic *topic),
+			   void *arg)
+{
+	const struct resp_topic *topic = resp_topic_find(topics, audience, channel, false);
+	uint64_t effort = 100 + channel->size;
+	if (topic != NULL)
+		visit(arg, topic);
+	for (size_t size = 0; audience->n_patterns > 0 && size <= channel->size && size <= RESP_START_SIZE_MAX;
+	     size++) {
+		if (topics->n_of_start_size[size] == 0)
+			continue;
+		uint64_t hash = hash_bytes(channel->data, size);
+		effort += 50;
+		LIST_FOREACH(topic, &topics->starts[hash % RESP_START_BUCKETS], of_start)
+		{
+			effort += 10;
+			if (topic->start_hash != hash || topic->audience != audience)
+				continue;
+			effort += 50 + 2 * (channel->size + topic->size);
+			if (resp_glob(topic->name, topic->size, channel->data, channel->size, false))
+				visit(arg, topic);
+		}
+	}
+	return effort;
+}
+
+/* `start`: all of a channel's name, or the start of a pattern. */
+static enum resp_source source_of(const uint8_t *start, size_t size, bool is_pattern)
+{
+	static const char keys[] = "__key", changes[] = RESP_CHANGES_CHANNEL;
+	size_t common = size < sizeof keys - 1 ? size : sizeof keys - 1;
+	if (size >= sizeof changes - 1 && memcmp(start, changes, sizeof changes - 1) == 0)
+		return RESP_FROM_CHANGES;
+	if ((is_pattern || size > common) && memcmp(start, keys, common) == 0)
+		return RESP_FROM_KEYSPACE;
+	return RESP_FROM_PUBLISH;
+}
+
+static void add_pattern(struct resp_topics *topics, struct resp_topic *topic)
+{
+	uint8_t start[RESP_START_SIZE_MAX];
+	topic->start_size = (uint8_t)resp_glob_prefix(topic->name, topic->size, start, sizeof start);
+	topic->start_hash = hash_bytes(start, topic->start_size);
+	topic->source = (uint8_t)source_of(start, topic->start_size, true);
+	LIST_INSERT_HEAD(&topics->starts[topic->start_hash % RESP_START_BUCKETS], topic, of_start);
+	topics->n_of_start_size[topic->start_size]++;
+	topic->audience->n_patterns++;
+	topics->n_patterns++;
+}
+
+static bool has_room_for_pattern(struct resp_topics *topics)
+{
+	if (topics->starts == NULL)
+		topics->starts = calloc(RESP_START_BUCKETS, sizeof *topics->starts);
+	return topics->starts != NULL && topics->n_patterns < RESP_PATTERNS_MAX;
+}
+
 struct resp_topic *resp_topic_get(struct resp_topics *topics, const struct key_space *space,
 				  const struct line_word *name, bool is_pattern)
 {
@@ -95,7 +152,7 @@ struct resp_topic *resp_topic_get(struct resp_topics *topics, const struct key_s
 	struct resp_topic *topic = resp_topic_find(topics, audience, name, is_pattern);
 	if (topic != NULL || audience == NULL)
 		return topic;
-	if ((!is_pattern || topics->n_patterns < RESP_PATTERNS_MAX) && grow(topics))
+	if ((!is_pattern || has_room_for_pattern(topics)) && grow(topics))
 		topic = malloc(sizeof *topic + name->size);
 	if (topic == NULL) {
 		end_if_empty(audience);
@@ -110,11 +167,11 @@ struct resp_topic *resp_topic_get(struct resp_topics *topics, const struct key_s
 	*bucket = topic;
 	topics->n_topics++;
 	audience->n_topics++;
-	if (is_pattern) {
-		TAILQ_INSERT_TAIL(&audience->patterns, topic, pattern);
-		audience->n_patterns++;
-		topics->n_patterns++;
-	}
+	if (is_pattern)
+		add_pattern(topics, topic);
+	else
+		topic->source = (uint8_t)source_of(topic->name, topic->size, false);
+	topics->n_of_source[topic->source]++;
 	return topic;
 }
 
@@ -126,10 +183,12 @@ static void end(struct resp_topics *topics, struct resp_topic *topic)
 		link = &(*link)->next;
 	*link = topic->next;
 	if (topic->is_pattern) {
-		TAILQ_REMOVE(&audience->patterns, topic, pattern);
+		LIST_REMOVE(topic, of_start);
+		topics->n_of_start_size[topic->start_size]--;
 		audience->n_patterns--;
 		topics->n_patterns--;
 	}
+	topics->n_of_source[topic->source]--;
 	topics->n_topics--;
 	audience->n_topics--;
 	end_if_empty(audience);
@@ -156,5 +215,6 @@ void resp_topic_leave(struct resp_topics *topics, struct resp_subscription *subs
 void resp_topics_fini(struct resp_topics *topics)
 {
 	raft_assert(topics->n_topics == 0 && LIST_EMPTY(&topics->audiences));
+	free(topics->starts);
 	free(topics->buckets);
 }

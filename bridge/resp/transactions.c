@@ -21,7 +21,7 @@ void resp_forget_queue(struct resp *resp, struct resp_client *client)
 {
 	resp->queued_bytes -= client->queue.capacity;
 	buffer_release(resp->options.pool, &client->queue);
-	client->in_multi = client->abort = client->publishes = false;
+	client->in_multi = client->abort = false;
 	client->n_queued = 0;
 }
 
@@ -62,7 +62,6 @@ void resp_enqueue(struct resp_call *call)
 		return;
 	}
 	client->n_queued++;
-	client->publishes |= call->command->run == resp_publish;
 	resp_put_simple(&call->reply, "QUEUED");
 }
 
@@ -121,28 +120,48 @@ static void add_checks(struct resp_call *call)
 	}
 }
 
+/* A check would end the whole transaction. The checks of one command become reads, and each of its steps depends on the one before. */
+static uint16_t chain_checks(struct kv_step *steps, size_t n)
+{
+	uint16_t n_checks = 0;
+	for (; n_checks < n && steps[n_checks].operation == KV_STEP_CHECK; n_checks++)
+		steps[n_checks].operation = KV_STEP_GET;
+	for (size_t k = 1; n_checks > 0 && k < n; k++)
+		steps[k].flags |= KV_STEP_THEN;
+	return n_checks;
+}
+
 /* Runs the next command of the queue: its steps are added to the others, or its reply to the notes. */
 static void add_command(struct resp_call *call, struct output *notes)
 {
 	struct resp *resp = call->resp;
-	size_t n_steps = resp->n_steps, reply_size = resp->reply.len;
+	size_t n_steps = resp->n_steps, reply_size = resp->reply.len, note_at = resp->notes.len;
 	struct resp_call part = {.resp = resp,
 				 .client = call->client,
 				 .words = resp->queued.words,
 				 .n = resp->queued.n,
 				 .in_exec = true,
 				 .reply = call->reply};
+	struct resp_note note = {.size = 0};
 	part.command = resp_command_find(&part.words[0], NULL);
 	if ((part.command->flags & RESP_CONTAINER) != 0 && part.n > 1)
 		part.command = resp_command_find(&part.words[0], &part.words[1]);
+	output_add(notes, &note, sizeof note);
+	resp->overflow |= notes->failed;
+	if (resp->overflow)
+		return;
 	resp_run(&part);
 	call->pauses |= part.pauses;
-	struct resp_note note = {.form = part.form,
-				 .n_steps = (uint16_t)(resp->n_steps - n_steps),
-				 .size = (uint32_t)(resp->reply.len - reply_size)};
-	output_add(notes, &note, sizeof note);
-	if (note.size > 0)
-		output_add(notes, resp->reply.bytes + resp->reply.at + reply_size, note.size);
+	note.form = part.form;
+	note.n_steps = (uint16_t)(resp->n_steps - n_steps);
+	if (note.n_steps > 0) {
+		note.n_checks = chain_checks(resp->steps + n_steps, note.n_steps);
+	} else {
+		resp->notes.len = (uint32_t)(note_at + sizeof note);
+		output_add(notes, resp->reply.bytes + resp->reply.at + reply_size, resp->reply.len - reply_size);
+	}
+	note.size = (uint32_t)(resp->notes.len - note_at - sizeof note);
+	memcpy(resp->notes.bytes + resp->notes.at + note_at, &note, sizeof note);
 	resp->reply.len = (uint32_t)reply_size;
 }
 
@@ -201,7 +220,7 @@ void resp_exec(struct resp_call *call)
 		resp_put_error(&call->reply, "ERR EXEC without MULTI");
 		return;
 	}
-	if (client->watches > 0 || (client->publishes && client->speaker->busy)) {
+	if (client->watches > 0) {
 		call->waits = true;
 		return;
 	}
@@ -215,7 +234,6 @@ void resp_exec(struct resp_call *call)
 		if (call->resp->overflow) {
 			call->problem = "LIMIT the transaction is too big; nothing was written, use several";
 		} else if (call->resp->n_steps == 0) {
-			resp_send_messages(call->resp, client);
 			write_notes(call);
 		}
 	}

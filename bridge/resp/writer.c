@@ -84,6 +84,14 @@ void resp_put_string(struct resp_writer *writer, const void *bytes, size_t size)
 	output_use(writer->output, at + size + 2);
 }
 
+void resp_put_joined(struct resp_writer *writer, const struct line_word *first, const struct line_word *second)
+{
+	put_header(writer, '$', (int64_t)(first->size + second->size));
+	resp_put_bytes(writer, first->data, first->size);
+	resp_put_bytes(writer, second->data, second->size);
+	resp_put_bytes(writer, "\r\n", 2);
+}
+
 void resp_put_text(struct resp_writer *writer, const char *text)
 {
 	resp_put_string(writer, text, strlen(text));

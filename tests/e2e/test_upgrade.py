@@ -3,9 +3,11 @@
 The programs of earlier releases are built from the history, those of a later one from this tree (tests/e2e/releases).
 """
 
+import contextlib
 import dataclasses
 import os
 import pathlib
+import select
 import signal
 import subprocess
 import time
@@ -14,6 +16,7 @@ from cluster import Cluster, Skip, wait_for
 from history import History
 from kvclient import Connection, ProtocolError, join
 from load import Load, Worker
+from test_redis_messages import Connection as RedisConnection
 
 SLOW = True  # all tests here: other releases are built first
 HERE = pathlib.Path(__file__).resolve().parent
@@ -326,6 +329,36 @@ def test_0_3_0_is_upgraded_under_load(env):
 def test_0_4_0_is_upgraded_under_load(env):
     """No request fails and no copy differs. A member can go back until the level rises."""
     upgrade_under_load(env, "0.4.0", 4)
+
+
+def test_messages_while_0_4_0_is_upgraded(env):
+    """A subscription of a new bridge lasts through the upgrade of the members. An old bridge goes on with its notifications beside messages."""
+    old = release(env, "0.4.0")
+    with Mixed(env, old, env.bin, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.wait_level(4)
+        paths = []
+        for name in ("here", "there"):
+            bridge, path = cluster.add_bridge(name)
+            bridge.stop()
+            cluster.use(bridge, env.bin)
+            bridge.start()
+            paths.append(path)
+        with contextlib.ExitStack() as stack:
+            writer, here, there, former = (stack.enter_context(RedisConnection(path, 20)) for path in (paths[0], *paths, cluster.socket))
+            for listener in (here, there, former):
+                listener.ask("PSUBSCRIBE", "*[xs]")  # news, and __keyspace@0__:x
+            for k in cluster.ids:
+                assert writer.ask("PUBLISH", "news", "local").number() == 1 and here.receive().endswith(b"local\r\n")
+                writer.ask("SET", "x", k)
+                assert all(listener.receive().endswith(b"set\r\n") for listener in (here, there, former))
+                cluster.replace(k, env.bin)
+                cluster.wait_leader()
+            cluster.wait_level(cluster.newest_level())
+            wait_for(lambda: writer.ask("PUBLISH", "news", "all") and select.select([there.socket], [], [], 0.1)[0], 20, "a message on the other host")
+            assert there.receive().endswith(b"all\r\n")
+            writer.ask("SET", "x", "last")
+            assert former.receive().endswith(b"set\r\n")
 
 
 def test_return_to_0_2_0_after_a_day(env):

@@ -18,7 +18,7 @@ static void get_facts(void *arg, struct resp_facts *ret_facts)
 	*ret_facts = (struct resp_facts){.connections = 1, .connections_max = 10, .accepted = 1, .uptime_s = 90};
 }
 
-/* There is one connection: who publishes is the one that listens. */
+/* Only the world's own connection listens. */
 static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
 {
 	struct resp_world *world = arg;
@@ -27,11 +27,11 @@ static void push(void *arg, struct speaker *speaker, const void *bytes, size_t s
 	output_add(&output, bytes, size);
 }
 
-static size_t get_unread(void *arg, const struct speaker *speaker)
+static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
 {
 	const struct resp_world *world = arg;
 	(void)speaker;
-	return world->out.capacity;
+	*ret_connection = (struct resp_connection){.unread = world->out.capacity};
 }
 
 void resp_world_init(struct resp_world *world, const struct key_space *space)
@@ -41,11 +41,13 @@ void resp_world_init(struct resp_world *world, const struct key_space *space)
 						      .time_us = get_time_us,
 						      .get_facts = get_facts,
 						      .push = push,
-						      .get_unread = get_unread,
+						      .describe = describe,
 						      .arg = world,
 						      .password = ""});
 	raft_assert(world->store != NULL && world->resp != NULL);
 	world->speaker = (struct speaker){.codec = resp_codec(world->resp), .space = space, .may_flush = true};
+	world->asker = &world->speaker;
+	world->replies = &world->out;
 }
 
 void resp_world_fini(struct resp_world *world)
@@ -63,10 +65,11 @@ void resp_world_fini(struct resp_world *world)
 static void answer(struct resp_world *world, struct request *request, enum answer_kind kind, const uint8_t *data,
 		   size_t size)
 {
-	struct output output = {.pool = &world->pool, .buffer = &world->out};
+	struct output output = {.pool = &world->pool, .buffer = world->replies};
 	request->answer = (uint8_t)kind;
+	request->number = world->index;
 	const struct answer written = request_answer(request, data, (uint32_t)size);
-	world->speaker.codec->write(&world->speaker, &written, &output);
+	world->asker->codec->write(world->asker, &written, &output);
 	raft_assert(!output.failed);
 }
 
@@ -90,8 +93,18 @@ static void answer_status(struct resp_world *world, struct request *request)
 	answer(world, request, ANSWER_TEXT, data, sizeof data);
 }
 
+static bool tell_event(void *arg, const struct kv_event *event)
+{
+	(void)resp_changed(arg, event);
+	return true;
+}
+
+/* Subscribers are told before the writer. */
 static void write_store(struct resp_world *world, struct request *request)
 {
+	struct kv_changes_reader reader;
+	if (world->mutes && request->operation == KV_TRANSACTION)
+		(void)kv_steps_mute(request->bytes, request->value_size);
 	struct kv_command command = {.operation = request->operation,
 				     .key = request->bytes,
 				     .key_size = request->key_size,
@@ -102,6 +115,10 @@ static void write_store(struct resp_world *world, struct request *request)
 	raft_assert(bytes != NULL);
 	kv_command_encode(&command, bytes);
 	struct kv_reply reply = kv_store_apply(world->store, ++world->index, RESP_WORLD_TIME_MS, bytes, size);
+	if (resp_get_wish(world->resp).messages) {
+		kv_changes_read(world->store, world->index - 1, &reader);
+		(void)kv_changes_visit(&reader, world->index, bytes, size, tell_event, world->resp);
+	}
 	free(bytes);
 	if (request->operation == KV_TRANSACTION)
 		answer_results(world, request, &reply);
@@ -144,11 +161,11 @@ static void read_store(struct resp_world *world, struct request *request)
 static void execute(struct resp_world *world, const struct request_call *call)
 {
 	struct request problem = {.kind = (uint8_t)call->kind, .answer = ANSWER_PROBLEM, .form = call->form};
-	if (!key_space_allows(world->speaker.space, call, &problem.problem)) {
+	if (!key_space_allows(world->asker->space, call, &problem.problem)) {
 		answer(world, &problem, ANSWER_PROBLEM, NULL, 0);
 		return;
 	}
-	struct request *request = request_new(&world->pool, call, world->speaker.space);
+	struct request *request = request_new(&world->pool, call, world->asker->space);
 	raft_assert(request != NULL);
 	if (world->fails) {
 		request->problem = (struct line_problem){.error = world->problem, .text = "it failed"};
@@ -168,15 +185,15 @@ static void execute(struct resp_world *world, const struct request_call *call)
 /* False: more bytes are needed. */
 static bool take_one(struct resp_world *world)
 {
-	struct output output = {.pool = &world->pool, .buffer = &world->out};
+	struct output output = {.pool = &world->pool, .buffer = world->replies};
 	struct codec_input input;
 	input.taken = 0;
 	input.last = false;
-	int r = world->speaker.codec->read(&world->speaker, world->in.bytes + world->in.at, world->in.len, &input);
+	int r = world->asker->codec->read(world->asker, world->in.bytes + world->in.at, world->in.len, &input);
 	raft_assert(input.taken <= world->in.len && r != CODEC_PROBLEM);
 	if (r == CODEC_WAIT) {
-		raft_assert(world->speaker.busy && input.taken == 0);
-		world->speaker.busy = false;
+		raft_assert(world->asker->busy && input.taken == 0);
+		world->asker->busy = false;
 		world->n_waits++;
 		return true;
 	}

@@ -17,10 +17,13 @@ struct resp_world {
 	uint64_t index;
 	struct buffer in;
 	struct buffer out;	 /* replies */
+	struct speaker *asker;	 /* sends what is fed: `speaker`, unless a test names another connection */
+	struct buffer *replies;	 /* for the asker: `out`, unless a test names another buffer */
 	unsigned n_waits;	 /* requests that waited while speaker.busy was set; that ends it */
 	bool ended;		 /* the connection would be closed */
 	enum line_error problem; /* every call is answered with it, if `fails` */
 	bool fails;
+	bool mutes; /* messages, as the session does in an older cluster */
 };
 
 void resp_world_init(struct resp_world *world, const struct key_space *space);

@@ -524,10 +524,71 @@ static void a_line_that_waits_keeps_its_words(void **state)
 	expect_waits(*state, "UNSUBSCRIBE one\r\n", "*3\r\n$11\r\nunsubscribe\r\n$3\r\none\r\n:1\r\n");
 }
 
-static void a_message_waits_for_the_writes_before_it(void **state)
+/* An event of the entry with this index. Returns the effort. */
+static uint64_t tell(struct resp_world *world, uint64_t index, enum kv_event_kind kind, const char *key,
+		     const char *value)
 {
-	expect_waits(*state, "PUBLISH a x\r\n", ":0\r\n");
-	expect_waits(*state, "*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$1\r\nx\r\n", ":0\r\n");
+	const struct kv_event event = {.index = index,
+				       .kind = (uint8_t)kind,
+				       .key = (const uint8_t *)key,
+				       .key_size = (uint16_t)strlen(key),
+				       .value = (const uint8_t *)value,
+				       .value_size = (uint32_t)strlen(value)};
+	return resp_changed(world->resp, &event);
+}
+
+static void a_subscription_gets_the_events_after_its_revision(void **state)
+{
+	struct resp_world *world = *state;
+	expect(world, "SET a 1\r\nSET a 2\r\nSUBSCRIBE __keyspace@0__:a\r\n", NULL);
+	assert_int_equal(resp_get_wish(world->resp).after, 2);
+	tell(world, 2, KV_EVENT_PUT, "a", "2");
+	expect(world, "", "");
+	tell(world, 3, KV_EVENT_DELETE, "a", "");
+	tell(world, 4, KV_EVENT_MESSAGE, "!", "\xff\x01no message");
+	expect(world, "", "*3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:a\r\n$3\r\ndel\r\n");
+}
+
+static void a_subscription_needs_no_leader(void **state)
+{
+	struct resp_world *world = *state;
+	world->fails = true;
+	world->problem = LINE_E_NO_QUORUM;
+	expect(world, "SUBSCRIBE a\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
+	const struct resp_wish wish = resp_get_wish(world->resp);
+	assert_true(wish.messages && !wish.keys && wish.after == RESP_AFTER_NOW);
+}
+
+static void changes_have_revision_and_value(void **state)
+{
+	struct resp_world *world = *state;
+	expect(world, "HELLO 3\r\nSUBSCRIBE __changes__:a\r\nPSUBSCRIBE *:a_\r\n", NULL);
+	expect(world, "SET a \"x y\"\r\nEXPIRE a 9\r\nDEL a\r\nPUBLISH __changes__:a forged\r\n",
+	       ">3\r\n$7\r\nmessage\r\n$13\r\n__changes__:a\r\n$9\r\nput 1 x y\r\n+OK\r\n:1\r\n"
+	       ">3\r\n$7\r\nmessage\r\n$13\r\n__changes__:a\r\n$8\r\ndelete 3\r\n:1\r\n:0\r\n");
+	/* A pattern that does not name the channel of changes gets what Redis sends, and no more. */
+	expect(world, "SET a_ 1\r\n",
+	       ">4\r\n$8\r\npmessage\r\n$4\r\n*:a_\r\n$17\r\n__keyspace@0__:a_\r\n$3\r\nset\r\n+OK\r\n");
+}
+
+static void patterns_are_found_by_their_start(void **state)
+{
+	char request[64];
+	for (unsigned k = 0; k < 6000; k++) {
+		(void)snprintf(request, sizeof request, "PSUBSCRIBE __keyspace@0__:user:%u:*\r\n", k);
+		expect(*state, request, NULL);
+	}
+	assert_in_range(tell(*state, 1, KV_EVENT_PUT, "user:17:name", ""), 1, 2000);
+	expect(*state, "",
+	       "*4\r\n$8\r\npmessage\r\n$24\r\n__keyspace@0__:user:17:*\r\n$27\r\n__keyspace@0__:user:17:name\r\n$"
+	       "3\r\nset\r\n");
+}
+
+static void patterns_end_in_the_order_of_their_subscription(void **state)
+{
+	expect(*state, "PSUBSCRIBE a b\r\n", NULL);
+	expect(*state, "PUNSUBSCRIBE\r\n",
+	       "*3\r\n$12\r\npunsubscribe\r\n$1\r\na\r\n:1\r\n*3\r\n$12\r\npunsubscribe\r\n$1\r\nb\r\n:0\r\n");
 }
 
 static void exec_publishes_what_it_did(void **state)
@@ -537,7 +598,7 @@ static void exec_publishes_what_it_did(void **state)
 	buffer_release(&world->pool, &world->out);
 	expect(world, "SUBSCRIBE a\r\n", ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
 	expect(world, "MULTI\r\nSET k 1\r\nPUBLISH a x\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
-	expect_waits(world, "EXEC\r\n", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*2\r\n+OK\r\n:1\r\n");
+	expect(world, "EXEC\r\n", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*2\r\n+OK\r\n:1\r\n");
 	expect(world, "MULTI\r\nPUBLISH a x\r\nEXEC\r\n",
 	       "+OK\r\n+QUEUED\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*1\r\n:1\r\n");
 	/* Nothing is done, now or by the next one. */
@@ -571,6 +632,13 @@ static void a_transaction_that_is_too_long_has_one_error(void **state)
 	expect(world, "SET a 1\r\n", "-LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB\r\n");
 	expect(world, "SET a 1\r\nEXEC\r\nGET a\r\n",
 	       "+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n");
+}
+
+static void an_older_cluster_keeps_messages_on_this_host(void **state)
+{
+	((struct resp_world *)*state)->mutes = true;
+	exec_publishes_what_it_did(state);
+	expect(*state, "PUBLISH a x\r\n", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n:1\r\n");
 }
 
 static void channels_and_patterns_have_limits(void **state)
@@ -659,15 +727,18 @@ static void who_monitors_sees_commands(void **state)
 }
 
 /* What a connection at another socket is answered, as text that ends at the next call. */
-static const char *ask_at(const struct resp_world *world, const struct key_space *space, const char *request)
+static const char *ask_at(struct resp_world *world, const struct key_space *space, const char *request)
 {
 	static char text[256];
-	char copy[64];
 	struct speaker other = {.codec = resp_codec(world->resp), .space = space};
-	struct codec_input input = {0};
-	(void)snprintf(copy, sizeof copy, "%s", request);
-	assert_int_equal(other.codec->read(&other, (uint8_t *)copy, strlen(copy), &input), CODEC_ANSWERED);
-	(void)snprintf(text, sizeof text, "%.*s", (int)input.answer_size, (const char *)input.answer);
+	struct buffer replies = {0};
+	world->asker = &other;
+	world->replies = &replies;
+	resp_world_feed(world, request, strlen(request));
+	world->asker = &world->speaker;
+	world->replies = &world->out;
+	(void)snprintf(text, sizeof text, "%.*s", (int)replies.len, (const char *)replies.bytes);
+	buffer_release(&world->pool, &replies);
 	other.codec->end(&other);
 	return text;
 }
@@ -695,7 +766,7 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 	char request[64];
 	expect(world, "HELLO 3\r\n", NULL);
 	for (unsigned k = 0; k < 3000; k++) {
-		(void)snprintf(request, sizeof request, "PSUBSCRIBE p%u*\r\n", k);
+		(void)snprintf(request, sizeof request, "PSUBSCRIBE *p%u\r\n", k);
 		expect(world, request, NULL);
 	}
 	(void)snprintf(request, sizeof request, "ECHO a\r\n");
@@ -704,7 +775,7 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 	assert_false(input.pauses);
 	(void)snprintf(request, sizeof request, "PUBLISH a x\r\n");
 	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input),
-			 CODEC_ANSWERED);
+			 CODEC_CALL);
 	assert_true(input.pauses);
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 500; k++)
@@ -742,7 +813,12 @@ int main(void)
 		TEST(every_command_is_found),
 		TEST(a_skipped_request_ends_where_it_ends),
 		TEST(a_line_that_waits_keeps_its_words),
-		TEST(a_message_waits_for_the_writes_before_it),
+		TEST(a_subscription_gets_the_events_after_its_revision),
+		TEST(a_subscription_needs_no_leader),
+		TEST(changes_have_revision_and_value),
+		TEST(patterns_are_found_by_their_start),
+		TEST(patterns_end_in_the_order_of_their_subscription),
+		TEST(an_older_cluster_keeps_messages_on_this_host),
 		TEST(exec_publishes_what_it_did),
 		TEST(replies_of_a_transaction_have_a_limit),
 		TEST(a_transaction_that_is_too_long_has_one_error),

@@ -1,0 +1,129 @@
+"""PUBLISH and subscriptions of Redis clients. Each bridge stands for a host."""
+
+import contextlib
+import selectors
+
+from cluster import Cluster, slow, wait_for
+import redis_server  # sets the path of the next import
+from resp import CLOSED, Connection, encode, parse
+
+assert redis_server
+
+
+def pipeline(*commands):
+    return b"".join(encode(command.encode().split()) for command in commands)
+
+
+def words(connection):
+    """The next confirmation or message."""
+    return [item.content for item in parse(connection.receive()).content]
+
+
+def test_messages_reach_all_hosts_in_order_with_the_writes(env):
+    """Subscribers of two bridges get each message once, between the changes before and after it, also while the leader dies."""
+    with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
+        paths = [cluster.socket, cluster.add_bridge("other")[1]]
+        writer, *listeners = (stack.enter_context(Connection(path, timeout=20)) for path in [cluster.socket, *paths])
+        for listener in listeners:
+            assert listener.ask("SUBSCRIBE", "news").is_list() and listener.ask("SUBSCRIBE", "__changes__:key").is_list()
+        for burst in range(4):
+            numbers = range(100 * burst, 100 * burst + 100)
+            leader = cluster.wait_leader()
+            writer.send(b"".join(pipeline(f"SET key {n}", f"PUBLISH news {n}") for n in numbers))
+            if burst == 2:
+                cluster.members[leader].kill()
+            assert [writer.receive() for _ in range(200)] == [b"+OK\r\n", b":1\r\n"] * 100
+            for listener in listeners:
+                for n in numbers:
+                    assert words(listener)[2].split()[::2] == [b"put", b"%d" % n]
+                    assert words(listener) == [b"message", b"news", b"%d" % n]
+
+
+def test_a_subscription_begins_with_its_confirmation(env):
+    """No message comes before it, none that was published before the request, and each that is published after it."""
+    with Cluster(env, n_members=3) as cluster, Connection(cluster.add_bridge("other")[1]) as publisher, Connection(cluster.socket) as steady:
+        for number in range(60):
+            if number == 30:  # from here on the bridge follows the messages all the time
+                steady.ask("SUBSCRIBE", "quiet")
+            with Connection(cluster.socket) as listener:
+                publisher.ask("PUBLISH", "news", "before")
+                publisher.ask("SET", "before", "1")
+                listener.send(pipeline("PSUBSCRIBE *"))
+                publisher.ask("PUBLISH", "news", "meanwhile")
+                assert words(listener)[0] == b"psubscribe"
+                publisher.ask("SET", "after", "1")
+                publisher.ask("PUBLISH", "news", "after")
+                texts = []
+                while (message := words(listener)[2:]) != [b"news", b"after"]:
+                    texts.append(message[1])
+                assert texts in ([b"set", b"after"], [b"meanwhile", b"set", b"after"]), texts
+
+
+def test_commands_after_a_subscription_are_answered(env):
+    """A pool resets a connection in the pipeline in which it subscribed."""
+    with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as client:
+        client.send(pipeline("SUBSCRIBE __keyspace@0__:x", "RESET", "PING"))
+        assert words(client)[0] == b"subscribe" and [client.receive(), client.receive()] == [b"+RESET\r\n", b"+PONG\r\n"]
+
+
+def test_a_transaction_publishes_without_its_client(env):
+    """The client has closed its connection before the cluster executes the EXEC."""
+    with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:
+        listener.ask("SUBSCRIBE", "news")
+        other.ask("SET", "key", "0")
+        cluster.members[1].pause()
+        with Connection(cluster.socket) as client:
+            client.send(pipeline("MULTI", "SET key 1", "PUBLISH news written", "EXEC"))
+            assert client.receive() == b"+OK\r\n"
+            client.send(pipeline("PING"))  # its reply finds the connection closed
+        other.ask("PING")
+        cluster.members[1].resume()
+        assert words(listener) == [b"message", b"news", b"written"] and other.ask("GET", "key").content == b"1"
+
+
+def test_messages_stay_on_their_host_below_level_5(env):
+    """A cluster that is held back refuses messages. PUBLISH and EXEC work all the same, in order, for the subscribers of the same bridge."""
+    with Cluster(env, n_members=3, raft={"feature_level_max": 4}) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as writer:
+        listener.ask("SUBSCRIBE", "news")
+        writer.send(pipeline("INCR n", "PUBLISH news 1", "MULTI", "INCR n", "PUBLISH news 2", "EXEC", "INCR n"))
+        assert b"".join(writer.receive() for _ in range(7)) == b":1\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:2\r\n:1\r\n:3\r\n"
+        assert [words(listener)[2], words(listener)[2]] == [b"1", b"2"]
+
+
+def test_subscribers_notice_that_messages_are_missing(env):
+    """After the cluster was founded anew the bridge closes their connections, and a new subscription works."""
+    with Cluster(env, n_members=1) as cluster, Connection(cluster.socket, timeout=20) as listener, Connection(cluster.socket) as writer:
+        listener.ask("SUBSCRIBE", "news")
+        writer.ask("PUBLISH", "news", "old")
+        assert words(listener)[2] == b"old"
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        cluster.members[1].start()
+        assert listener.receive() == CLOSED
+        wait_for(lambda: writer.ask("SET", "a", "1").content == b"OK", 20, "a write")
+        with Connection(cluster.socket) as again:
+            again.ask("SUBSCRIBE", "news")
+            writer.ask("PUBLISH", "news", "new")
+            assert words(again)[2] == b"new"
+
+
+@slow
+def test_a_burst_cuts_off_no_subscriber_that_reads(env):
+    """Notifications of 1 GB in all, twice the limit of all output, reach 400 subscribers whole."""
+    n_keys, selector = 4000, selectors.DefaultSelector()
+    key = b"%0300d"
+    size = len(encode([b"pmessage", b"__key*", b"__keyspace@0__:" + key % 0, b"set"]) + encode([b"pmessage", b"__key*", b"__keyevent@0__:set", key % 0]))
+    with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
+        writer, *listeners = (stack.enter_context(Connection(cluster.socket)) for _ in range(401))
+        missing = {listener.socket: n_keys * size for listener in listeners}
+        for listener in listeners:
+            listener.ask("PSUBSCRIBE", "__key*")
+            selector.register(listener.socket, selectors.EVENT_READ)
+        writer.send(b"".join(encode([b"MSET", *(word for k in range(n, n + 1000) for word in (key % k, b""))]) for n in range(0, n_keys, 1000)))
+        while any(missing.values()):
+            ready = selector.select(30)
+            assert ready, "notifications are missing"
+            for one, _ in ready:
+                received = len(one.fileobj.recv(1 << 20))
+                assert received > 0, "a subscriber was cut off"
+                missing[one.fileobj] -= received
