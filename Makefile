@@ -81,7 +81,7 @@ BRIDGE_PURE := $(CLIENTS) bridge/engine/deadlines.c bridge/engine/window.c bridg
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 
 PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raftctl)
-LIBS     := $(foreach l,kv replicator raft storage transport keys config service page metrics,$(OUT)/lib$(l).a)
+LIBS     := $(foreach l,page kv replicator raft storage transport keys config service metrics,$(OUT)/lib$(l).a)
 TESTS    := $(patsubst tests/unit/%.c,$(OUT)/tests/%,$(UNIT))
 
 .PHONY: all

@@ -106,6 +106,22 @@ static void answer_beats(struct server *server, struct client *client, const str
 		kv_beats_encode(data, &answer);
 }
 
+static void answer_replication(struct server *server, struct client *client, uint64_t id)
+{
+	struct replicator_metrics metrics;
+	struct kv_replication answer;
+	replicator_get_status(server->replicator, &server->status, sizeof server->status);
+	if (server->status.role != RAFT_LEADER) {
+		clients_answer_plain(&server->clients, client, id, KV_ANSWER_NOT_LEADER, server->status.leader, false);
+		return;
+	}
+	replicator_get_metrics(server->replicator, &metrics, sizeof metrics);
+	answers_replication(&server->status, &metrics, &answer);
+	uint8_t *data = clients_answer_data(&server->clients, client, id, (uint32_t)kv_replication_size(&answer));
+	if (data != NULL)
+		kv_replication_encode(data, &answer);
+}
+
 static void take_reload(struct server *server, struct client *client, const struct kv_frame_item *item)
 {
 	struct server_text text;
@@ -131,6 +147,9 @@ bool server_take_admin(struct server *server, struct client *client, const struc
 		return true;
 	case KV_REQUEST_BEATS:
 		answer_beats(server, client, item);
+		return true;
+	case KV_REQUEST_REPLICATION:
+		answer_replication(server, client, item->id);
 		return true;
 	case KV_REQUEST_STORY:
 		server_answer_story(server, client, item);

@@ -2,6 +2,7 @@
 #include "answers.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/role.h"
 
 #include <string.h>
 
@@ -9,6 +10,11 @@ _Static_assert(KV_ENDPOINT_MAX == REPLICATOR_ENDPOINT_MAX && KV_MEMBERS_MAX == R
 	       "what the replicator knows fits what clients are told");
 _Static_assert((int)KV_MEMBER_VOTER == (int)REPLICATOR_VOTER && (int)KV_MEMBER_LEARNER == (int)REPLICATOR_LEARNER &&
 		       (int)KV_MEMBER_JOINING == (int)REPLICATOR_JOINING,
+	       "the same numbers");
+_Static_assert((int)KV_FOLLOWER_CURRENT == (int)REPLICATOR_FOLLOWER_CURRENT &&
+		       (int)KV_FOLLOWER_BEHIND == (int)REPLICATOR_FOLLOWER_BEHIND &&
+		       (int)KV_FOLLOWER_SNAPSHOT == (int)REPLICATOR_FOLLOWER_SNAPSHOT &&
+		       (int)KV_FOLLOWER_SILENT == (int)REPLICATOR_FOLLOWER_SILENT,
 	       "the same numbers");
 
 void answers_status(const struct replicator_status *status, const struct replicator_metrics *metrics,
@@ -21,6 +27,30 @@ void answers_status(const struct replicator_status *status, const struct replica
 #define RAFTD_FACT(name, shown, metric, meaning, value)
 #include "kv/facts.def"
 	};
+}
+
+uint64_t answers_missing_followers(const struct replicator_metrics *metrics)
+{
+	uint64_t n = 0;
+	for (unsigned k = 0; k < metrics->n_peers; k++)
+		n += metrics->followers[k].state != REPLICATOR_FOLLOWER_CURRENT;
+	return n;
+}
+
+void answers_replication(const struct replicator_status *status, const struct replicator_metrics *metrics,
+			 struct kv_replication *ret_answer)
+{
+	*ret_answer = (struct kv_replication){.count = status->role == RAFT_LEADER ? status->n_peers : 0};
+	for (unsigned k = 0; k < ret_answer->count; k++) {
+		uint64_t match = status->peers[k].match;
+		ret_answer->followers[k] =
+			(struct kv_follower){.id = status->peers[k].id,
+					     .state = metrics->followers[k].state,
+					     .match = match,
+					     .lag_entries = status->commit > match ? status->commit - match : 0,
+					     .lag_us = metrics->followers[k].lag_us,
+					     .silence_us = metrics->followers[k].silence_us};
+	}
 }
 
 void answers_membership(const struct replicator_membership *membership, struct kv_membership *ret_answer)

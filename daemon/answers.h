@@ -9,6 +9,7 @@
 
 #include "daemon/replicator/replicator.h"
 #include "kv/admin.h"
+#include "kv/replication.h"
 #include "kv/request.h"
 #include "kv/store.h"
 
@@ -16,6 +17,10 @@
 void answers_status(const struct replicator_status *status, const struct replicator_metrics *metrics,
 		    const struct kv_store *store, struct kv_member_status *ret_answer);
 
+uint64_t answers_missing_followers(const struct replicator_metrics *metrics);
+/* Empty unless the member leads. */
+void answers_replication(const struct replicator_status *status, const struct replicator_metrics *metrics,
+			 struct kv_replication *ret_answer);
 void answers_membership(const struct replicator_membership *membership, struct kv_membership *ret_answer);
 
 /* `n` beats, at most KV_BEATS_MAX, and their count; the rest of *answer is the caller's. */

@@ -15,6 +15,7 @@ SAME_BIT(LEADER);
 SAME_BIT(APPLIED);
 SAME_BIT(FOUNDING);
 SAME_BIT(ROOM);
+SAME_BIT(HEARD);
 
 uint64_t server_failed_checks(const struct server *server)
 {

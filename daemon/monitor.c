@@ -149,6 +149,11 @@ static void render_followers(const struct view *view)
 	      "Leader: bytes of entries sent to the other member and not acknowledged.", more->inflight_bytes);
 	PEERS(GAUGE, "raftkv_peer_needs_snapshot",
 	      "Leader: 1 when the log no longer has the entries that the other member needs.", more->needs_snapshot);
+	PEERS(GAUGE, "raftkv_peer_silent", "Leader: 1 while the other member does not answer.",
+	      view->more.followers[k].state == REPLICATOR_FOLLOWER_SILENT);
+	PEERS(GAUGE, "raftkv_peer_behind",
+	      "Leader: 1 while the other member answers, but has lacked a committed entry for five seconds.",
+	      view->more.followers[k].state == REPLICATOR_FOLLOWER_BEHIND);
 }
 
 static void render_messages(const struct view *view)

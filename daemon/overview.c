@@ -1,6 +1,7 @@
 /*
  * The cluster as this member sees it, for the page in a browser: all about itself, and of the other members what a member knows of them.
  */
+#include "answers.h"
 #include "server.h"
 
 #include "daemon/metrics/process.h"
@@ -19,7 +20,8 @@ static const struct replicator_peer_status *find_peer(const struct replicator_st
 static void describe_peer(const struct replicator_status *status, struct page_member *member)
 {
 	const struct replicator_peer_status *peer = find_peer(status, member->id);
-	member->reachable = peer != NULL && peer->connected;
+	bool is_silent = member->replication != NULL && member->replication->state == KV_FOLLOWER_SILENT;
+	member->reachable = peer != NULL && peer->connected && !is_silent;
 	member->lag = PAGE_LAG_UNKNOWN;
 	if (peer != NULL && status->role == RAFT_LEADER)
 		member->lag = status->last_index > peer->match ? status->last_index - peer->match : 0;
@@ -45,6 +47,8 @@ bool server_write_state(void *arg, struct metrics_text *text)
 	struct server *server = arg;
 	struct replicator_metrics metrics;
 	struct replicator_membership membership;
+	struct kv_member_status facts;
+	struct kv_replication replication;
 	struct page_member members[RAFT_MEMBERS_MAX];
 	struct kv_applications applications;
 	unsigned n = list_members(server, &membership, members);
@@ -55,13 +59,16 @@ bool server_write_state(void *arg, struct metrics_text *text)
 				   .applications = &applications,
 				   .story = &server->story,
 				   .now_ms = metrics_now_us() / 1000u};
+	server_get_facts(server, &metrics, &facts);
+	answers_replication(&server->status, &metrics, &replication);
 	for (unsigned k = 0; k < n; k++) {
 		if (members[k].id != state.member) {
+			members[k].replication = kv_replication_find(&replication, members[k].id);
 			describe_peer(&server->status, &members[k]);
 			continue;
 		}
 		members[k].reachable = members[k].told = true;
-		server_get_facts(server, &metrics, &members[k].status);
+		members[k].status = facts;
 		members[k].status.told = KV_FACTS;
 	}
 	applications_list(&server->applications, server->store, metrics_now_us(), &applications);

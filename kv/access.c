@@ -30,6 +30,7 @@ static const struct {
 	[KV_REQUEST_RELOAD] = {"reload the configuration", OPERATORS | KV_CALLER_ITSELF},
 	[KV_REQUEST_BEATS] = {"watch the heartbeats", ALL},
 	[KV_REQUEST_STORY] = {"see what happened", ALL},
+	[KV_REQUEST_REPLICATION] = {"see the status", ALL},
 	[KV_REQUEST_READ] = {"read", ALL}, /* as GET */
 	[KV_REQUEST_RANGE] = {"read", ALL},
 	[KV_REQUEST_WATCH] = {"read", ALL}, /* as GET */

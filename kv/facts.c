@@ -75,6 +75,23 @@ const char *kv_check_text(uint64_t check, bool failed)
 	return "unknown check";
 }
 
+/* Members of 0.1 make no checks, but tell their leader. */
+uint64_t kv_status_failed_checks(const struct kv_member_status *status)
+{
+	if (kv_status_tells(status, KV_FACT_failed_checks))
+		return status->failed_checks;
+	return status->leader == 0 ? KV_CHECK_LEADER : 0;
+}
+
+/* Each check came in the same release as the fact beside it. */
+uint64_t kv_status_unknown_checks(const struct kv_member_status *status)
+{
+	if (!kv_status_tells(status, KV_FACT_failed_checks))
+		return KV_CHECKS_READY & ~(uint64_t)KV_CHECK_LEADER;
+	return (kv_status_tells(status, KV_FACT_leader_changes) ? 0u : KV_CHECK_FOUNDING | KV_CHECK_ROOM) |
+	       (kv_status_tells(status, KV_FACT_missing_followers) ? 0u : KV_CHECK_HEARD);
+}
+
 const char *kv_alarm_name(uint64_t alarm)
 {
 #define ALARM_NAME(name, word, text)                                                                                   \

@@ -54,7 +54,8 @@ uint64_t kv_version_number(const char *text);
 	CHECK(APPLIED, "applied: up to date", "applied: too far behind the committed entries")                         \
 	CHECK(FOUNDING, "founding: the same as that of all members",                                                   \
 	      "founding: another cluster has the same name; the journal says what to do")                              \
-	CHECK(ROOM, "disk space: enough for the log", "disk space: none, this member takes no new entries")
+	CHECK(ROOM, "disk space: enough for the log", "disk space: none, this member takes no new entries")            \
+	CHECK(HEARD, "replication: the leader gets its answers", "replication: its answers do not reach the leader")
 
 /* What an operator has to do something about: a name for programs, a text for people. As above, in kv_member_status.alarms. */
 #define KV_ALARMS(ALARM)                                                                                               \
@@ -77,6 +78,9 @@ enum kv_check { KV_CHECKS(KV_CHECK_BIT) };
 #define KV_CHECKS_LIVE ((uint64_t)KV_CHECK_DISK) /* when one of these fails, a restart may help */
 #define KV_CHECKS_READY ((UINT64_C(1) << KV_N_CHECKS) - 1)
 const char *kv_check_text(uint64_t check, bool failed);
+/* The checks that a member fails, and those that it is too old to make. A check that is unknown has not passed. */
+uint64_t kv_status_failed_checks(const struct kv_member_status *status);
+uint64_t kv_status_unknown_checks(const struct kv_member_status *status);
 
 #define KV_ALARM_POSITION(name, word, text) KV_ALARM_POSITION_##name,
 #define KV_ALARM_BIT(name, word, text) KV_ALARM_##name = 1 << KV_ALARM_POSITION_##name,

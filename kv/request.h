@@ -61,8 +61,9 @@ enum kv_request_type {
 	KV_REQUEST_WATCH =
 		17, /* body: an encoded kv_watch (watch.h). Reply: KV_ANSWER_OK with an encoded kv_watch_page.
 				* number: last entry that the member has applied */
-	KV_REQUEST_STORY = 19, /* body and reply: story.h */
-	KV_REQUEST_USAGE = 28, /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */
+	KV_REQUEST_STORY = 19,	     /* body and reply: story.h */
+	KV_REQUEST_REPLICATION = 20, /* body: empty. Reply: KV_ANSWER_OK as in replication.h, or KV_ANSWER_NOT_LEADER */
+	KV_REQUEST_USAGE = 28,	      /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */
 	KV_REQUEST_APPLICATIONS = 29, /* body: empty. Reply: KV_ANSWER_OK with the applications of the cluster */
 };
 #define KV_READ_LEVEL 3u /* feature level from which members answer READ and RANGE */

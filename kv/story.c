@@ -40,6 +40,8 @@ static const struct {
 	{"ready", OWN},
 	{"blank", OWN},
 	{"peer-down", SHARED},
+	{"follower-missing", OWN},
+	{"follower-back", OWN},
 	{"founded", OWN},
 	{"promoted", OWN},
 	{"membership-change", OWN},

@@ -9,8 +9,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #define JOINING_NAME "vote"
+#define NAME_SIZE 32u
 
 struct health {
 	struct survey survey;
@@ -27,33 +29,51 @@ static void find_joining(const struct ctl *ctl, struct health *health)
 				health->joining[k] = ctl->membership.members[j].role == KV_MEMBER_JOINING;
 }
 
-static bool is_well(const struct health *health, unsigned k)
+static enum page_verdict judge(const struct health *health, unsigned k)
 {
-	return health->survey.members[k].told &&
-	       (health->survey.members[k].status.failed_checks & health->checks) == 0 && !health->joining[k];
+	return health->joining[k] ? PAGE_FAILS : page_judge(&health->survey.members[k], health->checks);
+}
+
+/* "disk" of "disk: answers". */
+static const char *name_check(uint64_t check, char ret[NAME_SIZE])
+{
+	const char *text = kv_check_text(check, false);
+	(void)snprintf(ret, NAME_SIZE, "%.*s", (int)strcspn(text, ":"), text);
+	return ret;
+}
+
+static void print_checks(const struct page_member *member, uint64_t checks)
+{
+	char name[NAME_SIZE], version[PAGE_VERSION_SIZE];
+	page_format_version(version, member->status.version);
+	for (; checks != 0; checks &= checks - 1) {
+		uint64_t check = checks & -checks;
+		bool failed = (page_failed_checks(member) & check) != 0;
+		if ((page_unknown_checks(member) & check) != 0)
+			printf("  [?]%s: unknown, version %s does not tell\n", name_check(check, name), version);
+		else
+			printf("  [%c]%s\n", failed ? '-' : '+', kv_check_text(check, failed));
+	}
 }
 
 static void print_text(const struct health *health)
 {
+	static const char *const verdicts[] = {
+		[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
 	const struct survey *survey = &health->survey;
-	uint64_t checks = health->checks;
 	for (unsigned k = 0; k < survey->links.n; k++) {
-		const struct config_member *member = survey->links.links[k].member;
+		const struct page_member *member = &survey->members[k];
 		if (!survey_shows(survey, k))
 			continue;
-		if (!survey->members[k].told) {
+		if (!member->told) {
 			printf("member %" PRIu64 ": unreachable at %s\n", member->id, member->client);
 			continue;
 		}
-		printf("member %" PRIu64 ": %s%s\n", member->id, is_well(health, k) ? "" : "not ", health->well);
-		for (uint64_t check = 1; check <= checks; check <<= 1) {
-			bool failed = (survey->members[k].status.failed_checks & check) != 0;
-			if ((checks & check) != 0)
-				printf("  [%c]%s\n", failed ? '-' : '+', kv_check_text(check, failed));
-		}
+		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->well);
+		print_checks(member, health->checks);
 		if (health->joining[k])
 			printf("  [-]" JOINING_NAME ": the member copies the data and has no vote yet\n");
-		for (uint64_t alarms = survey->members[k].status.alarms; alarms != 0; alarms &= alarms - 1)
+		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}
 }
@@ -67,19 +87,26 @@ static bool print_json(const struct health *health, bool with_backups)
 	json_begin_object(&json, NULL);
 	json_begin_array(&json, "members");
 	for (unsigned k = 0; k < survey->links.n; k++) {
-		uint64_t failed = survey->members[k].status.failed_checks & checks;
+		const struct page_member *member = &survey->members[k];
+		uint64_t failed = member->told ? page_failed_checks(member) & checks : 0;
+		uint64_t unknown = member->told ? page_unknown_checks(member) & checks : 0;
+		char name[NAME_SIZE];
 		if (!survey_shows(survey, k))
 			continue;
 		json_begin_object(&json, NULL);
 		json_u64(&json, "id", survey->links.links[k].member->id);
 		json_bool(&json, "reachable", survey->members[k].told);
-		json_bool(&json, health->well, is_well(health, k));
+		page_write_verdict(&json, health->well, judge(health, k));
 		json_begin_array(&json, "failed");
 		for (uint64_t check = 1; check <= checks; check <<= 1)
 			if ((failed & check) != 0)
 				json_string(&json, NULL, kv_check_text(check, true));
 		if (health->joining[k])
 			json_string(&json, NULL, JOINING_NAME);
+		json_end_array(&json);
+		json_begin_array(&json, "unknown");
+		for (; unknown != 0; unknown &= unknown - 1)
+			json_string(&json, NULL, name_check(unknown & -unknown, name));
 		json_end_array(&json);
 		json_begin_array(&json, "alarms");
 		for (uint64_t alarms = survey->members[k].status.alarms; alarms != 0; alarms &= alarms - 1)
@@ -116,7 +143,7 @@ int ctl_health(struct ctl *ctl)
 			fresh = backups_report(survey->config->cluster_name, NULL);
 		code = survey_reachable(survey) == 0 ? CTL_UNREACHABLE : fresh ? CTL_OK : CTL_NEGATIVE;
 		for (unsigned k = 0; k < survey->links.n && code == CTL_OK; k++)
-			code = !survey_shows(survey, k) || is_well(&health, k) ? CTL_OK : CTL_NEGATIVE;
+			code = !survey_shows(survey, k) || judge(&health, k) == PAGE_PASSES ? CTL_OK : CTL_NEGATIVE;
 	}
 	survey_close(&health.survey);
 	return code;

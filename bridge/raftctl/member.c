@@ -4,6 +4,7 @@
  */
 #include "raftctl.h"
 #include "call.h"
+#include "replication.h"
 #include "daemon/metrics/json.h"
 
 #include "kv/admin.h"
@@ -16,6 +17,7 @@
 
 #define LOOK_AGAIN_US 50000u
 #define LAST_LOOK_US 500000u /* with less time than this left an answer may not come any more */
+#define GONE_US 10000000u    /* a member that is silent for less may be paused, or restart */
 
 static const char *role_name(uint8_t role)
 {
@@ -350,8 +352,35 @@ static int check_change_without(const struct kv_membership *membership, const st
 	return check_change(&left, add);
 }
 
-/* An old member that works is kept until the new one votes, so that no copy is missing. One that does not answer is removed first,
- * because it counts for every majority and helps none (dissertation, section 4.1). Steps of an earlier attempt are not repeated. */
+/* Waits until the leader hears the member, or has not heard it for GONE_US. A leader before 0.5 cannot tell: then the member's answers
+ * to this command count. The wait is not taken from the time for the change. */
+static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const struct kv_member *member,
+			    bool *ret_gone)
+{
+	uint64_t began_us = ctl_now_us(), left_us = call->deadline_us > began_us ? call->deadline_us - began_us : 0;
+	for (;;) {
+		struct ctl_replication replication;
+		uint64_t leader, term;
+		int code = ctl_call_find_leader(call, 0, &leader, &term);
+		if (code != CTL_OK)
+			return code;
+		ctl_ask_replication(ctl, leader, &replication);
+		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
+		bool heard = leader == member->id ||
+			     (replication.leader_is_old ? who_answers(ctl, member->id, member->client) == member->id
+							: ctl_heard_since(&replication, member->id, began_us) != NULL);
+		*ret_gone =
+			!heard && (ctl_now_us() - began_us >= GONE_US || (row != NULL && row->silence_us >= GONE_US));
+		call->deadline_us = ctl_now_us() + left_us;
+		if (heard || *ret_gone)
+			return CTL_OK;
+		struct timespec pause = {.tv_nsec = LOOK_AGAIN_US * 1000};
+		(void)nanosleep(&pause, NULL); /* woken early it only looks early */
+	}
+}
+
+/* An old member that works is kept until the new one votes, so that no copy is missing. One that is gone is removed first, because it
+ * counts for every majority and helps none (dissertation, section 4.1). Steps of an earlier attempt are not repeated. */
 static int replace_member(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add, uint64_t old)
 {
 	const struct kv_change remove = {.type = KV_CHANGE_REMOVE, .id = old};
@@ -364,7 +393,10 @@ static int replace_member(struct ctl *ctl, struct ctl_call *call, const struct k
 	bool new_is_there = kv_membership_find(&membership, add->id) != NULL;
 	if (!old_is_there && !new_is_there)
 		return ctl_fail(CTL_FAILED, "there is no member %" PRIu64 ". See 'raftctl member list'", old);
-	if (old_member != NULL && who_answers(ctl, old, old_member->client) != old) {
+	bool is_gone = false;
+	if (old_is_there)
+		code = find_out_if_gone(ctl, call, old_member, &is_gone);
+	if (code == CTL_OK && is_gone) {
 		if (!new_is_there)
 			code = check_change_without(&membership, add, old);
 		if (code != CTL_OK)

@@ -5,6 +5,7 @@
  */
 #include "raftctl.h"
 #include "call.h"
+#include "replication.h"
 #include "systemctl.h"
 #include "rolling.h"
 
@@ -36,6 +37,7 @@ struct restart {
 	struct rolling_view view;
 	uint64_t target; /* the leader's commit index when the current wait began; 0: no leader since then */
 	uint64_t target_term;
+	uint64_t began_us;	 /* of the current wait */
 	uint64_t ids[UNITS_MAX]; /* still to be restarted */
 	unsigned n;
 	unsigned n_done;
@@ -151,6 +153,18 @@ static bool take_status(void *arg, unsigned link, const struct kv_answer_body *a
 	return false;
 }
 
+/* A leader before 0.5 cannot tell whom it hears. Then the members' own word must do, or no cluster could be upgraded. */
+static void ask_leader(struct restart *restart, uint64_t leader)
+{
+	struct ctl_replication replication;
+	ctl_ask_replication(restart->ctl, leader, &replication);
+	for (unsigned k = 0; k < restart->view.n && !replication.leader_is_old; k++) {
+		struct rolling_member *member = &restart->view.members[k];
+		const struct kv_follower *heard = ctl_heard_since(&replication, member->id, restart->began_us);
+		member->unheard = member->id != leader && (heard == NULL || heard->match < restart->target);
+	}
+}
+
 /* Asks all members again. Earlier answers do not count. */
 static int look(struct restart *restart)
 {
@@ -172,6 +186,8 @@ static int look(struct restart *restart)
 		restart->target = leader->commit;
 		restart->target_term = leader->term;
 	}
+	if (leader != NULL)
+		ask_leader(restart, leader->id);
 	return CTL_OK;
 }
 
@@ -179,6 +195,7 @@ static void begin_wait(struct restart *restart)
 {
 	restart->target = 0;
 	restart->target_term = 0;
+	restart->began_us = ctl_now_us();
 }
 
 static void pause_a_little(void)
@@ -206,9 +223,9 @@ static int refuse(const struct restart *restart, uint64_t id, const struct rolli
 	return ctl_fail(
 		CTL_NEGATIVE,
 		"member %" PRIu64 " was not restarted: without it the cluster would have no majority. %u of the other "
-		"voters must be up to date (entry %" PRIu64 "); %u are, and %u do not answer. See 'raftctl status'. "
-		"--force restarts it anyway",
-		id, verdict->needed, restart->target, verdict->well, verdict->silent);
+		"voters must be up to date (entry %" PRIu64 "); %u are, %u do not answer, and the leader has no "
+		"confirmation from %u. See 'raftctl status'. --force restarts it anyway",
+		id, verdict->needed, restart->target, verdict->well, verdict->silent, verdict->unheard);
 }
 
 /* Waits until the cluster can spare the member. */
@@ -252,9 +269,10 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 					"member %" PRIu64 " was restarted, but has not reached entry %" PRIu64
 					" in time: %s. No other member was restarted. See 'raftctl status'",
 					id, restart->target,
-					!member->answered     ? "it does not answer"
-					: member->leader == 0 ? "it knows no leader"
-							      : "it lags");
+					!member->answered		    ? "it does not answer"
+					: member->leader == 0		    ? "it knows no leader"
+					: member->applied < restart->target ? "it lags"
+									    : "its answers do not reach the leader");
 		pause_a_little();
 	}
 }

@@ -32,8 +32,8 @@ bool rolling_is_well(const struct rolling_view *view, uint64_t id, uint64_t targ
 	const struct rolling_member *member = rolling_find_member(view, id);
 	if (leader == NULL || member == NULL || !member->answered)
 		return false;
-	return (member == leader || member->leader == leader->id) && member->term == leader->term &&
-	       member->applied >= target;
+	return (member == leader || (member->leader == leader->id && !member->unheard)) &&
+	       member->term == leader->term && member->applied >= target;
 }
 
 void rolling_judge(const struct rolling_view *view, uint64_t id, uint64_t target, struct rolling_verdict *ret_verdict)
@@ -50,6 +50,7 @@ void rolling_judge(const struct rolling_view *view, uint64_t id, uint64_t target
 			continue;
 		others++;
 		verdict.silent += member->answered ? 0 : 1;
+		verdict.unheard += member->answered && member->unheard ? 1 : 0;
 		verdict.well += !joins && rolling_is_well(view, member->id, target) ? 1 : 0;
 	}
 	unsigned majority = voters / 2 + 1;

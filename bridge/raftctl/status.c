@@ -168,13 +168,47 @@ static void print_member(const struct kv_member_status *status, const struct kv_
 	       status->state_hash);
 }
 
+/* Members that answer this command, but not the leader. */
+static void print_unheard(const struct survey *survey)
+{
+	const char *separator = ", but the leader does not hear member";
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		if (!survey->members[k].told || (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) == 0)
+			continue;
+		printf("%s %" PRIu64, separator, survey->members[k].id);
+		separator = ",";
+	}
+}
+
+static void print_replication(const struct survey *survey, int width)
+{
+	bool has_head = false;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		const struct kv_follower *seen = survey->members[k].replication;
+		char follower[TEXT_SIZE], lag[TEXT_SIZE], silence[TEXT_SIZE];
+		if (seen == NULL)
+			continue;
+		if (!has_head)
+			printf("\n%-21s %8s %*s %10s %8s %12s\n", "as the leader sees", "state", width, "confirmed",
+			       "lag", "lag time", "last answer");
+		has_head = true;
+		(void)snprintf(follower, sizeof follower, "member %" PRIu64, seen->id);
+		format_time(lag, seen->lag_us / 1000u);
+		format_time(silence, seen->silence_us / 1000u);
+		printf("  %-19s %8s %*" PRIu64 " %10" PRIu64 " %8s %8s ago\n", follower,
+		       kv_follower_state_name(seen->state), width, seen->match, seen->lag_entries, lag, silence);
+	}
+	if (survey->replication.leader_is_old && survey->n_members > 1)
+		printf("\nwhether the leader hears all members is unknown: it tells that from version 0.5 on\n");
+}
+
 /* Prints the problems of all members. */
 static void print_warnings(const struct survey *survey)
 {
 	const char *before = "\n"; /* the first */
 	for (unsigned k = 0; k < survey->links.n; k++) {
 		const struct kv_member_status *status = &survey->members[k].status;
-		uint64_t failed = survey->members[k].told ? status->failed_checks : 0;
+		uint64_t failed = survey->members[k].told ? page_failed_checks(&survey->members[k]) : 0;
 		uint64_t alarms = survey->members[k].told ? status->alarms : 0;
 		/* It was removed, is not added yet, or has the data from before a recovery. */
 		if (k >= survey->n_members && survey_shows(survey, k)) {
@@ -233,7 +267,9 @@ static void print_table(const struct survey *survey, const struct kv_application
 		printf("leader %" PRIu64 " in term %" PRIu64, leader->id, leader->term);
 	else
 		printf("no leader in term %" PRIu64, page_term(survey->members, survey->n_members));
-	printf(", %u of %u members reachable\n", survey_reachable(survey), survey->n_members);
+	printf(", %u of %u members reachable", survey_reachable(survey), survey->n_members);
+	print_unheard(survey);
+	printf("\n");
 	print_level(survey, leader);
 	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term",
 	       width, "snapshot", width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid",
@@ -248,6 +284,7 @@ static void print_table(const struct survey *survey, const struct kv_application
 	for (unsigned k = survey->n_members; k < survey->links.n; k++)
 		if (survey_shows(survey, k))
 			print_member(&survey->members[k].status, NULL, width);
+	print_replication(survey, width);
 	print_applications(applications);
 	print_warnings(survey);
 	if (leader != NULL)

@@ -50,6 +50,15 @@ static int ask_all(struct survey *survey, uint32_t timeout_ms)
 	return ctl_call_all(&survey->links, &questions.round);
 }
 
+static void ask_leader(const struct ctl *ctl, struct survey *survey)
+{
+	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
+	uint64_t id = leader != NULL ? leader->id : ctl->options.id != 0 ? survey->members[0].status.leader : 0;
+	ctl_ask_replication(ctl, id, &survey->replication);
+	for (unsigned k = 0; k < survey->n_members; k++)
+		survey->members[k].replication = kv_replication_find(&survey->replication.table, survey->members[k].id);
+}
+
 int survey_take(const struct ctl *ctl, struct survey *ret_survey)
 {
 	*ret_survey = (struct survey){.config = &ctl->config};
@@ -64,6 +73,8 @@ int survey_take(const struct ctl *ctl, struct survey *ret_survey)
 		r = ask_all(ret_survey, ctl->options.timeout_ms);
 	if (r == 0)
 		ret_survey->refused = ctl_links_report_refusal(&ret_survey->links);
+	if (r == 0 && !ctl->options.live)
+		ask_leader(ctl, ret_survey);
 	return r;
 }
 

@@ -1,5 +1,5 @@
 /*
- * Asks every member for its status, for `raftctl status` and `raftctl health`. Knows nothing of what is printed.
+ * Asks every member for its status, and the leader what it sees of them, for `raftctl status` and `raftctl health`. Knows nothing of what is printed.
  */
 #ifndef RAFTCTL_SURVEY_H
 #define RAFTCTL_SURVEY_H
@@ -7,6 +7,7 @@
 #include "raftctl.h"
 #include "daemon/base/role.h"
 #include "links.h"
+#include "replication.h"
 
 #include "daemon/page/members.h"
 
@@ -16,6 +17,7 @@ struct survey {
 	unsigned n_members;
 	bool refused; /* a member does not accept the keys of this host; this was reported */
 	struct page_member members[RAFT_MEMBERS_MAX];
+	struct ctl_replication replication; /* members[].replication point into it */
 };
 
 /* Asks the members of the cluster, and those that only the file names. With --id, it asks that member alone.

@@ -49,6 +49,33 @@ uint64_t page_lag(const struct kv_member_status *status, const struct kv_member_
 	return leader->commit > status->applied ? leader->commit - status->applied : 0;
 }
 
+uint64_t page_failed_checks(const struct page_member *member)
+{
+	uint64_t failed = kv_status_failed_checks(&member->status);
+	const struct kv_follower *seen = member->replication;
+	if (seen == NULL)
+		return failed;
+	if (seen->state == KV_FOLLOWER_SILENT)
+		return failed | KV_CHECK_HEARD;
+	if (seen->state != KV_FOLLOWER_CURRENT)
+		failed |= KV_CHECK_APPLIED;
+	return seen->match > 0 ? failed & ~(uint64_t)KV_CHECK_HEARD : failed; /* the member learns it later */
+}
+
+uint64_t page_unknown_checks(const struct page_member *member)
+{
+	bool is_heard_known = member->replication != NULL || member->status.role == RAFT_LEADER;
+	return kv_status_unknown_checks(&member->status) & ~page_failed_checks(member) &
+	       ~(is_heard_known ? (uint64_t)KV_CHECK_HEARD : 0);
+}
+
+enum page_verdict page_judge(const struct page_member *member, uint64_t checks)
+{
+	if (!member->told || (page_failed_checks(member) & checks) != 0)
+		return PAGE_FAILS;
+	return kv_status_tells(&member->status, KV_FACT_failed_checks) ? PAGE_PASSES : PAGE_UNKNOWN;
+}
+
 uint64_t page_level(const struct kv_member_status *status)
 {
 	return status->feature_level != 0 ? status->feature_level : RAFT_LEVEL_MIN;
@@ -95,9 +122,32 @@ static void write_facts(struct json *json, const struct kv_member_status *status
 	}
 }
 
-static void write_status(struct json *json, const struct kv_member_status *status,
-			 const struct kv_member_status *leader)
+void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict)
 {
+	if (verdict == PAGE_UNKNOWN)
+		json_null(json, key);
+	else
+		json_bool(json, key, verdict == PAGE_PASSES);
+}
+
+static void write_replication(struct json *json, const struct kv_follower *seen)
+{
+	if (seen == NULL) {
+		json_null(json, "replication");
+		return;
+	}
+	json_begin_object(json, "replication");
+	json_string(json, "state", kv_follower_state_name(seen->state));
+	json_u64(json, "confirmed", seen->match);
+	json_u64(json, "lag", seen->lag_entries);
+	json_milli(json, "lag_seconds", seen->lag_us / 1000u);
+	json_milli(json, "silence_seconds", seen->silence_us / 1000u);
+	json_end_object(json);
+}
+
+static void write_status(struct json *json, const struct page_member *member, const struct kv_member_status *leader)
+{
+	const struct kv_member_status *status = &member->status;
 	char version[PAGE_VERSION_SIZE];
 	page_format_version(version, status->version);
 	json_string(json, "version", version);
@@ -109,7 +159,7 @@ static void write_status(struct json *json, const struct kv_member_status *statu
 	json_u64(json, "feature_level_known", page_level_known(status));
 	write_facts(json, status);
 	json_milli(json, "uptime_seconds", status->uptime_ms);
-	json_bool(json, "ready", status->failed_checks == 0);
+	page_write_verdict(json, "ready", page_judge(member, UINT64_MAX));
 	json_begin_array(json, "alarms");
 	for (uint64_t alarms = status->alarms; alarms != 0; alarms &= alarms - 1)
 		json_string(json, NULL, kv_alarm_name(alarms & -alarms));
@@ -123,12 +173,13 @@ static void write_member(struct json *json, const struct page_member *member, co
 	json_bool(json, "reachable", member->reachable);
 	json_string(json, "client", member->client);
 	if (member->told) {
-		write_status(json, &member->status, leader);
+		write_status(json, member, leader);
 	} else {
 		json_null(json, "role");
 		if (member->reachable)
 			write_or_null(json, "lag", member->lag != PAGE_LAG_UNKNOWN, member->lag);
 	}
+	write_replication(json, member->replication);
 	json_end_object(json);
 }
 

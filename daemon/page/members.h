@@ -8,6 +8,7 @@
 #include "daemon/metrics/json.h"
 #include "kv/applications.h"
 #include "kv/facts.h"
+#include "kv/replication.h"
 
 struct page_member {
 	uint64_t id;
@@ -16,6 +17,7 @@ struct page_member {
 	bool told; /* status is what it says about itself */
 	struct kv_member_status status;
 	uint64_t lag; /* as its leader knows it, without status. PAGE_LAG_UNKNOWN: unknown */
+	const struct kv_follower *replication; /* what the leader sees of it. NULL: it leads, or that is unknown */
 };
 #define PAGE_LAG_UNKNOWN UINT64_MAX
 
@@ -29,6 +31,13 @@ const struct kv_member_status *page_leader(const struct page_member *members, un
 enum page_copies page_compare_copies(const struct page_member *members, unsigned n);
 /* Entries that are committed and that the member has not applied. */
 uint64_t page_lag(const struct kv_member_status *status, const struct kv_member_status *leader);
+/* Bits of enum kv_check, for a member that has told its status. The leader's word about a member counts more than its own. */
+uint64_t page_failed_checks(const struct page_member *member);
+uint64_t page_unknown_checks(const struct page_member *member);
+/* Whether a member passes these checks. Unknown: it fails none, but is too old to make any itself. */
+enum page_verdict { PAGE_FAILS, PAGE_UNKNOWN, PAGE_PASSES };
+enum page_verdict page_judge(const struct page_member *member, uint64_t checks);
+void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict); /* false, null, true */
 /* Members before 0.2 tell neither level; they know level 1. */
 uint64_t page_level(const struct kv_member_status *status);
 uint64_t page_level_known(const struct kv_member_status *status);

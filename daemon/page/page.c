@@ -99,7 +99,7 @@ static void write_problems(struct json *json, const struct page_state *state)
 	for (unsigned k = 0; k < state->n_members; k++) {
 		const struct page_member *member = &state->members[k];
 		uint64_t alarms = member->told ? member->status.alarms : 0;
-		uint64_t failed = member->told && alarms == 0 ? member->status.failed_checks : 0;
+		uint64_t failed = member->told && alarms == 0 ? page_failed_checks(member) : 0;
 		if (!led) /* the page says so once */
 			failed &= ~(uint64_t)KV_CHECK_LEADER;
 		if (!member->reachable)

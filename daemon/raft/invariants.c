@@ -17,6 +17,7 @@ static void get_progress(const struct raft *core, const struct raft_peer *peer, 
 		return;
 	progress->match = peer->match;
 	progress->next = peer->next;
+	progress->last_ack_us = peer->last_ack_us;
 	progress->inflight_bytes = raft_peer_inflight(core, peer);
 	progress->probing = peer->probing;
 	progress->snapshot = peer->snapshot;

@@ -371,6 +371,7 @@ struct raft_progress {
 	uint64_t next;		    /* leader only */
 	uint64_t inflight_bytes;    /* leader only */
 	uint64_t last_contact_us;   /* when this member was last heard */
+	uint64_t last_ack_us;	    /* leader only: its last answer to an append, or when this leader began to send */
 	uint64_t trip_us;	    /* leader only: how long a message and its answer take; 0: not known yet */
 	bool probing;		    /* leader only: next is a guess */
 	bool snapshot;		    /* leader only: needs a snapshot; gets heartbeats and no entries */

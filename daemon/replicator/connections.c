@@ -6,6 +6,7 @@
 #include "connections.h"
 
 #include "config_file.h"
+#include "followers.h"
 #include "former.h"
 #include "journal.h"
 #include "membership.h"
@@ -152,6 +153,8 @@ void replica_on_endpoint(struct replica *replica, const struct wire_message *wir
 	bool leads = status.leader == wire->from || (wire->term != 0 && wire->term >= status.hard_state.term);
 	bool is_content = belongs || (replica->connections->unlisted_peer_id != 0 &&
 				      status.leader == replica->connections->unlisted_peer_id);
+	if (status.leader == wire->from && wire->term == status.hard_state.term)
+		replica_note_unheard(replica, wire->from);
 	if (member != NULL && replica->config_file->is_used && replica_is_connected(replica, wire->from))
 		return; /* the sender may still say what its log says */
 	if (is_content && has_other_leader) {

@@ -11,6 +11,7 @@
 #include "distance.h"
 #include "divergence.h"
 #include "duplicates.h"
+#include "followers.h"
 #include "former.h"
 #include "founding.h"
 #include "level.h"
@@ -45,6 +46,7 @@ struct replica_parts {
 	struct replica_distance distance;
 	struct replica_divergence divergence;
 	struct replica_duplicates duplicates;
+	struct replica_followers followers;
 	struct replica_former former;
 	struct replica_founding founding;
 	struct replica_frames frames;
@@ -88,6 +90,7 @@ static struct replica *allocate(void)
 		.distance = &parts->distance,
 		.divergence = &parts->divergence,
 		.duplicates = &parts->duplicates,
+		.followers = &parts->followers,
 		.former = &parts->former,
 		.founding = &parts->founding,
 		.frames = &parts->frames,
@@ -171,6 +174,7 @@ struct replica *replica_free(struct replica *replica)
 /* What this member does besides following the log. */
 static int replica_tend(struct replica *replica)
 {
+	replica_tend_followers(replica);
 	int r = replica_tend_membership(replica);
 	if (r == 0)
 		r = replica_tend_level(replica);

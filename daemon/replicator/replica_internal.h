@@ -48,6 +48,7 @@ struct replica {
 	struct replica_distance *distance;
 	struct replica_divergence *divergence;
 	struct replica_duplicates *duplicates;
+	struct replica_followers *followers;
 	struct replica_former *former;
 	struct replica_founding *founding;
 	struct replica_frames *frames;	       /* receive.h */

@@ -239,6 +239,18 @@ struct replicator_peer_metrics {
 	uint64_t dropped_full;	      /* frames: too many wait for this peer, or no memory */
 	uint64_t dropped_unconnected; /* frames */
 };
+/* What a leader sees of another member. */
+enum replicator_follower_state {
+	REPLICATOR_FOLLOWER_CURRENT,
+	REPLICATOR_FOLLOWER_BEHIND,   /* it answers, but has lacked a committed entry for five seconds */
+	REPLICATOR_FOLLOWER_SNAPSHOT, /* it answers, and needs entries that the log no longer has */
+	REPLICATOR_FOLLOWER_SILENT,   /* no answer for a second and an election timeout */
+};
+struct replicator_follower {
+	unsigned state;	     /* enum replicator_follower_state */
+	uint64_t lag_us;     /* how long it has lacked a committed entry */
+	uint64_t silence_us; /* since its last answer; without one, since the leader's election */
+};
 struct replicator_metrics {
 	unsigned n_voters;
 	uint64_t beat;		 /* beats of this member as leader */
@@ -261,6 +273,7 @@ struct replicator_metrics {
 	unsigned n_peers;
 	struct replicator_peer_metrics peers[RAFT_MEMBERS_MAX]; /* in the order of the status */
 	bool snapshot_no_room; /* the last snapshot found no room on the disk: the log grows until there is some */
+	struct replicator_follower followers[RAFT_MEMBERS_MAX]; /* in the order of peers; all zero unless it leads */
 };
 
 /* A leader's beat: see replicator_get_beats. */
@@ -380,6 +393,7 @@ enum replicator_check {
 		16, /* fails: its state is more than 16384 entries behind what the leader has committed */
 	REPLICATOR_CHECK_FOUNDING = 32, /* fails: another cluster has the same name, and this one is the smaller */
 	REPLICATOR_CHECK_ROOM = 64,	/* fails: its disk is full, and it takes no new entries */
+	REPLICATOR_CHECK_HEARD = 128,	/* fails: its leader gets no answers from it */
 };
 /* The checks that fail; 0: the member is ready. */
 uint64_t replicator_failed_checks(const struct replicator *replicator);

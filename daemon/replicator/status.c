@@ -4,6 +4,7 @@
 #include "apply.h"
 #include "distance.h"
 #include "duplicates.h"
+#include "followers.h"
 #include "former.h"
 #include "founding.h"
 #include "level.h"
@@ -142,6 +143,8 @@ uint64_t replica_failed_checks(const struct replica *replica)
 		failed |= REPLICATOR_CHECK_FOUNDING;
 	if (replica->room->full)
 		failed |= REPLICATOR_CHECK_ROOM;
+	if (core.role != RAFT_LEADER && replica_is_unheard(replica))
+		failed |= REPLICATOR_CHECK_HEARD;
 	return failed;
 }
 
@@ -200,6 +203,8 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 	memcpy(ret_metrics->sync_buckets, disk.sync_histogram, sizeof disk.sync_histogram);
 	for (unsigned k = 0; k < core.n_peers; k++)
 		replica_peer_metrics(replica, &core.peers[k], now_us, &ret_metrics->peers[k]);
+	for (unsigned k = 0; k < core.n_peers && core.role == RAFT_LEADER; k++)
+		ret_metrics->followers[k] = replica_see_follower(replica, &core.peers[k], now_us);
 }
 
 unsigned replica_get_beats(const struct replica *replica, uint64_t now_us, uint64_t after,

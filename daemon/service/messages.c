@@ -79,6 +79,9 @@ static const struct {
 	/* Members */
 	{"peer-up", "5acda6d1c1dc401e99e2c8df96b53789"},
 	{"peer-down", "3ce67bbe3d6d4f3a8e65a1b5bba0cfc5"},
+	{"follower-missing", "5f3a4de8729f4e7fa22ebb263e8ad574"},
+	{"follower-back", "6c05347fe96a461fa0108a287f44f860"},
+	{"not-heard", "b2716e736905475380bf2451da738969"},
 	{"unreachable", "38199fec9f9e4ac1913db88b26b5c788"},
 	{"refused-key", "32ec2e04fa8743fb95b2ea6a9e728d8a"},
 	{"refused-handshake", "9993427eb8f340f192cc372266c710b7"},

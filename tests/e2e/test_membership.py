@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import time
 
-from cluster import Cluster, wait_for, words_ok, words_value
+from cluster import Cluster, slow, wait_for, words_ok, words_value
 from kvclient import ask_all, join
 from load import Counting
 
@@ -310,8 +310,9 @@ def test_members_are_added_and_removed_under_load(env):
         verify(cluster, pairs)
 
 
+@slow
 def test_members_are_replaced_the_living_and_the_dead(env):
-    """member replace under load: a living leader leaves when the new one votes, a dead one at once; repeated, it goes on."""
+    """member replace under load: a living leader leaves when the new one votes, a dead one first; repeated, it goes on."""
     with Cluster(env, n_members=3) as cluster:
         pairs = fill(cluster, 500)
         with Counting(cluster.socket) as load:
@@ -328,8 +329,8 @@ def test_members_are_replaced_the_living_and_the_dead(env):
             cluster.members[dead].kill()
             cluster.forget_member(dead)
             member = cluster.new_member(5)
-            result = cluster.raftctl("--timeout", 3000, "member", "replace", dead, 5, *cluster.endpoints[5])
-            assert result.returncode == 5 and b"Is it running?" in result.stderr, result
+            result = cluster.raftctl("--timeout", 3000, "member", "replace", dead, 5, *cluster.endpoints[5], timeout=40)
+            assert result.returncode == 5 and b"Is it running?" in result.stderr and b"removed first" in result.stdout, result
             member.start()
             result = cluster.raftctl("--timeout", 30000, "member", "replace", dead, 5, *cluster.endpoints[5], timeout=40)
             assert result.returncode == 0, result

@@ -69,7 +69,8 @@ def test_every_metric_is_documented_and_named_by_the_rules(env):
 
 
 def test_alerts_for_prometheus(env):
-    """The sample's rules use figures and labels that exist, and raise an alert for a member that is down and for each alarm."""
+    """The sample's rules use figures and labels that exist, and raise an alert for a member that is down or not heard, for each alarm, and
+    when no member tells of a leader."""
     rules = f"{TOP}/packaging/examples/prometheus/prometheus-alerts.yml"
     with open(rules, encoding="utf-8") as file:
         text = file.read()
@@ -81,6 +82,8 @@ def test_alerts_for_prometheus(env):
     shown = {
         "RaftMemberDown": ({"severity": "warning", "job": "raft-kv", "instance": "c"}, "c does not answer"),
         "RaftAlarm": ({"severity": "warning", "job": "raft-kv", "instance": "a", "alarm": "disk_full"}, "a: alarm disk_full"),
+        "RaftMemberNotHeard": ({"severity": "warning", "job": "raft-kv", "instance": "a", "peer": "2"}, "The leader gets no answers from member 2"),
+        "RaftNoLeader": ({"severity": "critical", "job": "raft-kv"}, re.search(r'summary: "(No member reports.*)"', text)[1]),
     }
     expected = []
     for name, (labels, summary) in shown.items():
@@ -88,6 +91,7 @@ def test_alerts_for_prometheus(env):
         alert = {"exp_labels": labels, "exp_annotations": {"summary": summary, "description": advice}}
         expected.append({"eval_time": "5m", "alertname": name, "exp_alerts": [alert]})
     figures = {'up{job="raft-kv",instance="c"}': "0x40", 'raftkv_alarm{job="raft-kv",instance="a",alarm="disk_full"}': "1x40"}
+    figures['raftkv_peer_silent{job="raft-kv",instance="a",peer="2"}'] = "1x40"
     series = [{"series": name, "values": values} for name, values in figures.items()]
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [rules], "tests": [{"interval": "15s", "input_series": series, "alert_rule_test": expected}]}, file)

@@ -7,6 +7,7 @@
  */
 #include "daemon/base/assert.h"
 #include "kv/admin.h"
+#include "kv/replication.h"
 #include "kv/backup.h"
 #include "kv/command.h"
 #include "kv/range.h"
@@ -92,8 +93,10 @@ static void try_transfer(const uint8_t *data, size_t size)
 static void try_status(const uint8_t *data, size_t size)
 {
 	struct kv_member_status status;
+	struct kv_replication replication;
 
 	(void)kv_status_decode(data, size, &status);
+	(void)kv_replication_decode(data, size, &replication);
 }
 
 static void try_dump_page(const uint8_t *data, size_t size)

@@ -212,7 +212,8 @@ static int transport_send(struct transport *transport, uint64_t peer)
 	struct frame **end = &to->inbox;
 	assert_non_null(from->outgoing);
 	if (from->cut || to->cut || !to->replica || !(from->connected >> peer & 1) ||
-	    (from->told_moved >> peer & 1) != to->moved)
+	    (from->told_moved >> peer & 1) != to->moved || from->mute ||
+	    (to->frame_size_max != 0 && from->outgoing->len > to->frame_size_max))
 		return -EAGAIN;
 	while (*end)
 		end = &(*end)->next;

@@ -38,6 +38,8 @@ struct node {
 	char journal[64 * 1024]; /* "event text" lines, since the test began */
 	bool cut;		 /* from the network */
 	bool deaf;		 /* what is sent to it waits */
+	bool mute;		 /* what it sends is lost */
+	size_t frame_size_max;	 /* larger frames to it are lost; 0: none is */
 	bool background_hangs;	 /* its disk does nothing but the log's jobs */
 	unsigned log_step_ms;	 /* and one step of those that seldom; 0: all at once */
 	int64_t wall_offset_ms;	 /* its wall clock is ahead of cluster_right_ms by this */

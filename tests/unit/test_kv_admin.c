@@ -3,6 +3,8 @@
  * impossible field is taken.
  */
 #include "kv/admin.h"
+#include "kv/facts.h"
+#include "kv/replication.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -256,6 +258,41 @@ static void beats_come_back_and_nothing_else_does(void **state)
 	assert_false(kv_beats_request_decode(body, sizeof body - 1, &after));
 }
 
+static void replication_comes_back_also_with_longer_rows(void **state)
+{
+	const struct kv_replication sent = {.count = 1, .followers = {{7, KV_FOLLOWER_BEHIND, 3, 4, 5, 6}}};
+	struct kv_replication taken;
+	uint8_t data[16 + 7 * 8] = {0};
+	(void)state;
+	size_t size = kv_replication_size(&sent);
+	kv_replication_encode(data, &sent);
+	assert_true(kv_replication_decode(data, size, &taken));
+	assert_memory_equal(&taken, &sent, sizeof sent);
+	for (size_t other = 0; other <= sizeof data; other++)
+		assert_int_equal(kv_replication_decode(data, other, &taken), other == size);
+	data[8] = 7; /* numbers in a row */
+	assert_true(kv_replication_decode(data, sizeof data, &taken));
+	assert_memory_equal(&taken, &sent, sizeof sent);
+	data[8] = 1;
+	assert_false(kv_replication_decode(data, 24, &taken));
+}
+
+static void checks_that_a_member_is_too_old_for_are_unknown(void **state)
+{
+	struct kv_member_status status = {.told = KV_FACT_mark_hash + 1}; /* 0.1 */
+	(void)state;
+	assert_int_equal(kv_status_failed_checks(&status), KV_CHECK_LEADER);
+	status.leader = 2;
+	assert_int_equal(kv_status_failed_checks(&status), 0);
+	assert_int_equal(kv_status_unknown_checks(&status) | KV_CHECK_LEADER, KV_CHECKS_READY);
+	status.told = KV_FACT_leased_reads + 1; /* 0.2 */
+	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_FOUNDING | KV_CHECK_ROOM | KV_CHECK_HEARD);
+	status.told = KV_FACT_timed_reads_us + 1; /* 0.4 */
+	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_HEARD);
+	status.told = KV_FACTS;
+	assert_int_equal(kv_status_unknown_checks(&status), 0);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -266,6 +303,8 @@ int main(void)
 		cmocka_unit_test(test_an_endpoint_over_the_limit_is_refused),
 		cmocka_unit_test(test_backup_request),
 		cmocka_unit_test(beats_come_back_and_nothing_else_does),
+		cmocka_unit_test(replication_comes_back_also_with_longer_rows),
+		cmocka_unit_test(checks_that_a_member_is_too_old_for_are_unknown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -69,6 +69,10 @@ static void one_that_lags_or_follows_another_does_not_count(void **state)
 	view.members[2].leader = 0;
 	assert_false(spared(&view, 2));
 	view = healthy(3);
+	view.members[2].unheard = true;
+	assert_false(spared(&view, 2));
+	assert_true(spared(&view, 3));
+	view = healthy(3);
 	view.members[2].term = 4;
 	assert_false(spared(&view, 2));
 }

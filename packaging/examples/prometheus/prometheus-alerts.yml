@@ -12,12 +12,21 @@ groups:
           description: "Run systemctl status 'raft@*' on its host. Three members survive the loss of one, five the loss of two."
 
       - alert: RaftNoLeader
-        expr: max by (job) (raftkv_has_leader{job="raft-kv"}) == 0
+        # Without any figure the first half is empty, and would never fire.
+        expr: max by (job) (raftkv_has_leader{job="raft-kv"}) == 0 or absent(raftkv_has_leader{job="raft-kv"})
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "The cluster has no leader and takes no writes"
+          summary: "No member reports a leader: the cluster takes no writes, or all metrics are lost"
           description: "Start the members that are down, and check the network between the hosts."
+
+      - alert: RaftMemberNotHeard
+        expr: raftkv_peer_silent{job="raft-kv"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader gets no answers from member {{ $labels.peer }}"
+          description: "It does not count for a majority, even if it runs. See raftctl status, and the journal on its host."
 
       - alert: RaftAlarm
         expr: raftkv_alarm{job="raft-kv"} == 1
@@ -28,7 +37,9 @@ groups:
           description: "ALARMS in raft-kv(7) says what to do."
 
       - alert: RaftMemberBehind
-        expr: raftkv_commit_index{job="raft-kv"} - raftkv_applied_index > 1000 or raftkv_peer_needs_snapshot{job="raft-kv"} == 1
+        expr: >-
+          raftkv_commit_index{job="raft-kv"} - raftkv_applied_index > 1000
+          or raftkv_peer_behind{job="raft-kv"} == 1 or raftkv_peer_needs_snapshot{job="raft-kv"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -1,0 +1,90 @@
+"""What the leader sees of the members decides: in status, health, /readyz, the metrics, the journal and before a member is stopped."""
+
+import json
+import os
+import subprocess
+
+from cluster import Cluster, wait_for, words_ok
+from scrape import Metrics, get
+from test_keys import WithKeys
+from test_rolling import Systemd
+
+NEGATIVE = 1
+TIMEOUT = 5
+SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
+
+
+def use_unknown_key(cluster, k):
+    """The next start of member k uses a key that the running members do not accept. It will hear the leader, and its answers are lost."""
+    cluster.expect("key", "new", "member", k)
+    os.rename(f"{cluster.dir}/private/member-{k}.key.new", f"{cluster.dir}/private/member-{k}.key")
+
+
+def test_a_member_whose_answers_are_lost(env):
+    """It follows the leader, and still nothing calls it healthy; no other member is restarted; all ends when it is heard."""
+    with WithKeys(env, n_members=3, raft=SOCKETS) as cluster:
+        cluster.wait_voters(cluster.ids)
+        leader = cluster.wait_leader()
+        lost, other = cluster.followers(leader)
+        systemd = Systemd(cluster)
+
+        def restart_with_unknown_key(unit):
+            use_unknown_key(cluster, lost)
+            return systemd.restart_member(unit)
+
+        systemd.restart = restart_with_unknown_key
+        result = systemd.raftctl("--timeout", 3000, "--id", lost, "restart", "--rolling")
+        assert result.returncode == TIMEOUT and "its answers do not reach the leader" in result.stderr, result
+        result = systemd.raftctl("--timeout", 1000, "--id", other, "restart", "--rolling")
+        assert result.returncode == NEGATIVE and "no confirmation from 1." in result.stderr, result
+        assert systemd.restarted() == [lost]
+
+        words_ok(cluster.connect().ask("put", "a", "1"))
+        members = cluster.member_status()
+        assert members[lost]["follows"] == leader and members[lost]["ready"] is False and members[other]["ready"], members
+        seen = members[lost]["replication"]
+        assert seen["state"] == "silent" and seen["lag"] > 0 and seen["silence_seconds"] > 1, seen
+        assert members[other]["replication"]["state"] == "current" and members[leader]["replication"] is None
+        status = cluster.expect("status")
+        assert f"3 of 3 members reachable, but the leader does not hear member {lost}\n" in status, status
+        assert [f"member {lost} silent"] == [" ".join(line.split()[:3]) for line in status.splitlines() if "silent" in line], status
+        for words in ((), ("--id", lost)):
+            health = cluster.raftctl("health", *words)
+            assert health.returncode == NEGATIVE and health.stdout.count(b"[-]replication") == 1, health
+        assert cluster.raftctl("health", "--live").returncode == cluster.raftctl("health", "--id", other).returncode == 0
+        wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 503, 10, "/readyz to fail")
+        metrics = Metrics(f"{cluster.dir}/{leader}.metrics")
+        assert [metrics.value("raftkv_peer_silent", peer=k) for k in (lost, other)] == [1, 0]
+        assert metrics.value("raftkv_missing_followers") == 1
+        page = json.loads(get(f"{cluster.dir}/{leader}.metrics", "/state.json")[1])
+        assert [problem["member"] for problem in page["problems"]] == [lost], page["problems"]
+        log = cluster.members[leader].log_since_start
+        wait_for(lambda: f"member {lost} has not answered the leader" in log(), 15, "the warning")
+
+        for k in (leader, other):
+            cluster.expect("reload", "--id", k)
+        wait_for(lambda: f"member {lost} answers and is up to date again" in log(), 30, "the end of the warning")
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
+        wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 200, 10, "/readyz to pass")
+
+
+def test_a_member_that_pauses_is_replaced_last(env):
+    """member replace keeps an old member that the leader hears again after some seconds, until the new one has a vote."""
+    with Cluster(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        old = cluster.followers(cluster.wait_leader())[0]
+        cluster.new_member(4)
+        cluster.forget_member(4)
+        cluster.members[old].pause()
+        command = cluster.raftctl_command("--timeout", 2500, "member", "replace", old, 4, *cluster.endpoints[4])
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as replace:
+
+            def is_silent():
+                seen = cluster.member_status()[old]["replication"]
+                return seen is not None and seen["silence_seconds"] > 4
+
+            wait_for(is_silent, 20, "some seconds of silence")
+            cluster.members[old].resume()
+            said = replace.communicate(timeout=30)
+        assert replace.returncode == TIMEOUT and b"has no vote yet" in said[1], said
+        cluster.wait_voters([1, 2, 3])
