@@ -69,6 +69,7 @@ enum family {
 	TURN_MAX,
 	JOURNAL_LINES,
 	JOURNAL_SUPPRESSED,
+	JOURNAL_DROPPED,
 	JOURNAL_MAX,
 	N_FAMILIES
 };
@@ -117,10 +118,9 @@ static const struct metrics_family families[N_FAMILIES] = {
 	[QUEUE_ITEMS_MAX] =
 		{"raftkv_bridge_queue_limit_items", METRICS_GAUGE,
 		 "Limit of raftkv_bridge_queue_items. When a queue is full, the input of connections waits."},
-	[QUEUE_BYTES] =
-		{"raftkv_bridge_queue_bytes", METRICS_GAUGE,
-		 "Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
-		 "clients that do not read, unread answers with subscriptions."},
+	[QUEUE_BYTES] = {"raftkv_bridge_queue_bytes", METRICS_GAUGE,
+			 "Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
+			 "clients that do not read, unread answers with subscriptions."},
 	[QUEUE_BYTES_MAX] = {"raftkv_bridge_queue_limit_bytes", METRICS_GAUGE, "Limit of raftkv_bridge_queue_bytes."},
 	[WATCHES] = {"raftkv_bridge_watches", METRICS_GAUGE,
 		     "Watches of clients, and of the bridge itself for keys that are held."},
@@ -145,8 +145,10 @@ static const struct metrics_family families[N_FAMILIES] = {
 			   "Lines written to the journal or stderr."},
 	[JOURNAL_SUPPRESSED] = {"raftkv_bridge_journal_suppressed_lines_total", METRICS_COUNTER,
 				"Repeated lines that were left out."},
+	[JOURNAL_DROPPED] = {"raftkv_bridge_journal_dropped_lines_total", METRICS_COUNTER,
+			     "Lines that were lost because nobody read the log."},
 	[JOURNAL_MAX] = {"raftkv_bridge_journal_longest_write_seconds", METRICS_GAUGE,
-			 "Longest time that writing one line took. The bridge does nothing else meanwhile."},
+			 "Longest time that the process waited for one line to be written."},
 };
 
 static void single(struct metrics_text *text, enum family family, uint64_t value)
@@ -277,6 +279,7 @@ static void render(void *arg, struct metrics_text *text)
 	service_get_stats(&journal);
 	single(text, JOURNAL_LINES, journal.lines);
 	single(text, JOURNAL_SUPPRESSED, journal.suppressed);
+	single(text, JOURNAL_DROPPED, journal.dropped);
 	metrics_single_seconds(text, &families[JOURNAL_MAX], journal.longest_us);
 	metrics_process(text, monitor->started_us);
 }

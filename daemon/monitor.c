@@ -305,8 +305,10 @@ static void render_process(const struct view *view)
 	       journal.lines);
 	single(view, METRICS_COUNTER, "raftkv_journal_suppressed_lines_total", "Repeated lines that were left out.",
 	       journal.suppressed);
-	single_us(view, "raftkv_journal_longest_write_seconds", "Longest time that writing one line took.",
-		  journal.longest_us);
+	single(view, METRICS_COUNTER, "raftkv_journal_dropped_lines_total",
+	       "Lines that were lost because nobody read the log.", journal.dropped);
+	single_us(view, "raftkv_journal_longest_write_seconds",
+		  "Longest time that the process waited for one line to be written.", journal.longest_us);
 	metrics_process(view->text, server->started_ms * 1000u);
 	metrics_endpoint_get_stats(server->metrics, &endpoint);
 	single_us(view, "raftkv_metrics_longest_render_seconds", "Longest time that it took to write these metrics.",

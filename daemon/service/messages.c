@@ -33,6 +33,7 @@ static const struct {
 	{"watchdog-invalid", "2056ff8d317c41f884ebddbf8f1e366d"},
 	{"watchdog-withheld", "9de33042c58946499989836e44bfe7bf"},
 	{"log-suppressed", "0a4028df9fc44104a70fa48679285a6e"},
+	{"log-dropped", "b455cf3929a64a67ac8f7d01d4776a4a"},
 
 	/* Elections */
 	{"pre-candidate", "8bcedbda05c74bd3bf5151850ab36789"},

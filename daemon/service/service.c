@@ -5,7 +5,7 @@
  * against statics, since a log line must be possible where no object is at hand. All calls come from the process's main
  * thread; the disk threads report errors as values.
  *
- * sd_journal_send blocks while journald is stuck, which is why repetition is limited before it (limiter.h).
+ * Only deliver() and what it calls run in another thread (outbox.h). They read nothing that changes after service_init.
  */
 #include "daemon/service/service.h"
 
@@ -13,6 +13,7 @@
 #include "daemon/service/conditions.h"
 #include "daemon/service/limiter.h"
 #include "daemon/service/messages.h"
+#include "daemon/service/outbox.h"
 
 #define SD_JOURNAL_SUPPRESS_LOCATION /* file and line of this file say nothing */
 #include <systemd/sd-daemon.h>
@@ -30,7 +31,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#define MESSAGE_MAX 2048u
+#define MESSAGE_MAX OUTBOX_MESSAGE_MAX
+/* How long the caller waits for its line to be written: well below a heartbeat. At the start nobody waits for the process. */
+#define PATIENCE_US 10000u
+#define START_PATIENCE_US 1000000u
 #define STATUS_MAX 256u
 #define FIELDS_MAX 11
 #define FIELD_SIZE_MAX 96u /* of all fields but MESSAGE */
@@ -56,6 +60,7 @@ static struct {
 	struct conditions conditions;
 	char status[STATUS_MAX]; /* the last one that was sent */
 	struct service_stats stats;
+	uint64_t unreported_drops; /* lines that were dropped since the last line that said so */
 	service_observer observer; /* NULL: none */
 	void *observer_arg;
 } service = {.name = "raft", .identifier = "raft", .level_max = 6};
@@ -126,12 +131,10 @@ static uint64_t now_us(void)
 }
 
 /* HH:MM:SS.mmm of the wall clock, for a person at a terminal. */
-static void print_time(char *ret, size_t size)
+static void print_time(char *ret, size_t size, struct timespec now)
 {
-	struct timespec now;
 	struct tm local;
 
-	(void)clock_gettime(CLOCK_REALTIME, &now);
 	if (localtime_r(&now.tv_sec, &local) == NULL)
 		memset(&local, 0, sizeof(local));
 	(void)snprintf(ret, size, "%02d:%02d:%02d.%03ld", local.tm_hour, local.tm_min, local.tm_sec,
@@ -140,13 +143,13 @@ static void print_time(char *ret, size_t size)
 
 /* One write per line, so that lines of several processes do not mix. A message of several lines becomes several, each with its
  * head. */
-static void write_stderr(int level, const char *message)
+static void write_stderr(int level, struct timespec now, const char *message)
 {
 	char head[128], prefix[8] = "", time[32], line[sizeof(head) + MESSAGE_MAX + 1];
 
 	if (service.target != LOG_STDERR)
 		(void)snprintf(prefix, sizeof(prefix), "<%d>", level);
-	print_time(time, sizeof(time));
+	print_time(time, sizeof(time), now);
 	(void)snprintf(head, sizeof(head), "%s%.15s %s ", prefix, time, service.identifier);
 	while (*message != '\0') {
 		size_t len = strcspn(message, "\n");
@@ -204,14 +207,20 @@ static int send_journal(int level, const char *event, const struct service_field
 	add_number(&record, "RAFT_NODE", service.member);
 	add_text(&record, "RAFT_EVENT", event);
 	add_text(&record, "MESSAGE_ID", message_id(event));
-	if (fields != NULL) {
-		add_number(&record, "RAFT_TERM", fields->term);
-		add_text(&record, "RAFT_ROLE", fields->role);
-		add_number(&record, "RAFT_LEADER", fields->leader);
-		add_number(&record, "RAFT_INDEX", fields->index);
-		add_number(&record, "RAFT_PEER", fields->peer);
-	}
+	add_number(&record, "RAFT_TERM", fields->term);
+	add_text(&record, "RAFT_ROLE", fields->role);
+	add_number(&record, "RAFT_LEADER", fields->leader);
+	add_number(&record, "RAFT_INDEX", fields->index);
+	add_number(&record, "RAFT_PEER", fields->peer);
 	return sd_journal_sendv(record.iov, record.n);
+}
+
+/* stderr is still connected to journald when its datagram socket refuses, and <N> is understood there. */
+static void deliver(const struct outbox_line *line)
+{
+	const char *event = line->event[0] != '\0' ? line->event : NULL;
+	if (service.target != LOG_JOURNAL || send_journal(line->level, event, &line->fields, line->message) < 0)
+		write_stderr(line->level, line->time, line->message);
 }
 
 static bool is_observed(int level, const char *event)
@@ -221,18 +230,25 @@ static bool is_observed(int level, const char *event)
 
 static void write_line(int level, const char *event, const struct service_fields *fields, const char *message)
 {
-	static const struct service_fields none;
+	struct outbox_line line = {.level = level};
 	raft_assert(level >= 0 && level <= LEVEL_DEBUG);
+	if (fields != NULL)
+		line.fields = *fields;
 	if (is_observed(level, event))
-		service.observer(service.observer_arg, level, event, fields != NULL ? fields : &none, message);
+		service.observer(service.observer_arg, level, event, &line.fields, message);
 	if (level > service.level_max)
 		return;
-	/* stderr is still connected to journald when its datagram socket refuses, and <N> is understood there. */
+	(void)clock_gettime(CLOCK_REALTIME, &line.time);
+	(void)snprintf(line.event, sizeof(line.event), "%s", event != NULL ? event : "");
+	(void)snprintf(line.message, sizeof(line.message), "%s", message);
 	uint64_t begin = now_us();
-	if (service.target != LOG_JOURNAL || send_journal(level, event, fields, message) < 0)
-		write_stderr(level, message);
+	if (outbox_add(&line, deliver, service.ready ? PATIENCE_US : START_PATIENCE_US)) {
+		service.stats.lines++;
+	} else {
+		service.stats.dropped++;
+		service.unreported_drops++;
+	}
 	uint64_t us = now_us() - begin;
-	service.stats.lines++;
 	if (us > service.stats.longest_us)
 		service.stats.longest_us = us;
 }
@@ -274,11 +290,24 @@ static void report_ended(uint64_t at_us)
 	}
 }
 
+static void report_dropped(void)
+{
+	char text[128];
+
+	if (service.unreported_drops == 0 || !outbox_is_empty())
+		return;
+	(void)snprintf(text, sizeof(text), "dropped %llu lines, because nobody read the log",
+		       (unsigned long long)service.unreported_drops);
+	service.unreported_drops = 0;
+	write_line(LEVEL_WARNING, "log-dropped", NULL, text);
+}
+
 static void report_suppressed(uint64_t at_us)
 {
 	struct limiter_source source;
 	char text[MESSAGE_MAX];
 
+	report_dropped();
 	report_ended(at_us);
 
 	while (limiter_take_suppressed(&service.limiter, at_us, &source)) {

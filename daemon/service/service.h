@@ -28,7 +28,7 @@ void service_log(int level, const char *event, const char *format, ...) __attrib
 /* The same with journal fields: RAFT_TERM, RAFT_ROLE, RAFT_LEADER, RAFT_INDEX, RAFT_PEER; zero and NULL are left out. */
 struct service_fields {
 	uint64_t term;
-	const char *role;
+	const char *role; /* a static text */
 	uint64_t leader;
 	uint64_t index;
 	uint64_t peer;
@@ -57,9 +57,9 @@ void service_notify_extend_us(uint64_t us);
 uint64_t service_watchdog_interval_us(void);
 void service_watchdog_ping(void);
 
-/* Since the start: lines written, lines left out as repetition, and the longest that writing one took. */
+/* Since the start: lines written, lines left out as repetition, lines dropped because nobody read, and the longest wait for a line. */
 struct service_stats {
-	uint64_t lines, suppressed, longest_us;
+	uint64_t lines, suppressed, dropped, longest_us;
 };
 void service_get_stats(struct service_stats *ret_stats);
 

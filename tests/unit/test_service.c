@@ -6,6 +6,7 @@
  */
 #include "daemon/service/conditions.h"
 #include "daemon/service/limiter.h"
+#include "daemon/service/outbox.h"
 #include "daemon/service/service.h"
 
 #include <errno.h>
@@ -86,6 +87,7 @@ static int tear_down(void **state)
 {
 	struct fixture *fixture = *state;
 
+	outbox_flush();
 	dup2(fixture->real_stderr, STDERR_FILENO);
 	close(fixture->real_stderr);
 	close(fixture->pipe[0]);
@@ -99,6 +101,7 @@ static int tear_down(void **state)
 /* What was written to stderr since the last call. */
 static const char *take_stderr(struct fixture *fixture)
 {
+	outbox_flush();
 	ssize_t n = read(fixture->pipe[0], fixture->text, sizeof(fixture->text) - 1);
 
 	fixture->text[n > 0 ? n : 0] = '\0';
@@ -227,6 +230,29 @@ static void test_a_journal_that_refuses_loses_no_line(void **state)
 	const char *text = take_stderr(fixture);
 	assert_int_equal(strncmp(text, "<4>", 3), 0);
 	assert_string_equal(skip_time(text + 3), "raftd@3 hello\n");
+}
+
+static void test_lines_that_nobody_reads_are_dropped_and_counted(void **state)
+{
+	struct fixture *fixture = *state;
+	struct service_stats stats;
+	size_t filled = 0;
+
+	service_init("raftd", 3, 6);
+	while (write(STDERR_FILENO, fixture->text, 4096) == 4096)
+		filled += 4096;
+	assert_int_equal(fcntl(STDERR_FILENO, F_SETFL, 0), 0); /* the next write blocks */
+	for (unsigned k = 0; k < OUTBOX_LINES + 7; k++)
+		service_log(6, NULL, "line %u", k);
+	service_get_stats(&stats);
+	assert_int_equal(stats.dropped, 7);
+	for (; filled > 0; filled -= 4096)
+		assert_int_equal(read(fixture->pipe[0], fixture->text, 4096), 4096);
+	const char *text = take_stderr(fixture);
+	assert_int_equal(count_lines(text), OUTBOX_LINES);
+	assert_int_equal(strncmp(skip_time(text), "raftd@3 line 0\n", 15), 0);
+	service_watchdog_ping();
+	assert_string_equal(skip_time(take_stderr(fixture)), "raftd@3 dropped 7 lines, because nobody read the log\n");
 }
 
 static void test_control_characters_do_not_reach_the_terminal(void **state)
@@ -596,6 +622,7 @@ int main(void)
 		CASE(test_under_systemd_without_the_journal_lines_carry_their_level),
 		CASE(test_the_journal_gets_fields),
 		CASE(test_a_journal_that_refuses_loses_no_line),
+		CASE(test_lines_that_nobody_reads_are_dropped_and_counted),
 		CASE(test_control_characters_do_not_reach_the_terminal),
 		CASE(test_long_lines_are_cut_and_say_so),
 		CASE(test_logging_keeps_errno),

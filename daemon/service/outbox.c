@@ -1,0 +1,99 @@
+/* See outbox.h. */
+#include "daemon/service/outbox.h"
+
+#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+
+#define FLUSH_US 1000000u
+
+static struct {
+	pthread_mutex_t lock;
+	pthread_cond_t filled, emptied;
+	void (*deliver)(const struct outbox_line *line); /* NULL: the thread is not started */
+	unsigned first, count;				 /* the first line stays in its slot while it is delivered */
+	struct outbox_line lines[OUTBOX_LINES];
+} outbox = {.lock = PTHREAD_MUTEX_INITIALIZER, .filled = PTHREAD_COND_INITIALIZER, .emptied = PTHREAD_COND_INITIALIZER};
+
+static void *deliver_lines(void *arg)
+{
+	(void)pthread_mutex_lock(&outbox.lock);
+	for (;;) {
+		while (outbox.count == 0)
+			(void)pthread_cond_wait(&outbox.filled, &outbox.lock);
+		const struct outbox_line *line = &outbox.lines[outbox.first];
+		(void)pthread_mutex_unlock(&outbox.lock);
+		outbox.deliver(line);
+		(void)pthread_mutex_lock(&outbox.lock);
+		outbox.count--;
+		outbox.first =
+			outbox.count == 0 ? 0 : (outbox.first + 1) % OUTBOX_LINES; /* most slots stay untouched */
+		if (outbox.count == 0)
+			(void)pthread_cond_signal(&outbox.emptied);
+	}
+	return arg;
+}
+
+/* The thread gets no signals: they are for the event loop. */
+static bool start(void (*deliver)(const struct outbox_line *line))
+{
+	pthread_t thread;
+	sigset_t all, before;
+	outbox.deliver = deliver;
+	(void)sigfillset(&all);
+	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
+	int r = pthread_create(&thread, NULL, deliver_lines, NULL);
+	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (r != 0) {
+		outbox.deliver = NULL;
+		return false;
+	}
+	(void)pthread_detach(thread);
+	(void)atexit(outbox_flush); /* without it only lines that wait at the end are lost */
+	return true;
+}
+
+/* The caller holds the lock. */
+static void wait_until_empty(uint64_t patience_us)
+{
+	struct timespec end;
+	(void)clock_gettime(CLOCK_MONOTONIC, &end); /* cannot fail with this clock */
+	uint64_t ns = (uint64_t)end.tv_nsec + patience_us * 1000u;
+	end.tv_sec += (time_t)(ns / 1000000000u);
+	end.tv_nsec = (long)(ns % 1000000000u);
+	while (outbox.count > 0 && pthread_cond_clockwait(&outbox.emptied, &outbox.lock, CLOCK_MONOTONIC, &end) == 0)
+		continue;
+}
+
+bool outbox_add(const struct outbox_line *line, void (*deliver)(const struct outbox_line *line), uint64_t patience_us)
+{
+	if (outbox.deliver == NULL && !start(deliver)) {
+		deliver(line); /* a process that can have no thread must still say why it fails */
+		return true;
+	}
+	(void)pthread_mutex_lock(&outbox.lock);
+	bool has_room = outbox.count < OUTBOX_LINES;
+	if (has_room)
+		outbox.lines[(outbox.first + outbox.count++) % OUTBOX_LINES] = *line;
+	if (outbox.count == 1) {
+		(void)pthread_cond_signal(&outbox.filled);
+		wait_until_empty(patience_us);
+	}
+	(void)pthread_mutex_unlock(&outbox.lock);
+	return has_room;
+}
+
+bool outbox_is_empty(void)
+{
+	(void)pthread_mutex_lock(&outbox.lock);
+	bool is_empty = outbox.count == 0;
+	(void)pthread_mutex_unlock(&outbox.lock);
+	return is_empty;
+}
+
+void outbox_flush(void)
+{
+	(void)pthread_mutex_lock(&outbox.lock);
+	wait_until_empty(FLUSH_US);
+	(void)pthread_mutex_unlock(&outbox.lock);
+}
