@@ -402,11 +402,11 @@ static int server_open(struct server *server)
 	if (r == 0)
 		r = server_check_endpoints(server);
 	if (r == 0)
-		r = server_open_metrics(server); /* answers when the loop runs */
-	if (r == 0)
 		r = server_open_replicator(server);
 	if (r == 0)
 		r = server_open_clients(server);
+	if (r == 0)
+		r = server_open_metrics(server); /* last, so that it cannot take a port of this member */
 	return r == 0 ? server_add_events(server) : r;
 }
 
@@ -419,6 +419,8 @@ static void server_close(struct server *server)
 	for (size_t k = 0; k < sizeof events / sizeof events[0]; k++)
 		if (events[k] != NULL)
 			event_free(events[k]);
+	if (server->metrics_event != NULL)
+		event_free(server->metrics_event);
 	server->metrics = metrics_endpoint_free(server->metrics);
 	replicator_free(server->replicator);
 	if (server->transport != NULL)

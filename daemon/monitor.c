@@ -11,8 +11,8 @@
 #include "daemon/metrics/process.h"
 #include "daemon/page/page.h"
 #include "daemon/service/service.h"
-#include "daemon/wait.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -335,8 +335,10 @@ static void render(void *arg, struct metrics_text *text)
 	render_process(&view);
 }
 
-int server_open_metrics(struct server *server)
+static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 {
+	static const struct timeval pause = {.tv_sec = 1};
+	struct server *server = arg;
 	char message[METRICS_MESSAGE_MAX] = "";
 	const struct config_listen *listen = &server->member->metrics;
 	struct metrics_endpoint_options options = {.base = server->base,
@@ -350,11 +352,26 @@ int server_open_metrics(struct server *server)
 						   .state = server_write_state,
 						   .files = page_files,
 						   .arg = server};
+	bool is_retry = what == EV_TIMEOUT;
 
-	if (listen->path[0] == '\0' && listen->host[0] == '\0')
+	(void)fd;
+	if (metrics_endpoint_open(&options, &server->metrics, message) < 0) {
+		if (!is_retry)
+			service_log(3, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
+		(void)event_add(server->metrics_event,
+				&pause); /* fails only without memory: then there are no metrics */
+	} else if (is_retry) {
+		service_log(5, "start-resumed", "metrics are served: the address can be had");
+	}
+}
+
+int server_open_metrics(struct server *server)
+{
+	if (server->member->metrics.path[0] == '\0' && server->member->metrics.host[0] == '\0')
 		return 0;
-	int r = metrics_endpoint_open(&options, &server->metrics, message);
-	if (r < 0)
-		wait_note(server->wait, "metrics-failed", "%s; see metrics_listen in raft.conf", message);
-	return r;
+	server->metrics_event = event_new(server->base, -1, 0, open_endpoint, server);
+	if (server->metrics_event == NULL)
+		return -ENOMEM;
+	open_endpoint(-1, 0, server);
+	return 0;
 }

@@ -171,6 +171,7 @@ struct server {
 	uint64_t refused_connections; /* as last reported */
 	struct server_counters counters;
 	struct metrics_endpoint *metrics; /* NULL: not served */
+	struct event *metrics_event;	  /* the next attempt to open it */
 	bool stopping;
 	int exit_code;
 };
@@ -270,7 +271,7 @@ uint64_t server_store_alarms(const struct server *server);
 /* Once a turn: ends reservations, and says in the journal when the store is full, and no longer. */
 void server_watch_store(struct server *server);
 
-/* monitor.c: metrics, where the configuration wants them. 0 or negative errno, noted for the start that waits. */
+/* monitor.c: metrics, where the configuration wants them. An address that cannot be used is tried every second. 0 or -ENOMEM. */
 int server_open_metrics(struct server *server);
 
 /* pages.c */

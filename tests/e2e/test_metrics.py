@@ -295,7 +295,7 @@ def test_a_crowd_of_bad_clients_disturbs_nobody(env):
 
 
 def test_an_address_for_each_member_and_nothing_by_default(env):
-    """tcp with %i; a port that is taken is named, and waited for; without metrics_listen nothing listens."""
+    """tcp with %i; a port that is taken is named, costs no vote, and is used once it is free; without metrics_listen nothing listens."""
     with Cluster(env, n_members=2) as cluster:
         cluster.wait_leader()
         assert not [name for name in os.listdir(cluster.dir) if "metrics" in name]
@@ -315,6 +315,10 @@ def test_an_address_for_each_member_and_nothing_by_default(env):
         cluster.members[1].start(wait=False)
         taken = f"cannot serve metrics at 127.0.0.1, port {port + 1}"
         wait_for(lambda: taken in cluster.members[1].log_since_start(), 10, "the port to be named")
+        cluster.wait_leader()  # one of two cannot lead
+        cluster.members[2].stop()
+        wait_for(lambda: "metrics are served" in cluster.members[1].log_since_start(), 10, "the port to be used")
+        assert Metrics(("127.0.0.1", port + 1)).value("raftkv_member_info", member=1, cluster="e2e") == 1
         cluster.members[1].stop()
         cluster.settings["raft"]["metrics_listen"] = f"tcp://0.0.0.0:{port}"
         cluster.write_config()
