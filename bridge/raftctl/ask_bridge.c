@@ -223,17 +223,12 @@ static int print_range(struct client *client)
 {
 	bool more = false;
 	int code;
-	if (client->items.as_json)
-		json_begin_array(&client->items.json, NULL);
+	ctl_items_begin(&client->items);
 	do {
 		char *text = ask(client);
 		code = text != NULL ? print_page(client, text, &more) : client->code;
 	} while (code == CTL_OK && more);
-	if (client->items.as_json) {
-		json_end_array(&client->items.json);
-		(void)putchar('\n');
-	}
-	return code;
+	return ctl_items_end(&client->items, code);
 }
 
 /* txn ------------------------------------------------------------------------------------------------------- */

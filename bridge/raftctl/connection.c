@@ -179,6 +179,14 @@ bool connection_is_passing(const char *answer)
 	return false;
 }
 
+const char *connection_explain(const char *answer)
+{
+	if (strstr(answer, "ERR unknown_command the first word is not a command") != answer)
+		return answer;
+	return "the bridge of this host is too old: this needs version 0.3 or newer. After an upgrade, run 'systemctl "
+	       "restart raft-bridge'";
+}
+
 void connection_pause(void)
 {
 	const struct timespec pause = {.tv_nsec = CONNECTION_PAUSE_MS * 1000000L};

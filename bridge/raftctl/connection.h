@@ -37,6 +37,8 @@ bool connection_read(struct connection *connection, char **ret_line);
 
 /* An error that may be over soon: no leader, no room, a bridge that stops. */
 bool connection_is_passing(const char *answer);
+/* An answer that is an error, for people. For requests that came with version 0.3, such as hold and watch. */
+const char *connection_explain(const char *answer);
 /* Before another attempt. */
 #define CONNECTION_PAUSE_MS 200u
 void connection_pause(void);

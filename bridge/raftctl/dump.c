@@ -153,7 +153,9 @@ static int print_file(FILE *file)
 		if (fwrite(buf, 1, n, stdout) != n)
 			return CTL_OK; /* main says so */
 	}
-	return ferror(file) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno));
+	if (ferror(file) != 0)
+		return ctl_mark_incomplete(ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno)));
+	return CTL_OK;
 }
 
 /* A backup ------------------------------------------------------------------------------------------------- */

@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <unistd.h>
 
 int ctl_fail(enum ctl_exit code, const char *format, ...)
 {
@@ -13,4 +14,12 @@ int ctl_fail(enum ctl_exit code, const char *format, ...)
 	(void)fputc('\n', stderr);
 	va_end(arguments);
 	return (int)code;
+}
+
+/* A pipe hides the exit status. With an open quote and no line feed the mark is no item: `while read` skips it, and xargs and the line
+ * protocol refuse it. */
+int ctl_mark_incomplete(int code)
+{
+	(void)fputs(isatty(STDOUT_FILENO) ? "" : "\"incomplete: raftctl failed here", stdout);
+	return code;
 }

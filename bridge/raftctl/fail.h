@@ -19,4 +19,7 @@ enum ctl_exit {
 /* Prints "raftctl: " and the text as one line on stderr. Returns code, so that a caller can report and return in one. */
 int ctl_fail(enum ctl_exit code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* Ends the lines of a list that a failure has cut short. Returns code. */
+int ctl_mark_incomplete(int code);
+
 #endif

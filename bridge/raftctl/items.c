@@ -44,6 +44,22 @@ void ctl_items_json(struct ctl_items *items, const char *name, const uint8_t *da
 	}
 }
 
+void ctl_items_begin(struct ctl_items *items)
+{
+	if (items->as_json)
+		json_begin_array(&items->json, NULL);
+}
+
+int ctl_items_end(struct ctl_items *items, int code)
+{
+	if (!items->as_json)
+		return code != CTL_OK && items->has_lines ? ctl_mark_incomplete(code) : code;
+	if (code == CTL_OK)
+		json_end_array(&items->json);
+	(void)putchar('\n');
+	return code;
+}
+
 void ctl_items_print(struct ctl_items *items, const struct kv_item *item)
 {
 	if (items->as_json) {
@@ -55,6 +71,7 @@ void ctl_items_print(struct ctl_items *items, const struct kv_item *item)
 		json_end_object(&items->json);
 		return;
 	}
+	items->has_lines = true;
 	if (items->revisions)
 		printf("%llu ", (unsigned long long)item->revision);
 	ctl_words_write(&items->words, item->key, item->key_size);

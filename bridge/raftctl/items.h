@@ -16,6 +16,7 @@ struct ctl_items {
 	bool as_json;
 	bool revisions; /* in front of each line */
 	bool keys_only;
+	bool has_lines; /* ctl_items_print has printed one */
 	uint8_t *text;	/* a key or a value, and a NUL byte */
 };
 
@@ -23,6 +24,9 @@ int ctl_items_init(struct ctl_items *items, const struct ctl *ctl)
 	__attribute__((warn_unused_result)); /* 0, or -ENOMEM after saying so */
 void ctl_items_fini(struct ctl_items *items);
 
+/* Around a list of items. After a failure (`code`, which is returned) the list does not end like a complete one. */
+void ctl_items_begin(struct ctl_items *items);
+int ctl_items_end(struct ctl_items *items, int code);
 void ctl_items_print(struct ctl_items *items, const struct kv_item *item);
 /* For txn: a key that was read, which may not exist; the key of a check that failed. */
 void ctl_items_print_read(struct ctl_items *items, const struct kv_item *item, bool exists);

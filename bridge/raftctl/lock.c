@@ -93,7 +93,7 @@ static int take(struct lock *lock)
 		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, problem.text);
 	while ((code = try(lock, waits ? WAIT_LONG : wait, &answer)) != CTL_OK) {
 		if (code == CTL_FAILED)
-			return ctl_fail(CTL_FAILED, "cannot hold %s: %s", lock->key, answer);
+			return ctl_fail(CTL_FAILED, "cannot hold %s: %s", lock->key, connection_explain(answer));
 		if (code == CTL_HELD && !waits)
 			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, answer + 5);
 		if (code == CTL_UNREACHABLE && !waits)

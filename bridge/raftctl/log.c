@@ -29,6 +29,7 @@
 struct log_view {
 	struct ctl_words words;
 	bool values;
+	bool has_lines;
 	uint64_t next, last; /* what is still to be printed */
 };
 
@@ -150,6 +151,7 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 
 static void print_entry(struct log_view *view, uint64_t index, const struct raft_entry *entry)
 {
+	view->has_lines = true;
 	FILE *file = view->words.file;
 	struct kv_command command;
 	(void)fprintf(file, "%" PRIu64 " %" PRIu64 " ", index, entry->term);
@@ -336,5 +338,5 @@ int ctl_log(struct ctl *ctl)
 		return CTL_FAILED;
 	int code = ctl->options.data != NULL ? log_by_directory(ctl, &view) : log_by_id(ctl, &view);
 	ctl_words_fini(&view.words);
-	return code;
+	return code != CTL_OK && view.has_lines ? ctl_mark_incomplete(code) : code;
 }

@@ -70,13 +70,8 @@ static int print_count(struct scan *scan)
 
 static int print_all(struct scan *scan)
 {
-	if (!scan->items.as_json)
-		return print_pages(scan);
-	json_begin_array(&scan->items.json, NULL);
-	int code = print_pages(scan);
-	json_end_array(&scan->items.json);
-	(void)putchar('\n');
-	return code;
+	ctl_items_begin(&scan->items);
+	return ctl_items_end(&scan->items, print_pages(scan));
 }
 
 /* end NULL: from is a prefix. */

@@ -28,6 +28,7 @@ struct watched {
 	uint64_t seen;	   /* number of its newest beat that was looked at */
 	bool asked_story;  /* the question without an answer is for its events */
 	bool no_story;	   /* it is older than 0.3 */
+	bool no_beats;	   /* it is older than 0.2, and that was printed */
 	uint64_t story_us; /* when it was asked for them last */
 	uint64_t newest;   /* event that is known */
 };
@@ -83,6 +84,14 @@ static bool has_met_anybody(const struct watch *watch)
 	return false;
 }
 
+static unsigned count_too_old(const struct watch *watch)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < watch->links.n; k++)
+		n += watch->members[k].no_beats ? 1 : 0;
+	return n;
+}
+
 /* Asking ---------------------------------------------------------------------------------------------- */
 
 static void take_story(struct watch *watch, const struct ctl_event *event)
@@ -122,6 +131,11 @@ static void take_answer(struct watch *watch, const struct ctl_event *event)
 	if (member->asked_story) {
 		take_story(watch, event);
 		return;
+	}
+	if (event->answer.answer == KV_ANSWER_BAD_REQUEST && !member->no_beats) {
+		member->no_beats = true;
+		(void)ctl_fail(CTL_OK, "member %llu is too old to be watched: it runs version 0.1, and 0.2 is needed",
+			       (unsigned long long)watch->links.links[event->link].member->id);
 	}
 	if (event->answer.answer != KV_ANSWER_OK || !kv_beats_decode(event->answer.data, event->answer.size, &beats))
 		return;
@@ -223,10 +237,14 @@ static int run(struct watch *watch)
 		if (!watch->began)
 			continue;
 		show_story(watch);
-		if (has_met_anybody(watch))
-			tell_silence(watch);
-		else if (ctl_now_us() >= give_up_us)
+		unsigned too_old = count_too_old(watch);
+		bool gives_up = !has_met_anybody(watch) && (ctl_now_us() >= give_up_us || too_old == watch->links.n);
+		if (gives_up && too_old > 0)
+			return CTL_FAILED; /* take_answer has said why */
+		if (gives_up)
 			return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
+		if (has_met_anybody(watch) && too_old == 0) /* a member that is too old may lead */
+			tell_silence(watch);
 		if (ferror(stdout) != 0)
 			return CTL_FAILED; /* the reader has gone */
 	}
