@@ -41,6 +41,7 @@ struct options {
 	const char *config;
 	uint64_t id;
 	bool check_config;
+	uint64_t release; /* --check-release 0.N; 0: not given */
 };
 
 /* The loop -------------------------------------------------------------------------------------------- */
@@ -485,9 +486,11 @@ static void print_usage(FILE *out)
 {
 	fputs("usage: raftd --config FILE --id N\n"
 	      "       raftd --config FILE [--id N] --check-config\n"
+	      "       raftd --config FILE --check-release 0.N\n"
 	      "  --config FILE    the configuration of the cluster, raft.conf(5)\n"
 	      "  --id N           the id of this member\n"
 	      "  --check-config   report every mistake in the configuration, and exit\n"
+	      "  --check-release 0.N   report the settings that version 0.N does not know, and exit\n"
 	      "  --help, --version\n",
 	      out);
 }
@@ -495,10 +498,13 @@ static void print_usage(FILE *out)
 /* Returns -1 to go on, otherwise the exit code. */
 static int parse_options(int argc, char **argv, struct options *options)
 {
-	static const struct option longs[] = {
-		{"config", required_argument, NULL, 'c'}, {"id", required_argument, NULL, 'i'},
-		{"check-config", no_argument, NULL, 'k'}, {"help", no_argument, NULL, 'h'},
-		{"version", no_argument, NULL, 'V'},	  {NULL, 0, NULL, 0}};
+	static const struct option longs[] = {{"config", required_argument, NULL, 'c'},
+					      {"id", required_argument, NULL, 'i'},
+					      {"check-config", no_argument, NULL, 'k'},
+					      {"help", no_argument, NULL, 'h'},
+					      {"check-release", required_argument, NULL, 'r'},
+					      {"version", no_argument, NULL, 'V'},
+					      {NULL, 0, NULL, 0}};
 	int option;
 	while ((option = getopt_long(argc, argv, "c:i:hV", longs, NULL)) != -1) {
 		switch (option) {
@@ -514,6 +520,13 @@ static int parse_options(int argc, char **argv, struct options *options)
 		case 'k':
 			options->check_config = true;
 			break;
+		case 'r':
+			if (strncmp(optarg, "0.", 2) != 0 ||
+			    !config_parse_u64(optarg + 2, 1, UINT16_MAX, &options->release)) {
+				fprintf(stderr, "raftd: --check-release %s: write a version like 0.4\n", optarg);
+				return EXIT_CODE_USAGE;
+			}
+			break;
 		case 'h':
 			print_usage(stdout);
 			return EXIT_CODE_OK;
@@ -525,7 +538,8 @@ static int parse_options(int argc, char **argv, struct options *options)
 			return EXIT_CODE_USAGE;
 		}
 	}
-	if (optind < argc || options->config == NULL || (options->id == 0 && !options->check_config)) {
+	if (optind < argc || options->config == NULL ||
+	    (options->id == 0 && !options->check_config && options->release == 0)) {
 		print_usage(stderr);
 		return EXIT_CODE_USAGE;
 	}
@@ -536,6 +550,12 @@ static void print_mistake(void *arg, const char *line)
 {
 	(void)arg;
 	service_log(3, "config", "%s", line);
+}
+
+static void print_setting(void *arg, const char *line)
+{
+	(void)arg;
+	puts(line);
 }
 
 static int read_config(const struct options *options, struct config *config, const struct config_member **ret_member)
@@ -601,6 +621,10 @@ int main(int argc, char **argv)
 	int code = parse_options(argc, argv, &options);
 	if (code >= 0)
 		return code;
+	if (options.release != 0)
+		return config_check_release(options.config, (unsigned)options.release, print_setting, NULL) == 0
+			       ? EXIT_CODE_OK
+			       : EXIT_CODE_CONFIG;
 	service_init("raftd", options.id, CONFIG_LOG_INFO);
 	heap_begin();
 	(void)signal(SIGPIPE, SIG_IGN); /* cannot fail for these signals */

@@ -33,6 +33,7 @@ enum field_kind {
 struct schema_field {
 	enum schema_section section;
 	const char *key;
+	unsigned release; /* N: version 0.N was the first to know the key in this section */
 	enum field_kind kind;
 	size_t offset; /* in struct config, or in the struct of the member or socket */
 	uint64_t min, max;
@@ -51,58 +52,59 @@ struct schema_field {
 #define IN_SOCKET(member) offsetof(struct config_socket, member)
 
 static const struct schema_field fields[] = {
-	{SCHEMA_CLUSTER, "name", FIELD_NAME, IN_CONFIG(cluster_name), 0, 0, "1 to 64 letters, digits, '-', '_' or '.'"},
-	{SCHEMA_CLUSTER, "keyed_ports", FIELD_PORTS, IN_CONFIG(keyed_ports), 0, 0, NULL},
-	{SCHEMA_MEMBER, "peer", FIELD_ENDPOINT, IN_MEMBER(peer), 0, 0, NULL},
-	{SCHEMA_MEMBER, "client", FIELD_ENDPOINT, IN_MEMBER(client), 0, 0, NULL},
-	{SCHEMA_MEMBER, "data", FIELD_PATH, IN_MEMBER(data), 0, CONFIG_PATH_MAX, NULL},
-	{SCHEMA_MEMBER, "metrics_listen", FIELD_LISTEN, IN_MEMBER(metrics), 0, 0, NULL},
-	{SCHEMA_MEMBER, "also_peer", FIELD_ENDPOINT, IN_MEMBER(also_peer), 0, 0, NULL},
-	{SCHEMA_MEMBER, "also_client", FIELD_ENDPOINT, IN_MEMBER(also_client), 0, 0, NULL},
-	{SCHEMA_RAFT, "data_root", FIELD_PATH, 0, 0, CONFIG_PATH_MAX - 20, NULL}, /* room for "/" and an id */
-	{SCHEMA_RAFT, "heartbeat_ms", FIELD_NUMBER, IN_CONFIG(heartbeat_ms), 1, 10000,
+	{SCHEMA_CLUSTER, "name", 1, FIELD_NAME, IN_CONFIG(cluster_name), 0, 0,
+	 "1 to 64 letters, digits, '-', '_' or '.'"},
+	{SCHEMA_CLUSTER, "keyed_ports", 3, FIELD_PORTS, IN_CONFIG(keyed_ports), 0, 0, NULL},
+	{SCHEMA_MEMBER, "peer", 1, FIELD_ENDPOINT, IN_MEMBER(peer), 0, 0, NULL},
+	{SCHEMA_MEMBER, "client", 1, FIELD_ENDPOINT, IN_MEMBER(client), 0, 0, NULL},
+	{SCHEMA_MEMBER, "data", 1, FIELD_PATH, IN_MEMBER(data), 0, CONFIG_PATH_MAX, NULL},
+	{SCHEMA_MEMBER, "metrics_listen", 1, FIELD_LISTEN, IN_MEMBER(metrics), 0, 0, NULL},
+	{SCHEMA_MEMBER, "also_peer", 3, FIELD_ENDPOINT, IN_MEMBER(also_peer), 0, 0, NULL},
+	{SCHEMA_MEMBER, "also_client", 3, FIELD_ENDPOINT, IN_MEMBER(also_client), 0, 0, NULL},
+	{SCHEMA_RAFT, "data_root", 1, FIELD_PATH, 0, 0, CONFIG_PATH_MAX - 20, NULL}, /* room for "/" and an id */
+	{SCHEMA_RAFT, "heartbeat_ms", 1, FIELD_NUMBER, IN_CONFIG(heartbeat_ms), 1, 10000,
 	 "a whole number from 1 to 10000 (milliseconds)"},
-	{SCHEMA_RAFT, "election_timeout_min_ms", FIELD_NUMBER, IN_CONFIG(election_timeout_min_ms), 2, TIMEOUT_MS_MAX,
+	{SCHEMA_RAFT, "election_timeout_min_ms", 1, FIELD_NUMBER, IN_CONFIG(election_timeout_min_ms), 2, TIMEOUT_MS_MAX,
 	 "a whole number from 2 to 600000 (milliseconds), more than heartbeat_ms"},
-	{SCHEMA_RAFT, "election_timeout_max_ms", FIELD_NUMBER, IN_CONFIG(election_timeout_max_ms), 3, TIMEOUT_MS_MAX,
+	{SCHEMA_RAFT, "election_timeout_max_ms", 1, FIELD_NUMBER, IN_CONFIG(election_timeout_max_ms), 3, TIMEOUT_MS_MAX,
 	 "a whole number from 3 to 600000 (milliseconds), more than election_timeout_min_ms"},
-	{SCHEMA_RAFT, "read_mode", FIELD_READ_MODE, IN_CONFIG(read_mode), 0, 0, "index or lease"},
-	{SCHEMA_RAFT, "clock_drift_percent", FIELD_NUMBER, IN_CONFIG(clock_drift_percent), 1, 25,
+	{SCHEMA_RAFT, "read_mode", 2, FIELD_READ_MODE, IN_CONFIG(read_mode), 0, 0, "index or lease"},
+	{SCHEMA_RAFT, "clock_drift_percent", 2, FIELD_NUMBER, IN_CONFIG(clock_drift_percent), 1, 25,
 	 "a whole number from 1 to 25 (percent)"},
-	{SCHEMA_RAFT, "segment_size", FIELD_SIZE32, IN_CONFIG(segment_size), 4 * MIB, GIB,
+	{SCHEMA_RAFT, "segment_size", 1, FIELD_SIZE32, IN_CONFIG(segment_size), 4 * MIB, GIB,
 	 "a size from 4MiB to 1GiB, a multiple of 4096 bytes, written like 4194304, 4096KiB, 16MiB or 1GiB"},
-	{SCHEMA_RAFT, "log_cache_size", FIELD_SIZE64, IN_CONFIG(log_cache_size), MIB, 64 * GIB,
+	{SCHEMA_RAFT, "log_cache_size", 1, FIELD_SIZE64, IN_CONFIG(log_cache_size), MIB, 64 * GIB,
 	 "a size from 1MiB to 64GiB, written like 1048576, 1024KiB, 32MiB or 1GiB"},
-	{SCHEMA_RAFT, "snapshot_log_size", FIELD_SIZE64, IN_CONFIG(snapshot_log_size), 64 * KIB, 64 * GIB,
+	{SCHEMA_RAFT, "snapshot_log_size", 1, FIELD_SIZE64, IN_CONFIG(snapshot_log_size), 64 * KIB, 64 * GIB,
 	 "a size from 64KiB to 64GiB, written like 65536, 64KiB, 32MiB or 1GiB"},
-	{SCHEMA_RAFT, "snapshot_log_percent", FIELD_NUMBER, IN_CONFIG(snapshot_log_percent), 10, 10000,
+	{SCHEMA_RAFT, "snapshot_log_percent", 1, FIELD_NUMBER, IN_CONFIG(snapshot_log_percent), 10, 10000,
 	 "a whole number from 10 to 10000 (percent)"},
-	{SCHEMA_RAFT, "store_max", FIELD_SIZE64, IN_CONFIG(store_max), MIB, 65536 * GIB,
+	{SCHEMA_RAFT, "store_max", 3, FIELD_SIZE64, IN_CONFIG(store_max), MIB, 65536 * GIB,
 	 "a size from 1MiB to 65536GiB, written like 1048576, 512MiB or 4GiB"},
-	{SCHEMA_RAFT, "feature_level_max", FIELD_NUMBER, IN_CONFIG(feature_level_max), RAFT_LEVEL_MIN, RAFT_LEVEL_MAX,
-	 "a feature level that this version knows: a whole number from 1 on, see 'raftctl status'"},
-	{SCHEMA_RAFT, "log_level", FIELD_LEVEL, IN_CONFIG(log_level), 0, 0, "error, warning, notice, info or debug"},
-	{SCHEMA_RAFT, "metrics_listen", FIELD_LISTEN, 0, 0, 0, NULL}, /* config.c gives it to the members */
-	{SCHEMA_RAFT, "local_sockets", FIELD_LOCAL_SOCKETS, IN_CONFIG(local_sockets), 0, 0, NULL},
-	{SCHEMA_BRIDGE, "socket", FIELD_SOCKET_PATH, IN_CONFIG(bridge_socket), 0, CONFIG_SOCKET_PATH_MAX, NULL},
-	{SCHEMA_BRIDGE, "socket_mode", FIELD_OCTAL, IN_CONFIG(bridge_socket_mode), 0, 0777,
+	{SCHEMA_RAFT, "feature_level_max", 3, FIELD_NUMBER, IN_CONFIG(feature_level_max), RAFT_LEVEL_MIN,
+	 RAFT_LEVEL_MAX, "a feature level that this version knows: a whole number from 1 on, see 'raftctl status'"},
+	{SCHEMA_RAFT, "log_level", 1, FIELD_LEVEL, IN_CONFIG(log_level), 0, 0, "error, warning, notice, info or debug"},
+	{SCHEMA_RAFT, "metrics_listen", 1, FIELD_LISTEN, 0, 0, 0, NULL}, /* config.c gives it to the members */
+	{SCHEMA_RAFT, "local_sockets", 4, FIELD_LOCAL_SOCKETS, IN_CONFIG(local_sockets), 0, 0, NULL},
+	{SCHEMA_BRIDGE, "socket", 1, FIELD_SOCKET_PATH, IN_CONFIG(bridge_socket), 0, CONFIG_SOCKET_PATH_MAX, NULL},
+	{SCHEMA_BRIDGE, "socket_mode", 1, FIELD_OCTAL, IN_CONFIG(bridge_socket_mode), 0, 0777,
 	 "an octal number from 0 to 0777, like 0660"},
-	{SCHEMA_BRIDGE, "request_timeout_ms", FIELD_NUMBER, IN_CONFIG(request_timeout_ms), 10, 3600000,
+	{SCHEMA_BRIDGE, "request_timeout_ms", 1, FIELD_NUMBER, IN_CONFIG(request_timeout_ms), 10, 3600000,
 	 "a whole number from 10 to 3600000 (milliseconds)"},
-	{SCHEMA_BRIDGE, "connections_max", FIELD_NUMBER, IN_CONFIG(connections_max), 1, 1000000,
+	{SCHEMA_BRIDGE, "connections_max", 1, FIELD_NUMBER, IN_CONFIG(connections_max), 1, 1000000,
 	 "a whole number from 1 to 1000000"},
-	{SCHEMA_BRIDGE, "metrics_listen", FIELD_LISTEN, IN_CONFIG(bridge_metrics), 0, 0, NULL},
-	{SCHEMA_BRIDGE, "redis_listen", FIELD_LISTEN, IN_CONFIG(redis_listen), 0, ADDRESS_ONLY, NULL},
-	{SCHEMA_BRIDGE, "redis_flush", FIELD_SWITCH, IN_CONFIG(redis_flush), 0, 0, "yes or no"},
-	{SCHEMA_SOCKET, "prefix", FIELD_PREFIX, IN_SOCKET(prefix), 0, 0, NULL},
-	{SCHEMA_SOCKET, "access", FIELD_ACCESS, IN_SOCKET(access), 0, 0, "read or write"},
-	{SCHEMA_SOCKET, "max", FIELD_SIZE64, IN_SOCKET(max), 64 * KIB, 65536 * GIB,
+	{SCHEMA_BRIDGE, "metrics_listen", 1, FIELD_LISTEN, IN_CONFIG(bridge_metrics), 0, 0, NULL},
+	{SCHEMA_BRIDGE, "redis_listen", 3, FIELD_LISTEN, IN_CONFIG(redis_listen), 0, ADDRESS_ONLY, NULL},
+	{SCHEMA_BRIDGE, "redis_flush", 3, FIELD_SWITCH, IN_CONFIG(redis_flush), 0, 0, "yes or no"},
+	{SCHEMA_SOCKET, "prefix", 3, FIELD_PREFIX, IN_SOCKET(prefix), 0, 0, NULL},
+	{SCHEMA_SOCKET, "access", 3, FIELD_ACCESS, IN_SOCKET(access), 0, 0, "read or write"},
+	{SCHEMA_SOCKET, "max", 5, FIELD_SIZE64, IN_SOCKET(max), 64 * KIB, 65536 * GIB,
 	 "a size from 64KiB to 65536GiB, written like 65536, 64MiB or 4GiB"},
-	{SCHEMA_SOCKET, "connections_max", FIELD_NUMBER, IN_SOCKET(connections_max), 1, 1000000,
+	{SCHEMA_SOCKET, "connections_max", 3, FIELD_NUMBER, IN_SOCKET(connections_max), 1, 1000000,
 	 "a whole number from 1 to 1000000"},
-	{SCHEMA_SOCKET, "path", FIELD_SOCKET_PATH, IN_SOCKET(path), 0, CONFIG_SOCKET_PATH_MAX, NULL},
-	{SCHEMA_SOCKET, "mode", FIELD_OCTAL, IN_SOCKET(mode), 0, 0777, "an octal number from 0 to 0777, like 0660"},
-	{SCHEMA_SOCKET, "redis_flush", FIELD_SWITCH, IN_SOCKET(redis_flush), 0, 0, "yes or no"},
+	{SCHEMA_SOCKET, "path", 3, FIELD_SOCKET_PATH, IN_SOCKET(path), 0, CONFIG_SOCKET_PATH_MAX, NULL},
+	{SCHEMA_SOCKET, "mode", 3, FIELD_OCTAL, IN_SOCKET(mode), 0, 0777, "an octal number from 0 to 0777, like 0660"},
+	{SCHEMA_SOCKET, "redis_flush", 4, FIELD_SWITCH, IN_SOCKET(redis_flush), 0, 0, "yes or no"},
 };
 
 static bool is_part(enum schema_section section)
@@ -150,6 +152,18 @@ const struct schema_field *schema_find_field(enum schema_section section, const 
 			return &fields[i];
 	}
 	return NULL;
+}
+
+unsigned schema_first_release(enum schema_section section, const char *key)
+{
+	unsigned first = 0;
+
+	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
+		bool counts = fields[i].section == section && (key == NULL || strcmp(fields[i].key, key) == 0);
+		if (counts && (first == 0 || fields[i].release < first))
+			first = fields[i].release;
+	}
+	return first;
 }
 
 const char *schema_list_keys(enum schema_section section, char *ret, size_t ret_size)

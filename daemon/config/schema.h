@@ -28,6 +28,9 @@ bool schema_find_section(const char *name, enum schema_section *ret_section, uin
 /* The field of this name, or NULL. */
 const struct schema_field *schema_find_field(enum schema_section section, const char *key);
 
+/* N if version 0.N was the first to know the key, or with NULL the section. 0: there is no such key. */
+unsigned schema_first_release(enum schema_section section, const char *key);
+
 /* The keys of a section, separated by commas. Returns ret. */
 const char *schema_list_keys(enum schema_section section, char *ret, size_t ret_size);
 

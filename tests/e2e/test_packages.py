@@ -246,17 +246,6 @@ def test_debian_scripts(env):
         assert status == 0 and left == ["/etc/systemd", "/etc/systemd/system"], f"{calls} {left}"
 
 
-SETTINGS_OF_0_2 = set(
-    "client clock_drift_percent connections_max data data_root election_timeout_max_ms election_timeout_min_ms heartbeat_ms log_cache_size "
-    "log_level metrics_listen name peer read_mode request_timeout_ms segment_size snapshot_log_percent snapshot_log_size socket socket_mode".split()
-)
-
-
-def known_settings(env):
-    """Of all sections that version 0.2 has, too."""
-    return set().union(*(keys_of(env, section) for section in ("cluster", "member 1", "raft", "bridge")))
-
-
 def test_debian_downgrade(env):
     """A version that cannot read the data does not replace this one, unless the cluster still runs at its feature level."""
     needs("dpkg", "unshare")
@@ -287,17 +276,19 @@ def test_debian_downgrade(env):
             assert scripts.run(prerm, "upgrade", old)[0] == 1
             scripts.answers["raftctl"] = elsewhere + none
             assert scripts.run(prerm, "upgrade", old)[0] == 0
-        # Settings that version 0.2 does not know, and those that it knows.
-        new = [f"{key} = x" for key in sorted(known_settings(env) - SETTINGS_OF_0_2)]
-        assert len(new) >= 6, f"{new}"
-        old = [f" {key} = x" for key in sorted(SETTINGS_OF_0_2)]
-        for lines, known in (["#store_max = 4GiB", "[member 1]", "[ bridge ] # x", *old], True), (["Feature_Level_Max=2", "[socket shop]", *new], False):
-            text = "\n".join(lines)
-            scripts.answers["raftctl"] = f"""echo '{text}' >/etc/raft/raft.conf\necho '{{"feature_level":2}}'"""
-            status, _, _, said = scripts.run(prerm, "upgrade", "0.2.0")
-            assert status == (0 if known else 1), f"{status} {said}"
-            assert known or all(f"{number}:{line}\n" in said for number, line in enumerate(lines, 1)), said
-            assert scripts.run(prerm, "upgrade", own)[0] == 0
+        # The last line of each file is new in that release: the one before it is refused, also where no member has data.
+        scripts.answers["raftd"] = f'exec {os.path.abspath(env.bin)}/raftd "$@"'
+        for release, text in (
+            (2, "[raft]\n#store_max = 4GiB\nRead_Mode=lease"),
+            (3, "[ bridge ] # x\nsocket = /x\n[socket shop]"),
+            (4, "[bridge]\nredis_flush = no\n[socket shop]\nredis_flush = no"),
+            (4, "[raft]\nfeature_level_max = 4"),
+        ):
+            for status_answer in ("""echo '{"feature_level":1}'""", "rm -rf /var/lib/raft/*; exit 3"):
+                scripts.answers["raftctl"] = f"echo '{text}' >/etc/raft/raft.conf\n{status_answer}"
+                status, _, _, said = scripts.run(prerm, "upgrade", f"0.{release - 1}.0")
+                assert status == 1 and re.findall(r"raft.conf:(\d+):", said) == [str(len(text.splitlines()))], f"{status} {said}"
+                assert scripts.run(prerm, "upgrade", f"0.{release}.0")[0] == 0
         for line, status in (("Local_Sockets = off", 1), ("#local_sockets = off", 0), ("store_max = 4GiB", 0)):
             scripts.answers["raftctl"] = f"""echo '{line}' >/etc/raft/raft.conf\necho '{{"feature_level":3}}'"""
             result = scripts.run(prerm, "upgrade", "0.3.0")

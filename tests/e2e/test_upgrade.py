@@ -10,6 +10,7 @@ import pathlib
 import select
 import signal
 import subprocess
+import tempfile
 import time
 
 from cluster import Cluster, Skip, wait_for
@@ -17,6 +18,7 @@ from history import History
 from kvclient import Connection, ProtocolError, join
 from load import Load, Worker
 from test_redis_messages import Connection as RedisConnection
+from test_manuals import keys_of
 
 SLOW = True  # all tests here: other releases are built first
 HERE = pathlib.Path(__file__).resolve().parent
@@ -432,3 +434,31 @@ def test_later_release_is_an_upgrade_like_any_other(env):
         assert len({cluster.dump(k) for k in cluster.ids}) == 1
         assert load.lost_connections() == 0
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
+
+
+def test_settings_have_the_release_that_brought_them(env):
+    """raftd --check-release accepts exactly the settings that the raftd of that release lists."""
+    for number in range(1, 5):
+        old = dataclasses.replace(env, bin=release(env, f"0.{number}.0"))
+        for section in ("cluster", "member 1", "raft", "bridge", "socket a"):
+            keys = sorted(keys_of(env, section))
+            known = keys_of(old, section) if number >= 3 or section != "socket a" else set()
+            text = "".join([f"[{section}]\n", *(f"{key} = 1\n" for key in keys)])
+            with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
+                print(text, file=file, flush=True)
+                command = [f"{env.bin}/raftd", "--config", file.name, "--check-release", f"0.{number}"]
+                said = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False).stdout
+            assert {key for key in keys if f"] {key}: " not in said} == known, f"0.{number}: {said}"
+
+
+def test_tools_say_which_version_is_too_old(env):
+    """With members and a bridge of 0.1, lock, watch and watch-cluster name the version, and health calls no member ready."""
+    with Mixed(env, release(env, "0.1.0"), env.bin, n_members=3) as cluster:
+        for words, needed in ((("lock", "k", "--", "true"), "0.3 or newer"), (("watch", "k"), "0.3 or newer"), (("watch-cluster",), "0.2 is needed")):
+            result = cluster.tool(env.bin, *words)
+            assert result.returncode == 4 and "too old" in str(result.stderr) and needed in str(result.stderr), result
+        health = cluster.tool(env.bin, "health")
+        assert health.returncode == 1 and str(health.stdout).count("unknown whether ready") == 3, health
+        cluster.members[2].kill()
+        cluster.members[3].kill()
+        wait_for(lambda: "member 1: not ready" in str(cluster.tool(env.bin, "health", "--id", 1).stdout), 10, "member 1 to lack a leader")

@@ -1,0 +1,36 @@
+/* Whether an earlier release can start with a configuration file. See config.h. */
+#include "daemon/config/config.h"
+#include "daemon/config/parse.h"
+#include "daemon/config/scan.h"
+#include "daemon/config/schema.h"
+
+#include <string.h>
+
+static void check_item(struct config_mistakes *mistakes, const struct scan_item *item, unsigned release)
+{
+	enum schema_section section;
+	uint64_t number;
+	const char *why;
+	if (item->section == NULL || !schema_find_section(item->section, &section, &number, &why))
+		return;
+	unsigned since = schema_first_release(section, item->key);
+	if (since > release)
+		config_mistake(mistakes, item->line, item->section, item->key, "unknown before version 0.%u", since);
+	else if (since != 0 && item->key != NULL && item->value != NULL &&
+		 strcmp(item->key, "feature_level_max") == 0 &&
+		 config_parse_u64(item->value, release + 1u, UINT32_MAX, &number))
+		config_mistake(mistakes, item->line, item->section, item->key,
+			       "version 0.%u knows no feature level above %u", release, release);
+}
+
+int config_check_release(const char *path, unsigned release, void (*report)(void *arg, const char *line), void *arg)
+{
+	struct config_mistakes mistakes = {.path = path, .report = report, .arg = arg};
+	struct scan scan;
+	if (scan_file(&mistakes, &scan) != 0)
+		return mistakes.count;
+	for (size_t k = 0; k < scan.n_items; k++)
+		check_item(&mistakes, &scan.items[k], release);
+	scan_fini(&scan);
+	return mistakes.count;
+}
