@@ -16,7 +16,6 @@ import subprocess
 import tempfile
 
 from cluster import Skip, slow
-from test_manuals import keys_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CONTENTS = pathlib.Path(__file__).resolve().parent / "contents"

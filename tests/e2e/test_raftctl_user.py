@@ -253,3 +253,26 @@ def test_a_bridge_that_hangs(env):
             result = user.run("--timeout", 500, *words, data=b"v" * 1_000_000)
             assert result.returncode == TIMEOUT and b"has not answered in time" in result.stderr, result
             assert (b"may or may not have taken effect" in result.stderr) == writes, result
+
+
+def test_a_list_that_is_cut_short_does_not_look_complete(env):
+    """The only member stops in the middle of a scan or a log, or before: the JSON is invalid, and the lines end with a mark."""
+    with Cluster(env, n_members=1, bridge={"request_timeout_ms": 500}) as cluster:
+        with cluster.connect() as client:
+            for number in range(12):
+                words_ok(client.ask("put", f"k{number}", b"v" * 400_000))
+        user = User(cluster)
+        commands = [start(*words) for start in (cluster.raftctl_command, user.command) for words in (("scan", "--json", ""), ("scan", ""))]
+        commands.append(cluster.raftctl_command("log", "--id", 1, "--values"))
+        for command in commands:
+            command[command.index("--config"):command.index("--config")] = ["--timeout", "1000"]
+            with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+                output = process.stdout.read(1)  # it has its first page, and waits for room in the pipe
+                cluster.members[1].pause()
+                output += process.stdout.read()
+            cluster.members[1].resume()
+            assert process.returncode == TIMEOUT and len(output) > 400_000, f"{command}: {process.returncode}, {len(output)} bytes"
+            assert output.endswith(b"}\n" if "--json" in command else b'\n"incomplete: raftctl failed here'), output[-80:]
+            wait_for(lambda: user.run("count", "").returncode == 0, 10, "the member to answer again")
+        cluster.members[1].stop()
+        assert operator(cluster, "scan", "--json", "").stdout == user.run("scan", "--json", "").stdout == b"[\n"

@@ -1,5 +1,6 @@
 """A member that cannot start yet waits, says for what, and starts as soon as it can."""
 
+import fcntl
 import os
 import pwd
 import shutil
@@ -139,3 +140,20 @@ def test_room_on_the_disk_is_waited_for(env):
             member.stop()
         finally:
             subprocess.run(["umount", "--lazy", data], check=True)
+
+
+def test_a_log_that_nobody_reads_stops_nobody(env):
+    """Standard error of member and bridge is a full pipe from the start: they serve clients, and stop on SIGTERM."""
+    with Cluster(env, n_members=1) as cluster:
+        pipe = f"{cluster.dir}/log"
+        os.mkfifo(pipe)
+        with open(pipe, "r+b", buffering=0) as log:
+            log.write(bytes(fcntl.fcntl(log, fcntl.F_GETPIPE_SZ)))
+            for process in (cluster.members[1], cluster.bridge):
+                process.stop()
+                process.process = subprocess.Popen(process.command, stdin=subprocess.DEVNULL, stderr=log)
+            cluster.bridge.wait_ready()
+            cluster.wait_leader()
+            words_ok(cluster.connect().ask("put", "a", "1"))
+            cluster.bridge.stop()
+            cluster.members[1].stop()
