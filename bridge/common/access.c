@@ -89,13 +89,15 @@ const char *access_explain(const struct access *access, enum zmq_refusal refusal
 	switch (refusal) {
 	case ZMQ_REFUSAL_KEY:
 		/* systemd hands a service its key when it starts: the host may have a newer one */
-		(void)snprintf(ret, ACCESS_TEXT_SIZE,
-			       "it does not accept the key of this host.%s To allow this key, run on the host of a "
-			       "member: raftctl key add %s %s NAME",
-			       getenv("CREDENTIALS_DIRECTORY") != NULL
-				       ? " If the host has got a new key, run 'systemctl restart raft-bridge'."
-				       : "",
-			       access->role, key_format(&access->keys.own_public, text));
+		(void)snprintf(
+			ret, ACCESS_TEXT_SIZE,
+			"it does not accept the key of this host.%s If this host was removed or its access "
+			"was taken away, stop raft-bridge.socket and raft-bridge here. Otherwise run on the host of a "
+			"member: raftctl key add %s %s NAME",
+			getenv("CREDENTIALS_DIRECTORY") != NULL
+				? " If the host has got a new key, run 'systemctl restart raft-bridge'."
+				: "",
+			access->role, key_format(&access->keys.own_public, text));
 		break;
 	case ZMQ_REFUSAL_HANDSHAKE:
 		(void)snprintf(

@@ -90,6 +90,18 @@ void replica_tell_stranger(struct replica *replica, uint64_t config_index, struc
 	replica_send_wire(replica, &wire); /* arrives if the transport still knows it */
 }
 
+/* A removed member whose key was removed, too, cannot ask. But it still accepts the connections of the others. */
+void replica_tell_if_removed(struct replica *replica, uint64_t id)
+{
+	struct raft_status status;
+	uint64_t index = 0;
+	const struct raft_config *config = replica_config(replica, &index);
+	raft_get_own_status(replica->core, &status);
+	if (config != NULL && raft_config_find(config, id) == NULL && !status.config_pending &&
+	    status.leader != RAFT_NO_MEMBER && status.leader != id)
+		replica_tell_stranger(replica, index, replica_find_peer(replica, id), id);
+}
+
 int replica_on_hello(struct replica *replica, const struct wire_message *wire)
 {
 	struct raft_status status;

@@ -33,5 +33,7 @@ int replica_on_hello(struct replica *replica, const struct wire_message *wire) _
 /* Tells a sender that the configuration at config_index does not name it. peer: its slot, or NULL. */
 void replica_tell_stranger(struct replica *replica, uint64_t config_index, struct replica_peer *peer, uint64_t to);
 void replica_on_not_a_member(struct replica *replica, const struct wire_message *wire);
+/* A connection to this peer is up. If the committed configuration does not name the peer, it is told so without asking. */
+void replica_tell_if_removed(struct replica *replica, uint64_t id);
 
 #endif

@@ -207,6 +207,7 @@ static int replica_take_event(struct replica *replica, const struct transport_ev
 		replica_log_about(replica, (struct replica_about){.peer = arrived->peer}, 7, "peer-up",
 				  "connected to member %llu", (unsigned long long)arrived->peer);
 		replica_send_hello(replica, arrived->peer);
+		replica_tell_if_removed(replica, arrived->peer);
 		return 0;
 	case TRANSPORT_PEER_UNKNOWN_HOST:
 		replica_note_unknown_host(replica, arrived->peer);

@@ -11,8 +11,9 @@ void replica_note_refused(const struct replica *replica, const struct transport_
 {
 	static const char *const reasons[] = {
 		[TRANSPORT_REFUSAL_KEY] =
-			"it does not have this member's public key in authorized_keys, or did not read it "
-			"again; run raftctl reload --id N there",
+			"it does not accept this member's key. Run 'raftctl member list' on its host. If this member "
+			"is "
+			"not in the list, it was removed: disable its unit. Otherwise make that member accept the key",
 		[TRANSPORT_REFUSAL_HANDSHAKE] = "only one of the two ports uses keys, or the two hosts have different "
 						"cluster keys",
 	};

@@ -2,15 +2,17 @@
 
 import json
 import os
+import shutil
 import subprocess
 
 from cluster import Cluster, wait_for, words_ok
 from scrape import Metrics, get
-from test_keys import WithKeys
+from test_keys import WithKeys, public_key
 from test_rolling import Systemd
 
 NEGATIVE = 1
 TIMEOUT = 5
+REMOVED = 69
 SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
 
 
@@ -88,3 +90,25 @@ def test_a_member_that_pauses_is_replaced_last(env):
             said = replace.communicate(timeout=30)
         assert replace.returncode == TIMEOUT and b"has no vote yet" in said[1], said
         cluster.wait_voters([1, 2, 3])
+
+
+def test_a_removed_member_without_a_key_learns_it(env):
+    """A member is removed with its key while it is down. It stops when it returns; where nobody can tell it, it names the removal first."""
+    with WithKeys(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        shutil.copytree(cluster.dir, f"{cluster.dir}/host3", ignore=shutil.ignore_patterns("data", "host3", "*.sock"))
+        removed = cluster.members[3]
+        removed.command[removed.command.index("--config") + 1] = f"{cluster.dir}/host3/raft.conf"
+        removed.stop()
+        cluster.expect("member", "remove", 3)
+        cluster.forget_member(3)
+        cluster.expect("key", "remove", "--force", public_key(cluster, "member-3.key"))
+        for k in cluster.ids:
+            cluster.expect("reload", "--id", k)
+        removed.start(wait=False)
+        removed.wait_exit(REMOVED, timeout=30)
+        cluster.write_config()
+        for k in cluster.ids:
+            cluster.restart(k)
+        removed.start()
+        wait_for(lambda: "not in the list, it was removed" in removed.log_since_start(), 15, "the refusal to be explained")
