@@ -34,6 +34,15 @@ static void *deliver_lines(void *arg)
 	return arg;
 }
 
+/* A child of fork has no thread. Its first line starts one. */
+static void begin_anew(void)
+{
+	outbox.lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+	outbox.filled = outbox.emptied = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
+	outbox.deliver = NULL;
+	outbox.first = outbox.count = 0;
+}
+
 /* The thread gets no signals: they are for the event loop. */
 static bool start(void (*deliver)(const struct outbox_line *line))
 {
@@ -49,6 +58,7 @@ static bool start(void (*deliver)(const struct outbox_line *line))
 		return false;
 	}
 	(void)pthread_detach(thread);
+	(void)pthread_atfork(NULL, NULL, begin_anew);
 	(void)atexit(outbox_flush); /* without it only lines that wait at the end are lost */
 	return true;
 }

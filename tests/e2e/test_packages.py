@@ -281,6 +281,7 @@ def test_debian_downgrade(env):
             (2, "[raft]\n#store_max = 4GiB\nRead_Mode=lease"),
             (3, "[ bridge ] # x\nsocket = /x\n[socket shop]"),
             (4, "[bridge]\nredis_flush = no\n[socket shop]\nredis_flush = no"),
+            (4, "[raft]\n#local_sockets = off\nstore_max = 4GiB\nLocal_Sockets = off"),
             (4, "[raft]\nfeature_level_max = 4"),
         ):
             for status_answer in ("""echo '{"feature_level":1}'""", "rm -rf /var/lib/raft/*; exit 3"):
@@ -288,10 +289,6 @@ def test_debian_downgrade(env):
                 status, _, _, said = scripts.run(prerm, "upgrade", f"0.{release - 1}.0")
                 assert status == 1 and re.findall(r"raft.conf:(\d+):", said) == [str(len(text.splitlines()))], f"{status} {said}"
                 assert scripts.run(prerm, "upgrade", f"0.{release}.0")[0] == 0
-        for line, status in (("Local_Sockets = off", 1), ("#local_sockets = off", 0), ("store_max = 4GiB", 0)):
-            scripts.answers["raftctl"] = f"""echo '{line}' >/etc/raft/raft.conf\necho '{{"feature_level":3}}'"""
-            result = scripts.run(prerm, "upgrade", "0.3.0")
-            assert result[0] == status and (f"1:{line}\n" in result[3]) == (status == 1), result
         assert scripts.run(prerm, "failed-upgrade", own, "0.2.0")[0] == 1, "the older version must not insist"
         assert scripts.run(prerm, "failed-upgrade", "0.2.0", own)[0] == 0
 
