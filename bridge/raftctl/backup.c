@@ -163,13 +163,10 @@ static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_heade
 				.timeout_ms = ctl->options.timeout_ms,
 				.file = file,
 				.header.cluster = kv_cluster_id(ctl->config.cluster_name)};
-	int code = choose_member(ctl);
-	if (code != CTL_OK)
-		return code;
 	backup.hash = XXH3_createState();
 	if (backup.hash == NULL)
 		return ctl_fail(CTL_FAILED, "out of memory");
-	code = ctl_open(ctl, ctl->options.id, &links) == 0 ? take(&backup) : CTL_FAILED;
+	int code = ctl_open(ctl, ctl->options.id, &links) == 0 ? take(&backup) : CTL_FAILED;
 	ctl_links_close(&links);
 	(void)XXH3_freeState(backup.hash); /* always succeeds */
 	*ret_header = backup.header;
@@ -324,11 +321,14 @@ int ctl_backup(struct ctl *ctl)
 				"%s is a directory. Name a new file in it. Or add --keep N: then the file gets a name "
 				"with the date, and the newest N backups are kept",
 				target);
+	int code = choose_member(ctl);
+	if (code != CTL_OK)
+		return code;
 	if (ctl->options.keep == 0)
 		return is_stream(target) ? open_stream(ctl, target) : backup_file(ctl, target, &header);
 	if (strlen(target) > CONFIG_PATH_MAX)
 		return ctl_fail(CTL_USAGE, "the name of the directory is too long");
 	backups_name(target, ctl->config.cluster_name, path);
-	int code = backup_file(ctl, path, &header);
+	code = backup_file(ctl, path, &header);
 	return code == CTL_OK ? backups_prune(path, ctl->config.cluster_name, header.identity, ctl->options.keep) : code;
 }
