@@ -15,8 +15,7 @@ _Static_assert((int)KV_CHANGE_ADD == (int)REPLICATOR_ADD && (int)KV_CHANGE_REMOV
 		       (int)KV_CHANGE_PROMOTE == (int)REPLICATOR_PROMOTE && (int)KV_CHANGE_MOVE == (int)REPLICATOR_MOVE,
 	       "the same numbers");
 
-/* A definite no, with words for the operator. */
-static void refuse(struct server *server, struct client *client, uint64_t id, const char *text)
+void server_refuse(struct server *server, struct client *client, uint64_t id, const char *text)
 {
 	struct kv_answer_body answer = {.answer = KV_ANSWER_REFUSED,
 					.number = server->status.leader,
@@ -59,7 +58,7 @@ static void take_change(struct server *server, struct client *client, const stru
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_NOT_LEADER, server->status.leader,
 				     false);
 	else
-		refuse(server, client, item->id, server_refusal_from(r));
+		server_refuse(server, client, item->id, server_refusal_from(r));
 }
 
 static void take_bootstrap(struct server *server, struct client *client, const struct kv_frame_item *item)
@@ -68,9 +67,9 @@ static void take_bootstrap(struct server *server, struct client *client, const s
 	if (r == 0)
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_OK, 0, false);
 	else
-		refuse(server, client, item->id,
-		       r == REPLICATOR_E_MEMBERSHIP ? "this member already belongs to a cluster"
-						    : server_refusal_from(r));
+		server_refuse(server, client, item->id,
+			      r == REPLICATOR_E_MEMBERSHIP ? "this member already belongs to a cluster"
+							   : server_refusal_from(r));
 }
 
 static void take_snapshot(struct server *server, struct client *client, const struct kv_frame_item *item)
@@ -79,7 +78,7 @@ static void take_snapshot(struct server *server, struct client *client, const st
 	if (r == 0)
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_OK, 0, false);
 	else
-		refuse(server, client, item->id, server_refusal_from(r));
+		server_refuse(server, client, item->id, server_refusal_from(r));
 }
 
 static void answer_beats(struct server *server, struct client *client, const struct kv_frame_item *item)
@@ -156,6 +155,9 @@ bool server_take_admin(struct server *server, struct client *client, const struc
 		return true;
 	case KV_REQUEST_SNAPSHOT:
 		take_snapshot(server, client, item);
+		return true;
+	case KV_REQUEST_STEP_TIME:
+		server_take_time_step(server, client, item);
 		return true;
 	case KV_REQUEST_RELOAD:
 		take_reload(server, client, item);

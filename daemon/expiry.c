@@ -3,9 +3,16 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"
+#include "kv/admin.h"
 
 /* A proposal is refused while a queue or the disk is full. */
 #define RETRY_MS 20u
+
+/* 0 if the cluster's time was set back since the refusal. */
+static uint64_t retry_ms(const struct expiry *expiry, const struct replicator_status *status)
+{
+	return status->time_ms != 0 && expiry->again_ms > status->time_ms + KV_TIME_TOLERANCE_MS ? 0 : expiry->again_ms;
+}
 
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store)
@@ -20,12 +27,23 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 	uint64_t lease_ms = expiry->under_way == 0 ? kv_store_lease_due(store) : EXPIRY_NEVER;
 	if (lease_ms < due_ms)
 		due_ms = lease_ms;
-	return due_ms > expiry->again_ms ? due_ms : expiry->again_ms;
+	return due_ms > retry_ms(expiry, status) ? due_ms : retry_ms(expiry, status);
 }
 
-void expiry_encode(uint8_t ret_command[EXPIRY_COMMAND_SIZE])
+/* Never back: hosts without a battery begin in 1970 after a power cut, and keys that are written then would need an operator later. */
+int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
+		       const struct kv_store *store)
 {
-	const struct kv_command command = {.operation = KV_EXPIRE};
+	bool is_due = status->majority_ahead_ms > KV_TIME_TOLERANCE_MS && status->role == RAFT_LEADER &&
+		      !status->time_provisional && status->applied == status->commit && expiry->under_way == 0 &&
+		      kv_store_next_deadline(store, 0) == UINT64_MAX;
+	return is_due && status->time_ms >= retry_ms(expiry, status) ? status->majority_ahead_ms : 0;
+}
+
+void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE])
+{
+	const struct kv_command command = {.operation = move_ms != 0 ? KV_MOVE_DEADLINES : KV_EXPIRE,
+					   .expected = (uint64_t)move_ms};
 
 	raft_assert(kv_command_size(&command) == EXPIRY_COMMAND_SIZE);
 	kv_command_encode(&command, ret_command);

@@ -31,7 +31,12 @@ struct expiry {
 /* The cluster's time at which the command is due; EXPIRY_NEVER: this member has none to propose. */
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store);
-void expiry_encode(uint8_t ret_command[EXPIRY_COMMAND_SIZE]);
+/* By how much the leader steps the cluster's time without an operator; 0: it does not. While no key has a deadline, it makes no difference
+ * whether time has passed or the date was wrong. The step moves the deadlines of writes that are under way. */
+int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
+		       const struct kv_store *store);
+/* move_ms: the command moves all deadlines by so much; 0: it removes keys. */
+void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE]);
 /* The result of the proposal: 0, or why it was refused. */
 void expiry_proposed(struct expiry *expiry, int result, uint64_t time_ms);
 /* It was applied, or its fate is unknown. clients_wait: their writes come after it in the log. */

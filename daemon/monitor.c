@@ -53,7 +53,7 @@ static void single_us(const struct view *view, const char *name, const char *hel
 
 static void render_facts(const struct view *view)
 {
-	enum unit { NUMBER, MICROSECONDS };
+	enum unit { NUMBER, MICROSECONDS, SIGNED_MILLISECONDS };
 	static const struct {
 		const char *name; /* NULL: not a metric */
 		enum metrics_type type;
@@ -63,6 +63,7 @@ static void render_facts(const struct view *view)
 #define NO_METRIC NULL, METRICS_GAUGE, NUMBER
 #define GAUGE(name) name, METRICS_GAUGE, NUMBER
 #define GAUGE_US(name) name, METRICS_GAUGE, MICROSECONDS
+#define GAUGE_SIGNED_MS(name) name, METRICS_GAUGE, SIGNED_MILLISECONDS
 #define COUNTER(name) name, METRICS_COUNTER, NUMBER
 #define FACT(name, shown, metric, meaning, value) {metric, meaning},
 #include "kv/facts.def"
@@ -74,6 +75,10 @@ static void render_facts(const struct view *view)
 			continue;
 		if (families[k].unit == MICROSECONDS)
 			single_us(view, families[k].name, families[k].help, value);
+		else if (families[k].unit == SIGNED_MILLISECONDS)
+			metrics_single_signed_seconds(
+				view->text, &(struct metrics_family){families[k].name, METRICS_GAUGE, families[k].help},
+				(int64_t)value);
 		else
 			single(view, families[k].type, families[k].name, families[k].help, value);
 	}

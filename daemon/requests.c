@@ -121,7 +121,7 @@ static void take_command(struct server *server, struct frame_work *work, const s
 	struct kv_command command;
 	/* A command that older members cannot decode must not reach the log before they are gone. */
 	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation == KV_EXPIRE ||
-	    server->status.level < kv_command_level(&command)) {
+	    command.operation == KV_MOVE_DEADLINES || server->status.level < kv_command_level(&command)) {
 		clients_answer_plain(&server->clients, work->client, item->id, KV_ANSWER_BAD_REQUEST, 0, false);
 		return;
 	}

@@ -141,6 +141,7 @@ struct server {
 	uint64_t mark_passed;		/* the last one that was looked at */
 	struct expiry expiry;
 	uint64_t expiry_armed_ms; /* the cluster's time that expiry_event waits for; 0: it does not */
+	uint64_t expiry_armed_steps; /* status.time_steps when expiry_event was armed */
 	uint64_t effort_before;	  /* kv_store_effort when the turn began */
 
 	struct pending_queue proposals;	    /* struct server_proposal */
@@ -222,6 +223,8 @@ bool server_answer_reads(struct server *server);
 /* Once a turn, after replicator_process: proposes to remove keys that are due, or sets the timer for the next deadline. True: another turn
  * must follow at once. Costs nothing while no key has a deadline. */
 bool server_tend_deadlines(struct server *server);
+void server_take_time_step(struct server *server, struct client *client, const struct kv_frame_item *item);
+uint64_t server_time_alarms(const struct server *server); /* bits of enum kv_alarm */
 
 /* watches.c: changes of keys */
 bool server_has_page(struct server *server); /* Makes server->page if need be. False: no memory */
@@ -247,6 +250,8 @@ int server_restore_end(void *arg, bool success);
 uint64_t server_state_hash(void *arg);
 
 /* admin.c: false when this is no such request. */
+/* A definite no, with words for the operator. */
+void server_refuse(struct server *server, struct client *client, uint64_t id, const char *text);
 bool server_take_admin(struct server *server, struct client *client, const struct kv_frame_item *item);
 
 /* health.c: bits of enum kv_check and enum kv_alarm, as of the last turn; server_check is for metrics/endpoint.h */

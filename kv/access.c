@@ -31,6 +31,7 @@ static const struct {
 	[KV_REQUEST_BEATS] = {"watch the heartbeats", ALL},
 	[KV_REQUEST_STORY] = {"see what happened", ALL},
 	[KV_REQUEST_REPLICATION] = {"see the status", ALL},
+	[KV_REQUEST_STEP_TIME] = {"correct the cluster's time", OPERATORS},
 	[KV_REQUEST_READ] = {"read", ALL}, /* as GET */
 	[KV_REQUEST_RANGE] = {"read", ALL},
 	[KV_REQUEST_WATCH] = {"read", ALL}, /* as GET */

@@ -300,3 +300,17 @@ bool kv_beats_decode(const uint8_t *data, size_t size, struct kv_beats *ret_beat
 	*ret_beats = beats;
 	return true;
 }
+
+void kv_time_step_encode(uint8_t *body, const struct kv_time_step *step)
+{
+	kv_put_u64(body, (uint64_t)step->step_ms);
+	kv_put_u64(body + 8, step->moves_deadlines);
+}
+
+bool kv_time_step_decode(const uint8_t *body, size_t size, struct kv_time_step *ret_step)
+{
+	if (size != KV_TIME_STEP_SIZE || kv_take_u64(body + 8) > 1)
+		return false;
+	*ret_step = (struct kv_time_step){.step_ms = (int64_t)kv_take_u64(body), .moves_deadlines = body[8] != 0};
+	return true;
+}

@@ -101,4 +101,18 @@ size_t kv_beats_size(const struct kv_beats *beats);
 void kv_beats_encode(uint8_t *data, const struct kv_beats *beats); /* kv_beats_size bytes */
 bool kv_beats_decode(const uint8_t *data, size_t size, struct kv_beats *ret_beats);
 
+/* An operator corrects the cluster's time: step_ms i64, flags u64 (1: move the deadlines). */
+struct kv_time_step {
+	int64_t step_ms; /* as the operator has seen it; the leader refuses if the majority's time is elsewhere by now */
+	bool moves_deadlines;
+};
+#define KV_TIME_STEP_SIZE 16u
+void kv_time_step_encode(uint8_t *body, const struct kv_time_step *step);
+bool kv_time_step_decode(const uint8_t *body, size_t size, struct kv_time_step *ret_step);
+
+/* A smaller difference between two times is no fault of a clock, and is not stepped. */
+#define KV_TIME_TOLERANCE_MS 5000
+/* The cluster's time follows the majority's by a thousandth, so this difference takes a day. A larger one is an alarm. */
+#define KV_TIME_ALARM_MS 86400
+
 #endif

@@ -28,11 +28,12 @@ _Static_assert(KV_KEY_SIZE_MAX <= UINT16_MAX, "a key's size fits its field");
 const char *kv_operation_name(uint8_t operation)
 {
 	static const char *const names[] = {
-		[KV_REGISTER] = "register", [KV_PUT] = "put",	      [KV_DELETE] = "delete", [KV_CAS] = "cas",
-		[KV_NOTHING] = "nothing",   [KV_TRANSACTION] = "txn", [KV_EXPIRE] = "expire", [KV_LEASE] = "lease",
+		[KV_REGISTER] = "register", [KV_PUT] = "put",	      [KV_DELETE] = "delete",
+		[KV_CAS] = "cas",	    [KV_NOTHING] = "nothing", [KV_TRANSACTION] = "txn",
+		[KV_EXPIRE] = "expire",	    [KV_LEASE] = "lease",     [KV_MOVE_DEADLINES] = "move-deadlines",
 	};
 
-	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_LEASE + 1, "each has a name");
+	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_MOVE_DEADLINES + 1, "each has a name");
 	return operation < sizeof(names) / sizeof(names[0]) ? names[operation] : NULL;
 }
 
@@ -43,6 +44,8 @@ static bool is_of_version_3(uint8_t operation)
 
 unsigned kv_command_level(const struct kv_command *command)
 {
+	if (command->operation == KV_MOVE_DEADLINES)
+		return RAFT_LEVEL_MAJORITY_TIME;
 	if (command->steps_level >= KV_COMMAND_LEVEL_LEASE)
 		return command->steps_level;
 	if (command->operation == KV_LEASE)
@@ -107,9 +110,10 @@ static bool parts_fit_operation(const struct kv_command *command)
 	case KV_TRANSACTION:
 		return command->key_size == 0 && command->expected == 0;
 	case KV_EXPIRE:
-		return command->key_size == 0 && command->value_size == 0 && command->expected == 0 &&
-		       command->session == 0 && command->sequence == 0 && command->acknowledged == 0 &&
-		       command->nonce == 0;
+	case KV_MOVE_DEADLINES:
+		return command->key_size == 0 && command->value_size == 0 &&
+		       (command->expected == 0) == (command->operation == KV_EXPIRE) && command->session == 0 &&
+		       command->sequence == 0 && command->acknowledged == 0 && command->nonce == 0;
 	case KV_LEASE:
 		return command->key_size == 0 && command->value_size == KV_LEASE_VALUE_SIZE;
 	}

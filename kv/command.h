@@ -50,6 +50,8 @@ enum kv_operation {
 	/* Value: a number of ms, u32. The lease `expected` ends so long after this entry, by lease time (lease.h); `expected` 0: opens one.
 	 * 0 ms end it at once. revision of the reply: the lease. KV_NOT_FOUND: there is no such lease any more, or too many exist. */
 	KV_LEASE = 8,
+	/* Adds `expected`, a signed number of ms, to every deadline. A leader proposes it in the entry that steps the time by as much. */
+	KV_MOVE_DEADLINES = 9,
 };
 const char *kv_operation_name(uint8_t operation); /* "put" …, or NULL */
 

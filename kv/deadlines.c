@@ -185,6 +185,21 @@ unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t dea
 	return list_from(&path, deadline, ret_keys);
 }
 
+void kv_deadlines_visit(const struct kv_deadlines *deadlines,
+			void (*visit)(void *arg, const uint8_t *key, size_t key_size), void *arg)
+{
+	struct kv_node *root = deadlines->tree.root != NULL ? kv_node_ref(deadlines->tree.root) : NULL;
+	struct kv_path path;
+
+	kv_tree_seek(root, NULL, 0, &path);
+	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
+		const struct kv_record *record = kv_path_record(&path);
+
+		visit(arg, kv_record_key(record) + DEADLINE_SIZE, kv_record_key_size(record) - DEADLINE_SIZE);
+	}
+	kv_node_unref(root);
+}
+
 bool kv_deadlines_has(const struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size)
 {
 	struct due_key due;

@@ -42,6 +42,9 @@ unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t time,
 /* The same for the keys of one deadline. */
 unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t deadline,
 			      struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
+/* Visits the keys that are in the index at the call. The visitor may change the index. */
+void kv_deadlines_visit(const struct kv_deadlines *deadlines,
+			void (*visit)(void *arg, const uint8_t *key, size_t key_size), void *arg);
 bool kv_deadlines_has(const struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
 void kv_deadlines_fini(struct kv_deadlines *deadlines);
 

@@ -24,7 +24,7 @@ enum kv_fact {
 	KV_FACTS /* how many there are */
 };
 
-enum kv_fact_shown { KV_SHOWN_NUMBER, KV_SHOWN_HEX, KV_SHOWN_BY_HAND };
+enum kv_fact_shown { KV_SHOWN_NUMBER, KV_SHOWN_SIGNED, KV_SHOWN_HEX, KV_SHOWN_BY_HAND };
 struct kv_fact_info {
 	const char *name; /* key in JSON */
 	enum kv_fact_shown shown;
@@ -69,7 +69,10 @@ uint64_t kv_version_number(const char *text);
 	ALARM(OPEN_TO_NETWORK, "open_to_network",                                                                      \
 	      "other hosts can read and write everything without a key; raft-kv(7), \"Access keys\", has the steps")   \
 	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                    \
-	      "the disk has no room for a snapshot: the log grows until it is full; free some space")
+	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                  \
+	ALARM(CLUSTER_TIME, "cluster_time",                                                                            \
+	      "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")                     \
+	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

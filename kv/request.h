@@ -63,7 +63,8 @@ enum kv_request_type {
 				* number: last entry that the member has applied */
 	KV_REQUEST_STORY = 19,	     /* body and reply: story.h */
 	KV_REQUEST_REPLICATION = 20, /* body: empty. Reply: KV_ANSWER_OK as in replication.h, or KV_ANSWER_NOT_LEADER */
-	KV_REQUEST_USAGE = 28,	      /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */
+	KV_REQUEST_STEP_TIME = 21, /* body: an encoded kv_time_step (admin.h). KV_ANSWER_OK when it is applied, or _REFUSED */
+	KV_REQUEST_USAGE = 28, /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */
 	KV_REQUEST_APPLICATIONS = 29, /* body: empty. Reply: KV_ANSWER_OK with the applications of the cluster */
 };
 #define KV_READ_LEVEL 3u /* feature level from which members answer READ and RANGE */

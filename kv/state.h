@@ -78,5 +78,6 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 				  size_t size);
 /* expire.c */
 void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms);
+void kv_store_move_deadlines(struct kv_store *store, int64_t step_ms);
 
 #endif

@@ -173,6 +173,9 @@ static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, u
 	case KV_EXPIRE:
 		kv_store_expire(store, index, time_ms);
 		return (struct kv_reply){.status = KV_OK};
+	case KV_MOVE_DEADLINES:
+		kv_store_move_deadlines(store, (int64_t)command->expected);
+		return (struct kv_reply){.status = KV_OK};
 	case KV_LEASE:
 		return apply_lease(store, index, time_ms, command);
 	case KV_NOTHING:

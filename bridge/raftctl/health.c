@@ -5,6 +5,7 @@
 #include "raftctl.h"
 #include "backups.h"
 #include "daemon/metrics/json.h"
+#include "span.h"
 #include "survey.h"
 
 #include <inttypes.h>
@@ -73,6 +74,9 @@ static void print_text(const struct health *health)
 		print_checks(member, health->checks);
 		if (health->joining[k])
 			printf("  [-]" JOINING_NAME ": the member copies the data and has no vote yet\n");
+		if ((member->status.alarms & (KV_ALARM_CLUSTER_TIME | KV_ALARM_HOST_CLOCK)) != 0)
+			printf("  the clock at %s differs from the cluster's time by %s\n", member->client,
+			       ctl_signed_span((int64_t)member->status.clock_ahead_ms).text);
 		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}

@@ -130,6 +130,8 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 		(void)fprintf(file, "- register %016" PRIx64, command->expected);
 	else if (command->operation == KV_EXPIRE)
 		(void)fputs("- expire", file);
+	else if (command->operation == KV_MOVE_DEADLINES)
+		(void)fprintf(file, "- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
 	else
 		(void)fprintf(file, "%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence,
 			      kv_operation_name(command->operation));

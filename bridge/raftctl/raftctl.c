@@ -176,6 +176,11 @@ static const struct ctl_command commands[] = {
 	 "                 --keep: write a file with the date in its name to DIR, check it, and delete all but\n"
 	 "                 the newest N",
 	 OPTION_FORCE | OPTION_KEEP, 1, 1, 0, ctl_backup},
+	{"time", "show | passed [--yes] | was-wrong [--yes]",
+	 "compare the cluster's time with the clocks of the hosts (the default), or set it to that of a\n"
+	 "                 majority. passed: deadlines keep their dates. was-wrong: keys keep the time that they have\n"
+	 "                 left. Without --yes it only says what would happen",
+	 OPTION_YES, 0, 1, HAS_VERB, ctl_time},
 	{"check", "--data DIR", "read every byte of a stopped member's directory and report damage. Changes nothing",
 	 OPTION_DATA, 0, 0, 0, ctl_check},
 	{"restore", "--data DIR [--force] FILE",

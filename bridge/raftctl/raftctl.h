@@ -92,6 +92,7 @@ int ctl_changes(struct ctl *ctl); /* watch */
 int ctl_put(struct ctl *ctl);
 int ctl_delete(struct ctl *ctl);
 int ctl_transfer(struct ctl *ctl);
+int ctl_time(struct ctl *ctl);
 int ctl_dump(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);

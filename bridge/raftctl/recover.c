@@ -27,7 +27,7 @@ struct recovered {
 	struct kv_store *store;
 	struct ctl_new_data data;
 	uint64_t committed; /* known to be */
-	bool clock_set;	    /* the cluster has set its clock anew: from there on time does not go back */
+	bool clock_set;	    /* the cluster has set its clock anew: from there on the last entry has the time */
 };
 
 /* Reading ---------------------------------------------------------------------------------------------- */
@@ -53,9 +53,8 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 /* level: of a configuration that came with it, or 0. The first one of that level sets the clock (daemon/replicator/clock.c). */
 static void note_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
 {
-	bool sets = !recovered->clock_set && level >= RAFT_LEVEL_CLOCK;
-	recovered->clock_set |= sets;
-	if (sets || time_ms > recovered->data.time_ms)
+	recovered->clock_set |= level >= RAFT_LEVEL_CLOCK;
+	if (recovered->clock_set || time_ms > recovered->data.time_ms)
 		recovered->data.time_ms = time_ms;
 }
 

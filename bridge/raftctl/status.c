@@ -5,6 +5,7 @@
 #include "call.h"
 #include "ports.h"
 #include "daemon/metrics/json.h"
+#include "span.h"
 #include "survey.h"
 
 #include "daemon/base/assert.h"
@@ -123,19 +124,6 @@ static void format_bytes(char text[TEXT_SIZE], uint64_t bytes)
 	(void)snprintf(text, TEXT_SIZE, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
 }
 
-static void format_time(char text[TEXT_SIZE], uint64_t ms)
-{
-	uint64_t s = ms / 1000u;
-	if (s < 60)
-		(void)snprintf(text, TEXT_SIZE, "%" PRIu64 "s", s);
-	else if (s < 3600)
-		(void)snprintf(text, TEXT_SIZE, "%" PRIu64 "m%02us", s / 60, (unsigned)(s % 60));
-	else if (s < 86400)
-		(void)snprintf(text, TEXT_SIZE, "%" PRIu64 "h%02um", s / 3600, (unsigned)(s % 3600 / 60));
-	else
-		(void)snprintf(text, TEXT_SIZE, "%" PRIu64 "d%02uh", s / 86400, (unsigned)(s % 86400 / 3600));
-}
-
 /* Of the columns with indexes. They have 13 digits after a restore. */
 static int index_width(const struct survey *survey)
 {
@@ -152,20 +140,18 @@ static void print_member(const struct kv_member_status *status, const struct kv_
 {
 	char rss[TEXT_SIZE];
 	char disk[TEXT_SIZE];
-	char uptime[TEXT_SIZE];
 	char behind[TEXT_SIZE] = "-";
 	char version[PAGE_VERSION_SIZE];
 	page_format_version(version, status->version);
 	format_bytes(rss, status->rss_bytes);
 	format_bytes(disk, status->disk_bytes);
-	format_time(uptime, status->uptime_ms);
 	if (leader != NULL)
 		(void)snprintf(behind, sizeof behind, "%" PRIu64, page_lag(status, leader));
 	printf("%6" PRIu64 "  %-13s %8s %6" PRIu64 " %*" PRIu64 " %*" PRIu64 " %*" PRIu64 " %8s %10" PRIu64
 	       " %10s %10s %8s %8" PRIu64 "  %016" PRIx64 "\n",
 	       status->id, raft_role_name(status->role), version, status->term, width, status->snapshot_index, width,
-	       status->commit, width, status->applied, behind, status->keys, disk, rss, uptime, status->pid,
-	       status->state_hash);
+	       status->commit, width, status->applied, behind, status->keys, disk, rss,
+	       ctl_span(status->uptime_ms).text, status->pid, status->state_hash);
 }
 
 /* Members that answer this command, but not the leader. */
@@ -185,7 +171,7 @@ static void print_replication(const struct survey *survey, int width)
 	bool has_head = false;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct kv_follower *seen = survey->members[k].replication;
-		char follower[TEXT_SIZE], lag[TEXT_SIZE], silence[TEXT_SIZE];
+		char follower[TEXT_SIZE];
 		if (seen == NULL)
 			continue;
 		if (!has_head)
@@ -193,10 +179,9 @@ static void print_replication(const struct survey *survey, int width)
 			       "lag", "lag time", "last answer");
 		has_head = true;
 		(void)snprintf(follower, sizeof follower, "member %" PRIu64, seen->id);
-		format_time(lag, seen->lag_us / 1000u);
-		format_time(silence, seen->silence_us / 1000u);
 		printf("  %-19s %8s %*" PRIu64 " %10" PRIu64 " %8s %8s ago\n", follower,
-		       kv_follower_state_name(seen->state), width, seen->match, seen->lag_entries, lag, silence);
+		       kv_follower_state_name(seen->state), width, seen->match, seen->lag_entries,
+		       ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
 	}
 	if (survey->replication.leader_is_old && survey->n_members > 1)
 		printf("\nwhether the leader hears all members is unknown: it tells that from version 0.5 on\n");
@@ -241,6 +226,23 @@ static void print_lease(const struct kv_member_status *leader)
 		       "have promised one, or a hand-over was tried in this term\n");
 }
 
+/* Only when a clock differs from the cluster's time by a second or more. */
+static void print_clocks(const struct survey *survey)
+{
+	bool any = false;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		int64_t ahead_ms = (int64_t)survey->members[k].status.clock_ahead_ms;
+		if (!survey->members[k].told || (ahead_ms > -1000 && ahead_ms < 1000))
+			continue;
+		printf("%s member %" PRIu64 " %s",
+		       any ? "," : "clocks that differ from the cluster's time:", survey->members[k].id,
+		       ctl_signed_span(ahead_ms).text);
+		any = true;
+	}
+	if (any)
+		printf("\n");
+}
+
 static void print_applications(const struct kv_applications *applications)
 {
 	if (applications->n > 0)
@@ -271,6 +273,7 @@ static void print_table(const struct survey *survey, const struct kv_application
 	print_unheard(survey);
 	printf("\n");
 	print_level(survey, leader);
+	print_clocks(survey);
 	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term",
 	       width, "snapshot", width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid",
 	       "state");

@@ -90,6 +90,12 @@ void json_u64(struct json *json, const char *key, uint64_t value)
 	(void)fprintf(json->file, "%" PRIu64, value);
 }
 
+void json_i64(struct json *json, const char *key, int64_t value)
+{
+	begin_element(json, key);
+	(void)fprintf(json->file, "%" PRId64, value);
+}
+
 void json_milli(struct json *json, const char *key, uint64_t thousandths)
 {
 	begin_element(json, key);

@@ -20,6 +20,7 @@ void json_end_object(struct json *json);
 void json_begin_array(struct json *json, const char *key);
 void json_end_array(struct json *json);
 void json_u64(struct json *json, const char *key, uint64_t value);
+void json_i64(struct json *json, const char *key, int64_t value);
 void json_milli(struct json *json, const char *key, uint64_t thousandths); /* as a number with three decimals */
 void json_bool(struct json *json, const char *key, bool value);
 void json_null(struct json *json, const char *key);

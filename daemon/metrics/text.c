@@ -172,6 +172,14 @@ void metrics_seconds(struct metrics_text *text, struct metrics_labels labels, ui
 	sample_seconds(text, "", labels, value_us);
 }
 
+void metrics_single_signed_seconds(struct metrics_text *text, const struct metrics_family *family, int64_t value_ms)
+{
+	unsigned long long size_ms = value_ms < 0 ? 0 - (uint64_t)value_ms : (uint64_t)value_ms;
+
+	metrics_family(text, family);
+	metrics_line(text, "%s %s%llu.%03llu", family->name, value_ms < 0 ? "-" : "", size_ms / 1000, size_ms % 1000);
+}
+
 void metrics_count(struct metrics_histogram *histogram, uint64_t value_us)
 {
 	uint64_t high = value_us >> METRICS_BUCKET_SHIFT;

@@ -63,6 +63,7 @@ void metrics_histogram(struct metrics_text *text, const struct metrics_histogram
 /* A family with one sample without labels. */
 void metrics_single(struct metrics_text *text, const struct metrics_family *family, uint64_t value);
 void metrics_single_seconds(struct metrics_text *text, const struct metrics_family *family, uint64_t value_us);
+void metrics_single_signed_seconds(struct metrics_text *text, const struct metrics_family *family, int64_t value_ms);
 
 /* A line of plain text, for answers to health checks. A newline is added. */
 void metrics_line(struct metrics_text *text, const char *format, ...) __attribute__((format(printf, 2, 3)));

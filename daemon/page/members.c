@@ -115,6 +115,8 @@ static void write_facts(struct json *json, const struct kv_member_status *status
 			continue;
 		if (!kv_status_tells(status, (enum kv_fact)k))
 			json_null(json, info->name);
+		else if (info->shown == KV_SHOWN_SIGNED)
+			json_i64(json, info->name, (int64_t)value);
 		else if (info->shown == KV_SHOWN_HEX)
 			json_hex(json, info->name, value);
 		else

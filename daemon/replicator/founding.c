@@ -3,6 +3,7 @@
  */
 #include "founding.h"
 
+#include "clock_poll.h"
 #include "connections.h"
 #include "journal.h"
 #include "level.h"
@@ -170,6 +171,10 @@ int replica_tend_founding(struct replica *replica)
 		return 0;
 	name_missing(replica);
 	if (replica->has_set_aside || !may_found(replica))
+		return 0;
+	struct raft_config config;
+	founding_config(replica, &config);
+	if (!replica_poll_allows_level(replica, config.level))
 		return 0;
 	int r = found(replica);
 	return r < 0 ? r : 0;

@@ -13,6 +13,7 @@
 #include "level.h"
 
 #include "change.h"
+#include "clock_poll.h"
 #include "journal.h"
 #include "membership.h"
 #include "peers.h"
@@ -245,7 +246,7 @@ static int raise_level(struct replica *replica, const struct raft_status *status
 		return 0;
 	struct raft_config raised = *config;
 	raised.level = replica_level_of_all(replica, config);
-	if (raised.level <= config->level)
+	if (raised.level <= config->level || !replica_poll_allows_level(replica, raised.level))
 		return 0;
 	raft_config_identify(&raised, replica->incarnation);
 	int r = replica_propose_config(replica, &raised, index, NULL);

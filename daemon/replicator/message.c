@@ -46,8 +46,7 @@ static void wire_from_message(struct replica *replica, const struct raft_message
 		ret->append.commit = message->append.commit;
 		ret->append.round = message->append.round;
 		ret->append.calm = message->append.calm;
-		if (replica->level >= RAFT_LEVEL_CLOCK)
-			ret->append.time_ms = replica_clock_now_ms(replica);
+		ret->append.time_ms = replica_clock_tell(replica, message->append.commit);
 		break;
 	case RAFT_MESSAGE_APPEND_REPLY:
 		ret->type = WIRE_APPEND_REPLY;

@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_REPLICA_PEERS_H
 #define RAFT_KV_REPLICA_PEERS_H
 
+#include "clock_poll.h"
 #include "replica_internal.h"
 
 /* The hash of the state after an entry. */
@@ -46,6 +47,7 @@ struct replica_peer {
 	uint64_t offered_us; /* snapshot_send.c: when a snapshot was last offered to it */
 	bool uses_announced_endpoint; /* connections.c: not the endpoint of the configuration */
 	uint64_t lost_clients;	      /* reach.c: clients that ask it for the leader and cannot reach the leader */
+	struct replica_reading reading;			    /* clock_poll.c */
 	struct replica_checkpoint checkpoint;		    /* divergence.c: its answer in the current round */
 	struct replica_sender senders[REPLICA_SENDERS_MAX]; /* duplicates.c */
 	uint64_t duplicate_told_us; /* duplicates.c: when two processes with its id were last reported */

@@ -5,6 +5,7 @@
 
 #include "apply.h"
 #include "clock.h"
+#include "clock_poll.h"
 #include "connections.h"
 #include "divergence.h"
 #include "duplicates.h"
@@ -81,14 +82,6 @@ static bool doubts_term(struct replica *replica, const struct wire_message *wire
 	       !replica_is_repeated(replica, &replica->frames->far_term, wire->from);
 }
 
-static void hear_time(struct replica *replica, const struct wire_message *wire)
-{
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	if (status.leader == wire->from && status.hard_state.term == wire->term)
-		replica_clock_hear(replica, wire->term, wire->append.round, wire->append.time_ms);
-}
-
 static int replica_take_message(struct replica *replica, const struct wire_message *wire)
 {
 	struct raft_message message;
@@ -112,7 +105,7 @@ static int replica_take_message(struct replica *replica, const struct wire_messa
 		return 0; /* as if lost, too. Heartbeats have no entries, so the leader stays in contact and sends these again */
 	int r = replica_step(replica, &event, writes ? message.append.entries : NULL, NULL);
 	if (r == RAFT_OK && wire->type == WIRE_APPEND && wire->append.time_ms != 0)
-		hear_time(replica, wire);
+		replica_clock_hear(replica, wire);
 	if (r == RAFT_E_FAR_TERM)
 		refuse_far_term(replica, wire);
 	if (r == RAFT_E_INVALID)
@@ -136,6 +129,11 @@ static bool is_impossible(const struct replica *replica, const struct wire_messa
 		return raft_is_far_term(replica->core, wire->term, true);
 	case WIRE_APPEND:
 		return wire->append.time_ms > REPLICA_TIME_MAX_MS;
+	case WIRE_CLOCK_QUESTION:
+		return wire->clock_question.majority_ms > REPLICA_TIME_MAX_MS;
+	case WIRE_CLOCK_ANSWER:
+		return wire->clock_answer.wall_ms > REPLICA_TIME_MAX_MS ||
+		       wire->clock_answer.time_ms > REPLICA_TIME_MAX_MS;
 	case WIRE_CHECKPOINT:
 		return wire->checkpoint.index > RAFT_INDEX_MAX;
 	case WIRE_NOT_A_MEMBER:
@@ -192,6 +190,12 @@ static int replica_take_frame(struct replica *replica, const struct transport_ev
 		return replica->failed;
 	case WIRE_SNAPSHOT_CHUNK:
 		return replica_on_snapshot_chunk(replica, &wire);
+	case WIRE_CLOCK_QUESTION:
+		replica_on_clock_question(replica, &wire);
+		return 0;
+	case WIRE_CLOCK_ANSWER:
+		replica_on_clock_answer(replica, &wire);
+		return 0;
 	}
 	return 0;
 }

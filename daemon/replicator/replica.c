@@ -5,6 +5,7 @@
 
 #include "apply.h"
 #include "clock.h"
+#include "clock_poll.h"
 #include "config_file.h"
 #include "connections.h"
 #include "damage.h"
@@ -55,6 +56,7 @@ struct replica_parts {
 	struct replica_membership membership;
 	struct replica_other_founding other_founding;
 	struct replica_peer peers[REPLICA_PEERS_MAX];
+	struct replica_poll poll;
 	struct replica_reach reach;
 	struct replica_requests requests;
 	struct replica_room room;
@@ -99,6 +101,7 @@ static struct replica *allocate(void)
 		.membership = &parts->membership,
 		.other_founding = &parts->other_founding,
 		.peers = parts->peers,
+		.poll = &parts->poll,
 		.reach = &parts->reach,
 		.requests = &parts->requests,
 		.room = &parts->room,
@@ -186,6 +189,7 @@ static int replica_tend(struct replica *replica)
 		r = replica_tend_installing(replica);
 	if (r == 0)
 		r = replica_tend_taking(replica);
+	replica_tend_poll(replica);
 	replica_tend_sending(replica);
 	replica_tend_divergence(replica);
 	replica_tend_distance(replica);
@@ -248,6 +252,7 @@ uint64_t replica_deadline_us(const struct replica *replica)
 	deadline = earlier(deadline, earlier(replica->membership->hello_us, replica->connections->disconnect_us));
 	deadline = earlier(deadline, earlier(replica->levels->look_us, replica_taking_deadline_us(replica)));
 	deadline = earlier(deadline, replica_receiving_deadline_us(replica));
+	deadline = earlier(deadline, replica_poll_deadline_us(replica));
 	if (replica->applying->retry_us > replica->now_us)
 		deadline = earlier(deadline, replica->applying->retry_us);
 	return deadline;

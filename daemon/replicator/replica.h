@@ -51,6 +51,8 @@ uint64_t replica_deadline_us(const struct replica *replica);
 
 int replica_propose(struct replica *replica, const struct replicator_command *commands, uint32_t n,
 		    uint64_t first_ticket, uint64_t now_us, uint64_t wall_ms) __attribute__((warn_unused_result));
+int replica_step_time(struct replica *replica, int64_t step_ms, const struct replicator_command *command,
+		      uint64_t ticket, uint64_t now_us, uint64_t wall_ms) __attribute__((warn_unused_result));
 /* The time that an entry would carry which is proposed now. */
 uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall_ms);
 int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us) __attribute__((warn_unused_result));

@@ -57,6 +57,7 @@ struct replica {
 	struct replica_membership *membership;
 	struct replica_other_founding *other_founding;
 	struct replica_peer *peers; /* REPLICA_PEERS_MAX */
+	struct replica_poll *poll;  /* clock_poll.h */
 	struct replica_reach *reach;
 	struct replica_requests *requests;
 	struct replica_room *room;

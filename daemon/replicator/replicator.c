@@ -428,6 +428,13 @@ int replicator_propose(struct replicator *replicator, const struct replicator_co
 			       clock_us(CLOCK_REALTIME) / 1000u);
 }
 
+int replicator_step_time(struct replicator *replicator, int64_t step_ms, const struct replicator_command *command,
+			 uint64_t ticket)
+{
+	return replica_step_time(replicator->replica, step_ms, command, ticket, clock_us(CLOCK_BOOTTIME),
+				 clock_us(CLOCK_REALTIME) / 1000u);
+}
+
 uint64_t replicator_time_ms(struct replicator *replicator)
 {
 	return replica_time_ms(replicator->replica, clock_us(CLOCK_BOOTTIME), clock_us(CLOCK_REALTIME) / 1000u);

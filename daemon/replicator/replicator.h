@@ -221,6 +221,12 @@ struct replicator_status {
 	bool former; /* the cluster was recovered without this member, which has the data from before and serves nobody */
 	unsigned level_held; /* this member holds the cluster at that feature level (feature_level_max); 0: it does not */
 	uint64_t identity; /* random number that tells the cluster from others with its name; 0 below feature level 5 */
+	uint64_t time_ms;	   /* the cluster's time, as of the last call; 0: this member does not know it */
+	uint64_t time_steps;	   /* how often this member has started or stepped it as leader */
+	bool time_provisional;	   /* it goes on from the log's time, because too few members have shown their clocks */
+	bool majority_heard;	   /* the leader has lately heard the wall clocks of a majority */
+	int64_t majority_ahead_ms; /* they are ahead of the cluster's time by so much; 0 if they were not heard */
+	int64_t clock_ahead_ms;	   /* the wall clock of this host is ahead of the cluster's time by so much */
 };
 
 /* Which timeouts raft.conf needs when a message and its answer take so long: a sentence. */
@@ -320,6 +326,12 @@ int replicator_propose(struct replicator *replicator, const struct replicator_co
 /* The cluster's time in milliseconds since 1970: what a command that is proposed now gets as its time. It agrees between members up to
  * a message's delay, whatever their wall clocks show. */
 uint64_t replicator_time_ms(struct replicator *replicator);
+
+/* Steps the cluster's time, forward or back, and proposes the first command with the new time: the machine can move its deadlines there. The
+ * library itself never sets the time back from feature level 3 on. To correct the time, step by majority_ahead_ms of the status. Results as
+ * replicator_propose; _E_LEVEL: the cluster is below feature level 5; -EINVAL also: the new time is not between 1970 and the year 10000. */
+int replicator_step_time(struct replicator *replicator, int64_t step_ms, const struct replicator_command *command,
+			 uint64_t ticket) __attribute__((warn_unused_result));
 
 /* Asks for a linearizable read: ends in readable or unreadable. Returns 0, _E_NOT_LEADER, _E_NOT_READY or -ENOMEM. */
 int replicator_read(struct replicator *replicator, uint64_t ticket) __attribute__((warn_unused_result));

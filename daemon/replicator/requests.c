@@ -50,12 +50,14 @@ void replica_requests_fini(struct replica *replica)
 
 /* At most WIRE_ENTRIES_MAX commands as one step of the core. */
 static int replica_propose_step(struct replica *replica, const struct raft_status *status,
-				const struct replicator_command *commands, uint32_t n, uint64_t first_ticket)
+				const struct replicator_command *commands, uint32_t n, uint64_t first_ticket,
+				uint64_t time_ms)
 {
 	uint64_t first_index = 0;
 	if (replica_yields_to_other_founding(replica))
 		return REPLICATOR_E_NOT_READY;
-	uint64_t time_ms = replica_clock_now_ms(replica);
+	if (replica_clock_is_waiting(replica))
+		return REPLICATOR_E_BUSY;
 	for (uint32_t k = 0; k < n; k++) {
 		if (commands[k].size > RAFT_ENTRY_SIZE_MAX)
 			return -EINVAL;
@@ -92,8 +94,8 @@ static int replica_propose_step(struct replica *replica, const struct raft_statu
 	return 0;
 }
 
-int replica_propose(struct replica *replica, const struct replicator_command *commands, uint32_t n,
-		    uint64_t first_ticket, uint64_t now_us, uint64_t wall_ms)
+static int propose_at(struct replica *replica, const struct replicator_command *commands, uint32_t n,
+		      uint64_t first_ticket, uint64_t time_ms)
 {
 	struct raft_status status;
 	raft_assert(n > 0 && first_ticket > 0);
@@ -111,9 +113,34 @@ int replica_propose(struct replica *replica, const struct replicator_command *co
 		return REPLICATOR_E_DISK_FULL;
 	if (replica->taking->log_size != REPLICA_LOG_FITS)
 		return REPLICATOR_E_BUSY;
-	replica->now_us = now_us;
-	replica->wall_ms = wall_ms;
-	return replica_propose_step(replica, &status, commands, n, first_ticket);
+	return replica_propose_step(replica, &status, commands, n, first_ticket, time_ms);
+}
+
+int replica_propose(struct replica *replica, const struct replicator_command *commands, uint32_t n,
+		    uint64_t first_ticket, uint64_t now_us, uint64_t wall_ms)
+{
+	return propose_at(replica, commands, n, first_ticket, replica_time_ms(replica, now_us, wall_ms));
+}
+
+int replica_step_time(struct replica *replica, int64_t step_ms, const struct replicator_command *command,
+		      uint64_t ticket, uint64_t now_us, uint64_t wall_ms)
+{
+	struct raft_status status;
+	uint64_t time_ms = replica_time_ms(replica, now_us, wall_ms) + (uint64_t)step_ms;
+	raft_get_own_status(replica->core, &status);
+	if (status.role == RAFT_LEADER && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		return REPLICATOR_E_LEVEL;
+	if (status.role == RAFT_LEADER && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
+		return -EINVAL;
+	/* First: the append that carries the entry must not carry the time from before the step. */
+	uint64_t tell_index = replica->clock->tell_index;
+	replica->clock->tell_index = status.last_index + 1;
+	int r = propose_at(replica, command, 1, ticket, time_ms);
+	if (r == 0)
+		replica_clock_step(replica, step_ms);
+	else
+		replica->clock->tell_index = tell_index;
+	return r;
 }
 
 uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall_ms)

@@ -2,6 +2,7 @@
 #include "replica_internal.h"
 
 #include "apply.h"
+#include "clock_poll.h"
 #include "distance.h"
 #include "duplicates.h"
 #include "followers.h"
@@ -51,6 +52,21 @@ static uint64_t left_us(const struct replica *replica, uint64_t until_us)
 static bool is_blank(const struct raft_status *core)
 {
 	return core->config_index == 0 && core->n_peers == 0 && !core->member;
+}
+
+static void describe_time(const struct replica *replica, struct replicator_status *status)
+{
+	uint64_t majority_ms = 0;
+
+	status->time_steps = replica->clock->n_steps;
+	if (replica_clock_is_waiting(replica))
+		return;
+	status->time_ms = replica_clock_now_ms(replica);
+	status->time_provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+	status->clock_ahead_ms = (int64_t)(replica->wall_ms - status->time_ms);
+	status->majority_heard = replica_poll_majority_ms(replica, &majority_ms);
+	if (status->majority_heard)
+		status->majority_ahead_ms = (int64_t)(majority_ms - status->time_ms);
 }
 
 void replica_get_status(const struct replica *replica, struct replicator_status *ret_status)
@@ -117,6 +133,7 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 	uint64_t committed_config_index;
 	const struct raft_config *committed = raft_config_at(replica->core, core.commit, &committed_config_index);
 	ret_status->identity = committed != NULL ? committed->identity : 0;
+	describe_time(replica, ret_status);
 	for (unsigned k = 0; k < core.n_peers; k++)
 		replica_peer_status(replica, &core.peers[k], &ret_status->peers[k]);
 }

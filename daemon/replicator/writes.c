@@ -25,7 +25,7 @@ static const struct raft_entry *update_entries(struct replica *replica, const st
 		own->data = update->write.config;
 		own->size = update->write.config_size;
 	}
-	own->time_ms = replica_clock_stamp(replica, own);
+	own->time_ms = replica_clock_stamp(replica, update->write.first_index, own);
 	return own;
 }
 

@@ -112,6 +112,7 @@ static const struct {
 	{"bad-request-frame", "614d283578b244919e5e417c21af45fe"},
 	{"feature-level", "1d93e9ee36d1445b8d86421061982c6d"},
 	{"raises-feature-level", "f846a5d963124d9b984a217216f5f83c"},
+	{"time-stepped", "5c1e7b0a94d3461fb82a6e3d07c9f215"},
 	{"too-old", "047174d81dcf444a96d5a2f4de447225"},
 	{"member-too-old", "31ecaf377bb6418cb3110c5dd4b09e59"},
 	{"lost-entries", "f9ba8b507c1f46ccac11be87f0bb0cf7"},

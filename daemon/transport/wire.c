@@ -42,6 +42,8 @@
 #define NOT_A_MEMBER_SIZE 8u
 #define CHECKPOINT_SIZE 24u
 #define ENDPOINT_SIZE 208u
+#define CLOCK_QUESTION_SIZE 24u
+#define CLOCK_ANSWER_SIZE 32u
 #define ENTRY_HEADER_SIZE 24u
 
 #define FLAG_0 1u
@@ -182,6 +184,10 @@ static int body_size(uint8_t type)
 		return CHECKPOINT_SIZE;
 	case WIRE_ENDPOINT:
 		return ENDPOINT_SIZE;
+	case WIRE_CLOCK_QUESTION:
+		return CLOCK_QUESTION_SIZE;
+	case WIRE_CLOCK_ANSWER:
+		return CLOCK_ANSWER_SIZE;
 	}
 	return -1;
 }
@@ -333,6 +339,17 @@ static uint8_t *encode_body(uint8_t *at, const struct wire_message *message)
 		memset(at, 0, ENDPOINT_SIZE);
 		memcpy(at, message->endpoint.peer, strnlen(message->endpoint.peer, WIRE_ENDPOINT_MAX));
 		return at + ENDPOINT_SIZE;
+	case WIRE_CLOCK_QUESTION:
+		put_u64(at, message->clock_question.number);
+		put_u64(at + 8, message->clock_question.majority_ms);
+		put_u64(at + 16, flags_word(message->clock_question.provisional, false));
+		return at + CLOCK_QUESTION_SIZE;
+	case WIRE_CLOCK_ANSWER:
+		put_u64(at, message->clock_answer.number);
+		put_u64(at + 8, message->clock_answer.wall_ms);
+		put_u64(at + 16, message->clock_answer.time_ms);
+		put_u64(at + 24, message->clock_answer.log_ms);
+		return at + CLOCK_ANSWER_SIZE;
 	}
 	raft_assert(body_size(message->type) >= 0);
 	return at;
@@ -589,6 +606,27 @@ static int decode_endpoint(const uint8_t *body, struct wire_message *message)
 	return WIRE_OK;
 }
 
+static int decode_clock_question(const uint8_t *body, struct wire_message *message)
+{
+	uint64_t flags = get_u64(body + 16);
+
+	if (!flags_valid(flags, FLAG_0))
+		return WIRE_E_FORMAT;
+	message->clock_question.number = get_u64(body);
+	message->clock_question.majority_ms = get_u64(body + 8);
+	message->clock_question.provisional = flags != 0;
+	return WIRE_OK;
+}
+
+static int decode_clock_answer(const uint8_t *body, struct wire_message *message)
+{
+	message->clock_answer.number = get_u64(body);
+	message->clock_answer.wall_ms = get_u64(body + 8);
+	message->clock_answer.time_ms = get_u64(body + 16);
+	message->clock_answer.log_ms = get_u64(body + 24);
+	return WIRE_OK;
+}
+
 /* Is this a whole, undamaged frame of a version that this file knows? Nothing before this is believed. */
 static int check_frame(const uint8_t *frame, size_t len)
 {
@@ -641,6 +679,10 @@ static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entr
 		return decode_checkpoint(body, message);
 	case WIRE_ENDPOINT:
 		return decode_endpoint(body, message);
+	case WIRE_CLOCK_QUESTION:
+		return decode_clock_question(body, message);
+	case WIRE_CLOCK_ANSWER:
+		return decode_clock_answer(body, message);
 	}
 	return WIRE_E_FORMAT;
 }

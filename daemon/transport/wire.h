@@ -33,8 +33,10 @@ enum wire_type {
 	WIRE_SNAPSHOT_REQUEST = 8, /* receiver: send me this piece of it */
 	WIRE_SNAPSHOT_CHUNK = 9,   /* that piece */
 	WIRE_NOT_A_MEMBER = 10,	   /* to a stranger: you are not in the committed configuration */
-	WIRE_CHECKPOINT = 11, /* leader: what is your state as of this entry? member: this. leader: that is wrong */
-	WIRE_ENDPOINT = 12,   /* leader or candidate, to a member that is silent: here I can be answered */
+	WIRE_CHECKPOINT = 11,	  /* leader: what is your state as of this entry? member: this. leader: that is wrong */
+	WIRE_ENDPOINT = 12,	  /* leader or candidate, to a member that is silent: here I can be answered */
+	WIRE_CLOCK_QUESTION = 13, /* leader or founder: what does your wall clock show? */
+	WIRE_CLOCK_ANSWER = 14,
 };
 
 struct wire_message {
@@ -102,6 +104,17 @@ struct wire_message {
 		struct {
 			char peer[WIRE_ENDPOINT_MAX + 1]; /* no control characters, at least one, then zeros */
 		} endpoint;
+		struct {
+			uint64_t number;      /* the answer repeats it */
+			uint64_t majority_ms; /* the majority's time; 0: the sender has heard too few clocks */
+			bool provisional;     /* the cluster's time waits for a majority's clocks */
+		} clock_question;
+		struct {
+			uint64_t number;
+			uint64_t wall_ms;
+			uint64_t time_ms; /* the cluster's; 0: the sender does not know it */
+			uint64_t log_ms;  /* of the sender's last entry */
+		} clock_answer;
 	};
 };
 

@@ -42,6 +42,7 @@
  */
 struct sim_entry {
 	uint64_t index, term, time_ms;
+	int64_t stepped_ahead_ms; /* the last step in this log, or an older level, may have put the time so far ahead */
 	uint64_t hash;	   /* of type and data */
 	uint64_t bytes;	   /* of this log up to here, as the core counts them */
 	uint64_t commands; /* in this log up to here */
@@ -173,6 +174,8 @@ struct sim_pace {
 	uint64_t us; /* … and when that was noted, in the world's time */
 };
 
+#define SIM_STEPS_KEPT 16u
+
 struct sim_term {
 	unsigned leader;      /* number + 1; 0: nobody led */
 	uint32_t first_entry; /* its no-op, when known */
@@ -199,6 +202,9 @@ struct sim_checks {
 	struct sim_pace pace;	 /* of the newest entry … */
 	struct sim_pace earlier; /* … and what counts until an entry of its term is committed */
 	bool clocks_leapt;	 /* the clock of a member has leapt in this run */
+	uint64_t leapt_ms;	 /* all leaps together */
+	bool has_bootstrapped;	 /* a member has founded the cluster without waiting for the others */
+	uint64_t stepped_ms[SIM_STEPS_KEPT]; /* the times of the newest entries that step the time */
 	struct sim_former *former;
 	size_t n_former;
 	uint64_t former_capacity;
@@ -372,8 +378,10 @@ void sim_check_store(struct sim *sim, unsigned number);
 void sim_check_disk(struct sim *sim, unsigned number); /* after the calm */
 
 /* The time in entries: check_clock.c. config: number of the one in force with the entry. */
-void sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous,
-		    const struct raft_entry *entry, uint32_t config);
+/* Returns stepped_ahead_ms of the entry. */
+int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous,
+		       const struct raft_entry *entry, uint32_t config);
+void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader);
 void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_message *append); /* it has the time */
 void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before,
 			 const struct raft_status *after);

@@ -1,7 +1,7 @@
 /*
- * The time in entries (daemon/replicator/clock.c). It never goes back along the log, except in the entry that raises the cluster to
- * RAFT_LEVEL_CLOCK: that entry has the wall clock of its leader. After it, wall clocks may jump and change nothing, with one exception: a
- * leader that has heard of no time since its start may begin with its wall clock.
+ * The time in entries (daemon/replicator/clock.c). It never goes back along the log, except in an entry that steps it, and in the one that
+ * raises the cluster to RAFT_LEVEL_CLOCK. A leader that knows the time counts on from it, whatever the wall clocks show. From
+ * RAFT_LEVEL_MAJORITY_TIME on no entry is dated later than the clocks of a majority have ever been, so no key goes before that.
  */
 #include "check.h"
 
@@ -62,7 +62,8 @@ static void check_pace(struct sim *sim, const char *where, const struct sim_entr
 	bool shared = level_of(checks, previous->config) >= RAFT_LEVEL_CLOCK;
 	bool paused = leader != 0 && sim->members[leader - 1].stopped_us != 0;
 	bool knows = shared && leader != 0 && sim->members[leader - 1].time.is_known && !paused;
-	if (knows && !checks->clocks_leapt && entry->time_ms + AWAY_MS < least_ms(sim, &from))
+	if (knows && !checks->clocks_leapt && sim->counts.time_steps == 0 &&
+	    entry->time_ms + AWAY_MS < least_ms(sim, &from))
 		sim_fail(sim,
 			 "%s: time stands still: entry %" PRIu64 " of member %u is %" PRId64
 			 " ms after an earlier one, and %" PRIu64 " have passed",
@@ -90,22 +91,98 @@ static void check_jump(struct sim *sim, const char *where, const struct sim_entr
 			 where, previous->index + 1, leader, entry->time_ms - time->ms, passed_ms);
 }
 
-void sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous,
-		    const struct raft_entry *entry, uint32_t config)
+/* How far the clocks of so many members have been ahead of the true time, each at some moment. */
+static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
+{
+	int64_t found_ms = 0;
+	for (unsigned k = 0; k < sim_members(sim); k++) {
+		int64_t ahead_ms = sim->members[k].clock.most_ahead_ms;
+		unsigned n_reached = 0;
+		for (unsigned j = 0; j < sim_members(sim); j++)
+			n_reached += sim->members[j].clock.most_ahead_ms >= ahead_ms;
+		if (n_reached >= n && ahead_ms > found_ms)
+			found_ms = ahead_ms;
+	}
+	return found_ms;
+}
+
+/* Every configuration file has the founders, so a majority is at least one of them. The clocks of the timeouts drift and leap. */
+static void check_majority(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
+{
+	int64_t allowed_ms = most_ahead_ms(sim, (unsigned)sim->plan.members / 2 + 1);
+	if (previous->stepped_ahead_ms > allowed_ms)
+		allowed_ms = previous->stepped_ahead_ms;
+	if (ahead_ms > allowed_ms + (int64_t)(READ_MS + sim->now_us / 1000 / 2 + sim->checks->leapt_ms))
+		sim_fail(sim,
+			 "%s: keys go early: entry %" PRIu64 " is %" PRId64
+			 " ms ahead of the true time, and a majority's clocks and steps allow %" PRId64,
+			 where, previous->index + 1, ahead_ms, allowed_ms);
+}
+
+static bool is_step(const struct sim_checks *checks, const struct sim_entry *previous, const struct raft_entry *entry)
+{
+	for (unsigned k = 0; k < SIM_STEPS_KEPT; k++)
+		if (checks->stepped_ms[k] == entry->time_ms && entry->time_ms != previous->time_ms)
+			return entry->type == RAFT_ENTRY_COMMAND;
+	return false;
+}
+
+/* The leader asks the others for the time, or has done so since its last entry. */
+static bool has_asked(struct sim *sim, unsigned leader)
+{
+	struct sim_member *member = &sim->members[leader - 1];
+	struct replicator_status status;
+	if (member->replica == NULL)
+		return true;
+	replica_get_status(member->replica, &status);
+	bool has_started = status.time_steps != member->time.n_steps;
+	member->time.n_steps = status.time_steps;
+	return status.level_max >= RAFT_LEVEL_MAJORITY_TIME && status.level_held == 0 &&
+	       (has_started || status.time_ms == 0);
+}
+
+int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous,
+		       const struct raft_entry *entry, uint32_t config)
 {
 	struct sim_checks *checks = sim->checks;
-	bool shared = level_of(checks, previous->config) >= RAFT_LEVEL_CLOCK;
-	bool sets = !shared && level_of(checks, config) >= RAFT_LEVEL_CLOCK;
-	unsigned leader = leader_of(checks, entry->term);
-	if (sets && leader != 0 && distance(entry->time_ms, sim_clock_wall_ms(sim, leader - 1)) > READ_MS)
+	unsigned level = level_of(checks, previous->config), leader = leader_of(checks, entry->term);
+	bool sets = level < RAFT_LEVEL_CLOCK && level_of(checks, config) >= RAFT_LEVEL_CLOCK;
+	bool sets_by_majority = sets && level_of(checks, config) >= RAFT_LEVEL_MAJORITY_TIME;
+	bool steps = is_step(checks, previous, entry);
+	int64_t ahead_ms = (int64_t)(entry->time_ms - sim_clock_true_ms(sim));
+
+	if (sets && !sets_by_majority && leader != 0 &&
+	    distance(entry->time_ms, sim_clock_wall_ms(sim, leader - 1)) > READ_MS)
 		sim_fail(sim, "%s: entry %" PRIu64 " sets the clock to %" PRIu64 ", and its leader's shows %" PRIu64,
 			 where, previous->index + 1, entry->time_ms, sim_clock_wall_ms(sim, leader - 1));
-	if (!sets && entry->time_ms < previous->time_ms)
+	if (!sets && !steps && entry->time_ms < previous->time_ms)
 		sim_fail(sim, "%s: time goes back along the log: entry %" PRIu64 " at %" PRIu64 " after %" PRIu64,
 			 where, previous->index + 1, entry->time_ms, previous->time_ms);
-	if (shared && leader != 0)
+	if (leader != 0 && (has_asked(sim, leader) || steps))
+		sim->members[leader - 1].time.is_known = false;
+	if (level >= RAFT_LEVEL_CLOCK && leader != 0)
 		check_jump(sim, where, previous, entry, leader);
 	check_pace(sim, where, previous, entry);
+	if (steps)
+		return ahead_ms;
+	if (sets_by_majority && !checks->has_bootstrapped) {
+		check_majority(sim, where, &(struct sim_entry){.index = previous->index}, ahead_ms);
+		return 0;
+	}
+	if (level < RAFT_LEVEL_MAJORITY_TIME)
+		return most_ahead_ms(sim, 1);
+	check_majority(sim, where, previous, ahead_ms);
+	return previous->stepped_ahead_ms;
+}
+
+/* All wall clocks have been right for a while. A time that is still wrong must be known to be, so that an operator can correct it. */
+void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader)
+{
+	uint64_t majority_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
+	if (!leader->majority_heard || distance(majority_ms, sim_clock_true_ms(sim)) > AWAY_MS)
+		sim_fail(sim,
+			 "liveness: leader %" PRIu64 " takes the majority's time to be %" PRIu64 ", and it is %" PRIu64,
+			 leader->id, leader->majority_heard ? majority_ms : 0, sim_clock_true_ms(sim));
 }
 
 void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_message *append)

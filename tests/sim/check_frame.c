@@ -209,6 +209,8 @@ static bool promises_term(const struct wire_message *message)
 	case WIRE_NOT_A_MEMBER:
 	case WIRE_CHECKPOINT:
 	case WIRE_ENDPOINT:
+	case WIRE_CLOCK_QUESTION:
+	case WIRE_CLOCK_ANSWER:
 		return false;
 	}
 	return true;
@@ -284,6 +286,8 @@ void sim_check_frame(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 		break;
 	case WIRE_SNAPSHOT_REQUEST:
 	case WIRE_CHECKPOINT:
+	case WIRE_CLOCK_QUESTION:
+	case WIRE_CLOCK_ANSWER:
 		break;
 	}
 }

@@ -253,6 +253,8 @@ void sim_leases_sent(struct sim *sim, unsigned from, unsigned to, const struct w
 	case WIRE_SNAPSHOT_CHUNK:
 	case WIRE_CHECKPOINT:
 	case WIRE_ENDPOINT:
+	case WIRE_CLOCK_QUESTION:
+	case WIRE_CLOCK_ANSWER:
 		return;
 	}
 }

@@ -269,6 +269,22 @@ static uint64_t expiry_due(const struct sim_member *member)
 	return expiry_due_ms(&member->expiry, &status, member->store);
 }
 
+/* As in raftd. True: the member has had another turn. */
+static bool step_time(struct sim *sim, unsigned number)
+{
+	struct sim_member *member = &sim->members[number];
+	struct replicator_status status;
+	struct raft_status core;
+	raft_get_own_status(replica_core(member->replica), &core);
+	if (core.role != RAFT_LEADER || core.level < RAFT_LEVEL_MAJORITY_TIME)
+		return false;
+	replica_get_status(member->replica, &status);
+	int64_t step_ms = expiry_step_ms(&member->expiry, &status, member->store);
+	if (step_ms != 0)
+		(void)sim_member_step_time(sim, number, step_ms, true); /* a refusal is tried again */
+	return step_ms != 0;
+}
+
 /* As in raftd's loop: what is due is proposed after a turn, and calls for the next one. */
 static void propose_expiry(struct sim *sim, unsigned number)
 {
@@ -285,7 +301,7 @@ static void propose_expiry(struct sim *sim, unsigned number)
 		wake_at(sim, number, now_us + wait_ms * 1000);
 		return;
 	}
-	expiry_encode(bytes);
+	expiry_encode(0, bytes);
 	int r = replica_propose(member->replica, &command, 1, sim_ticket_expiry(), now_us, wall_ms);
 	expiry_proposed(&member->expiry, r, time_ms);
 	if (r == 0)
@@ -311,7 +327,7 @@ static bool take_turn(struct sim *sim, unsigned number)
 	if (r == 0 && member->up && member->life == life)
 		sim_watchers_turn(sim, number);
 	member->stopped_us = 0; /* what follows reads the clock again */
-	if (r == 0 && member->up && member->life == life)
+	if (r == 0 && member->up && member->life == life && !step_time(sim, number))
 		propose_expiry(sim, number);
 	return true;
 }
@@ -463,6 +479,7 @@ void sim_member_crash(struct sim *sim, unsigned number, enum sim_crash how)
 	release(member);
 	member->older_level = 0; /* it was for this life */
 	sim_snapshots_release(sim, number);
+	sim_clock_wake(sim, number);
 	if (how == SIM_POWER_CUT)
 		sim_clock_reset(sim, number);
 	sim->counts.crashes++;

@@ -13,6 +13,7 @@
 
 #define MILLISECOND 1000u
 #define SECOND 1000000u
+#define DAY_MS UINT64_C(86400000)
 #define DRIFT_WITHIN_PPM 200000 /* the bound that is configured; beyond it, in a share of the faults: */
 #define DRIFT_BEYOND_PPM 500000
 #define DRIFT_CALM_PPM 10000
@@ -22,6 +23,7 @@
 /* What an event means: its `len`. Its `number` is what it is about. */
 enum later {
 	LATER_RESTART, /* the member starts again */
+	LATER_KILL,    /* the member dies */
 	LATER_REMOVE,  /* the member is to be removed from the cluster */
 	LATER_RESUME,  /* the member's pause ends */
 	LATER_CUT,     /* the links in number are cut … */
@@ -316,12 +318,76 @@ int sim_fault_drift(struct sim *sim, const struct sim_fault *fault)
 	return 1;
 }
 
+/* In most runs only one or two members ever have a wrong date. */
+static unsigned wrong_clock(const struct sim *sim, const struct sim_fault *fault)
+{
+	uint64_t n = sim->plan.wrong_clocks;
+	return n == 0 ? sim_fault_which(sim, fault) : (unsigned)((sim->plan.seed + fault->a % n) % sim->plan.members);
+}
+
+static int64_t either_way(const struct sim_fault *fault, uint64_t size_ms)
+{
+	return fault->b % 2 == 0 ? (int64_t)size_ms : -(int64_t)size_ms;
+}
+
 /* To seconds or hours before or behind the true time. */
 int sim_fault_wall_jump(struct sim *sim, const struct sim_fault *fault)
 {
-	int64_t offset_ms = (int64_t)sim_fault_span(fault->c, 100, 24u * 3600u * 1000u);
-	struct sim_member *member = &sim->members[sim_fault_which(sim, fault)];
-	member->clock.wall_offset_ms = fault->b % 2 == 0 ? offset_ms : -offset_ms;
+	sim_clock_set_wall(sim, wrong_clock(sim, fault), either_way(fault, sim_fault_span(fault->c, 100, DAY_MS)));
+	return 1;
+}
+
+int sim_fault_wall_decades(struct sim *sim, const struct sim_fault *fault)
+{
+	sim_clock_set_wall(sim, wrong_clock(sim, fault),
+			   either_way(fault, sim_fault_span(fault->c, DAY_MS, 30000 * DAY_MS)));
+	return 1;
+}
+
+/* All hosts have one time server, or were suspended together and are set now. */
+int sim_fault_wall_of_all(struct sim *sim, const struct sim_fault *fault)
+{
+	int64_t offset_ms = fault->a % 3 == 0 ? 0 : either_way(fault, sim_fault_span(fault->c, 100, DAY_MS));
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		sim_clock_set_wall(sim, k, offset_ms);
+	return 1;
+}
+
+/* After a power cut the date is 1970. */
+int sim_fault_dead_battery(struct sim *sim, const struct sim_fault *fault)
+{
+	unsigned member = wrong_clock(sim, fault);
+	if (sim_fault_crash(sim, member, SIM_POWER_CUT, sim_fault_down_time(fault->c)) == 0)
+		return 0;
+	sim_clock_set_wall(sim, member, INT64_MIN);
+	return 1;
+}
+
+/* A hypervisor stops the machine together with its clocks. Reads by lease do not bear that. */
+int sim_fault_suspend(struct sim *sim, const struct sim_fault *fault)
+{
+	unsigned member = sim_fault_which(sim, fault);
+	uint64_t span_us = sim_fault_span(fault->c, 10 * MILLISECOND, 30 * SECOND);
+	if (sim->plan.lease_drift_ppm > 0 || sim_fault_stop(sim, member, false, span_us) == 0)
+		return 0;
+	sim_clock_suspend(sim, member, span_us);
+	return 1;
+}
+
+/* By hours, whatever the clocks show. Often the leader is gone a moment later, and the entry with it. */
+int sim_fault_step_time(struct sim *sim, const struct sim_fault *fault)
+{
+	unsigned leader = sim_fault_leader(sim);
+	struct replicator_status status;
+	int64_t step_ms = either_way(fault, sim_fault_span(fault->c, DAY_MS / 24, DAY_MS));
+	if (leader == sim_members(sim) || !sim_member_listens(sim, leader))
+		return 0;
+	replica_get_status(sim->members[leader].replica, &status);
+	if (status.time_ms <= DAY_MS ||
+	    sim_member_step_time(sim, leader, step_ms, step_ms < 0 || fault->a % 2 == 0) != 0)
+		return 0;
+	if (fault->a % 3 != 0)
+		later(sim, sim_fault_span(fault->a, 1, 40 * MILLISECOND), LATER_KILL, leader, 0);
 	return 1;
 }
 
@@ -399,6 +465,7 @@ static void resume(struct sim *sim, unsigned member)
 {
 	if (!sim->members[member].paused)
 		return;
+	sim_clock_wake(sim, member);
 	sim_member_resume(sim, member);
 }
 
@@ -406,6 +473,10 @@ void sim_fault_event(struct sim *sim, const struct sim_event *event)
 {
 	struct sim_member *member = &sim->members[event->member];
 	switch ((enum later)event->len) {
+	case LATER_KILL:
+		if (member->up && member->life == event->life && !sim->calm)
+			(void)sim_fault_crash(sim, event->member, SIM_KILL, SECOND);
+		return;
 	case LATER_RESTART:
 		if (!member->up && !member->lost && member->life == event->life)
 			sim_member_start(sim, event->member);
@@ -477,6 +548,7 @@ static void calm_member(struct sim *sim, unsigned number)
 	member->disk_faults = (struct sim_disk_faults){0};
 	member->doom = (struct sim_doom){0};
 	member->slow_until_us = 0;
+	sim_clock_set_wall(sim, number, 0);
 	member->no_connections_until_us = 0;
 	sim_platter_calm(member->disk_files);
 	/* Somebody made it a member before it started for the first time, and was about to start it: no later than now. */

@@ -102,7 +102,8 @@ struct sim_clock {
 	uint64_t base_us;	/* of the world … */
 	uint64_t local_base_us; /* … when the member's clock showed this */
 	int64_t drift_ppm;
-	int64_t wall_offset_ms;
+	int64_t wall_offset_ms; /* ahead of the true time */
+	int64_t most_ahead_ms;	/* the largest such offset so far, at least 0 */
 };
 
 /* A member dies at one of its own disk or network operations. */

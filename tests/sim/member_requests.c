@@ -1,4 +1,5 @@
 /* Requests of clients and operators to a member. */
+#include "check.h"
 #include "cluster_internal.h"
 #include "machine.h"
 
@@ -27,9 +28,36 @@ int sim_member_change(struct sim *sim, unsigned number, const struct replicator_
 
 int sim_member_bootstrap(struct sim *sim, unsigned number)
 {
+	bool had_bootstrapped = sim->checks->has_bootstrapped;
+	sim->checks->has_bootstrapped = true; /* the entry is looked at during the call */
 	int r = replica_bootstrap(sim->members[number].replica, sim_clock_us(sim, number),
 				  sim_clock_wall_ms(sim, number));
+	sim->checks->has_bootstrapped = had_bootstrapped || r == 0;
 	sim_note(sim, "%u is told to found the cluster: %s", number + 1, replicator_result_name(r));
+	sim_member_go_on(sim, number, r);
+	return r;
+}
+
+/* With the ticket of the leader's own commands: no client waits for it. */
+int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool moves_deadlines)
+{
+	struct sim_member *member = &sim->members[number];
+	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	const struct replicator_command command = {bytes, sizeof bytes};
+	uint64_t now_us = sim_clock_us(sim, number), wall_ms = sim_clock_wall_ms(sim, number);
+	uint64_t time_ms = replica_time_ms(member->replica, now_us, wall_ms);
+	uint64_t *stepped_ms = &sim->checks->stepped_ms[sim->counts.time_steps++ % SIM_STEPS_KEPT];
+	*stepped_ms = time_ms + (uint64_t)step_ms; /* the entry is looked at during the call */
+	expiry_encode(moves_deadlines ? step_ms : 0, bytes);
+	int r = replica_step_time(member->replica, step_ms, &command, sim_ticket_expiry(), now_us, wall_ms);
+	sim_note(sim, "%u steps the time by %lld ms: %s", number + 1, (long long)step_ms, replicator_result_name(r));
+	expiry_proposed(&member->expiry, r, time_ms);
+	if (r == 0) {
+		sim_check_write_taken(sim, number);
+	} else {
+		*stepped_ms = 0;
+		sim->counts.time_steps--;
+	}
 	sim_member_go_on(sim, number, r);
 	return r;
 }

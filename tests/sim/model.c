@@ -312,6 +312,10 @@ static void model_operate(struct model *model, uint64_t index, uint64_t time_ms,
 		model_expire(model, time_ms);
 		effect->reply = (struct kv_reply){.status = KV_OK};
 		return;
+	case KV_MOVE_DEADLINES:
+		model_move_deadlines(model, (int64_t)command->expected);
+		effect->reply = (struct kv_reply){.status = KV_OK};
+		return;
 	case KV_LEASE:
 		model_lease(model, index, command, effect);
 		return;

@@ -50,6 +50,7 @@ void model_set_deadline(struct model *model, struct model_key *key, uint64_t dea
 void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command,
 		    struct model_effect *effect);
 void model_expire(struct model *model, uint64_t time_ms);
+void model_move_deadlines(struct model *model, int64_t step_ms);
 void model_pass(struct model *model, uint64_t time_ms); /* an entry is applied */
 void model_lease(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect);
 

@@ -466,6 +466,21 @@ void model_lease(struct model *model, uint64_t index, const struct kv_command *c
 	effect->reply = (struct kv_reply){.status = KV_OK, .revision = lease->id};
 }
 
+void model_move_deadlines(struct model *model, int64_t step_ms)
+{
+	for (size_t k = 0; k < model->n_keys; k++) {
+		struct model_key *key = &model->keys[k];
+		if (key->revision == 0 || key->deadline == 0)
+			continue;
+		if (step_ms < 0 && key->deadline <= (uint64_t)-step_ms)
+			key->deadline = 1;
+		else if (step_ms > 0 && key->deadline + (uint64_t)step_ms > KV_TIME_MAX)
+			key->deadline = KV_TIME_MAX;
+		else
+			key->deadline += (uint64_t)step_ms;
+	}
+}
+
 void model_expire(struct model *model, uint64_t time_ms)
 {
 	struct due *due = calloc(model->n_keys + 1, sizeof *due);

@@ -67,6 +67,7 @@
 	X(lease_drift_ppm, 0, 10000, 250000, 350000)                                                                   \
 	X(lease_mixed, 0, 1, 1, 300000)                                                                                \
 	X(clocks_beyond, 0, 1, 1, 0)                                                                                   \
+	X(wrong_clocks, 0, 1, 2, 600000)                                                                               \
 	X(trial_background, 0, 1, 2, 500000)                                                                           \
 	X(old_files, 0, 1, 1, 300000)                                                                                  \
 	X(store_bytes, 0, 2500, 20000, 300000)                                                                         \
@@ -89,6 +90,11 @@
 	X(drift, 2000000, 20000000, 500000)                                                                            \
 	X(wall_jump, 1000000, 20000000, 500000)                                                                        \
 	X(leap, 1000000, 20000000, 300000)                                                                             \
+	X(wall_decades, 2000000, 20000000, 300000)                                                                     \
+	X(wall_of_all, 5000000, 40000000, 150000)                                                                      \
+	X(dead_battery, 1000000, 10000000, 300000)                                                                     \
+	X(suspend, 2000000, 20000000, 300000)                                                                          \
+	X(step_time, 500000, 8000000, 400000)                                                                          \
 	X(partition, 300000, 3300000, 600000)                                                                          \
 	X(links, 500000, 5000000, 400000)                                                                              \
 	X(bridge, 1000000, 8000000, 300000)                                                                            \
@@ -198,6 +204,7 @@ struct sim_fault {
 	X(guarded_writes)                                                                                              \
 	X(growth_refused)                                                                                              \
 	X(transactions)	     /* of clients, answered */                                                                \
+	X(time_steps)	     /* entries that step the cluster's time */                                                \
 	X(expired)	     /* commands that remove keys that are due */                                              \
 	X(changes_told)	     /* to watchers */                                                                         \
 	X(histories_short)   /* watchers that asked a member for what it cannot tell */                                \

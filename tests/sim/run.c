@@ -1,4 +1,6 @@
 /* One run: the world begins, events and faults happen in the order of their times, a calm follows, the world ends. */
+#include "check.h"
+#include "fault_steps.h"
 #include "history.h"
 #include "hosts.h"
 #include "rogue.h"
@@ -7,6 +9,7 @@
 #include "watchers.h"
 
 #include "daemon/base/assert.h"
+#include "kv/admin.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,6 +17,8 @@
 
 /* Each write that is repeated is an entry more: where the window is small and the way long, hasty clients keep a cluster busy for
  * a while after they have asked for the last time. */
+#define TIME_US 11000000u /* the leader has asked for the clocks again, and older answers count no more */
+#define TIME_TRIES 5u
 #define DEADLINES_US 1000000u
 #define DEADLINES_MORE 900u /* each request to extend a deadline adds some seconds */
 #define CALM_MORE 3u
@@ -187,7 +192,41 @@ static uint64_t next_deadline(const struct sim *sim)
 		if (kv_store_lease_due(store) < next)
 			next = kv_store_lease_due(store);
 	}
-	return next < SIM_DEADLINE_NEVER ? next : UINT64_MAX;
+	return next < SIM_DEADLINE_NEVER / 2 ? next : UINT64_MAX;
+}
+
+/* So many members run that the leader hears a majority, however many its configuration file has. */
+static bool is_majority_of_any_file(const struct sim *sim)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		n += sim->members[k].up && sim_member_belongs(sim, k);
+	return n > sim_members(sim) / 2;
+}
+
+/* As an operator would, if the cluster's time has stayed wrong. */
+static void run_time(struct sim *sim, size_t *fault)
+{
+	struct replicator_status status;
+	for (unsigned tries = 0; tries < TIME_TRIES; tries++) {
+		unsigned leader = sim_fault_leader(sim);
+		if (leader == sim_members(sim))
+			return; /* other checks say so */
+		replica_get_status(sim->members[leader].replica, &status);
+		if (status.level < RAFT_LEVEL_MAJORITY_TIME ||
+		    (!status.majority_heard && !is_majority_of_any_file(sim)))
+			return;
+		if (status.majority_heard &&
+		    llabs((int64_t)(status.time_ms - sim_clock_true_ms(sim))) <= KV_TIME_ALARM_MS)
+			return;
+		if (tries > 0)
+			sim_check_time_calm(sim, &status);
+		if (tries > 0 && sim_member_listens(sim, leader))
+			(void)sim_member_step_time(sim, leader, status.majority_ahead_ms,
+						   true); /* or at the next try */
+		run_until(sim, sim->now_us + TIME_US, fault);
+	}
+	sim_fail(sim, "liveness: the cluster's time stays at %llu", (unsigned long long)status.time_ms);
 }
 
 /* Nobody writes any more. All keys whose deadline passes must go, and all leases with theirs: the leader sees to it, and writes nothing after that. */
@@ -302,6 +341,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	run_until(sim, calm_us, &fault);
 	for (unsigned more = 0; more < CALM_MORE && sim_clients_wait(sim); more++)
 		run_until(sim, calm_us += calm_span_us(plan), &fault);
+	run_time(sim, &fault);
 	run_deadlines(sim, &fault);
 	if (calm_us < sim->now_us)
 		calm_us = sim->now_us;

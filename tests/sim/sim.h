@@ -123,6 +123,7 @@ struct sim_time {
 	uint64_t from;				   /* who has told it last; 0: nobody */
 	uint64_t heard_from, heard_term, heard_ms; /* the newest word of a leader … */
 	bool is_news;				   /* … which came in this turn */
+	uint64_t n_steps;			   /* as in its status, when it last made an entry */
 };
 
 struct sim_member {
@@ -327,6 +328,10 @@ bool sim_network_connects(const struct sim *sim, unsigned number, unsigned other
 /* Clocks: clock.c */
 uint64_t sim_clock_us(const struct sim *sim, unsigned member);	    /* monotonic */
 uint64_t sim_clock_wall_ms(const struct sim *sim, unsigned member); /* may be set back */
+uint64_t sim_clock_true_ms(const struct sim *sim);
+void sim_clock_set_wall(struct sim *sim, unsigned member, int64_t offset_ms);
+void sim_clock_suspend(struct sim *sim, unsigned member, uint64_t span_us); /* both clocks stand still */
+void sim_clock_wake(struct sim *sim, unsigned member);
 uint64_t sim_clock_until(const struct sim *sim, unsigned member, uint64_t local_us);
 void sim_clock_set(struct sim *sim, unsigned member, int64_t drift_ppm, uint64_t leap_us);
 void sim_clock_reset(struct sim *sim, unsigned member);
@@ -349,6 +354,7 @@ void sim_member_crash(struct sim *sim, unsigned member, enum sim_crash how);
 void sim_member_turn(struct sim *sim, unsigned member); /* replica_process, then invariants */
 void sim_member_transfer(struct sim *sim, unsigned member, uint64_t target);
 int sim_member_change(struct sim *sim, unsigned member, const struct replicator_change *change);
+int sim_member_step_time(struct sim *sim, unsigned member, int64_t step_ms, bool moves_deadlines);
 int sim_member_bootstrap(struct sim *sim, unsigned member);
 void sim_member_snapshot(struct sim *sim, unsigned member);
 void sim_member_pause(struct sim *sim, unsigned member, bool within_turn);

@@ -71,6 +71,14 @@ static void describe_frame(const struct sim_event *event, char *text, size_t siz
 	case WIRE_NOT_A_MEMBER:
 		(void)snprintf(text, size, "not a member since entry %" PRIu64, m.not_a_member.config_index);
 		return;
+	case WIRE_CLOCK_QUESTION:
+		(void)snprintf(text, size, "clock question, majority %" PRIu64 "%s", m.clock_question.majority_ms,
+			       m.clock_question.provisional ? ", provisional" : "");
+		return;
+	case WIRE_CLOCK_ANSWER:
+		(void)snprintf(text, size, "clock answer, wall %" PRIu64 ", time %" PRIu64, m.clock_answer.wall_ms,
+			       m.clock_answer.time_ms);
+		return;
 	case WIRE_ENDPOINT:
 		(void)snprintf(text, size, "endpoint %s", m.endpoint.peer);
 		return;

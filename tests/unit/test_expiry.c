@@ -104,15 +104,36 @@ static void the_command_is_the_one_of_the_store(void **state)
 	struct kv_command command;
 
 	(void)state;
-	expiry_encode(bytes);
+	expiry_encode(0, bytes);
 	assert_int_equal(kv_command_decode(bytes, sizeof(bytes), &command), KV_DECODE_OK);
 	assert_int_equal(command.operation, KV_EXPIRE);
+}
+
+static void the_leader_steps_only_forward_and_only_without_deadlines(void **state)
+{
+	struct bench bench = bench_new();
+	struct expiry expiry = {0};
+	struct replicator_status status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW, .majority_ahead_ms = 60000};
+
+	(void)state;
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 60000);
+	status.majority_ahead_ms = -60000;
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
+	status.majority_ahead_ms = KV_TIME_TOLERANCE_MS;
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
+	status.majority_ahead_ms = 60000;
+	add_keys(&bench, 1, 50);
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
+	expiry_proposed(&expiry, REPLICATOR_E_BUSY, NOW + 3600000); /* and then the time was set back */
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
+	bench_free(&bench);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_leader_proposes_and_only_at_its_level),
+		cmocka_unit_test(the_leader_steps_only_forward_and_only_without_deadlines),
 		cmocka_unit_test(the_next_command_follows_only_for_further_keys),
 		cmocka_unit_test(one_command_at_a_time_while_clients_write),
 		cmocka_unit_test(a_refused_command_is_proposed_again_a_little_later),

@@ -423,6 +423,46 @@ static void unused_features_leave_no_trace(void **state)
 	bench_free(&plain);
 }
 
+static void move_deadlines(struct bench *bench, int64_t step_ms)
+{
+	const struct kv_command command = {.operation = KV_MOVE_DEADLINES, .expected = (uint64_t)step_ms};
+
+	assert_int_equal(kv_command_level(&command), 5);
+	assert_int_equal(bench_apply(bench, &command).status, KV_OK);
+	kv_store_check(bench->store);
+}
+
+static void moving_changes_every_deadline_once_and_nothing_else(void **state)
+{
+	struct bench bench = bench_new();
+	char key[16];
+
+	(void)state;
+	move_deadlines(&bench, 5);
+	put(&bench, "plain", "1");
+	for (unsigned i = 1; i <= 500; i++) {
+		(void)snprintf(key, sizeof(key), "%u", i);
+		(void)run(&bench, STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = i, ARGUMENT("v")));
+	}
+	uint64_t revision = run(&bench, STEP(KV_STEP_GET, "7")).revision;
+	struct kv_snapshot *snapshot = kv_store_snapshot(bench.store); /* records are shared, so they are copied */
+	move_deadlines(&bench, 100);
+	kv_snapshot_free(snapshot);
+	move_deadlines(&bench, -30);
+	for (unsigned i = 1; i <= 500; i++) {
+		(void)snprintf(key, sizeof(key), "%u", i);
+		assert_int_equal(deadline_of(&bench, key), NOW + i + 70);
+		assert_string_equal(get(&bench, key), "v");
+	}
+	assert_int_equal(run(&bench, STEP(KV_STEP_GET, "7")).revision, revision);
+	assert_int_equal(deadline_of(&bench, "plain"), 0);
+	move_deadlines(&bench, INT64_MAX);
+	assert_int_equal(deadline_of(&bench, "7"), KV_TIME_MAX);
+	move_deadlines(&bench, INT64_MIN);
+	assert_int_equal(deadline_of(&bench, "7"), 1);
+	bench_free(&bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -438,6 +478,7 @@ int main(void)
 		cmocka_unit_test(loaded_state_goes_on_as_the_written_one),
 		cmocka_unit_test(what_no_store_writes_is_refused),
 		cmocka_unit_test(unused_features_leave_no_trace),
+		cmocka_unit_test(moving_changes_every_deadline_once_and_nothing_else),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -268,6 +268,9 @@ static void member_that_knows_where_another_one_moves_to_is_not_misled(void **st
 	cluster_kill(cluster, 1);
 	cluster_node(cluster, 2)->cut = false;
 	cluster_run_ms(cluster, 5000);
+	for (unsigned ms = 0; ms < 2000 && cluster_leader(cluster) == 0; ms++)
+		cluster_run_ms(cluster,
+			       1); /* the second has not moved, so the third loses it and is elected again and again */
 	assert_int_equal(cluster_leader(cluster), 3);
 	assert_true(cluster_node(cluster, 3)->told_moved >> 2 & 1);
 	cluster_free(cluster);

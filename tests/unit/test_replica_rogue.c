@@ -90,7 +90,7 @@ static void draw_entries(struct rogue *rogue, struct wire_message *message, cons
 static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 {
 	struct replicator_status status = cluster_status(rogue->cluster, to);
-	*message = (struct wire_message){.type = (uint8_t)(1 + below(rogue, WIRE_ENDPOINT)),
+	*message = (struct wire_message){.type = (uint8_t)(1 + below(rogue, WIRE_CLOCK_ANSWER)),
 					 .from = ROGUE,
 					 .from_incarnation = below(rogue, 16) == 0 ? 4711 : rogue->incarnation,
 					 .to = to,
@@ -150,6 +150,15 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 		message->checkpoint.hash = below(rogue, 3);
 		message->checkpoint.majority = below(rogue, 6) == 0;
 		message->checkpoint.undecided = !message->checkpoint.majority && below(rogue, 6) == 0;
+		break;
+	case WIRE_CLOCK_QUESTION:
+		message->clock_question.majority_ms = near(rogue, status.time_ms);
+		message->clock_question.provisional = below(rogue, 2) == 0;
+		break;
+	case WIRE_CLOCK_ANSWER:
+		message->clock_answer.number = near(rogue, rogue->cluster->now_us);
+		message->clock_answer.wall_ms = near(rogue, status.time_ms);
+		message->clock_answer.time_ms = near(rogue, status.time_ms);
 		break;
 	case WIRE_ENDPOINT:
 		(void)snprintf(message->endpoint.peer, sizeof message->endpoint.peer, "%s:%u",

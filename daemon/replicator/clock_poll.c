@@ -1,0 +1,322 @@
+/*
+ * No single clock decides: the leader asks the members for their wall clocks, and only a majority of them starts or corrects the cluster's time.
+ *
+ * The answers give a range. Its earliest time is the latest that a majority's clocks have reached. Its latest time is the earliest that a
+ * majority's clocks have not passed. A minority of wrong clocks can widen the range, but the true time stays within it. A median would not do:
+ * two wrong clocks of five can be two of the three that were heard.
+ *
+ * What this must not know: how the time is counted and carried (clock.c).
+ */
+#include "clock_poll.h"
+
+#include "level.h"
+#include "membership.h"
+#include "message.h"
+#include "peers.h"
+
+#include "../transport/wire.h"
+
+#define POLL_US 2000000u
+#define URGENT_POLL_US 100000u /* while the time is unknown, and at first while it is provisional */
+#define READING_US 10000000u   /* an answer counts so long after its question */
+#define PATIENCE_US 1000000u   /* a leader waits so long for further clocks, if those that it has heard do not agree */
+#define AGREEMENT_MS 1000u
+#define PLAUSIBLE_MS 1000000000000u /* the year 2001: an earlier date is that of a clock that was never set */
+
+struct tally {
+	bool has_majority;
+	bool is_clear;	    /* no further answer would change much */
+	bool counts_file;   /* the cluster has fewer voters than the configuration file has members */
+	bool has_old_voter; /* one that cannot answer */
+	uint64_t earliest_ms, latest_ms;
+	uint64_t known_ms; /* the latest cluster's time that another member knows; 0: none does */
+};
+
+/* Counting --------------------------------------------------------------------------------------------- */
+
+static const struct raft_config *members_of(const struct replica *replica)
+{
+	const struct raft_config *config = replica_config(replica, NULL);
+	return config != NULL ? config : &replica->options.founders;
+}
+
+static unsigned count_voters(const struct replica *replica)
+{
+	const struct raft_config *config = replica_config(replica, NULL);
+	unsigned n = 0;
+	for (unsigned k = 0; config != NULL && k < config->n_members; k++)
+		n += config->members[k].role == RAFT_MEMBER_VOTER;
+	return n;
+}
+
+static void insert_sorted(uint64_t *times, unsigned n, uint64_t time_ms)
+{
+	for (; n > 0 && times[n - 1] > time_ms; n--)
+		times[n] = times[n - 1];
+	times[n] = time_ms;
+}
+
+static bool is_fresh(const struct replica *replica, uint64_t since_us)
+{
+	return since_us != 0 && replica->now_us - since_us < READING_US;
+}
+
+/* False: the member's clock was not heard. */
+static bool read_member(const struct replica *replica, uint64_t id, struct tally *tally, uint64_t *ret_wall_ms)
+{
+	const struct replica_peer *peer = replica_look_up_peer(replica, id);
+
+	*ret_wall_ms = replica->wall_ms;
+	if (peer == NULL)
+		return id == replica->options.raft.id;
+	tally->has_old_voter |= peer->level != 0 && peer->level < RAFT_LEVEL_MAJORITY_TIME;
+	if (!is_fresh(replica, peer->reading.asked_us) || peer->reading.asked_us < replica->poll->began_us)
+		return false;
+	*ret_wall_ms = replica_running_ms(replica, peer->reading.wall);
+	if (peer->reading.time.ms != 0 && replica_running_ms(replica, peer->reading.time) > tally->known_ms)
+		tally->known_ms = replica_running_ms(replica, peer->reading.time);
+	return true;
+}
+
+/* After a founding, a restore or a recovery there is one voter, and its clock is no majority. So while voters are fewer than the members of
+ * the configuration file, the clocks of all members count, and it takes a majority of the file's. */
+static struct tally count_clocks(const struct replica *replica)
+{
+	const struct raft_config *config = members_of(replica);
+	unsigned n_file = replica->options.founders.n_members, n_counted = 0, n_heard = 0;
+	struct tally tally = {.counts_file = count_voters(replica) < n_file};
+	uint64_t times[RAFT_MEMBERS_MAX], wall_ms;
+
+	for (unsigned k = 0; k < config->n_members; k++) {
+		if (!tally.counts_file && config->members[k].role != RAFT_MEMBER_VOTER)
+			continue;
+		n_counted++;
+		if (read_member(replica, config->members[k].id, &tally, &wall_ms))
+			insert_sorted(times, n_heard++, wall_ms);
+	}
+	unsigned majority = (n_counted > n_file ? n_counted : n_file) / 2 + 1;
+	if (n_heard < majority)
+		return tally;
+	tally.has_majority = true;
+	tally.earliest_ms = times[n_heard - majority];
+	tally.latest_ms = times[majority - 1];
+	tally.is_clear = n_heard == n_counted || tally.latest_ms - tally.earliest_ms <= AGREEMENT_MS;
+	return tally;
+}
+
+/* The answers are enough to start the cluster's time. */
+static bool is_decided(struct replica *replica, const struct tally *tally)
+{
+	struct replica_poll *poll = replica->poll;
+
+	if (!tally->has_majority)
+		poll->majority_us = 0;
+	else if (poll->majority_us == 0)
+		poll->majority_us = replica->now_us;
+	return tally->has_majority && (tally->is_clear || replica->now_us - poll->majority_us >= PATIENCE_US);
+}
+
+bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_ms)
+{
+	if (!is_fresh(replica, replica->poll->majority.at_us))
+		return false;
+	*ret_time_ms = replica_running_ms(replica, replica->poll->majority);
+	return true;
+}
+
+bool replica_poll_is_provisional(const struct replica *replica)
+{
+	return replica->poll->is_provisional;
+}
+
+/* Asking and answering --------------------------------------------------------------------------------- */
+
+/* Below the level, only members that have said that they know it are asked. */
+static void ask_member(struct replica *replica, uint64_t id)
+{
+	struct replica_peer *peer = replica_find_peer(replica, id);
+	struct wire_message wire = replica_wire_message(replica, WIRE_CLOCK_QUESTION, id);
+
+	if (peer == NULL || !replica_may_send_log(replica, id))
+		return;
+	if (replica->level < RAFT_LEVEL_MAJORITY_TIME && peer->level < RAFT_LEVEL_MAJORITY_TIME) {
+		replica_greet(replica, peer); /* its answer says which levels it knows */
+		return;
+	}
+	wire.term = replica->poll->term;
+	wire.clock_question.number = replica->now_us;
+	wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+	(void)replica_poll_majority_ms(replica, &wire.clock_question.majority_ms); /* else it stays 0 */
+	replica_send_wire(replica, &wire);
+}
+
+static void ask(struct replica *replica)
+{
+	const struct raft_config *config = members_of(replica);
+
+	replica->poll->asked_us = replica->now_us;
+	for (unsigned k = 0; k < config->n_members; k++)
+		ask_member(replica, config->members[k].id);
+}
+
+void replica_on_clock_question(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_poll *poll = replica->poll;
+	struct raft_status status;
+	struct wire_message answer = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
+
+	if (!replica_is_known(replica, wire->from))
+		return;
+	raft_get_own_status(replica->core, &status);
+	if (status.leader == wire->from && status.hard_state.term == wire->term) {
+		uint64_t majority_ms = wire->clock_question.majority_ms;
+		poll->majority = (struct replica_running_time){majority_ms, majority_ms != 0 ? replica->now_us : 0};
+		poll->is_provisional = wire->clock_question.provisional;
+	}
+	answer.clock_answer.number = wire->clock_question.number;
+	answer.clock_answer.wall_ms = replica->wall_ms < REPLICA_TIME_MAX_MS ? replica->wall_ms : REPLICA_TIME_MAX_MS;
+	answer.clock_answer.log_ms = replica->clock->last_ms;
+	if (replica->clock->shared && replica->clock->state == REPLICA_TIME_KNOWN)
+		answer.clock_answer.time_ms = replica_clock_now_ms(replica);
+	replica_send_wire(replica, &answer);
+}
+
+void replica_on_clock_answer(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_peer *peer = replica_find_peer(replica, wire->from);
+	uint64_t asked_us = wire->clock_answer.number;
+
+	if (peer == NULL || asked_us > replica->poll->asked_us || asked_us <= peer->reading.asked_us)
+		return;
+	/* The time of a member whose log ends elsewhere may be from the other side of a step. */
+	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock->last_ms ? wire->clock_answer.time_ms : 0;
+	peer->reading = (struct replica_reading){.asked_us = asked_us,
+						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
+						 .time = {time_ms, replica->now_us}};
+	replica->poll->has_news = true;
+	if (!replica->clock->shared)
+		replica->levels->look_us = replica->now_us; /* raising the level may wait for this answer */
+}
+
+/* The first time of a cluster -------------------------------------------------------------------------- */
+
+bool replica_poll_allows_level(struct replica *replica, unsigned level)
+{
+	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
+		return true;
+	struct tally tally = count_clocks(replica);
+	/* All members run, since their levels are known. If they are too few for a majority of the file, waiting would not help. */
+	if (is_decided(replica, &tally) || members_of(replica)->n_members <= replica->options.founders.n_members / 2)
+		return true;
+	if (replica->poll->asked_us == 0 || replica->now_us - replica->poll->asked_us >= URGENT_POLL_US)
+		ask(replica);
+	return false;
+}
+
+uint64_t replica_poll_first_time_ms(struct replica *replica)
+{
+	struct tally tally = count_clocks(replica);
+	return tally.has_majority ? tally.earliest_ms : replica->wall_ms;
+}
+
+/* Leading ---------------------------------------------------------------------------------------------- */
+
+void replica_poll_soon(struct replica *replica)
+{
+	replica->poll->due_us = replica->now_us;
+}
+
+/* A time that a member has counted all along goes on. Otherwise all members were down, and only the wall clocks know for how long. */
+static void start_time(struct replica *replica, const struct tally *tally)
+{
+	const struct replica_clock *clock = replica->clock;
+	uint64_t own_ms = replica_clock_now_ms(replica);
+	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
+	uint64_t time_ms = tally->earliest_ms;
+
+	if (waits && tally->known_ms != 0)
+		time_ms = tally->known_ms;
+	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
+		time_ms = own_ms; /* the clocks were set meanwhile: those decades have not passed */
+	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
+	replica_poll_soon(replica);
+}
+
+static void find_time(struct replica *replica, const struct tally *tally)
+{
+	const struct replica_poll *poll = replica->poll;
+	bool has_waited = count_voters(replica) == 1 || replica->now_us - poll->began_us >= PATIENCE_US;
+	uint64_t own_ms = replica_clock_now_ms(replica);
+
+	if (is_decided(replica, tally))
+		start_time(replica, tally);
+	else if (tally->has_majority)
+		return;
+	else if (tally->has_old_voter && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->wall_ms > own_ms ? replica->wall_ms : own_ms);
+	else if (tally->counts_file && has_waited && replica->clock->state == REPLICA_TIME_UNKNOWN)
+		replica_clock_start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
+}
+
+static void follow_majority(struct replica *replica, const struct tally *tally)
+{
+	uint64_t time_ms = replica_clock_now_ms(replica);
+
+	if (tally->has_majority) {
+		if (time_ms < tally->earliest_ms)
+			time_ms = tally->earliest_ms;
+		if (time_ms > tally->latest_ms)
+			time_ms = tally->latest_ms;
+		replica->poll->majority = (struct replica_running_time){time_ms, replica->now_us};
+	}
+	replica_clock_slew(replica, time_ms);
+}
+
+/* Once the leader's first entry is committed, a majority's logs end as its own, and the times that those members know can be used. */
+static bool is_polling(const struct replica *replica, const struct raft_status *status)
+{
+	if (status->role != RAFT_LEADER || !replica->clock->shared)
+		return false;
+	if (replica->clock->state == REPLICA_TIME_KNOWN && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		return false;
+	return status->term_committed || status->n_voters == 1;
+}
+
+void replica_tend_poll(struct replica *replica)
+{
+	struct replica_poll *poll = replica->poll;
+	struct raft_status status;
+
+	raft_get_own_status(replica->core, &status);
+	if (!is_polling(replica, &status)) {
+		poll->term = 0;
+		return;
+	}
+	if (poll->term != status.hard_state.term) {
+		poll->term = status.hard_state.term;
+		poll->began_us = poll->due_us = replica->now_us;
+		poll->majority_us = 0;
+	}
+	if (!poll->has_news && replica->now_us < poll->due_us)
+		return;
+	poll->has_news = false;
+	struct tally tally = count_clocks(replica);
+	if (replica->clock->state != REPLICA_TIME_KNOWN)
+		find_time(replica, &tally);
+	bool is_known = replica->clock->state == REPLICA_TIME_KNOWN;
+	poll->is_provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+	if (is_known && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		return;
+	if (is_known)
+		follow_majority(replica, &tally);
+	if (replica->now_us < poll->due_us)
+		return;
+	bool is_urgent = !is_known && (!poll->is_provisional || is_fresh(replica, poll->began_us));
+	poll->due_us = replica->now_us + (is_urgent ? URGENT_POLL_US : POLL_US);
+	ask(replica);
+}
+
+uint64_t replica_poll_deadline_us(const struct replica *replica)
+{
+	return replica->poll->term != 0 && replica->poll->due_us > replica->now_us ? replica->poll->due_us : UINT64_MAX;
+}

@@ -1,0 +1,176 @@
+"""The cluster's time on hosts whose dates are wrong: what a minority cannot do, what operators see, and how they correct it."""
+
+import os
+import pathlib
+import subprocess
+import time
+
+from cluster import Cluster, wait_for, words_ok
+from scrape import Metrics
+from test_membership import done, refused
+
+HOUR_S = 3600
+DAY_S = 24 * HOUR_S
+# The file in WALL_CLOCK has the seconds that are added to the date. Timers and the other clocks stay.
+WALL_CLOCK = r"""
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *now)
+{
+    char text[32] = "";
+    int r = (int)syscall(SYS_clock_gettime, clock, now);
+    int fd = clock == CLOCK_REALTIME ? open(getenv("WALL_CLOCK"), O_RDONLY | O_CLOEXEC) : -1;
+    if (fd >= 0 && read(fd, text, sizeof text - 1) > 0)
+        now->tv_sec += atol(text);
+    if (fd >= 0)
+        close(fd);
+    return r;
+}
+"""
+
+
+class Hosts(Cluster):
+    """Three members, each with a date of its own."""
+
+    def __init__(self, env, offsets=(0, 0, 0), **more):
+        super().__init__(env, 3, **more)
+        library = f"{self.dir}/wall_clock.so"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"], input=WALL_CLOCK.encode(), check=True)
+        preload = ["env", f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0"]
+        for k, member in self.members.items():
+            member.command = [*preload, f"WALL_CLOCK={self.dir}/clock-{k}", *member.command]
+        self.set_clocks(*offsets)
+
+    def set_clocks(self, *offsets):
+        for k, offset in zip(self.ids, offsets):
+            pathlib.Path(self.dir, "clock").write_text(str(offset), encoding="ascii")
+            os.rename(f"{self.dir}/clock", f"{self.dir}/clock-{k}")
+
+    def wait_alarms(self, *wanted):
+        def raised():
+            members = self.member_status()
+            heard = all(members[k].get("majority_heard") for k in self.ids)
+            return heard and [members[k]["alarms"] for k in self.ids] == list(wanted)
+
+        wait_for(raised, 30, f"the alarms {wanted}", 0.1)
+
+    def left_s(self, key):
+        """None: the key is gone."""
+        with self.connect() as connection:
+            words = connection.ask("ttl", key)
+        return int(words[2]) / 1000 if words[0] == b"TTL" else None
+
+    def put(self, key, ttl):
+        with self.connect() as connection:
+            words_ok(connection.ask("put", "-t", ttl, key, "1"))
+
+    def expect_date(self, offset):
+        """A key that is to go in an hour, by clocks with this offset, has an hour left."""
+        self.put("date", f"@{int((time.time() + offset + HOUR_S) * 1000)}")
+        assert abs(self.left_s("date") - HOUR_S) < 60, self.left_s("date")
+
+    def stop_all(self):
+        for member in self.members.values():
+            member.stop()
+
+
+def test_one_wrong_clock_moves_nothing_and_is_named(env):
+    """Member 1 founds the cluster and leads it with a date that is a day ahead; status, health, time and a metric name it."""
+    with Hosts(env, (DAY_S, 0, 0), raft={"metrics_listen": "{dir}/metrics-%i"}) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("session", "2h")
+        cluster.expect_date(0)
+        cluster.wait_alarms(["host_clock"], [], [])
+        assert abs(cluster.member_status()[1]["clock_ahead_ms"] - DAY_S * 1000) < 5000
+        assert b"cluster's time: member 1 +" in cluster.raftctl("status").stdout
+        assert b"[!]host_clock" in cluster.raftctl("health").stdout
+        shown = cluster.raftctl("time")
+        wrong = [line.split()[0] for line in shown.stdout.splitlines() if b"WRONG" in line]
+        assert (shown.returncode, wrong) == (1, [b"1"]), shown
+        assert b"nothing was changed" in cluster.raftctl("time", "passed", "--yes").stdout
+
+        cluster.stop_all()
+        cluster.set_clocks(0, -HOUR_S, DAY_S)
+        for member in cluster.members.values():
+            member.start(wait=False)
+        cluster.wait_alarms([], ["host_clock"], ["host_clock"])
+        cluster.expect_date(0)
+        assert cluster.left_s("session") > HOUR_S
+        assert abs(Metrics(f"{cluster.dir}/metrics-2").value("raftkv_clock_ahead_seconds") + HOUR_S) < 5
+
+
+def test_time_has_passed(env):
+    """All hosts were suspended for 8 hours. Nothing is deleted until the operator says so, and then only what is due."""
+    with Hosts(env) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("short", "1h")
+        cluster.put("long", "10h")
+        cluster.set_clocks(*[8 * HOUR_S] * 3)
+        cluster.wait_alarms(*[["cluster_time"]] * 3)
+        asked = cluster.raftctl("time", "passed")
+        assert asked.returncode == 2 and b"deadline: 2." in asked.stdout and b"DELETED" in asked.stdout, asked
+        assert cluster.left_s("short") is not None
+        done(cluster.raftctl("time", "passed", "--yes"))
+        wait_for(lambda: cluster.left_s("short") is None, 10, "the key to go")
+        assert abs(cluster.left_s("long") - 2 * HOUR_S) < 60
+        cluster.wait_alarms([], [], [])
+        cluster.expect_date(8 * HOUR_S)
+        done(cluster.raftctl("time"))
+
+
+def test_date_was_wrong(env):
+    """A cluster that was a year ahead is set back; keys keep their time, also after a restart and a recovery."""
+    with Hosts(env, [365 * DAY_S] * 3) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("session", "2h")
+        cluster.set_clocks(0, 0, 0)
+        cluster.wait_alarms(*[["cluster_time"]] * 3)
+        refused(cluster.raftctl("time", "passed", "--yes"), "was-wrong")
+        done(cluster.raftctl("time", "was-wrong", "--yes"))
+        cluster.expect_date(0)
+        cluster.wait_agreement()
+        assert b" move-deadlines -" in cluster.raftctl("log", "--id", 2).stdout
+
+        cluster.stop_all()
+        done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
+        cluster.set_clocks(0, DAY_S, 0)  # one voter, but no majority of raft.conf
+        cluster.members[2].start()
+        cluster.wait_leader()
+        cluster.expect_date(0)
+        assert abs(cluster.left_s("session") - 2 * HOUR_S) < 120
+        assert cluster.member_status()[2]["alarms"] == ["cluster_time"]
+        refused(cluster.raftctl("time", "passed", "--yes"), "majority")
+
+
+def test_without_deadlines_the_time_steps_forward_by_itself(env):
+    """Boards without a clock found a cluster in 1970. Once their dates are set, the cluster has the right time."""
+    with Hosts(env, [60 - int(time.time())] * 3) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.set_clocks(0, 0, 0)
+        wait_for(lambda: cluster.member_status()[1]["time_ms"] > (time.time() - 60) * 1000, 30, "the right time", 0.1)
+        cluster.expect_date(0)
+
+
+def test_restored_member_waits_for_the_clocks_of_others(env):
+    """The first member of a restored cluster is ten days ahead. Only the time that has passed by a majority's clocks counts."""
+    with Hosts(env) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("hour", "1h")
+        cluster.put("week", "7d")
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        cluster.stop_all()
+        for k in cluster.ids:
+            cluster.wipe(k)
+        cluster.set_clocks(10 * DAY_S, DAY_S, DAY_S)
+        done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup"))
+        cluster.members[1].start()
+        cluster.wait_leader()
+        assert cluster.left_s("hour") is not None
+        cluster.members[2].start()
+        cluster.members[3].start()
+        wait_for(lambda: cluster.left_s("hour") is None, 30, "the key to go", 0.1)
+        assert abs(cluster.left_s("week") - 6 * DAY_S) < 120
