@@ -64,7 +64,10 @@ SERVICE    := $(wildcard daemon/service/*.c)
 METRICS    := $(wildcard daemon/metrics/*.c)
 PAGE       := $(wildcard daemon/page/*.c)
 RAFTD      := $(wildcard daemon/*.c)
-BRIDGE     := $(wildcard bridge/*.c $(foreach d,base engine front line resp,bridge/$(d)/*.c))
+ENGINE     := $(wildcard bridge/engine/*.c bridge/base/*.c)
+BRIDGE     := $(wildcard bridge/*.c bridge/front/*.c bridge/line/*.c bridge/resp/*.c)
+# The simulator has its own sockets.
+FRONT_SYSTEM := $(addprefix bridge/front/,client_socket.c client_accept.c sockets.c redis_listen.c lease_file.c)
 RAFTCTL    := $(wildcard bridge/raftctl/*.c)
 CLIENTS    := $(wildcard bridge/common/*.c)
 SIM        := $(wildcard tests/sim/*.c)
@@ -74,8 +77,7 @@ FUZZ       := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT       := $(wildcard tests/unit/test_*.c)
 UNIT_LIB   := $(filter-out $(UNIT),$(wildcard tests/unit/*.c))
 # Unit tests link the pure parts of the bridge and of raftctl.
-BRIDGE_PURE := $(CLIENTS) bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c bridge/engine/holds_lease.c \
-	bridge/engine/large_keys.c \
+BRIDGE_PURE := $(filter-out %/wires.c,$(CLIENTS)) bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c bridge/engine/holds_lease.c \
 	$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/raftctl/compare.c bridge/raftctl/rolling.c bridge/raftctl/terminal.c
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
@@ -126,9 +128,11 @@ $(eval $(call archive,keys,$(KEYS_SRC)))
 $(eval $(call archive,service,$(SERVICE)))
 $(eval $(call archive,metrics,$(METRICS)))
 $(eval $(call archive,page,$(PAGE)))
+$(eval $(call archive,engine,$(ENGINE)))
 $(eval $(call archive,clients,$(CLIENTS)))
 # What the simulator shares with raftd and raft-bridge.
-$(eval $(call archive,shared,daemon/admission.c daemon/answers.c daemon/changes.c daemon/expiry.c bridge/engine/holds.c bridge/engine/holds_lease.c bridge/engine/deadlines.c))
+$(eval $(call archive,shared,daemon/admission.c daemon/answers.c daemon/changes.c daemon/expiry.c))
+$(eval $(call archive,front,$(filter-out $(FRONT_SYSTEM),$(wildcard bridge/front/*.c bridge/line/*.c bridge/resp/*.c))))
 
 REPLICATOR_LIBS := $(foreach l,replicator raft storage transport keys config,$(OUT)/lib$(l).a)
 
@@ -144,7 +148,7 @@ $(OUT)/libreplicator.pc: packaging/libreplicator.pc.in Makefile
 $(OUT)/raftd: $(call obj,$(RAFTD)) $(REPLICATOR_LIBS) $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
-$(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(OUT)/libclients.a $(OUT)/libtransport.a $(OUT)/libkeys.a $(OUT)/libconfig.a $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
+$(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(OUT)/libengine.a $(OUT)/libclients.a $(OUT)/libtransport.a $(OUT)/libkeys.a $(OUT)/libconfig.a $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
 # raftctl reads and makes data directories of stopped members, hence the storage and the codec of configurations.
@@ -155,7 +159,7 @@ $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(OUT)/libclients.a $(OUT)/libstorage.a \
 $(OUT)/raft-bench: $(call obj,$(BENCH)) $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(EVENT_LIBS) $(XXH_LIBS) -lm -lpthread -o $@
-SIM_PARTS = $(call obj,$(SIM) $(LINEARIZABILITY)) $(OUT)/libshared.a $(REPLICATOR_LIBS) $(OUT)/libkv.a
+SIM_PARTS = $(call obj,$(SIM) $(LINEARIZABILITY)) $(foreach l,shared front engine clients,$(OUT)/lib$(l).a) $(REPLICATOR_LIBS) $(OUT)/libkv.a
 $(OUT)/raft-sim: $(SIM_PARTS)
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
@@ -308,7 +312,7 @@ check-journal:
 lint: $(PAGE_TEXTS:%=$(OUT)/generated/%.inc) $(OUT)/generated/raft_conf.inc $(OUT)/generated/raft_catalog.inc
 	@tests/lint $(ALL_CPPFLAGS)
 
-SOURCES := $(KV) $(RAFT) $(STORAGE) $(TRANSPORT) $(REPLICATOR) $(CONFIG) $(KEYS_SRC) $(SERVICE) $(METRICS) $(PAGE) $(RAFTD) $(BRIDGE) $(RAFTCTL) $(CLIENTS) $(SIM) \
+SOURCES := $(KV) $(RAFT) $(STORAGE) $(TRANSPORT) $(REPLICATOR) $(CONFIG) $(KEYS_SRC) $(SERVICE) $(METRICS) $(PAGE) $(RAFTD) $(ENGINE) $(BRIDGE) $(RAFTCTL) $(CLIENTS) $(SIM) \
            $(BENCH) $(LINEARIZABILITY) tests/linearizability/main.c $(FUZZ) $(UNIT) $(UNIT_LIB)
 
 tidy:

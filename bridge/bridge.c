@@ -7,11 +7,12 @@
  */
 #include "bridge/front/client.h"
 #include "bridge/clock.h"
-#include "bridge/engine/members.h"
+#include "bridge/common/membership.h"
+#include "bridge/common/wires.h"
 #include "bridge/monitor.h"
 #include "bridge/reload.h"
 #include "bridge/remember.h"
-#include "bridge/engine/session.h"
+#include "bridge/front/lease_file.h"
 #include "bridge/front/sockets.h"
 #include "daemon/base/assert.h"
 #include "daemon/config/config.h"
@@ -43,11 +44,9 @@ struct bridge {
 	struct sockets sockets;
 	struct event_base *base;
 	struct access access; /* the keys for the members */
-	struct zmq_context *context;
-	struct members *members;
+	struct wires *wires;
 	struct pool pool;
-	struct session *session;
-	struct watches *watches;
+	struct engine *engine;
 	struct clients *clients;
 	struct monitor *monitor; /* NULL: no metrics are served */
 	struct event *timer;
@@ -56,11 +55,8 @@ struct bridge {
 	struct event *reload;
 	struct config_watch file;
 	struct event *watchdog;
-	struct event *watch[RAFT_MEMBERS_MAX][2];
-	struct member_watch {
-		struct bridge *bridge;
-		unsigned member;
-	} member_watches[RAFT_MEMBERS_MAX];
+	struct event *frames;
+	bool has_frames; /* wires_receive is due */
 	uint64_t now_ms;
 	uint64_t stop_ms;      /* when to end in any case; 0: not stopping */
 	uint64_t hurry_ms;     /* when no connection may send more; 0: that was said, or the bridge is not stopping */
@@ -164,21 +160,26 @@ static uint32_t fit_descriptors(uint32_t connections_max)
 
 /* Events ----------------------------------------------------------------------------------------------- */
 
-static void on_reply(void *arg, unsigned member, const struct kv_frame_item *item)
+static void on_note(void *arg, const struct engine_note *note)
 {
-	struct bridge *bridge = arg;
-	if (request_id_type(item->id) == ID_PAGE)
-		monitor_reply(bridge->monitor, member, item, bridge->now_ms);
-	else if (request_id_type(item->id) == ID_WATCH)
-		watches_reply(bridge->watches, member, item, bridge->now_ms);
+	const struct service_fields fields = {.term = note->term, .leader = note->leader, .peer = note->peer};
+	(void)arg;
+	if (note->lasting)
+		service_log_lasting(note->level, note->event, &fields, "%s", note->text);
 	else
-		session_reply(bridge->session, member, item, bridge->now_ms);
+		service_log_fields(note->level, note->event, &fields, "%s", note->text);
 }
 
-static void on_lost(void *arg, unsigned member)
+static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
-	struct bridge *bridge = arg;
-	session_member_lost(bridge->session, member);
+	const struct bridge *bridge = arg;
+	monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
+}
+
+static void on_leased(void *arg, uint64_t lease)
+{
+	const struct bridge *bridge = arg;
+	lease_file_write(bridge->config.cluster_name, lease);
 }
 
 static void on_learned(void *arg, const struct kv_membership *membership)
@@ -187,12 +188,12 @@ static void on_learned(void *arg, const struct kv_membership *membership)
 	remember_write(bridge->config.cluster_name, membership);
 }
 
-static void on_member(evutil_socket_t fd, short what, void *arg)
+static void on_frames(evutil_socket_t fd, short what, void *arg)
 {
-	struct member_watch *watch = arg;
+	struct bridge *bridge = arg;
 	(void)fd;
 	(void)what;
-	members_wake(watch->bridge->members, watch->member);
+	bridge->has_frames = true;
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -242,15 +243,17 @@ static void read_keys(struct bridge *bridge)
 		service_log(3, "key-missing", "cannot use the keys for the members: %s", access.why);
 	if (ready || bridge->access.keys.n_cluster_keys == 0)
 		bridge->access = access;
-	zmq_context_set_keys(bridge->context, &bridge->access.keys);
 }
 
 static void read_again(struct bridge *bridge)
 {
+	struct kv_membership configured;
 	config_watch_begin(&bridge->file, bridge->config_path);
 	bridge_reload(bridge->config_path, &bridge->config);
 	read_keys(bridge);
-	members_configure(bridge->members);
+	wires_configure(bridge->wires);
+	membership_from_config(&bridge->config, &configured);
+	engine_configure(bridge->engine, &configured);
 }
 
 static void on_reload(evutil_socket_t signal_number, short what, void *arg)
@@ -271,33 +274,6 @@ static struct event *add_event(struct bridge *bridge, evutil_socket_t fd, short 
 		return NULL;
 	}
 	return event;
-}
-
-static void unwatch_member(void *arg, unsigned member)
-{
-	struct bridge *bridge = arg;
-	for (unsigned j = 0; j < 2; j++) {
-		if (bridge->watch[member][j] != NULL)
-			event_free(bridge->watch[member][j]);
-		bridge->watch[member][j] = NULL;
-	}
-}
-
-static bool watch_member(void *arg, unsigned member, int fd, int monitor_fd)
-{
-	struct bridge *bridge = arg;
-	int fds[2] = {fd, monitor_fd};
-	bridge->member_watches[member] = (struct member_watch){bridge, member};
-	for (unsigned j = 0; j < 2; j++) {
-		if (fds[j] < 0)
-			continue;
-		/* members_pending is asked before each sleep, so the socket's signal need not repeat itself. */
-		short what = (short)(EV_READ | EV_PERSIST | (j == 0 ? EV_ET : 0));
-		bridge->watch[member][j] = add_event(bridge, fds[j], what, on_member, &bridge->member_watches[member]);
-		if (bridge->watch[member][j] == NULL)
-			return false; /* the one that was made is freed by unwatch_member */
-	}
-	return true;
 }
 
 static bool watch_process(struct bridge *bridge)
@@ -322,70 +298,63 @@ static bool watch_process(struct bridge *bridge)
 	return bridge->watchdog != NULL && event_add(bridge->watchdog, &interval) == 0;
 }
 
-static int start_members(struct bridge *bridge)
+static int start_engine(struct bridge *bridge, uint64_t nonce)
 {
-	struct session_options session = {.pool = &bridge->pool,
-					  .timeout_ms = bridge->config.request_timeout_ms,
-					  .answered = clients_answered,
-					  .done = clients_written,
-					  .replaced = clients_replaced,
-					  .arg = &bridge->clients};
-	struct kv_membership remembered;
-	struct members_options members = {.config = &bridge->config,
-					  .events = {.reply = on_reply,
-						     .lost = on_lost,
-						     .opened = watch_member,
-						     .closing = unwatch_member,
-						     .learned = on_learned,
-						     .arg = bridge}};
-	if (remember_read(bridge->config.cluster_name, &remembered))
-		members.remembered = &remembered;
-	if (getrandom(&session.nonce, sizeof session.nonce, 0) != sizeof session.nonce)
-		return -EIO;
-	int r = session_new(&session, &bridge->session);
-	if (r == 0)
-		r = zmq_context_new(&bridge->context);
-	if (r == 0)
-		read_keys(bridge);
-	members.access = &bridge->access;
-	members.context = bridge->context;
-	if (r == 0)
-		r = members_new(&members, &bridge->members);
-	if (r == 0)
-		session_set_members(bridge->session, bridge->members);
-	if (r == 0)
-		bridge->watches = watches_new(bridge->members, bridge->config.request_timeout_ms);
-	return r == 0 && bridge->watches == NULL ? -ENOMEM : r;
+	const struct config *config = &bridge->config;
+	struct kv_membership configured, remembered;
+	const struct wires_options wires = {.config = config, .access = &bridge->access, .note = on_note};
+	struct engine_options engine = {.events = {.note = on_note,
+						   .learned = on_learned,
+						   .leased = on_leased,
+						   .replied = on_replied,
+						   .arg = bridge},
+					.streams = clients_stream_events,
+					.pool = &bridge->pool,
+					.cluster = kv_cluster_id(config->cluster_name),
+					.configured = &configured,
+					.remembered =
+						remember_read(config->cluster_name, &remembered) ? &remembered : NULL,
+					.former_lease = lease_file_read(config->cluster_name),
+					.nonce = nonce,
+					.timeout_ms = config->request_timeout_ms,
+					.silence_ms = config->election_timeout_max_ms};
+	membership_from_config(config, &configured);
+	read_keys(bridge);
+	int r = wires_new(&wires, &bridge->wires);
+	if (r < 0)
+		return r;
+	engine.links = wires_links(bridge->wires);
+	bridge->frames = add_event(bridge, wires_fd(bridge->wires), EV_READ | EV_PERSIST, on_frames, bridge);
+	return bridge->frames == NULL ? -ENOMEM : engine_new(&engine, &bridge->engine);
 }
 
 static int bridge_start(struct bridge *bridge, const char *socket_path)
 {
+	uint64_t random[2];
+	if (getrandom(random, sizeof random, 0) != sizeof random)
+		return -EIO;
 	int r = sockets_open(&bridge->sockets, &bridge->config, socket_path, bridge->config_path);
 	if (r < 0)
 		return r;
 	uint32_t connections_max = fit_descriptors(bridge->config.connections_max);
 	bridge->base = event_base_new();
-	r = bridge->base == NULL ? -ENOMEM : start_members(bridge);
+	r = bridge->base == NULL ? -ENOMEM : start_engine(bridge, random[0]);
 	if (r < 0)
 		return r;
 	struct clients_options clients = {.base = bridge->base,
 					  .config = &bridge->config,
 					  .pool = &bridge->pool,
-					  .session = bridge->session,
-					  .watches = bridge->watches,
+					  .engine = bridge->engine,
 					  .sockets = &bridge->sockets,
 					  .connections_max = connections_max,
-					  .timeout_ms = bridge->config.request_timeout_ms,
-					  .cluster_name = bridge->config.cluster_name};
+					  .random = random[1]};
 	r = clients_new(&clients, &bridge->clients);
 	if (r < 0)
 		return r;
 	struct monitor_sources sources = {.base = bridge->base,
 					  .config = &bridge->config,
 					  .clients = bridge->clients,
-					  .session = bridge->session,
-					  .watches = bridge->watches,
-					  .members = bridge->members,
+					  .engine = bridge->engine,
 					  .pool = &bridge->pool};
 	r = monitor_new(&sources, &bridge->monitor);
 	if (r < 0)
@@ -403,15 +372,14 @@ static void bridge_fini(struct bridge *bridge)
 {
 	monitor_free(bridge->monitor);
 	clients_free(bridge->clients);
-	watches_free(bridge->watches);
-	session_free(bridge->session);
+	engine_free(bridge->engine);
 	free_event(bridge->signals[0]);
 	free_event(bridge->signals[1]);
 	free_event(bridge->reload);
 	free_event(bridge->timer);
 	free_event(bridge->watchdog);
-	members_free(bridge->members);
-	zmq_context_free(bridge->context);
+	free_event(bridge->frames);
+	wires_free(bridge->wires);
 	if (bridge->base != NULL)
 		event_base_free(bridge->base);
 	pool_fini(&bridge->pool);
@@ -420,15 +388,8 @@ static void bridge_fini(struct bridge *bridge)
 
 /* The loop --------------------------------------------------------------------------------------------- */
 
-static void set_timer(struct bridge *bridge)
+static void set_timer(struct bridge *bridge, uint64_t due)
 {
-	uint64_t due = session_due_ms(bridge->session, bridge->now_ms);
-	uint64_t holds_due = clients_holds_due_ms(bridge->clients, bridge->now_ms);
-	if (holds_due < due)
-		due = holds_due;
-	uint64_t watches_due = watches_due_ms(bridge->watches, bridge->now_ms);
-	if (watches_due < due)
-		due = watches_due;
 	if (bridge->stop_ms != 0 && bridge->stop_ms < due)
 		due = bridge->stop_ms;
 	if (bridge->hurry_ms != 0 && bridge->hurry_ms < due)
@@ -446,7 +407,7 @@ static void set_timer(struct bridge *bridge)
 
 static void show_leader(struct bridge *bridge)
 {
-	uint64_t leader = members_leader_id(bridge->members);
+	uint64_t leader = engine_leader_id(bridge->engine);
 	if (leader == bridge->leader_shown)
 		return;
 	bridge->leader_shown = leader;
@@ -459,7 +420,7 @@ static void show_leader(struct bridge *bridge)
 /* All members may have new addresses. The members themselves cannot tell then, and the file can. */
 static void watch_file(struct bridge *bridge)
 {
-	if (members_leader_id(bridge->members) == 0 &&
+	if (engine_leader_id(bridge->engine) == 0 &&
 	    config_watch_changed(&bridge->file, bridge->config_path, bridge->now_ms))
 		read_again(bridge);
 }
@@ -469,24 +430,23 @@ static bool bridge_turn(struct bridge *bridge)
 {
 	uint64_t begin = monitor_begin_turn(bridge->monitor);
 	bridge->now_ms = clock_now_ms();
-	members_receive(bridge->members, bridge->now_ms);
+	if (bridge->has_frames)
+		wires_receive(bridge->wires, bridge->engine, bridge->now_ms);
 	if (bridge->hurry_ms != 0 && bridge->now_ms >= bridge->hurry_ms) {
 		bridge->hurry_ms = 0;
 		clients_hurry(bridge->clients);
 	}
 	clients_resume(bridge->clients, bridge->now_ms);
-	clients_turn_holds(bridge->clients);
-	watches_turn(bridge->watches, bridge->now_ms);
-	session_want_leader(bridge->session, watches_want_leader(bridge->watches));
-	session_turn(bridge->session, bridge->now_ms);
+	engine_turn(bridge->engine, bridge->now_ms);
 	clients_flush(bridge->clients);
 	show_leader(bridge);
 	watch_file(bridge);
 	monitor_turn(bridge->monitor, bridge->now_ms);
-	set_timer(bridge);
-	bool pending = members_pending(bridge->members);
+	uint64_t due_ms = engine_due_ms(bridge->engine, bridge->now_ms);
+	set_timer(bridge, due_ms);
+	bridge->has_frames = wires_pending(bridge->wires);
 	monitor_end_turn(bridge->monitor, begin);
-	return clients_pending(bridge->clients) || pending;
+	return clients_pending(bridge->clients) || bridge->has_frames || due_ms <= bridge->now_ms;
 }
 
 static int bridge_run(struct bridge *bridge)

@@ -2,7 +2,9 @@
 #include "bridge/monitor.h"
 
 #include "bridge/clock.h"
+#include "bridge/engine/stats.h"
 #include "bridge/overview.h"
+#include "daemon/config/config.h"
 #include "daemon/metrics/endpoint.h"
 #include "daemon/metrics/process.h"
 #include "daemon/service/service.h"
@@ -161,21 +163,32 @@ static void labelled(struct metrics_text *text, const char *name, const char *va
 	metrics_value(text, METRICS_LABEL(name, value), number);
 }
 
+static bool has_leader(const struct monitor *monitor)
+{
+	uint64_t now_ms = clock_now_ms();
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		struct engine_member member = engine_get_member(monitor->sources.engine, k, now_ms);
+		if (member.leads)
+			return !member.silent;
+	}
+	return false;
+}
+
 static void render_members(const struct monitor *monitor, struct metrics_text *text)
 {
-	const struct members *members = monitor->sources.members;
+	const struct engine *engine = monitor->sources.engine;
 	uint64_t now_ms = clock_now_ms();
 	char id[24];
 
-	single(text, HAS_LEADER, members_leader(members, now_ms) != MEMBERS_NONE);
-	single(text, LEADER, members_leader_id(members));
+	single(text, HAS_LEADER, has_leader(monitor));
+	single(text, LEADER, engine_leader_id(engine));
 	for (unsigned pass = 0; pass < 2; pass++) {
 		metrics_family(text, &families[pass == 0 ? MEMBER_UP : MEMBER_SILENT]);
-		for (unsigned k = 0; k < members_count(members); k++) {
-			(void)snprintf(id, sizeof id, "%" PRIu64, members_id(members, k));
-			if (members_id(members, k) != 0)
-				labelled(text, "member", id,
-					 pass == 0 ? members_is_up(members, k) : members_is_silent(members, k, now_ms));
+		for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+			struct engine_member member = engine_get_member(engine, k, now_ms);
+			(void)snprintf(id, sizeof id, "%" PRIu64, member.id);
+			if (member.id != 0)
+				labelled(text, "member", id, pass == 0 ? member.up : member.silent);
 		}
 	}
 }
@@ -202,7 +215,8 @@ static void render_redis(const struct clients_stats *clients, struct metrics_tex
 
 static void render_requests(const struct monitor *monitor, struct metrics_text *text)
 {
-	const struct session_counters *counters = session_get_counters(monitor->sources.session);
+	const struct engine_stats engine = engine_get_stats(monitor->sources.engine);
+	const struct session_counters *counters = &engine.counters;
 	struct clients_stats clients = clients_get_stats(monitor->sources.clients);
 
 	single(text, CONNECTIONS, clients.connections);
@@ -213,10 +227,10 @@ static void render_requests(const struct monitor *monitor, struct metrics_text *
 	single(text, SHED, clients.shed);
 	render_redis(&clients, text);
 	metrics_family(text, &families[HOLDS]);
-	labelled(text, "state", "held", clients.holds.held);
-	labelled(text, "state", "waiting", clients.holds.waiting);
+	labelled(text, "state", "held", engine.holds.held);
+	labelled(text, "state", "waiting", engine.holds.waiting);
 	single(text, HOLDS_LIMIT, HOLDS_MAX);
-	single(text, HOLDS_LOST, clients.holds.lost);
+	single(text, HOLDS_LOST, engine.holds.lost);
 	metrics_family(text, &families[REQUESTS]);
 	labelled(text, "kind", "write", counters->writes);
 	labelled(text, "kind", "read", counters->reads);
@@ -232,8 +246,9 @@ static void render_requests(const struct monitor *monitor, struct metrics_text *
 static void render_queues(const struct monitor *monitor, struct metrics_text *text)
 {
 	struct clients_stats clients = clients_get_stats(monitor->sources.clients);
-	struct session_queues queues = session_get_queues(monitor->sources.session);
-	struct watches_stats watches = watches_get_stats(monitor->sources.watches);
+	const struct engine_stats engine = engine_get_stats(monitor->sources.engine);
+	struct session_queues queues = engine.queues;
+	struct watches_stats watches = engine.watches;
 
 	metrics_family(text, &families[QUEUE_ITEMS]);
 	labelled(text, "queue", "writes_waiting", queues.writes_waiting);
@@ -299,10 +314,11 @@ static bool write_state(void *arg, struct metrics_text *text)
 	return true;
 }
 
-void monitor_reply(struct monitor *monitor, unsigned member, const struct kv_frame_item *item, uint64_t now_ms)
+void monitor_reply(struct monitor *monitor, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms)
 {
 	if (monitor != NULL)
-		overview_take(&monitor->overview, member, item, now_ms);
+		overview_take(&monitor->overview, member, id, answer, now_ms);
 }
 
 void monitor_turn(struct monitor *monitor, uint64_t now_ms)
@@ -314,9 +330,7 @@ void monitor_turn(struct monitor *monitor, uint64_t now_ms)
 	if (now_ms < monitor->asks_ms)
 		return;
 	monitor->asks_ms = now_ms + ASK_MS;
-	int leader = members_leader(monitor->sources.members, now_ms);
-	if (leader != MEMBERS_NONE)
-		members_poke(monitor->sources.members, (unsigned)leader, now_ms);
+	engine_probe(monitor->sources.engine, now_ms);
 }
 
 uint64_t monitor_due_ms(const struct monitor *monitor)
@@ -342,7 +356,7 @@ static void observe(void *arg, int level, const char *event, const struct servic
 static bool check(void *arg, bool ready, struct metrics_text *text)
 {
 	const struct monitor *monitor = arg;
-	bool leader = members_leader(monitor->sources.members, clock_now_ms()) != MEMBERS_NONE;
+	bool leader = has_leader(monitor);
 
 	metrics_line(text, "[+]loop: turns");
 	if (!ready)
@@ -394,7 +408,7 @@ int monitor_new(const struct monitor_sources *sources, struct monitor **ret_moni
 		return -ENOMEM;
 	monitor->sources = *sources;
 	monitor->started_us = metrics_now_us();
-	monitor->overview.members = sources->members;
+	monitor->overview.engine = sources->engine;
 	monitor->overview.cluster = sources->config->cluster_name;
 	monitor->retry = event_new(sources->base, -1, 0, open_endpoint, monitor);
 	if (monitor->retry == NULL) {

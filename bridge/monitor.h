@@ -6,10 +6,6 @@
 #define RAFT_KV_BRIDGE_MONITOR_H
 
 #include "bridge/front/client.h"
-#include "bridge/engine/members.h"
-#include "bridge/base/pool.h"
-#include "bridge/engine/session.h"
-#include "bridge/engine/watch.h"
 
 struct event_base;
 struct monitor;
@@ -19,9 +15,7 @@ struct monitor_sources {
 	struct event_base *base;
 	const struct config *config;
 	const struct clients *clients;
-	const struct session *session;
-	const struct watches *watches;
-	struct members *members;
+	struct engine *engine;
 	const struct pool *pool;
 };
 
@@ -33,8 +27,9 @@ struct monitor *monitor_free(struct monitor *monitor); /* NULL is fine; returns 
 /* Around each turn of the loop; they do nothing without a monitor. */
 uint64_t monitor_begin_turn(const struct monitor *monitor);
 void monitor_end_turn(struct monitor *monitor, uint64_t begin);
-/* An answer to a question of the page: ids of the type ID_PAGE. */
-void monitor_reply(struct monitor *monitor, unsigned member, const struct kv_frame_item *item, uint64_t now_ms);
+/* An answer to a question of the page. */
+void monitor_reply(struct monitor *monitor, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms);
 /* Answers the page when the members have. */
 void monitor_turn(struct monitor *monitor, uint64_t now_ms);
 uint64_t monitor_due_ms(const struct monitor *monitor); /* when monitor_turn wants to be called; UINT64_MAX: never */

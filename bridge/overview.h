@@ -7,13 +7,13 @@
 #ifndef RAFT_KV_BRIDGE_OVERVIEW_H
 #define RAFT_KV_BRIDGE_OVERVIEW_H
 
-#include "bridge/engine/members.h"
+#include "bridge/engine/engine.h"
 #include "daemon/page/page.h"
 
 #define OVERVIEW_WAIT_MS 500u /* for the answers of one round */
 
 struct overview {
-	struct members *members; /* not owned */
+	struct engine *engine;	 /* not owned */
 	const char *cluster;	 /* the same */
 	uint64_t round;
 	uint64_t deadline_ms; /* of the round that is under way; 0: none is */
@@ -28,7 +28,8 @@ struct overview {
 };
 
 void overview_begin(struct overview *overview, uint64_t now_ms);
-void overview_take(struct overview *overview, unsigned member, const struct kv_frame_item *item, uint64_t now_ms);
+void overview_take(struct overview *overview, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms);
 /* Every connected member has answered, or the time is over. */
 bool overview_is_complete(const struct overview *overview, uint64_t now_ms);
 /* Ends the round. */

@@ -384,6 +384,7 @@ static int server_open_store(struct server *server)
 	static const int n_priorities = 2;
 	server->first_proposal_ticket = server->next_read_ticket = 1;
 	server->proposals.element_size = sizeof(struct server_proposal);
+	server->ordered_batches.element_size = sizeof(struct server_read_batch);
 	server->read_batches.element_size = server->ready_batches.element_size = sizeof(struct server_read_batch);
 	server->store = kv_store_new();
 	server_set_store_max(server);

@@ -126,9 +126,19 @@ static void answer_batch(struct server *server, struct server_read_batch *batch,
 	}
 }
 
+/* Without memory a batch stays where it is, until a later turn. */
+static void release_ordered(struct server *server)
+{
+	const struct server_read_batch *batch;
+	while ((batch = pending_front(&server->ordered_batches)) != NULL &&
+	       batch->after <= server->first_proposal_ticket && pending_push(&server->ready_batches, batch) == 0)
+		pending_pop(&server->ordered_batches);
+}
+
 bool server_answer_reads(struct server *server)
 {
 	size_t bytes = 0;
+	release_ordered(server);
 	for (size_t k = server->ready_batches.count; k > 0 && bytes <= SERVER_READ_BYTES_MAX; k--) {
 		struct server_read_batch batch = *(struct server_read_batch *)pending_front(&server->ready_batches);
 		pending_pop(&server->ready_batches);
@@ -149,7 +159,7 @@ void server_readable(void *arg, uint64_t ticket)
 	struct server *server = arg;
 	struct server_read_batch batch = take_batch(server, ticket);
 	uint32_t n = batch.n;
-	if (pending_push(&server->ready_batches, &batch) == 0)
+	if (pending_push(batch.after != 0 ? &server->ordered_batches : &server->ready_batches, &batch) == 0)
 		return;
 	refuse_batch(server, &batch, REPLICATOR_E_LOST, true); /* no memory: asked again, it may do better */
 	server->reads_waiting -= n;
@@ -165,7 +175,7 @@ void server_unreadable(void *arg, uint64_t ticket, int why)
 
 /* False: this is no read, or a malformed one. */
 static bool decode_read(const struct server *server, const struct kv_frame_item *item, struct read_item *ret_read,
-			bool *ret_stale)
+			enum read_kind *ret_kind)
 {
 	struct read_item read = {.id = item->id, .type = item->type, .bytes = item->body, .size = item->size};
 	struct kv_range range;
@@ -189,20 +199,22 @@ static bool decode_read(const struct server *server, const struct kv_frame_item 
 	}
 	if (valid)
 		*ret_read = read;
-	*ret_stale = (flags & KV_GET_STALE) != 0;
+	*ret_kind = (flags & KV_GET_STALE) != 0	    ? READ_STALE
+		    : (flags & KV_GET_ORDERED) != 0 ? READ_ORDERED
+						    : READ_LINEARIZABLE;
 	return valid;
 }
 
 void server_take_read(struct server *server, struct client *client, const struct kv_frame_item *item,
-		      struct read_counts *linearizable, struct read_counts *stale_ones)
+		      struct read_counts counts[READ_KINDS])
 {
 	struct read_item read;
-	bool stale;
-	if (!decode_read(server, item, &read, &stale)) {
+	enum read_kind kind;
+	if (!decode_read(server, item, &read, &kind)) {
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BAD_REQUEST, 0, false);
 		return;
 	}
-	struct read_counts *reads = stale ? stale_ones : linearizable;
+	struct read_counts *reads = &counts[kind];
 	reads->n++;
 	reads->size += sizeof read + read.size;
 }
@@ -210,16 +222,16 @@ void server_take_read(struct server *server, struct client *client, const struct
 /* Copies the frame's reads of one kind: the frame does not outlive this turn. Those that follow a reload of the keys in the same frame were
  * refused. */
 static uint8_t *copy_reads(const struct server *server, struct kv_frame_reader reader, const struct read_counts *reads,
-			   bool stale)
+			   enum read_kind kind)
 {
 	struct kv_frame_item item;
 	struct read_item read;
-	bool is_stale;
+	enum read_kind its_kind;
 	uint8_t *items = malloc(reads->size);
 	uint8_t *cursor = items;
 	uint32_t left = reads->n;
 	while (items != NULL && left > 0 && kv_frame_next(&reader, &item)) {
-		if (!decode_read(server, &item, &read, &is_stale) || is_stale != stale)
+		if (!decode_read(server, &item, &read, &its_kind) || its_kind != kind)
 			continue;
 		left--;
 		memcpy(cursor, &read, sizeof read);
@@ -254,15 +266,17 @@ static int start_reads(struct server *server, struct server_read_batch *batch, b
 }
 
 void server_start_reads(struct server *server, struct client *client, const struct read_counts *reads,
-			struct kv_frame_reader reader, bool stale)
+			struct kv_frame_reader reader, enum read_kind kind)
 {
 	if (reads->n == 0)
 		return;
 	struct server_read_batch batch = {
-		.client = client, .n = reads->n, .items = copy_reads(server, reader, reads, stale)};
+		.client = client, .n = reads->n, .items = copy_reads(server, reader, reads, kind)};
 	if (batch.items == NULL)
 		return; /* no memory: the client asks again */
-	int r = start_reads(server, &batch, stale);
+	if (kind == READ_ORDERED)
+		batch.after = server->first_proposal_ticket + server->proposals.count;
+	int r = start_reads(server, &batch, kind == READ_STALE);
 	if (r != 0) {
 		refuse_batch(server, &batch, r, false);
 		return;

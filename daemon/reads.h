@@ -4,6 +4,9 @@
 
 #include "server.h"
 
+/* The reads of a frame make one batch of each kind. */
+enum read_kind { READ_LINEARIZABLE, READ_ORDERED /* KV_GET_ORDERED */, READ_STALE, READ_KINDS };
+
 struct read_counts {
 	uint32_t n;
 	size_t size; /* of their copies */
@@ -11,10 +14,10 @@ struct read_counts {
 
 /* Counts a read, or answers that it is malformed. */
 void server_take_read(struct server *server, struct client *client, const struct kv_frame_item *item,
-		      struct read_counts *linearizable, struct read_counts *stale_ones);
+		      struct read_counts counts[READ_KINDS]);
 /* After all items of a frame: asks for its reads of one kind, which reader finds once more. */
 void server_start_reads(struct server *server, struct client *client, const struct read_counts *reads,
-			struct kv_frame_reader reader, bool stale);
+			struct kv_frame_reader reader, enum read_kind kind);
 
 /* For server_machine. */
 void server_readable(void *arg, uint64_t ticket);

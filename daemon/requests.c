@@ -28,7 +28,7 @@ struct frame_work {
 	uint64_t returning; /* as in struct client */
 	uint32_t n_commands;
 	uint32_t n_pages;
-	struct read_counts linearizable, stale;
+	struct read_counts reads[READ_KINDS];
 };
 
 static int reserve_commands(struct server *server, uint32_t n)
@@ -149,8 +149,11 @@ static void take_transfer(struct server *server, struct client *client, const st
 static void take_leader(struct server *server, struct client *client, const struct kv_frame_item *item)
 {
 	bool leads = server->status.role == RAFT_LEADER && !server->status.former;
-	clients_answer_plain(&server->clients, client, item->id, leads ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
-			     server->status.leader, false);
+	const struct kv_answer_body answer = {.answer = leads ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
+					      .status = KV_LEADER_ORDERS_READS,
+					      .number = server->status.leader,
+					      .term = server->clients.term};
+	clients_answer(&server->clients, client, item->id, &answer, false);
 }
 
 /* The answers that may be long. */
@@ -195,11 +198,11 @@ static void take_item(struct server *server, struct frame_work *work, const stru
 	case KV_REQUEST_GET:
 	case KV_REQUEST_READ:
 	case KV_REQUEST_RANGE:
-		server_take_read(server, work->client, item, &work->linearizable, &work->stale);
+		server_take_read(server, work->client, item, work->reads);
 		break;
 	case KV_REQUEST_WATCH:
 		if (!server_take_wait(server, work->client, item))
-			server_take_read(server, work->client, item, &work->linearizable, &work->stale);
+			server_take_read(server, work->client, item, work->reads);
 		break;
 	case KV_REQUEST_STATUS:
 	case KV_REQUEST_DUMP:
@@ -298,14 +301,14 @@ void server_take_frame(struct server *server, uint64_t from, const uint8_t *fram
 		take_item(server, &work, &item);
 	if (work.n_commands > 0)
 		propose_commands(server, &work);
-	server_start_reads(server, work.client, &work.linearizable, second, false);
-	server_start_reads(server, work.client, &work.stale, second, true);
+	for (enum read_kind kind = 0; kind < READ_KINDS; kind++)
+		server_start_reads(server, work.client, &work.reads[kind], second, kind);
 }
 
 void server_requests_fini(struct server *server)
 {
-	struct pending_queue *queues[] = {&server->read_batches, &server->ready_batches};
-	for (unsigned k = 0; k < 2; k++) {
+	struct pending_queue *queues[] = {&server->read_batches, &server->ordered_batches, &server->ready_batches};
+	for (unsigned k = 0; k < 3; k++) {
 		struct server_read_batch *batch;
 		while ((batch = pending_front(queues[k])) != NULL) {
 			free(batch->items);

@@ -78,6 +78,7 @@ struct server_proposal {
 /* The reads of one frame: the linearizable ones share one read round, the stale ones wait for nothing. */
 struct server_read_batch {
 	uint64_t ticket; /* 0: stale */
+	uint64_t after;	 /* it is answered once first_proposal_ticket has reached this */
 	struct client *client;
 	uint32_t n;	/* left to be answered */
 	size_t next;	/* where the first of them begins in items */
@@ -148,6 +149,7 @@ struct server {
 	uint64_t first_proposal_ticket;	    /* of the front; next one: this + count */
 	struct pending_queue read_batches;  /* struct server_read_batch: waiting for their rounds, in order */
 	struct pending_queue ready_batches; /* the same: may be answered now, some bytes a turn */
+	struct pending_queue ordered_batches; /* confirmed, and waiting for proposals before them */
 	uint64_t next_read_ticket;
 	uint64_t reads_waiting;
 	uint8_t *page;		    /* scratch for a page of a range or of changes; NULL: nobody asked for one */

@@ -23,7 +23,7 @@ _Static_assert(KV_RANGE_SIZE_MAX <= KV_RANGE_DATA_SIZE_MAX, "a page fits");
 _Static_assert(KV_RANGE_HEADER_SIZE == BODY_OFFSET_FROM, "the keys follow the header");
 _Static_assert(KV_RANGE_PAGE_HEADER_SIZE == PAGE_OFFSET_ITEMS, "the items follow the header");
 
-#define FLAGS (KV_GET_STALE | KV_RANGE_AFTER | KV_RANGE_KEYS | KV_RANGE_COUNT)
+#define FLAGS (KV_GET_STALE | KV_GET_ORDERED | KV_RANGE_AFTER | KV_RANGE_KEYS | KV_RANGE_COUNT)
 
 /* Requests ----------------------------------------------------------------------------------------------- */
 

@@ -36,7 +36,7 @@ _Static_assert(KV_DUMP_BODY_SIZE(0) == DUMP_OFFSET_KEY, "here, too");
 /* Flags and then bytes: GET and READ. */
 static void encode_flagged(uint8_t *body, uint8_t flags, const uint8_t *bytes, size_t size)
 {
-	raft_assert((flags & ~KV_GET_STALE) == 0);
+	raft_assert((flags & ~(KV_GET_STALE | KV_GET_ORDERED)) == 0);
 	memset(body, 0, GET_OFFSET_KEY);
 	body[GET_OFFSET_FLAGS] = flags;
 	kv_put_bytes(body + GET_OFFSET_KEY, bytes, size);
@@ -45,7 +45,7 @@ static void encode_flagged(uint8_t *body, uint8_t flags, const uint8_t *bytes, s
 static bool decode_flagged(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_bytes,
 			   size_t *ret_size)
 {
-	if (size < GET_OFFSET_KEY || (body[GET_OFFSET_FLAGS] & ~KV_GET_STALE) != 0)
+	if (size < GET_OFFSET_KEY || (body[GET_OFFSET_FLAGS] & ~(KV_GET_STALE | KV_GET_ORDERED)) != 0)
 		return false;
 	if (!kv_all_zero(body + GET_OFFSET_FLAGS + 1, GET_OFFSET_KEY - GET_OFFSET_FLAGS - 1))
 		return false;

@@ -15,7 +15,7 @@
  *               zeros to a multiple of 8
  *
  * A client numbers its requests with ids of its own choosing; every request is answered by one reply with its id,
- * in any order, or by nothing when the connection or the member is lost. README.md describes each body.
+ * in the order in which the member executed them, or by nothing when the connection or the member is lost. README.md describes each body.
  */
 #ifndef KV_REQUEST_H
 #define KV_REQUEST_H
@@ -69,6 +69,9 @@ enum kv_request_type {
 };
 #define KV_READ_LEVEL 3u /* feature level from which members answer READ and RANGE */
 #define KV_GET_STALE 1u
+/* Of a GET, READ or RANGE: answer it after the commands that this member has accepted so far. Older members refuse the flag. */
+#define KV_GET_ORDERED 16u
+#define KV_LEADER_ORDERS_READS 1u /* in `status` of the answer to KV_REQUEST_LEADER: the member knows KV_GET_ORDERED */
 #define KV_DUMP_AFTER 1u
 #define KV_DUMP_DEADLINES 2u /* items have deadlines; members below feature level 3 refuse this */
 #define KV_DUMP_LEASES 4u    /* items have leases; members below feature level 4 refuse this */

@@ -5,8 +5,6 @@
 
 #include <stdlib.h>
 
-#define CLASS_SIZE_MIN 128u
-
 #if defined(__SANITIZE_ADDRESS__)
 #define KEEP_NOTHING 1
 #elif defined(__has_feature)
@@ -21,7 +19,7 @@
 /* The class whose items have at least size bytes; POOL_CLASSES: none has. */
 static unsigned class_of(size_t size)
 {
-	if (size <= CLASS_SIZE_MIN)
+	if (size <= POOL_SIZE_MIN)
 		return 0;
 	unsigned bits = 64 - (unsigned)__builtin_clzll(size - 1); /* size <= 1 << bits */
 	return bits - 7 < POOL_CLASSES ? bits - 7 : POOL_CLASSES;
@@ -30,7 +28,7 @@ static unsigned class_of(size_t size)
 void *pool_get(struct pool *pool, size_t size, size_t *ret_capacity)
 {
 	unsigned k = class_of(size);
-	size_t capacity = k < POOL_CLASSES ? (size_t)CLASS_SIZE_MIN << k : size;
+	size_t capacity = k < POOL_CLASSES ? (size_t)POOL_SIZE_MIN << k : size;
 	void *memory;
 	raft_assert(capacity >= size);
 	if (k < POOL_CLASSES && pool->classes[k].items != NULL) {
@@ -60,7 +58,7 @@ void pool_put(struct pool *pool, void *memory, size_t capacity)
 		free(memory);
 		return;
 	}
-	raft_assert(capacity == (size_t)CLASS_SIZE_MIN << k);
+	raft_assert(capacity == (size_t)POOL_SIZE_MIN << k);
 	struct pool_item *item = memory;
 	item->next = pool->classes[k].items;
 	pool->classes[k].items = item;

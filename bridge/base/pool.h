@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define POOL_SIZE_MIN 128u
 #define POOL_CLASSES 8u				  /* 128 bytes to 16 KiB */
 #define POOL_CLASS_BYTES_MAX (2u * 1024u * 1024u) /* kept in one class; more goes back to malloc */
 

@@ -83,11 +83,11 @@ bool access_read(struct access *ret, const char *config_path, const struct confi
 	return ret->keys.n_cluster_keys > 0;
 }
 
-const char *access_explain(const struct access *access, enum zmq_refusal refusal, char ret[ACCESS_TEXT_SIZE])
+const char *access_explain(const struct access *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE])
 {
 	char text[KEY_TEXT_SIZE];
 	switch (refusal) {
-	case ZMQ_REFUSAL_KEY:
+	case TRANSPORT_REFUSAL_KEY:
 		/* systemd hands a service its key when it starts: the host may have a newer one */
 		(void)snprintf(
 			ret, ACCESS_TEXT_SIZE,
@@ -99,7 +99,7 @@ const char *access_explain(const struct access *access, enum zmq_refusal refusal
 				: "",
 			access->role, key_format(&access->keys.own_public, text));
 		break;
-	case ZMQ_REFUSAL_HANDSHAKE:
+	case TRANSPORT_REFUSAL_HANDSHAKE:
 		(void)snprintf(
 			ret, ACCESS_TEXT_SIZE,
 			access->keys.n_cluster_keys == 0

@@ -25,6 +25,6 @@ bool access_read(struct access *ret, const char *config_path, const struct confi
 
 /* Why a member has refused the connection, and what to do: one sentence. Returns ret. */
 #define ACCESS_TEXT_SIZE 400u
-const char *access_explain(const struct access *access, enum zmq_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
+const char *access_explain(const struct access *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
 
 #endif

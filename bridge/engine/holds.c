@@ -543,7 +543,7 @@ static struct hold *hold_of_deadline(struct deadline *deadline)
 	return (struct hold *)(void *)((uint8_t *)deadline - offsetof(struct hold, deadline));
 }
 
-static void expire(struct holds *holds, struct hold *hold, uint64_t now_ms)
+static void expire(struct holds *holds, struct hold *hold)
 {
 	static const struct line_problem unknown = {
 		.error = LINE_E_UNKNOWN,
@@ -555,7 +555,7 @@ static void expire(struct holds *holds, struct hold *hold, uint64_t now_ms)
 	if (key->releaser != hold && !hold->expired) {
 		hold->expired = true;
 		key->foreign = false;
-		deadlines_set(&holds->deadlines, &hold->deadline, now_ms + holds->options.timeout_ms);
+		deadlines_set(&holds->deadlines, &hold->deadline, hold->deadline.ms + holds->options.timeout_ms);
 	} else {
 		bool unsure = key->releaser == hold || key->taker == hold;
 		answer_problem(holds, hold, unsure ? &unknown : &no_quorum);
@@ -576,7 +576,7 @@ void holds_turn(struct holds *holds, uint64_t now_ms)
 	if (is_idle(holds))
 		return;
 	while ((deadline = deadlines_take(&holds->deadlines, now_ms)) != NULL)
-		expire(holds, hold_of_deadline(deadline), now_ms);
+		expire(holds, hold_of_deadline(deadline));
 	holds_lease_turn(holds, now_ms);
 	/* Those for which there is no room are left for the next turn. */
 	TAILQ_CONCAT(&dirty, &holds->dirty, dirty);

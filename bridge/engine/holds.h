@@ -17,6 +17,7 @@
 
 #include "bridge/common/line.h"
 #include "bridge/engine/deadlines.h"
+#include "bridge/engine/stats.h"
 #include "kv/changes.h"
 #include "kv/transaction.h"
 
@@ -25,8 +26,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#define HOLDS_MAX 65536u		      /* of all clients: held and waited for */
-#define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* their keys and values */
+#define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* keys and values of all holds */
 
 struct holds;
 struct held_key;
@@ -155,11 +155,6 @@ uint64_t holds_due_ms(const struct holds *holds); /* when it must be called next
 /* The bridge ends. Clients that leave from now on leave their keys there until the lease ends: they may come back to the next bridge. */
 void holds_stop(struct holds *holds, uint64_t now_ms);
 
-struct holds_stats {
-	uint64_t held, waiting; /* clients */
-	uint64_t lost;		/* since the start */
-	uint64_t renewed_ms;	/* when the last renewal that counts was handed over; 0: there is no lease */
-};
 struct holds_stats holds_get_stats(const struct holds *holds);
 
 #endif

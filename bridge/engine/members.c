@@ -1,18 +1,91 @@
 /* See members.h. */
-#include "bridge/engine/members_internal.h"
+#include "bridge/engine/members.h"
 
+#include "bridge/common/leader.h"
 #include "daemon/base/assert.h"
-#include "daemon/service/service.h"
-#include "daemon/transport/endpoint.h"
 
 #include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define RECEIVE_FRAMES_PER_TURN 64u
-#define LOCAL_MS 1000u /* for the handshake with a member on this host */
+#define PACE_MS_MAX 50u	       /* between two rounds of questions, when somebody waits for a leader */
+#define PACE_IDLE_MS_MAX 1000u /* when nobody does */
+#define MISSED_MS 3000u	       /* without a leader for this long, the journal says why */
+#define WITHOUT_DATA_MS 1000u  /* a member that lacks the data is asked again after this long */
+#define ASK_MS 500u	       /* the membership is asked for this often at most */
+#define ASK_AGAIN_MS 5000u     /* and this often in any case: nobody tells of a member that joins */
+#define OTHERS_MS 2000u	       /* without a word from anybody for this long, others are tried */
+#define TEXT_MAX 4096u
 
-/* Life ------------------------------------------------------------------------------------------------- */
+/* Ids of this module's own questions. */
+#define ID_LEADER 0u
+#define ID_MEMBERSHIP 1u
+
+struct member {
+	uint64_t id; /* 0: the number is free */
+	char endpoint[KV_ENDPOINT_MAX + 1];
+	struct kv_frame frame;	  /* requests that were added and not sent yet */
+	uint64_t sent_ms;	  /* when the first frame since the last receipt was sent; 0: none was */
+	uint64_t follows;	  /* the leader that it named last, 0: none */
+	uint64_t without_data_ms; /* when it said last that it has not received the data; 0: never */
+	bool up;
+	bool refused; /* the last connection failed because of keys */
+};
+
+struct members {
+	const struct engine_options *options;
+	uint32_t lost; /* bits: connections that ended since members_take_lost */
+
+	/* Who leads */
+	struct leader_search search;
+	uint64_t generation;
+	bool orders_reads;	      /* the leader knows KV_GET_ORDERED */
+	uint64_t leaderless_since_ms; /* 0: there is a leader */
+	bool leaderless_logged;
+
+	/* Who belongs to the cluster */
+	struct kv_membership file;  /* of the configuration: ids and endpoints for clients */
+	struct kv_membership known; /* as the members told last, in this process or an earlier one */
+	struct kv_membership heard; /* for members_follow, if has_heard */
+	bool has_heard;
+	int heard_from;
+	uint64_t index;	    /* of the membership that is followed; 0: the file's */
+	uint64_t asked_ms;  /* when the membership was asked for last */
+	bool wanted;	    /* it should be asked for soon */
+	bool partial;	    /* some of it could not be connected to: tried again when it is heard of again */
+	bool lacks_keys;    /* that was because this host has no keys */
+	bool uses_known;    /* the connections are to `known`, not to `file` */
+	bool file_is_new;   /* it has changed and was not tried yet */
+	uint64_t news_ms;   /* when anything was last received, or other members were tried */
+	uint64_t founding;  /* changes when the members turn out to be of another founding of the cluster */
+	uint64_t confirmed; /* generation whose leader has told the membership … */
+	struct kv_membership confirmed_by; /* … which was this */
+
+	unsigned n;
+	struct member members[RAFT_MEMBERS_MAX];
+};
+
+void members_log(const struct members *members, int level, const char *event, const struct engine_note *about,
+		 const char *format, ...)
+{
+	const struct engine_events *events = &members->options->events;
+	struct engine_note note = about != NULL ? *about : (struct engine_note){0};
+	char text[TEXT_MAX];
+	va_list arguments;
+	if (events->note == NULL)
+		return;
+	va_start(arguments, format);
+	(void)vsnprintf(text, sizeof text, format, arguments);
+	va_end(arguments);
+	note.level = level;
+	note.event = event;
+	note.text = text;
+	events->note(events->arg, &note);
+}
+
+/* Connections ------------------------------------------------------------------------------------------ */
 
 static struct member *find_slot(struct members *members)
 {
@@ -22,112 +95,36 @@ static struct member *find_slot(struct members *members)
 	return members->n < RAFT_MEMBERS_MAX ? &members->members[members->n++] : NULL;
 }
 
-static void close_member(struct members *members, struct member *member)
+static int open_member(struct members *members, const struct kv_member *told)
 {
-	members->events.closing(members->events.arg, (unsigned)(member - members->members));
-	link_close(&member->link);
-	*member = (struct member){0};
-}
-
-/* 0, or negative errno: the member's number is free. */
-static int open_link(struct members *members, struct member *member, const char *endpoint, bool keyed)
-{
-	int r = link_open(&member->link, members->context, members->cluster, endpoint, keyed);
-	if (r < 0) {
-		*member = (struct member){0};
-		return r;
-	}
-	member->woken = true;
-	if (members->events.opened(members->events.arg, (unsigned)(member - members->members),
-				   zmq_socket_fd(member->link.socket), zmq_socket_monitor_fd(member->link.socket)))
-		return 0;
-	close_member(members, member);
-	return -ENOMEM;
-}
-
-int members_open(struct members *members, uint64_t id, const char *endpoint)
-{
+	const struct engine_links *links = &members->options->links;
 	struct member *member = find_slot(members);
-	size_t len = strlen(endpoint);
 	if (member == NULL)
 		return -E2BIG;
-	raft_assert(len <= KV_ENDPOINT_MAX);
-	*member = (struct member){.id = id, .keyed = config_is_keyed(members->config, endpoint)};
-	memcpy(member->endpoint, endpoint, len + 1);
-	return open_link(members, member, member->endpoint, member->keyed);
-}
-
-/* Replaces the connection. local: the endpoint of the member's socket on this host, or NULL. */
-static void change_path(struct members *members, struct member *member, enum member_path path, const char *local)
-{
-	members->events.closing(members->events.arg, (unsigned)(member - members->members));
-	link_close(&member->link);
-	member->path = path;
-	if (open_link(members, member, local != NULL ? local : member->endpoint, local == NULL && member->keyed) < 0)
-		members->partial = true;
-}
-
-/* True: the member has a socket on this host, and the connection to its port was replaced. */
-static bool go_local(struct members *members, struct member *member, uint64_t now_ms)
-{
-	char local[CONFIG_ENDPOINT_MAX + 1];
-	if (member->path != PATH_PORT || !config_local_endpoint(members->config, member->id, member->endpoint, local) ||
-	    !endpoint_is_served(local))
-		return false;
-	leader_search_forget(&members->search, (unsigned)(member - members->members), now_ms);
-	change_path(members, member, PATH_LOCAL, local);
-	member->path_ms = now_ms;
-	return true;
-}
-
-void members_check_paths(struct members *members, uint64_t now_ms)
-{
-	for (unsigned k = 0; k < members->n; k++) {
-		struct member *member = &members->members[k];
-		if (member->path == PATH_LOCAL && !member->link.up && now_ms >= member->path_ms + LOCAL_MS)
-			change_path(members, member, PATH_PORT_ONLY, NULL);
-	}
-}
-
-int members_new(const struct members_options *options, struct members **ret_members)
-{
-	struct members *members = calloc(1, sizeof *members);
-	if (members == NULL)
-		return -ENOMEM;
-	members->events = options->events;
-	members->config = options->config;
-	members->access = options->access;
-	members->context = options->context;
-	members->cluster = kv_cluster_id(options->config->cluster_name);
-	members->silence_ms = options->config->election_timeout_max_ms;
-	leader_search_init(&members->search);
-	int r = members_begin(members, options);
-	if (r < 0) {
-		members_free(members);
+	int r = links->connect(links->arg, (unsigned)(member - members->members), told->id, told->client);
+	if (r < 0)
 		return r;
-	}
-	*ret_members = members;
+	member->id = told->id;
+	memcpy(member->endpoint, told->client, sizeof member->endpoint);
 	return 0;
 }
 
-struct members *members_free(struct members *members)
-{
-	for (unsigned k = 0; members != NULL && k < members->n; k++)
-		if (members->members[k].id != 0)
-			close_member(members, &members->members[k]);
-	free(members);
-	return NULL;
-}
-
-void members_close(struct members *members, unsigned k, uint64_t now_ms)
+static void lose_link(struct members *members, unsigned k, uint64_t now_ms)
 {
 	struct member *member = &members->members[k];
-	bool was_up = member->link.up;
-	member->link.up = false;
+	member->up = false;
+	member->sent_ms = member->follows = 0;
+	members->lost |= 1u << k;
 	leader_search_forget(&members->search, k, now_ms);
-	if (was_up)
-		members->events.lost(members->events.arg, k);
-	close_member(members, member);
+}
+
+static void close_member(struct members *members, unsigned k, uint64_t now_ms)
+{
+	const struct engine_links *links = &members->options->links;
+	lose_link(members, k, now_ms);
+	links->disconnect(links->arg, k);
+	kv_frame_free(&members->members[k].frame);
+	members->members[k] = (struct member){0};
 }
 
 unsigned members_count(const struct members *members)
@@ -159,160 +156,522 @@ const char *members_endpoint(const struct members *members, unsigned member)
 
 bool members_is_up(const struct members *members, unsigned member)
 {
-	return look_at_member(members, member)->link.up;
+	return look_at_member(members, member)->up;
 }
 
 bool members_is_silent(const struct members *members, unsigned member, uint64_t now_ms)
 {
 	uint64_t sent_ms = look_at_member(members, member)->sent_ms;
-	return sent_ms != 0 && now_ms >= sent_ms + members->silence_ms;
-}
-
-void members_wake(struct members *members, unsigned member)
-{
-	get_member(members, member)->woken = look_at_member(members, member)->id != 0;
+	return sent_ms != 0 && now_ms >= sent_ms + members->options->silence_ms;
 }
 
 uint64_t members_silence_ms(const struct members *members)
 {
-	return members->silence_ms;
+	return members->options->silence_ms;
+}
+
+void members_link(struct members *members, unsigned k, enum engine_link link, uint64_t now_ms)
+{
+	struct member *member = get_member(members, k);
+	const struct engine_note about = {.peer = member->id};
+	switch (link) {
+	case ENGINE_LINK_REFUSED:
+		member->refused = true;
+		return;
+	case ENGINE_LINK_UP:
+		member->up = true;
+		member->refused = false;
+		member->sent_ms = 0;
+		if (members->search.leader == LEADER_NONE)
+			leader_search_hurry(&members->search);
+		members_log(members, 7, "member-connected", &about, "connected to member %llu",
+			    (unsigned long long)member->id);
+		break;
+	case ENGINE_LINK_DOWN:
+		lose_link(members, k, now_ms);
+		members_log(members, 7, "member-disconnected", &about, "lost the connection to member %llu",
+			    (unsigned long long)member->id);
+		break;
+	}
+	members->wanted = true;
+}
+
+uint32_t members_take_lost(struct members *members)
+{
+	uint32_t lost = members->lost;
+	members->lost = 0;
+	return lost;
 }
 
 /* Frames ----------------------------------------------------------------------------------------------- */
 
 uint8_t *members_add(struct members *members, unsigned k, uint64_t id, uint8_t type, uint32_t size)
 {
-	return link_add(&get_member(members, k)->link, id, type, size);
+	struct kv_frame *frame = &get_member(members, k)->frame;
+	if (frame->n_items == 0)
+		kv_frame_begin(frame);
+	return kv_frame_add(frame, id, type, size);
 }
 
 int members_send(struct members *members, unsigned k, uint64_t now_ms)
 {
+	const struct engine_links *links = &members->options->links;
 	struct member *member = get_member(members, k);
-	if (member->link.frame.n_items == 0)
+	if (member->frame.n_items == 0)
 		return 0;
-	/* Also when it is not connected: then the socket may try to connect again, see zmq_socket.c. */
-	int r = link_send(&member->link);
-	member->woken = true; /* any use may have taken the descriptor's signal */
+	kv_frame_finish(&member->frame, KV_FRAME_REQUESTS, members->options->cluster);
+	int r = links->send(links->arg, k, member->frame.buf, member->frame.len);
+	kv_frame_begin(&member->frame);
 	if (r == 0 && member->sent_ms == 0)
 		member->sent_ms = now_ms;
 	return r;
 }
 
-static void take_frame(struct members *members, unsigned k, struct link_frame *frame, uint64_t now_ms)
-{
-	struct kv_frame_item item;
-	if (frame->result != KV_FRAME_OK) {
-		members->bad_frames++;
-		service_log_lasting(4, "bad-reply-frame", &(struct service_fields){.peer = get_member(members, k)->id},
-				    "dropped an answer of %zu bytes from member %llu at %s: %s; check that both are of "
-				    "the same cluster and version",
-				    frame->size, (unsigned long long)get_member(members, k)->id,
-				    get_member(members, k)->endpoint, kv_frame_result_name(frame->result));
-		return;
-	}
-	get_member(members, k)->sent_ms = 0;
-	members->news_ms = now_ms;
-	while (kv_frame_next(&frame->replies, &item)) {
-		if (item.id >= MEMBERS_ID_MIN)
-			members->events.reply(members->events.arg, k, &item);
-		else if (item.id == ID_MEMBERSHIP)
-			members_take_membership(members, k, &item);
-		else
-			members_take_claim(members, k, &item, now_ms);
-	}
-}
-
-static void take_link_events(struct members *members, unsigned k, uint64_t now_ms)
+bool members_read_frame(struct members *members, unsigned k, const uint8_t *frame, size_t size,
+			struct kv_frame_reader *ret_replies, uint64_t now_ms)
 {
 	struct member *member = get_member(members, k);
-	struct service_fields fields = {.peer = member->id};
-	char text[ACCESS_TEXT_SIZE];
-	for (;;) {
-		switch (link_event(&member->link)) {
-		case ZMQ_LINK_NONE:
-			return;
-		case ZMQ_LINK_UNKNOWN_HOST:
-			service_log_lasting(
-				4, "member-unreachable", &fields,
-				"cannot connect to member %llu at %s: the name of its host cannot be looked up; "
-				"trying again",
-				(unsigned long long)member->id, member->endpoint);
-			break;
-		case ZMQ_LINK_REFUSED:
-			if (member->path == PATH_LOCAL)
-				break; /* members_check_paths returns to the port */
-			member->refused = true;
-			members->partial |= member->keyed != config_is_keyed(members->config, member->endpoint);
-			service_log_lasting(
-				4, "access-refused", &fields, "member %llu at %s refuses the connection: %s",
-				(unsigned long long)member->id, member->endpoint,
-				access_explain(members->access, zmq_socket_refusal(member->link.socket), text));
-			break;
-		case ZMQ_LINK_UP:
-			if (go_local(members, member, now_ms))
-				return;
-			member->refused = false;
-			member->sent_ms = 0;
-			members->wanted = true;
-			if (members->search.leader == LEADER_NONE)
-				leader_search_hurry(&members->search);
-			service_log_fields(7, "member-connected", &fields, "connected to member %llu%s",
-					   (unsigned long long)member->id,
-					   member->path == PATH_LOCAL ? " through its socket on this host" : "");
-			break;
-		case ZMQ_LINK_DOWN:
-			member->sent_ms = 0;
-			member->follows = 0;
-			members->wanted = true;
-			service_log_fields(7, "member-disconnected", &fields, "lost the connection to member %llu",
-					   (unsigned long long)member->id);
-			leader_search_forget(&members->search, k, now_ms);
-			members->events.lost(members->events.arg, k);
-			if (member->path == PATH_LOCAL) {
-				change_path(members, member, PATH_PORT, NULL);
-				return;
-			}
-			member->path = PATH_PORT;
-			break;
+	int r = kv_frame_read(frame, size, KV_FRAME_REPLIES, members->options->cluster, ret_replies);
+	if (r != KV_FRAME_OK) {
+		members_log(members, 4, "bad-reply-frame", &(struct engine_note){.lasting = true, .peer = member->id},
+			    "dropped an answer of %zu bytes from member %llu at %s: %s; check that both are of "
+			    "the same cluster and version",
+			    size, (unsigned long long)member->id, member->endpoint, kv_frame_result_name(r));
+		return false;
+	}
+	member->sent_ms = 0;
+	members->news_ms = now_ms;
+	return true;
+}
+
+/* The leader that is known ------------------------------------------------------------------------------ */
+
+int members_leader(const struct members *members, uint64_t now_ms)
+{
+	int leader = members->search.leader;
+	if (leader == LEADER_NONE || members_is_silent(members, (unsigned)leader, now_ms))
+		return MEMBERS_NONE;
+	raft_assert(members->members[leader].up);
+	return leader;
+}
+
+uint64_t members_leader_id(const struct members *members)
+{
+	return members->search.leader == LEADER_NONE ? 0 : members->members[members->search.leader].id;
+}
+
+uint64_t members_generation(const struct members *members)
+{
+	return members->generation;
+}
+
+bool members_orders_reads(const struct members *members)
+{
+	return members->orders_reads;
+}
+
+static bool is_without_data(const struct member *member, uint64_t now_ms)
+{
+	return member->without_data_ms != 0 && now_ms < member->without_data_ms + WITHOUT_DATA_MS;
+}
+
+void members_note_without_data(struct members *members, unsigned member, uint64_t now_ms)
+{
+	raft_assert(member < members->n);
+	members->members[member].without_data_ms = now_ms;
+}
+
+int members_any(const struct members *members, uint64_t now_ms)
+{
+	int best = members_leader(members, now_ms);
+	for (unsigned k = 0; k < members->n && best == MEMBERS_NONE; k++)
+		if (members->members[k].up && !members_is_silent(members, k, now_ms) &&
+		    !is_without_data(&members->members[k], now_ms))
+			best = (int)k;
+	for (unsigned k = 0; k < members->n && best == MEMBERS_NONE; k++)
+		if (members->members[k].up && !members_is_silent(members, k, now_ms))
+			best = (int)k;
+	for (unsigned k = 0; k < members->n && best == MEMBERS_NONE; k++)
+		if (members->members[k].up)
+			best = (int)k;
+	return best;
+}
+
+/* Finding it ------------------------------------------------------------------------------------------- */
+
+void members_deny(struct members *members, unsigned member, uint64_t now_ms)
+{
+	leader_search_deny(&members->search, member, now_ms);
+}
+
+static void note_new_leader(struct members *members, uint64_t term_before)
+{
+	const struct member *leader = &members->members[members->search.leader];
+	struct engine_note fields = {.term = members->search.term, .leader = leader->id, .peer = leader->id};
+	if (members->search.term < term_before)
+		members->index = 0;	 /* of a log that is no more */
+	if (!members->leaderless_logged) /* else members_tick says it */
+		members_log(members, 6, "leader-found", &fields, "member %llu leads in term %llu",
+			    (unsigned long long)leader->id, (unsigned long long)members->search.term);
+	members->generation++;
+	members->wanted = true;
+	members->asked_ms = 0; /* at once: it is not confirmed before */
+}
+
+static void take_claim(struct members *members, unsigned k, const struct kv_answer_body *answer, uint64_t now_ms)
+{
+	struct member *member = &members->members[k];
+	uint64_t term = members->search.term;
+	if (!member->up)
+		return;
+	member->follows = answer->answer == KV_ANSWER_NOT_LEADER ? answer->number : 0;
+	if (!leader_search_take(&members->search, k, answer, now_ms))
+		return;
+	members->orders_reads = (answer->status & KV_LEADER_ORDERS_READS) != 0;
+	note_new_leader(members, term);
+}
+
+static void ask_who_leads(struct members *members, unsigned k, uint64_t now_ms)
+{
+	if (members->members[k].id == 0 || !leader_search_may_ask(&members->search, k, now_ms))
+		return;
+	raft_assert(members->members[k].frame.n_items == 0);
+	if (members_add(members, k, ID_LEADER, KV_REQUEST_LEADER, 0) == NULL)
+		return;
+	bool sent = members_send(members, k, now_ms) == 0;
+	leader_search_note_question(&members->search, k, sent, now_ms);
+}
+
+void members_poke(struct members *members, unsigned k, uint64_t now_ms)
+{
+	raft_assert(k < members->n);
+	if (now_ms >= members->search.members[k].asked_ms + members->options->silence_ms / 2)
+		ask_who_leads(members, k, now_ms);
+}
+
+/* Why there is none ------------------------------------------------------------------------------------ */
+
+const char *members_unreachable_leader(const struct members *members, uint64_t *ret_id)
+{
+	for (unsigned k = 0; k < members->n; k++) {
+		uint64_t id = members->members[k].up ? members->members[k].follows : 0;
+		for (unsigned j = 0; id != 0 && j < members->n; j++) {
+			if (members->members[j].id != id || members->members[j].up)
+				continue;
+			*ret_id = id;
+			return members->members[j].endpoint;
 		}
 	}
+	return NULL;
 }
 
-static void receive_from(struct members *members, unsigned k, uint64_t now_ms)
+bool members_refuse(const struct members *members)
 {
-	struct member *member = get_member(members, k);
-	struct link_frame frame;
-	/* Answers first: a member that answered and then died has answered. */
-	for (unsigned n = 0; n < RECEIVE_FRAMES_PER_TURN; n++) {
-		int r = link_receive(&member->link, &frame);
-		if (r < 0)
-			service_log_lasting(3, "member-socket-failed", &(struct service_fields){.peer = member->id},
-					    "cannot receive from member %llu at %s: %s", (unsigned long long)member->id,
-					    member->endpoint, strerror(-r));
-		if (r != 1)
-			break;
-		take_frame(members, k, &frame, now_ms);
+	bool refuse = members->lacks_keys;
+	for (unsigned k = 0; k < members->n; k++) {
+		if (members->members[k].id != 0 && members->members[k].up)
+			return false;
+		refuse = refuse || (members->members[k].id != 0 && members->members[k].refused);
 	}
-	take_link_events(members, k, now_ms);
+	return refuse;
 }
 
-void members_receive(struct members *members, uint64_t now_ms)
+static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *len, const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	int n = vsnprintf(text + *len, TEXT_MAX - *len, format, arguments);
+	va_end(arguments);
+	raft_assert(n >= 0);
+	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* cut when too long */
+}
+
+static void explain(const struct members *members, uint64_t now_ms, char text[TEXT_MAX])
+{
+	size_t len = 0;
+	text[0] = '\0';
+	for (unsigned k = 0; k < members->n; k++) {
+		const struct member *member = &members->members[k];
+		if (member->id == 0)
+			continue;
+		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id,
+			 member->endpoint);
+		if (member->refused)
+			add_text(text, &len, "refuses the keys of this host");
+		else if (!member->up)
+			add_text(text, &len, "cannot be reached");
+		else if (members_is_silent(members, k, now_ms))
+			add_text(text, &len, "does not answer");
+		else if (member->follows != 0)
+			add_text(text, &len, "says that member %llu leads", (unsigned long long)member->follows);
+		else
+			add_text(text, &len, "knows no leader");
+	}
+}
+
+/* Says once that there is no leader, and once that there is one again. */
+static void note_leader(struct members *members, int leader, uint64_t now_ms)
+{
+	char why[TEXT_MAX];
+	if (leader != MEMBERS_NONE) {
+		if (members->leaderless_logged)
+			members_log(members, 5, "leader-found",
+				    &(struct engine_note){.leader = members_leader_id(members)},
+				    "member %llu leads, after %llu s without a leader",
+				    (unsigned long long)members_leader_id(members),
+				    (unsigned long long)(now_ms - members->leaderless_since_ms) / 1000);
+		members->leaderless_logged = false;
+		members->leaderless_since_ms = 0;
+		return;
+	}
+	if (members->leaderless_since_ms == 0)
+		members->leaderless_since_ms = now_ms;
+	if (members->leaderless_logged || now_ms < members->leaderless_since_ms + MISSED_MS)
+		return;
+	members->leaderless_logged = true;
+	explain(members, now_ms, why);
+	members_log(members, 4, "leader-missing", NULL, "no leader for %u s: %s", MISSED_MS / 1000, why);
+}
+
+/* Who belongs to the cluster --------------------------------------------------------------------------- */
+
+/* The log decides. Until a member has told it, the members of the configuration file are tried, and in turn with them those that were
+ * remembered: either may be out of date. */
+
+static bool is_open(const struct members *members, uint64_t id)
 {
 	for (unsigned k = 0; k < members->n; k++)
-		if (members->members[k].woken)
-			receive_from(members, k, now_ms);
-	members_follow(members, now_ms);
+		if (members->members[k].id == id)
+			return true;
+	return false;
 }
 
-bool members_pending(struct members *members)
+/* Connects to these members and to no others. 0, or the last negative errno: not to all of them. */
+static int connect_to(struct members *members, const struct kv_membership *membership, bool quiet, uint64_t now_ms)
 {
-	bool pending = false;
+	int result = 0;
 	for (unsigned k = 0; k < members->n; k++) {
-		struct member *member = get_member(members, k);
-		if (!member->woken)
+		struct member *member = &members->members[k];
+		const struct kv_member *now = kv_membership_find(membership, member->id);
+		bool moved = now != NULL && now->client[0] != '\0' && strcmp(now->client, member->endpoint) != 0;
+		if (member->id == 0 || (now != NULL && !moved))
 			continue;
-		member->woken = zmq_socket_pending(member->link.socket);
-		pending = pending || member->woken;
+		if (!quiet)
+			members_log(members, 6, "member-left", NULL, "member %llu at %s %s",
+				    (unsigned long long)member->id, member->endpoint,
+				    moved ? "moved" : "left the cluster");
+		close_member(members, k, now_ms);
 	}
-	return pending;
+	for (uint32_t k = 0; k < membership->count; k++) {
+		const struct kv_member *member = &membership->members[k];
+		if (is_open(members, member->id) || member->client[0] == '\0')
+			continue;
+		int r = open_member(members, member);
+		if (r < 0)
+			result = r;
+		if (r < 0 && r != -ENOKEY && !members->partial) /* said once; missing keys are the owner's to report */
+			members_log(members, 3, "member-unreachable", NULL,
+				    "cannot connect to member %llu at %s: %s; trying again",
+				    (unsigned long long)member->id, member->client, strerror(-r));
+		else if (r == 0 && !quiet)
+			members_log(members, 6, "member-joined", NULL, "member %llu at %s belongs to the cluster",
+				    (unsigned long long)member->id, member->client);
+	}
+	members->lacks_keys = result == -ENOKEY;
+	return result;
+}
+
+/* The file and the memory -------------------------------------------------------------------------------- */
+
+void members_configure(struct members *members, const struct kv_membership *configured)
+{
+	members->file = *configured;
+	members->file_is_new = true;
+}
+
+/* Nobody answers: the file may name members that are gone, or the members may have moved since they were heard. */
+static void try_others(struct members *members, uint64_t now_ms)
+{
+	if (members->news_ms == 0)
+		members->news_ms = now_ms; /* the start */
+	if ((members->known.count == 0 && !members->file_is_new) || now_ms < members->news_ms + OTHERS_MS)
+		return;
+	members->news_ms = now_ms;
+	members->uses_known = !members->uses_known && !members->file_is_new;
+	members->file_is_new = false;
+	members->index = 0; /* whatever one of them tells is followed */
+	members->partial =
+		connect_to(members, members->uses_known ? &members->known : &members->file, true, now_ms) < 0;
+}
+
+/* What the members tell ---------------------------------------------------------------------------------- */
+
+/* A change adds or removes one member; all of a cluster that was founded anew are others, whatever their ids. */
+static bool is_same_cluster(const struct kv_membership *before, const struct kv_membership *now)
+{
+	for (uint32_t k = 0; k < now->count; k++) {
+		const struct kv_member *member = kv_membership_find(before, now->members[k].id);
+		if (member != NULL && member->incarnation == now->members[k].incarnation)
+			return true;
+	}
+	return before->index == 0; /* nothing is known */
+}
+
+static void confirm(struct members *members)
+{
+	if (!is_same_cluster(&members->confirmed_by, &members->heard)) {
+		members->founding++;
+		members_log(members, 4, "cluster-replaced", NULL,
+			    "the members belong to a cluster that was founded, restored or recovered since they were "
+			    "last heard; writes that were not answered may be lost");
+	}
+	members->confirmed_by = members->heard;
+	members->confirmed = members->generation;
+}
+
+static bool is_same(const struct kv_membership *a, const struct kv_membership *b)
+{
+	bool same = a->index == b->index && a->count == b->count;
+	for (uint32_t k = 0; same && k < a->count; k++) {
+		const struct kv_member *one = &a->members[k];
+		const struct kv_member *other = &b->members[k];
+		same = one->id == other->id && one->incarnation == other->incarnation && one->role == other->role &&
+		       strcmp(one->peer, other->peer) == 0 && strcmp(one->client, other->client) == 0;
+	}
+	return same;
+}
+
+void members_follow(struct members *members, uint64_t now_ms)
+{
+	const struct kv_membership *heard = &members->heard;
+	bool again = members->partial && heard->index == members->index;
+	if (!members->has_heard)
+		return;
+	members->has_heard = false;
+	if (members->heard_from == members->search.leader)
+		confirm(members);
+	if (!heard->committed || (heard->index <= members->index && !again))
+		return;
+	members->index = heard->index;
+	members->partial = connect_to(members, heard, false, now_ms) < 0;
+	members->uses_known = true;
+	if (is_same(&members->known, heard))
+		return;
+	members->known = *heard;
+	if (members->options->events.learned != NULL)
+		members->options->events.learned(members->options->events.arg, heard);
+}
+
+/* Only noted: the connection that it came over may be one that is to be closed. */
+static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
+{
+	struct kv_membership heard = {0};
+	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &heard) ||
+	    heard.count == 0) {
+		if (members->search.leader == (int)k)
+			members->confirmed = members->generation; /* it is too old to tell */
+		return;
+	}
+	if (members->has_heard && members->heard_from == members->search.leader)
+		return; /* the leader's word counts */
+	members->heard = heard;
+	members->heard_from = (int)k;
+	members->has_heard = true;
+}
+
+void members_reply(struct members *members, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms)
+{
+	if (id == ID_MEMBERSHIP)
+		take_membership(members, member, answer);
+	else
+		take_claim(members, member, answer, now_ms);
+}
+
+bool members_is_confirmed(const struct members *members)
+{
+	return members->confirmed == members->generation;
+}
+
+uint64_t members_founding(const struct members *members)
+{
+	return members->founding;
+}
+
+/* Asking ------------------------------------------------------------------------------------------------ */
+
+static uint64_t membership_due_ms(const struct members *members)
+{
+	return members->asked_ms + (members->wanted ? ASK_MS : ASK_AGAIN_MS);
+}
+
+/* Asks the leader, or when there is none that answers everybody: the leader may be one that is not known here. */
+static void ask_membership(struct members *members, int leader, uint64_t now_ms)
+{
+	members->wanted |= leader == MEMBERS_NONE || !members_is_confirmed(members);
+	if (now_ms < membership_due_ms(members))
+		return;
+	members->asked_ms = now_ms;
+	members->wanted = leader == MEMBERS_NONE;
+	for (unsigned k = 0; k < members->n; k++) {
+		if (!members->members[k].up || (leader != MEMBERS_NONE && leader != (int)k))
+			continue;
+		if (members_add(members, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS, 0) != NULL &&
+		    members_send(members, k, now_ms) < 0)
+			members->wanted = true;
+	}
+}
+
+/* Time ------------------------------------------------------------------------------------------------- */
+
+void members_tick(struct members *members, uint64_t now_ms, bool wanted)
+{
+	int leader = members_leader(members, now_ms);
+	ask_membership(members, leader, now_ms);
+	note_leader(members, leader, now_ms);
+	if (leader != MEMBERS_NONE)
+		return;
+	try_others(members, now_ms);
+	if (!leader_search_begin_round(&members->search, wanted ? PACE_MS_MAX : PACE_IDLE_MS_MAX, now_ms))
+		return;
+	for (unsigned k = 0; k < members->n; k++)
+		ask_who_leads(members, k, now_ms);
+}
+
+uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wanted)
+{
+	int leader = members_leader(members, now_ms);
+	if (leader == MEMBERS_NONE)
+		return leader_search_due_ms(&members->search);
+	uint64_t sent_ms = members->members[leader].sent_ms;
+	uint64_t due_ms = membership_due_ms(members);
+	if (wanted && sent_ms != 0 && sent_ms + members->options->silence_ms < due_ms)
+		due_ms = sent_ms + members->options->silence_ms;
+	return due_ms;
+}
+
+/* Life ------------------------------------------------------------------------------------------------- */
+
+int members_new(const struct engine_options *options, struct members **ret_members)
+{
+	struct members *members = calloc(1, sizeof *members);
+	if (members == NULL)
+		return -ENOMEM;
+	members->options = options;
+	members->file = *options->configured;
+	if (options->remembered != NULL)
+		members->known = *options->remembered;
+	leader_search_init(&members->search);
+	*ret_members = members;
+	int r = connect_to(members, &members->file, true, 0);
+	return r == -ENOKEY ? 0 : r; /* a reload may bring the keys */
+}
+
+struct members *members_free(struct members *members)
+{
+	for (unsigned k = 0; members != NULL && k < members->n; k++)
+		if (members->members[k].id != 0)
+			close_member(members, k, 0);
+	free(members);
+	return NULL;
 }

@@ -1,59 +1,26 @@
 /*
- * Connections to the members of a cluster: frames out, answers in, who leads, who belongs to it.
+ * The members of a cluster: frames to them, who leads, who belongs to it.
  *
  * Only a member that says so itself is taken for the leader; when none is known, or the one that is stays silent, all
  * that can be reached are asked, at growing intervals. The members are those that the log names. The configuration file, and what
  * was known when the process last ran, only say whom to ask first. A member keeps its number as long as it is one; a number may be free,
  * members_id is 0 then.
  *
- * What this must not know: what the requests mean, who waits for them, files, the event loop: the owner watches the
- * descriptors and calls in.
+ * What this must not know: what the requests mean, and who waits for them.
  */
 #ifndef RAFT_KV_BRIDGE_MEMBERS_H
 #define RAFT_KV_BRIDGE_MEMBERS_H
 
-#include "bridge/common/access.h"
-#include "daemon/config/config.h"
-#include "daemon/transport/zmq_socket.h"
-#include "kv/admin.h"
-#include "kv/request.h"
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "bridge/engine/engine.h"
 
 #define MEMBERS_NONE (-1)
-#define MEMBERS_ID_MIN (UINT64_C(1) << 61) /* of the owner's requests */
-#define MEMBERS_WHY_MAX 4096u
 
 struct members;
 
-struct members_events {
-	/* An answer from a member, other than to this module's own questions. Valid during the call. */
-	void (*reply)(void *arg, unsigned member, const struct kv_frame_item *item);
-	/* The connection is gone, and what was sent over it will not be answered. */
-	void (*lost)(void *arg, unsigned member);
-	/* There is a new member, with descriptors to watch. False: it cannot be watched, and is forgotten. Also for those of
-	 * the configuration. */
-	bool (*opened)(void *arg, unsigned member, int fd, int monitor_fd);
-	/* The member's descriptors are about to be closed. */
-	void (*closing)(void *arg, unsigned member);
-	/* The members told who they are, for the first time or differently: worth remembering. May be NULL. */
-	void (*learned)(void *arg, const struct kv_membership *membership);
-	void *arg;
-};
-
-struct members_options {
-	const struct config *config;		/* outlives the members */
-	const struct access *access;		/* the same */
-	struct zmq_context *context;		/* the same; has the keys of access */
-	const struct kv_membership *remembered; /* what `learned` was told last; NULL: nothing */
-	struct members_events events;
-};
-int members_new(const struct members_options *options, struct members **ret_members)
-	__attribute__((warn_unused_result));
+/* The options outlive the members. *ret_members is to be freed after a failure, too. */
+int members_new(const struct engine_options *options, struct members **ret_members) __attribute__((warn_unused_result));
 /* The configuration file was read again. Its members are tried when no other one answers. */
-void members_configure(struct members *members);
+void members_configure(struct members *members, const struct kv_membership *configured);
 struct members *members_free(struct members *members); /* NULL is fine; returns NULL */
 
 unsigned members_count(const struct members *members);		     /* numbers ever given out; some may be free */
@@ -62,7 +29,8 @@ const char *members_endpoint(const struct members *members, unsigned member);
 bool members_is_up(const struct members *members, unsigned member);
 /* It was sent something a while ago, and nothing has come from it since. */
 bool members_is_silent(const struct members *members, unsigned member, uint64_t now_ms);
-void members_wake(struct members *members, unsigned member); /* a descriptor was readable */
+void members_link(struct members *members, unsigned member, enum engine_link link, uint64_t now_ms);
+uint32_t members_take_lost(struct members *members); /* bits: the connections that have ended since the last call */
 
 /* The member to send to now: it leads, is connected and not silent. MEMBERS_NONE: hold what needs one. */
 int members_leader(const struct members *members, uint64_t now_ms);
@@ -70,6 +38,7 @@ int members_leader(const struct members *members, uint64_t now_ms);
 uint64_t members_leader_id(const struct members *members);
 /* Changes whenever a leader is found, also the same one anew: everything unanswered is then to be sent again. */
 uint64_t members_generation(const struct members *members);
+bool members_orders_reads(const struct members *members); /* the leader last known takes KV_GET_ORDERED */
 /* False: the leader was just found and has not named the members yet, so the bridge does not know which founding of the cluster it
  * speaks to. Requests that rely on the store's record of earlier ones must wait. */
 bool members_is_confirmed(const struct members *members);
@@ -78,8 +47,6 @@ bool members_is_confirmed(const struct members *members);
 uint64_t members_founding(const struct members *members);
 /* Where the leader listens that other members name and that cannot be reached from here; NULL: there is no such leader. */
 const char *members_unreachable_leader(const struct members *members, uint64_t *ret_id);
-/* Why there is no leader: what each member says, or that it cannot be reached. */
-void members_why(const struct members *members, uint64_t now_ms, char text[MEMBERS_WHY_MAX]);
 /* No member can be reached, and one refuses the connection because of keys, or this host has none. */
 bool members_refuse(const struct members *members);
 /* A member for a read that may be stale. MEMBERS_NONE: none is connected. */
@@ -96,16 +63,24 @@ uint8_t *members_add(struct members *members, unsigned member, uint64_t id, uint
 /* Sends what was added, if anything. Negative errno: nothing of it was sent, and all of it is forgotten. */
 int members_send(struct members *members, unsigned member, uint64_t now_ms) __attribute__((warn_unused_result));
 
-/* Takes what has arrived at the members that were woken or used since. */
-void members_receive(struct members *members, uint64_t now_ms);
+/* False: the frame is damaged, or of another cluster; the journal says so. */
+bool members_read_frame(struct members *members, unsigned member, const uint8_t *frame, size_t size,
+			struct kv_frame_reader *ret_replies, uint64_t now_ms);
+/* An answer with an id of type ID_MEMBERS. */
+void members_reply(struct members *members, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms);
+/* Connects to the members that the answers have named, and to no others. At the beginning of a turn. */
+void members_follow(struct members *members, uint64_t now_ms);
 /* Asks around when there is need. wanted: somebody waits for a leader. */
 void members_tick(struct members *members, uint64_t now_ms, bool wanted);
 /* When members_tick wants to be called. */
 uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wanted);
-/* After the last use in a loop turn: true when there is something to receive at once. */
-bool members_pending(struct members *members);
 
 /* Time in which a healthy member answers something. */
 uint64_t members_silence_ms(const struct members *members);
+
+/* A note for the owner's journal. about: its other fields, or NULL. */
+void members_log(const struct members *members, int level, const char *event, const struct engine_note *about,
+		 const char *format, ...) __attribute__((format(printf, 5, 6)));
 
 #endif

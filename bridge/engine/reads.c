@@ -83,9 +83,7 @@ static void land(struct read_queue *queue, struct request *request)
 void reads_remove(struct read_table *table, struct read_queue *queue, struct request *request)
 {
 	raft_assert(request->in_session && table->slots[request->slot] == request);
-	uint64_t id = request->id;
 	land(queue, request);
-	request->id = id;
 	table->slots[request->slot] = NULL;
 	table->free[table->n_free++] = request->slot;
 	if (queue->cursor == request)
@@ -128,6 +126,7 @@ void reads_sent(struct read_table *table, struct read_queue *queue, struct reque
 	table->counter++;
 	request->id = request_id(ID_READ, table->counter << 16 | request->slot);
 	request->member = (uint8_t)member;
+	queue->member = member;
 	request->in_flight = true;
 	queue->n_in_flight++;
 	queue->expected_bytes += request->expected_size;

@@ -32,6 +32,7 @@ struct read_queue {
 	struct request *oldest;
 	struct request *newest;
 	struct request *cursor; /* the first that may have to be sent; NULL: none */
+	unsigned member;	/* where the last copy went */
 	uint64_t n_in_flight;
 	uint64_t expected_bytes; /* of the answers to them */
 	uint64_t progress_ms;	 /* when the oldest was last answered, or sent after a time of nothing in flight */
@@ -46,7 +47,6 @@ uint32_t reads_count(const struct read_table *table);
 /* Puts a read at the end of the queue. 0, -ENOMEM or -EBUSY. */
 int reads_push(struct read_table *table, struct read_queue *queue, struct request *request)
 	__attribute__((warn_unused_result));
-/* The request keeps the id of its last copy. */
 void reads_remove(struct read_table *table, struct read_queue *queue, struct request *request);
 /* The read whose last copy has this id; NULL: none. */
 struct request *reads_find(const struct read_table *table, uint64_t id);

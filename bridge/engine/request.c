@@ -3,9 +3,14 @@
 
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/hash.h"
 #include "kv/command.h"
 
 #include <string.h>
+
+#define MANY_KEYS 1u /* in place of the hash of one key; hashes are larger */
+
+const char request_no_memory_text[] = "the bridge is short of memory; the request was not executed, try again";
 
 /* The bytes after the key: a value, steps or a range. */
 static size_t body_size(const struct request_call *call, const struct key_space *space)
@@ -42,28 +47,8 @@ static bool returns_values(const struct request_call *call)
 	return false;
 }
 
-/* A get is kept as a step: it may go by way of the log. */
-static struct request_call as_step(const struct request_call *call, struct kv_step *step)
-{
-	struct request_call changed = *call;
-	*step = (struct kv_step){.operation = KV_STEP_GET,
-				 .flags = KV_STEP_VALUE,
-				 .key = call->key.data,
-				 .key_size = (uint16_t)call->key.size};
-	changed.key = (struct line_word){0};
-	changed.steps = step;
-	changed.n_steps = 1;
-	return changed;
-}
-
 struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space)
 {
-	struct request_call changed;
-	struct kv_step get;
-	if ((call->kind == REQUEST_READ || call->kind == REQUEST_STALE) && call->type == KV_REQUEST_GET) {
-		changed = as_step(call, &get);
-		call = &changed;
-	}
 	size_t capacity;
 	size_t size = body_size(call, space);
 	size_t key_size = call->key.size > 0 ? space->prefix_size + call->key.size : 0;
@@ -96,22 +81,35 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 	return request;
 }
 
-struct request *request_copy(struct pool *pool, const struct request *request)
+static uint32_t hash_key(const uint8_t *key, size_t size)
 {
-	size_t capacity;
-	size_t size = sizeof *request + request->key_size + request->asked_size + request->notes_size;
-	struct request *copy = pool_get(pool, size, &capacity);
-	if (copy == NULL)
-		return NULL;
-	memcpy(copy, request, size);
-	copy->capacity = (uint32_t)capacity;
-	copy->client = NULL;
-	copy->next = NULL;
-	copy->write = (struct window_write){0};
-	copy->deadline = (struct deadline){0};
-	copy->value = NULL;
-	copy->value_capacity = 0;
-	copy->value_size = copy->asked_size;
-	copy->in_session = false;
-	return copy;
+	return (uint32_t)hash_bytes(key, size) | 2u;
+}
+
+static uint32_t hash_keys(const struct request *request)
+{
+	struct kv_steps steps = {.cursor = request->bytes, .size = request->asked_size};
+	struct kv_step step;
+	uint32_t hash = 0;
+	if (request->key_size > 0)
+		return hash_key(request->bytes, request->key_size);
+	if (request->kind != REQUEST_WRITE && request->type == KV_REQUEST_RANGE)
+		return MANY_KEYS;
+	while (kv_steps_next(&steps, &step)) {
+		uint32_t before = hash;
+		hash = hash_key(step.key, step.key_size);
+		if ((before != 0 && before != hash) ||
+		    step.operation >= KV_STEP_COPY) /* from COPY on, steps reach further keys */
+			return MANY_KEYS;
+	}
+	return hash != 0 ? hash : MANY_KEYS;
+}
+
+bool requests_may_share_key(struct request *a, struct request *b)
+{
+	if (a->key_hash == 0)
+		a->key_hash = hash_keys(a);
+	if (b->key_hash == 0)
+		b->key_hash = hash_keys(b);
+	return a->key_hash == b->key_hash || a->key_hash == MANY_KEYS || b->key_hash == MANY_KEYS;
 }

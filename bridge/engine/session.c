@@ -2,7 +2,6 @@
 #include "bridge/engine/session_internal.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/service/service.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -14,34 +13,27 @@
 
 /* Life ------------------------------------------------------------------------------------------------- */
 
-int session_new(const struct session_options *options, struct session **ret_session)
+struct session *session_new(const struct session_options *options)
 {
 	struct session *session = calloc(1, sizeof *session);
 	if (session == NULL)
-		return -ENOMEM;
+		return NULL;
 	raft_assert(options->pool != NULL && options->timeout_ms > 0);
 	session->options = *options;
+	session->members = options->members;
 	session->nonce = options->nonce;
 	session->write_pace_ms = session->reads.pace_ms = session->stale.pace_ms = HOLD_MS_MIN;
 	session->write_resend_ms = session->reads.resend_ms = session->stale.resend_ms = RESEND_MS_MIN;
 	window_init(&session->window);
 	deadlines_init(&session->deadlines);
-	*ret_session = session;
-	return 0;
-}
-
-void session_set_members(struct session *session, struct members *members)
-{
-	raft_assert(session->members == NULL);
-	session->members = members;
-	session->generation_seen = members_generation(members);
+	return session;
 }
 
 static void drop(struct session *session, struct request *request)
 {
 	deadlines_clear(&session->deadlines, &request->deadline);
 	request->in_session = false;
-	request->client = NULL; /* connections go before the session */
+	request->stream = NULL; /* connections go before the session */
 	request_release(session->options.pool, request);
 }
 
@@ -88,41 +80,34 @@ bool session_has_room_for_values(const struct session *session)
 	       (session->returned_bytes > 0 && n * session->returned_bytes < RETURNING_BYTES_EXPECTED);
 }
 
-bool session_takes_logged_reads(const struct session *session)
-{
-	const struct record *record = &session->write_record;
-	return session->id != 0 && !session->plain && !record->failed && record->refusal == 0;
-}
-
 static uint64_t timeout_of(const struct session *session, const struct request *request)
 {
 	uint64_t timeout_ms = session->options.timeout_ms;
 	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
 }
 
-static void begin_time(struct session *session, struct request *request, uint64_t since_ms)
-{
-	request->since_ms = since_ms;
-	deadlines_set(&session->deadlines, &request->deadline, since_ms + timeout_of(session, request));
-}
-
 /* A request that waited for others of its connection has all its time yet when its turn comes, unless nothing of its kind
  * works: then its time runs from when it was read, and it fails with those before it and not after them. */
+static uint64_t begins_ms(const struct session *session, enum request_kind kind, const struct record *record,
+			  uint64_t read_ms, uint64_t now_ms)
+{
+	if (read_ms < now_ms &&
+	    (record->failed || (kind != REQUEST_STALE && members_leader(session->members, now_ms) == MEMBERS_NONE)))
+		return read_ms > record->worked_ms ? read_ms : record->worked_ms;
+	return now_ms;
+}
+
+uint64_t session_write_begins_ms(const struct session *session, uint64_t read_ms, uint64_t now_ms)
+{
+	return begins_ms(session, REQUEST_WRITE, &session->write_record, read_ms, now_ms);
+}
+
 static void set_deadline(struct session *session, struct request *request, const struct record *record,
 			 uint64_t read_ms, uint64_t now_ms)
 {
-	uint64_t since_ms = now_ms;
-	if (read_ms < now_ms && (record->failed || (request->kind != REQUEST_STALE &&
-						    members_leader(session->members, now_ms) == MEMBERS_NONE)))
-		since_ms = read_ms > record->worked_ms ? read_ms : record->worked_ms;
-	request->aged = since_ms < now_ms;
-	begin_time(session, request, since_ms);
-}
-
-void session_keep_time(struct session *session, struct request *request, uint64_t since_ms)
-{
-	deadlines_clear(&session->deadlines, &request->deadline);
-	begin_time(session, request, since_ms);
+	request->since_ms = begins_ms(session, (enum request_kind)request->kind, record, read_ms, now_ms);
+	request->aged = request->since_ms < now_ms;
+	deadlines_set(&session->deadlines, &request->deadline, request->since_ms + timeout_of(session, request));
 }
 
 static void submit_write(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
@@ -136,10 +121,7 @@ static void submit_write(struct session *session, struct request *request, uint6
 		set_deadline(session, request, &session->write_record, read_ms, now_ms);
 	request->in_session = true;
 	session->n_returning += request->returns;
-	if (request->logged)
-		session->counters.reads++;
-	else
-		session->counters.writes++;
+	session->counters.writes++;
 }
 
 void session_repeat(struct session *session, struct request *request, uint64_t now_ms)
@@ -196,7 +178,7 @@ void session_withdraw(struct session *session, struct request *request)
 
 void session_leave(struct session *session, struct request *request)
 {
-	raft_assert(request->client == NULL);
+	raft_assert(request->stream == NULL);
 	if (request->in_session && (request->kind == REQUEST_READ || request->kind == REQUEST_STALE))
 		session_withdraw(session, request);
 	request_release(session->options.pool, request);
@@ -224,7 +206,7 @@ static void note_returned(struct session *session, uint32_t size)
 	session->returned_bytes = size >= faded ? size + 1 : faded;
 }
 
-bool session_answer(struct session *session, struct request *request, const uint8_t *data, uint32_t size)
+void session_answer(struct session *session, struct request *request, const uint8_t *data, uint32_t size)
 {
 	raft_assert(request->answer != ANSWER_NONE);
 	deadlines_clear(&session->deadlines, &request->deadline);
@@ -233,11 +215,7 @@ bool session_answer(struct session *session, struct request *request, const uint
 		session->n_returning--;
 		note_returned(session, size);
 	}
-	if (request->own != NULL)
-		session->options.done(session->options.arg, request, data, size);
-	if (request->client == NULL)
-		return true;
-	return session->options.answered(session->options.arg, request, data, size);
+	session->options.answered(session->options.arg, request, data, size);
 }
 
 void session_answer_problem(struct session *session, struct request *request, enum line_error error, const char *text)
@@ -248,16 +226,10 @@ void session_answer_problem(struct session *session, struct request *request, en
 		error = LINE_E_UNKNOWN;
 		text = "some of the keys were deleted, and others not; send the request again";
 	}
-	if (request->hopeless && error == LINE_E_UNKNOWN) {
-		error = LINE_E_NO_QUORUM; /* a read changes nothing */
-		text = "no answer within request_timeout_ms; try again";
-	}
 	request->answer = ANSWER_PROBLEM;
 	request->problem = (struct line_problem){.error = error, .text = text};
-	if (!request->logged || request->hopeless) /* else it is asked again */
-		*(error == LINE_E_UNKNOWN ? &session->counters.unknown : &session->counters.failed) += 1;
-	bool taken = session_answer(session, request, NULL, 0);
-	raft_assert(taken);
+	*(error == LINE_E_UNKNOWN ? &session->counters.unknown : &session->counters.failed) += 1;
+	session_answer(session, request, NULL, 0);
 }
 
 void session_answer_store_full(struct session *session, struct request *request)
@@ -291,7 +263,7 @@ static const char *no_leader_text(struct session *session, bool writes)
 /* The problem that a request ends with whose last rejection was `cause` (enum kv_answer, 0: there was none). */
 static void answer_failure(struct session *session, struct request *request, uint8_t cause)
 {
-	bool writes = request->kind == REQUEST_WRITE && !request->logged;
+	bool writes = request->kind == REQUEST_WRITE;
 	switch (cause) {
 	case KV_ANSWER_BUSY:
 		session_answer_problem(session, request, LINE_E_BUSY,
@@ -377,14 +349,12 @@ void session_fail_write(struct session *session, struct request *request, uint8_
 	}
 }
 
-/* A request that overtakes has as much time as if it had waited, as long as writes before it are done. Clients of Redis give up earlier.
- * One whose time began before its turn has all of it when its kind works again. */
+/* A request whose time began before its turn has all of it when its kind works again. */
 static bool has_more_time(struct session *session, struct request *request, const struct record *record,
 			  uint64_t answer_ms)
 {
 	uint64_t until_ms = record->worked_ms + timeout_of(session, request);
-	bool overtakes = request->overtakes && request->timeout_ms == 0;
-	if ((!overtakes && !request->aged) || until_ms <= answer_ms)
+	if (!request->aged || until_ms <= answer_ms)
 		return false;
 	request->aged = false;
 	deadlines_set(&session->deadlines, &request->deadline, until_ms);
@@ -400,7 +370,6 @@ static void expire_write(struct session *session, struct request *request, uint6
 {
 	if (has_more_time(session, request, &session->write_record, session_next_answer_ms(session, now_ms)))
 		return;
-	request->hopeless = request->logged && members_leader(session->members, now_ms) == MEMBERS_NONE;
 	session_fail_write(session, request,
 			   note_failure(session, &session->write_record, request->write.cause, now_ms));
 }
@@ -441,10 +410,10 @@ static void finish_status(struct session *session, uint64_t now_ms)
 	size_t size = status_write(&session->status, session->members, text);
 	while ((request = status_next(&session->status)) != NULL) {
 		request->answer = ANSWER_TEXT;
-		if (request->type == STATUS_CALL_FACTS) /* these always fit */
-			(void)session_answer(session, request, facts, newest != NULL ? sizeof facts : 0);
+		if (request->type == STATUS_CALL_FACTS)
+			session_answer(session, request, facts, newest != NULL ? sizeof facts : 0);
 		else
-			(void)session_answer(session, request, (const uint8_t *)text, (uint32_t)size);
+			session_answer(session, request, (const uint8_t *)text, (uint32_t)size);
 		session_end(session, request);
 	}
 }
@@ -486,8 +455,8 @@ static void leave_session(struct session *session, uint64_t now_ms)
 		session_end(session, request);
 	}
 	bool replaced = session->lost == SESSION_FOREIGN || session->lost == SESSION_BROKEN;
-	service_log(5, "session-expired", "session %llu %s; registering another", (unsigned long long)session->id,
-		    why[session->lost]);
+	members_log(session->members, 5, "session-expired", NULL, "session %llu %s; registering another",
+		    (unsigned long long)session->id, why[session->lost]);
 	session->lost = SESSION_KNOWN;
 	session->id = 0;
 	session->incarnation++;
@@ -586,11 +555,6 @@ static void check_stale_progress(struct session *session, uint64_t now_ms)
 	}
 }
 
-void session_member_lost(struct session *session, unsigned member)
-{
-	reads_restart_member(&session->stale, member);
-}
-
 /* Turns ------------------------------------------------------------------------------------------------ */
 
 static bool wants_leader(const struct session *session)
@@ -605,6 +569,8 @@ void session_want_leader(struct session *session, bool wanted)
 
 void session_turn(struct session *session, uint64_t now_ms)
 {
+	for (uint32_t lost = members_take_lost(session->members); lost != 0; lost &= lost - 1)
+		reads_restart_member(&session->stale, (unsigned)__builtin_ctz(lost));
 	expire(session, now_ms);
 	finish_status(session, now_ms);
 	check_founding(session, now_ms);
@@ -652,11 +618,6 @@ uint64_t session_due_ms(struct session *session, uint64_t now_ms)
 	if (session->send_again_ms != 0)
 		due = earlier(due, session->send_again_ms);
 	return due;
-}
-
-bool session_has_leader(const struct session *session)
-{
-	return members_leader_id(session->members) != 0;
 }
 
 const struct session_counters *session_get_counters(const struct session *session)

@@ -10,51 +10,45 @@
 
 #include "bridge/engine/members.h"
 #include "bridge/engine/request.h"
+#include "bridge/engine/stats.h"
 
 struct session;
 
 struct session_options {
+	struct members *members;
 	struct pool *pool;
 	uint64_t timeout_ms; /* from when a request was read to its answer */
 	uint64_t nonce;	     /* random */
-	/* request->answer, ->number and ->problem are set; data is the value or text and is valid during the call. False: no
-	 * room for this value now; session_submit asks for it again. Not called for a request without a client. */
-	bool (*answered)(void *arg, struct request *request, const uint8_t *data, uint32_t size);
-	/* The same for a write with `own` set. LINE_E_UNKNOWN: it was applied, or never will be. */
-	void (*done)(void *arg, struct request *request, const uint8_t *data, uint32_t size);
+	/* request->answer, ->number and ->problem are set; data is the value or text and is valid during the call. For a write with `own`,
+	 * LINE_E_UNKNOWN means that it was applied, or never will be. */
+	void (*answered)(void *arg, struct request *request, const uint8_t *data, uint32_t size);
 	/* The members have another state than the one that was written: the cluster was founded anew, restored or recovered. */
 	void (*replaced)(void *arg);
 	void *arg;
 };
 
-int session_new(const struct session_options *options, struct session **ret_session)
-	__attribute__((warn_unused_result));
+struct session *session_new(const struct session_options *options); /* NULL: no memory */
 /* With the requests in it. NULL is fine; returns NULL. */
 struct session *session_free(struct session *session);
-/* Before anything else; members are told the session's callbacks when they are made, hence not an option. */
-void session_set_members(struct session *session, struct members *members);
 
 /* True when a request may be submitted; full otherwise: its connection waits. */
 bool session_has_room(const struct session *session);
 /* The same for a write that returns stored values: the members keep these until they are acknowledged, and have 64 MiB for all
  * bridges. */
 bool session_has_room_for_values(const struct session *session);
-/* Whether reads may go by way of the log: all members know transactions, and writes work. */
-bool session_takes_logged_reads(const struct session *session);
 /* Takes the request, of any kind before REQUEST_WATCH, which was read at read_ms and may have had to wait for others of its
  * connection since. 0, or -ENOMEM: nothing happened. */
 int session_submit(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 	__attribute__((warn_unused_result));
-/* It was submitted again, on another way, and has no more time than before. */
-void session_keep_time(struct session *session, struct request *request, uint64_t since_ms);
+/* When the time of a write would begin that was read at read_ms, and submitted now. */
+uint64_t session_write_begins_ms(const struct session *session, uint64_t read_ms, uint64_t now_ms);
 /* Forgets a read that is not answered yet, as if it had not been submitted. */
 void session_withdraw(struct session *session, struct request *request);
 /* The request's connection is gone and no longer holds it: a write goes on, a read ends. */
 void session_leave(struct session *session, struct request *request);
 
-/* For members_events. */
-void session_reply(struct session *session, unsigned member, const struct kv_frame_item *item, uint64_t now_ms);
-void session_member_lost(struct session *session, unsigned member);
+void session_reply(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms);
 
 /* Whether somebody waits for a leader besides the requests of the session. */
 void session_want_leader(struct session *session, bool wanted);
@@ -62,25 +56,8 @@ void session_want_leader(struct session *session, bool wanted);
 void session_turn(struct session *session, uint64_t now_ms);
 /* When session_turn must be called next, at the latest. */
 uint64_t session_due_ms(struct session *session, uint64_t now_ms);
-bool session_has_leader(const struct session *session);
 
-struct session_counters {
-	uint64_t writes, reads, stale_reads; /* submitted */
-	uint64_t frames;		     /* sent */
-	uint64_t restarts;		     /* of the window */
-	uint64_t unknown, failed;	     /* answered so */
-	uint64_t sessions;		     /* registered */
-};
 const struct session_counters *session_get_counters(const struct session *session);
-
-/* What waits, and how much may. */
-struct session_queues {
-	uint64_t writes_waiting, writes_waiting_max; /* without a number */
-	uint64_t writes_sent, writes_sent_max;	     /* numbered: sent, and not known to be applied */
-	uint64_t reads, reads_max;
-	uint64_t waiting_bytes, waiting_bytes_max; /* of the writes' commands */
-	uint64_t sent_bytes, sent_bytes_max;
-};
 struct session_queues session_get_queues(const struct session *session);
 
 #endif

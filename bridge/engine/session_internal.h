@@ -57,8 +57,8 @@ struct session {
 	struct session_counters counters;
 };
 
-/* Hands the answer to the request's client, if there still is one. False: it had no room for the value. */
-bool session_answer(struct session *session, struct request *request, const uint8_t *data, uint32_t size);
+/* Hands the answer to the request's client, if there still is one. */
+void session_answer(struct session *session, struct request *request, const uint8_t *data, uint32_t size);
 void session_answer_problem(struct session *session, struct request *request, enum line_error error, const char *text);
 /* The session is through with a request that has been answered: frees it unless its connection still holds it. */
 void session_end(struct session *session, struct request *request);
@@ -69,7 +69,7 @@ void session_void(struct session *session, struct request *request);
 /* The write's time is over, or it will not be accepted: answers its client by what is known of its copies. cause: enum kv_answer or
  * CAUSE_STORE_FULL, 0: none is known. */
 void session_fail_write(struct session *session, struct request *request, uint8_t cause);
-/* The store is full, and an earlier copy of the write may have been applied. A command that does nothing takes its place: the answer
+/* The write is refused, and an earlier copy of it may have been applied. A command that does nothing takes its place: the answer
  * to that is the answer to the earlier copy, if there was one. */
 void session_probe_write(struct session *session, struct request *request);
 void session_answer_store_full(struct session *session, struct request *request);

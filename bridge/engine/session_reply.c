@@ -2,7 +2,6 @@
 #include "bridge/engine/session_internal.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/service/service.h"
 
 #define MUTED_MS 1000u /* each refusal delays all writes, so the next attempt to publish waits this long */
 
@@ -27,17 +26,6 @@ static void answer_refused(struct session *session, struct request *request)
 
 /* Writes ----------------------------------------------------------------------------------------------- */
 
-/* A get that went by way of the log has the answer of every other get. */
-static void answer_get(struct session *session, struct request *request, struct kv_results results)
-{
-	struct kv_result result = {0};
-	(void)kv_results_next(&results, &result);
-	request->number = result.revision;
-	request->answer = result.has_value ? ANSWER_VALUE : ANSWER_NOT_FOUND;
-	bool taken = session_answer(session, request, result.value, result.value_size);
-	raft_assert(taken);
-}
-
 /* What a transaction answers with. True: it goes on with a further step. */
 static bool finish_transaction(struct session *session, struct request *request, const struct kv_answer_body *answer,
 			       uint64_t now_ms)
@@ -52,19 +40,14 @@ static bool finish_transaction(struct session *session, struct request *request,
 	}
 	if (request->repeats && answer->status == KV_DONE && kv_results_next(&results, &result)) {
 		request->total += (uint64_t)result.number;
-		if (result.more && request->client != NULL && request->operation == KV_TRANSACTION) {
+		if (result.more && request->stream != NULL && request->operation == KV_TRANSACTION) {
 			session_repeat(session, request, now_ms);
 			return true;
 		}
 	}
-	if (request->logged && request->type == KV_REQUEST_GET) {
-		answer_get(session, request, results);
-		return false;
-	}
 	request->number = answer->number;
 	request->answer = answer->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED;
-	bool taken = session_answer(session, request, answer->data, answer->size);
-	raft_assert(taken);
+	session_answer(session, request, answer->data, answer->size);
 	return false;
 }
 
@@ -89,8 +72,7 @@ static void finish_write(struct session *session, struct request *request, const
 		request->answer = answer->status == KV_OK	   ? ANSWER_OK
 				  : answer->status == KV_NOT_FOUND ? ANSWER_NOT_FOUND
 								   : ANSWER_MISMATCH;
-		bool taken = session_answer(session, request, NULL, 0);
-		raft_assert(taken);
+		session_answer(session, request, NULL, 0);
 	}
 	session_end(session, request);
 }
@@ -114,6 +96,7 @@ static void refuse_write(struct session *session, struct request *request, uint6
 	if (request->write.copies > 0) {
 		session_answer_problem(session, request, LINE_E_UNKNOWN, taken_before_text);
 		request->write.abandoned = true;
+		session_probe_write(session, request); /* or it would be refused for ever, and all writes after it */
 	} else if (request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
 		session->muted_until_ms = now_ms + MUTED_MS;
 	} else {
@@ -180,7 +163,7 @@ static void take_out_of_order(struct session *session, struct request *request, 
 	}
 	if (expected < window_acknowledged(window) || expected > request->write.sequence) {
 		/* The members' idea of the session is not one that this process ever had. */
-		service_log(3, "session-broken",
+		members_log(session->members, 3, "session-broken", NULL,
 			    "session %llu: the members expect write %llu, but the first unanswered one is %llu; "
 			    "registering another session",
 			    (unsigned long long)session->id, (unsigned long long)expected,
@@ -196,8 +179,8 @@ static void take_out_of_order(struct session *session, struct request *request, 
 static void take_acknowledged(struct session *session, struct request *request, uint64_t epoch)
 {
 	if (session->lost == SESSION_KNOWN)
-		service_log(
-			3, "session-broken",
+		members_log(
+			session->members, 3, "session-broken", NULL,
 			"another client uses session %llu and has acknowledged write %llu; registering another session",
 			(unsigned long long)session->id, (unsigned long long)request->write.sequence);
 	(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* lost whatever the epoch */
@@ -235,8 +218,9 @@ static void take_applied(struct session *session, struct request *request, uint6
 		return;
 	}
 	/* No status that there is: a broken member. The write's fate cannot be found out any more. */
-	service_log_lasting(3, "broken-answer", NULL, "a member answered write %llu with the unknown status %u",
-			    (unsigned long long)request->write.sequence, answer->status);
+	members_log(session->members, 3, "broken-answer", &(struct engine_note){.lasting = true},
+		    "a member answered write %llu with the unknown status %u",
+		    (unsigned long long)request->write.sequence, answer->status);
 	session_answer_problem(session, request, LINE_E_UNKNOWN,
 			       "a member sent an answer that makes no sense; read the key before you "
 			       "write it again");
@@ -255,6 +239,9 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
+		/* Only one member's answers come in order: another one may have answered a read before this write was applied. */
+		if (session->reads.n_in_flight > 0 && member != session->reads.member)
+			reads_restart(&session->reads);
 		take_applied(session, request, epoch, answer, now_ms);
 		break;
 	case KV_ANSWER_NOT_LEADER:
@@ -297,7 +284,8 @@ static void take_register(struct session *session, unsigned member, uint64_t id,
 		session->counters.sessions++;
 		session->write_pace_ms = HOLD_MS_MIN;
 		session->write_resend_ms = RESEND_MS_MIN;
-		service_log(6, "session-registered", "registered session %llu", (unsigned long long)session->id);
+		members_log(session->members, 6, "session-registered", NULL, "registered session %llu",
+			    (unsigned long long)session->id);
 		return;
 	}
 	if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN)
@@ -341,8 +329,7 @@ static void finish_read(struct session *session, struct read_queue *queue, struc
 	queue->record = (struct record){.worked_ms = now_ms};
 	request->number = answer->number;
 	request->answer = (uint8_t)kind;
-	if (!session_answer(session, request, answer->data, answer->size))
-		request->answer = ANSWER_NONE; /* its client reads slowly and will ask again */
+	session_answer(session, request, answer->data, answer->size);
 	session_end(session, request);
 }
 
@@ -395,25 +382,23 @@ static void take_read(struct session *session, unsigned member, uint64_t id, con
 	}
 }
 
-void session_reply(struct session *session, unsigned member, const struct kv_frame_item *item, uint64_t now_ms)
+void session_reply(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms)
 {
-	struct kv_answer_body answer;
-	if (!kv_reply_decode(item->body, item->size, &answer))
-		return; /* as if lost: sent again in time */
-	if (answer.size > KV_RESULTS_SIZE_MAX && request_id_type(item->id) == ID_READ)
+	if (answer->size > KV_RESULTS_SIZE_MAX && request_id_type(id) == ID_READ)
 		return;
-	switch (request_id_type(item->id)) {
+	switch (request_id_type(id)) {
 	case ID_REGISTER:
-		take_register(session, member, item->id, &answer, now_ms);
+		take_register(session, member, id, answer, now_ms);
 		break;
 	case ID_WRITE:
-		take_write(session, member, item->id, &answer, now_ms);
+		take_write(session, member, id, answer, now_ms);
 		break;
 	case ID_READ:
-		take_read(session, member, item->id, &answer, now_ms);
+		take_read(session, member, id, answer, now_ms);
 		break;
 	case ID_STATUS:
-		status_take(&session->status, member, item->id & ID_REST_MASK, &answer);
+		status_take(&session->status, member, id & ID_REST_MASK, answer);
 		break;
 	default:
 		break; /* an id that was never given out */

@@ -95,26 +95,26 @@ static void add_writes(struct session *session, struct batch *batch, uint64_t no
 
 static uint32_t read_size(const struct request *request)
 {
-	size_t key_size;
 	if (request->type == KV_REQUEST_RANGE)
 		return request->asked_size;
-	if (request->type == KV_REQUEST_READ)
-		return KV_READ_BODY_SIZE(request->asked_size);
-	(void)request_get_key(request, &key_size);
-	return KV_GET_BODY_SIZE(key_size);
+	return request->type == KV_REQUEST_READ ? KV_READ_BODY_SIZE(request->asked_size)
+						: KV_GET_BODY_SIZE(request->key_size);
 }
 
-static void encode_read(const struct request *request, uint8_t *body)
+static void encode_read(const struct session *session, const struct request *request, uint8_t *body)
 {
-	uint8_t flags = request->kind == REQUEST_STALE ? KV_GET_STALE : 0;
-	size_t key_size;
+	uint8_t flags = 0;
+	if (request->kind == REQUEST_STALE)
+		flags = KV_GET_STALE;
+	else if (request->follows_write && members_orders_reads(session->members))
+		flags = KV_GET_ORDERED;
 	if (request->type == KV_REQUEST_RANGE) {
-		memcpy(body, request->bytes, request->asked_size); /* it has its flags */
+		memcpy(body, request->bytes, request->asked_size);
+		body[0] |= flags; /* it begins with its flags */
 	} else if (request->type == KV_REQUEST_READ) {
 		kv_read_encode(body, flags, request->bytes, request->asked_size);
 	} else {
-		const uint8_t *key = request_get_key(request, &key_size);
-		kv_get_encode(body, flags, key, key_size);
+		kv_get_encode(body, flags, request->bytes, request->key_size);
 	}
 }
 
@@ -131,7 +131,7 @@ static void add_reads(struct session *session, struct batch *batch, uint64_t now
 			batch->full = true;
 			break;
 		}
-		encode_read(request, body);
+		encode_read(session, request, body);
 		if (batch->queue->n_in_flight == 0)
 			batch->queue->progress_ms = now_ms;
 		reads_sent(&session->table, batch->queue, request, batch->member);

@@ -11,8 +11,8 @@
 #define RAFT_KV_BRIDGE_WATCH_H
 
 #include "bridge/common/line.h"
-#include "bridge/engine/members.h"
 #include "kv/changes.h"
+#include "kv/request.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -20,6 +20,7 @@
 
 #define WATCHES_MAX 262144u /* subscribers */
 
+struct members;
 struct watches;
 struct watch;
 

@@ -5,6 +5,7 @@
 #ifndef RAFT_KV_BRIDGE_WATCH_INTERNAL_H
 #define RAFT_KV_BRIDGE_WATCH_INTERNAL_H
 
+#include "bridge/engine/members.h"
 #include "bridge/engine/request.h"
 #include "bridge/engine/watch.h"
 #include "kv/watch.h"

@@ -1,18 +1,15 @@
 /*
- * The clients' connections: bytes in, requests to the session, answers out in the order of the requests.
+ * The clients' connections: bytes in, requests to the engine, answers out.
  *
  * A connection that waits costs some hundred bytes: buffers exist only while something is in them. Nothing that one
- * connection does makes another wait, but for the room that all share in the session. What this must not know: members,
+ * connection does makes another wait, but for the room that all share in the engine. What this must not know: members,
  * leaders, sequence numbers.
  */
 #ifndef RAFT_KV_BRIDGE_CLIENT_H
 #define RAFT_KV_BRIDGE_CLIENT_H
 
-#include "bridge/engine/holds.h"
-#include "bridge/engine/request.h"
+#include "bridge/engine/engine.h"
 #include "bridge/resp/resp.h"
-#include "bridge/engine/session.h"
-#include "bridge/engine/watch.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -25,14 +22,14 @@ struct sockets;
 struct clients_options {
 	struct event_base *base;
 	struct pool *pool;
-	struct session *session;
+	struct engine *engine; /* made with clients_stream_events */
 	const struct config *config;
-	struct watches *watches;
 	struct sockets *sockets; /* at least one; not closed by clients_free */
 	uint32_t connections_max;
-	uint32_t timeout_ms; /* request_timeout_ms */
-	const char *cluster_name;
+	uint64_t random;
 };
+
+extern const struct stream_events clients_stream_events;
 
 int clients_new(const struct clients_options *options, struct clients **ret_clients)
 	__attribute__((warn_unused_result));
@@ -45,25 +42,13 @@ struct clients_stats {
 	uint64_t output_bytes, output_bytes_max; /* answers that were not read yet, subscriptions, watched keys */
 	uint64_t shed;				 /* connections closed because all together took too much memory */
 	struct resp_stats redis;
-	struct holds_stats holds;
 };
 struct clients_stats clients_get_stats(const struct clients *clients);
 /* Of the sockets that have a section in raft.conf. */
 void clients_visit_sockets(const struct clients *clients,
 			   void (*visit)(void *arg, const char *name, uint32_t connections), void *arg);
 
-/* For session_options; arg is a pointer to the struct clients pointer, since the session is made first. */
-bool clients_answered(void *arg, struct request *request, const uint8_t *data, uint32_t size);
-
-/* For session_options, as clients_answered. */
-void clients_written(void *arg, struct request *request, const uint8_t *data, uint32_t size);
-void clients_replaced(void *arg);
-
-/* The keys that connections hold: what is due. Before the session's turn. */
-void clients_turn_holds(struct clients *clients);
-uint64_t clients_holds_due_ms(const struct clients *clients, uint64_t now_ms); /* when it must be called next */
-
-/* Connections that had to wait go on. Before the session's turn ends. */
+/* Connections that had to wait go on. Before the engine's turn. */
 void clients_resume(struct clients *clients, uint64_t now_ms);
 /* Writes what has piled up for each connection, and closes those that are through. At the end of a turn. */
 void clients_flush(struct clients *clients);

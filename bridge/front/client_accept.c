@@ -77,11 +77,12 @@ static void set_tcp_options(int fd)
 }
 
 /* The kernel sends no keepalive probes while sent data is unacknowledged, so this sets a limit for that, too. The limit also ends
- * connections whose clients do not read. So it applies only to connections that hold a key. */
+ * connections whose clients do not read. So it applies only while a connection holds a key. */
 void client_limit_silence(const struct client *client)
 {
+	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000 : 0;
 	if (client_is_remote(client))
-		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000);
+		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
 }
 
 static void accept_client(struct listener *listener, int fd)
@@ -104,7 +105,8 @@ static void accept_client(struct listener *listener, int fd)
 	} else {
 		if (place->redis)
 			set_tcp_options(fd);
-		client_new(listener, fd);
+		if (!client_new(listener, fd))
+			close(fd);
 	}
 }
 
@@ -211,4 +213,6 @@ void listeners_stop(struct clients *clients)
 	set_listening(clients, false);
 	event_del(&clients->accept_again);
 	event_del(&clients->open_again);
+	if (clients->stopping)
+		event_del(&clients->look_again);
 }

@@ -4,10 +4,7 @@
 #include "bridge/clock.h"
 #include "daemon/config/config.h"
 
-#include <netdb.h>
 #include <stddef.h>
-#include <stdio.h>
-#include <sys/random.h>
 
 static void get_facts(void *arg, struct resp_facts *ret_facts)
 {
@@ -15,23 +12,10 @@ static void get_facts(void *arg, struct resp_facts *ret_facts)
 	*ret_facts = (struct resp_facts){.connections = clients->n,
 					 .connections_max = clients->options.connections_max,
 					 .accepted = clients->accepted,
-					 .waiting = clients_get_stats(clients).holds.waiting,
+					 .waiting = engine_get_stats(clients->options.engine).holds.waiting,
 					 .members = clients->options.config->n_members,
 					 .uptime_s = (clock_now_ms() - clients->started_ms) / 1000,
-					 .has_leader = session_has_leader(clients->options.session)};
-}
-
-/* As Redis shows the addresses of TCP. Leaves the text as it is for other sockets. */
-static void write_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
-{
-	struct sockaddr_storage storage = {0};
-	struct sockaddr *address = (struct sockaddr *)&storage;
-	socklen_t size = sizeof storage;
-	char host[INET6_ADDRSTRLEN], port[sizeof "65535"];
-	if ((is_peer ? getpeername(fd, address, &size) : getsockname(fd, address, &size)) == 0 &&
-	    getnameinfo(address, size, host, sizeof host, port, sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
-		(void)snprintf(text, RESP_ADDRESS_SIZE, storage.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,
-			       port);
+					 .has_leader = engine_leader_id(clients->options.engine) != 0};
 }
 
 static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
@@ -42,8 +26,8 @@ static void describe(void *arg, const struct speaker *speaker, struct resp_conne
 	*ret_connection =
 		(struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
 	if (client_is_remote(client)) {
-		write_address(client->fd, true, ret_connection->address);
-		write_address(client->fd, false, ret_connection->local_address);
+		client_socket_address(client->fd, true, ret_connection->address);
+		client_socket_address(client->fd, false, ret_connection->local_address);
 	}
 }
 
@@ -58,14 +42,13 @@ bool codecs_start(struct clients *clients)
 {
 	clients->started_ms = clock_now_ms();
 	struct resp_options options = {.pool = clients->options.pool,
+				       .random = clients->options.random,
 				       .time_us = clock_wall_us,
 				       .get_facts = get_facts,
 				       .push = push,
 				       .describe = describe,
 				       .arg = clients,
 				       .password = clients->options.sockets->redis_password};
-	if (getrandom(&options.random, sizeof options.random, 0) != sizeof options.random)
-		return false;
 	clients->resp = resp_new(&options);
 	if (clients->resp == NULL)
 		return false;

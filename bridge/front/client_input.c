@@ -6,70 +6,15 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/socket.h>
 
 static const char no_memory_text[] = "the bridge is short of memory; the request was not executed, try again";
 
-/* Waiting ---------------------------------------------------------------------------------------------- */
-
-static bool is_full(const struct client *client)
-{
-	uint64_t reads = client->unanswered[GROUP_READS] + client->n_logged;
-	if (client->n_requests >= CLIENT_REQUESTS_MAX || client->n_parked > 0 || client->n_logged >= CLIENT_LOGGED_MAX)
-		return true;
-	if (client->out.len + client->stash_bytes >= client_output_max(client))
-		return true;
-	/* Who has not read anything may be about to ask for a thousand of the largest values, and not to read them. */
-	return reads >= CLIENT_READS_MIN &&
-	       (client->estimate == 0 || reads * client->estimate >= CLIENT_VALUES_EXPECTED);
-}
-
-bool client_is_blocked(const struct client *client)
-{
-	return client->dead || client->quitting || client->held != NULL || (client->waits && client->head != NULL) ||
-	       is_full(client) || !session_has_room(client->clients->options.session);
-}
-
-/* If it waits for what all share, it is woken when there is some. Otherwise one of its own answers wakes it. */
-static void wait_for_room(struct client *client)
-{
-	struct clients *clients = client->clients;
-	if (client->dead || client->list != LIST_NONE)
-		return;
-	if (!session_has_room(clients->options.session)) {
-		client->list = LIST_STARVED;
-		TAILQ_INSERT_TAIL(&clients->starved, client, waiting);
-	} else if (client_waits_for_values(client, client->held)) {
-		client->list = LIST_RETURNING;
-		TAILQ_INSERT_TAIL(&clients->returning, client, waiting);
-	}
-}
-
 /* Requests --------------------------------------------------------------------------------------------- */
 
-static void submit(struct client *client, struct request *request, uint64_t now_ms)
+static bool is_blocked(const struct client *client)
 {
-	struct clients *clients = client->clients;
-	if (request->client == NULL)
-		client_append(client, request);
-	request->expected_size = client_expected_size(client);
-	client->deleting |= request->repeats;
-	if (request->kind == REQUEST_HOLD) {
-		client_limit_silence(client);
-		client_hold(client, request);
-		client_watch(client, client->watched); /* it may begin while nothing is read */
-		return;
-	}
-	if (request->kind == REQUEST_WATCH) {
-		client_watch_begin(client, request, now_ms);
-		client_watch(client, client->watched);
-		return;
-	}
-	if (session_submit(clients->options.session, request, request->since_ms, now_ms) == 0)
-		return;
-	request->answer = ANSWER_PROBLEM;
-	request->problem = (struct line_problem){.error = LINE_E_BUSY, .text = no_memory_text};
-	(void)clients_answered(&clients, request, NULL, 0); /* a problem always fits */
+	return client->dead || client->quitting || (client->waits && !stream_is_idle(client->stream)) ||
+	       !stream_takes(client->stream);
 }
 
 static void take_call(struct client *client, struct request_call *call, uint64_t now_ms)
@@ -82,17 +27,10 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
 		client_refuse(client, call, &problem);
 		return;
 	}
-	struct request *request = request_new(client->clients->options.pool, call, space);
-	if (request == NULL) {
+	if (!stream_submit(client->stream, call, space, client->read_ms, now_ms))
 		client_refuse(client, call, &(struct line_problem){.error = LINE_E_BUSY, .text = no_memory_text});
-		return;
-	}
-	request->since_ms = client->read_ms;
-	client_choose_way(client, request, now_ms);
-	if (client_must_hold(client, request))
-		client->held = request;
-	else
-		submit(client, request, now_ms);
+	if (call->kind == REQUEST_HOLD)
+		client_limit_silence(client);
 }
 
 /* Takes complete requests off the front as long as the client may go on, and returns how many bytes that were. With a long input the others
@@ -102,19 +40,19 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 	struct codec_input input;
 	size_t at = 0;
 	client->partial = input.pauses = false;
-	while (at < len && at < SHARED_SIZE && !client->partial && !input.pauses && !client_is_blocked(client)) {
-		if (client->watching && client->speaker.codec->ends_with_watch) {
-			client_watch_end(client);
+	while (at < len && at < SHARED_SIZE && !client->partial && !input.pauses && !is_blocked(client)) {
+		if (stream_watches(client->stream) && client->speaker.codec->ends_with_watch) {
+			stream_end_watch(client->stream);
 			return len;
 		}
 		input.taken = 0;
 		input.last = client->waits = false;
-		client->speaker.busy = client->head != NULL;
+		client->speaker.busy = !stream_is_idle(client->stream);
 		int r = client->speaker.codec->read(&client->speaker, bytes + at, len - at, &input);
 		raft_assert(input.taken <= len - at);
 		at += input.taken;
-		if (client->watching && r != CODEC_MORE && r != CODEC_EMPTY)
-			client_watch_end(client);
+		if (stream_watches(client->stream) && r != CODEC_MORE && r != CODEC_EMPTY)
+			stream_end_watch(client->stream);
 		switch ((enum codec_result)r) {
 		case CODEC_MORE:
 			client->partial = true;
@@ -132,7 +70,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			break;
 		case CODEC_WAIT:
 			raft_assert(input.taken == 0);
-			client->waits = client->head != NULL; /* else it was a watch, which has just ended */
+			client->waits = !stream_is_idle(client->stream); /* else it was a watch, which has just ended */
 			break;
 		}
 		if (input.last) {
@@ -295,7 +233,7 @@ static bool run_ahead(struct client *client)
 		bytes = in->bytes + in->at + in->len;
 		room = in->capacity - in->at - in->len;
 	}
-	ssize_t n = recv(client->fd, bytes, room, 0);
+	ssize_t n = client_socket_receive(client, bytes, room);
 	if (n <= 0) {
 		if (in->len == 0)
 			release_input(client);
@@ -334,15 +272,14 @@ void client_readable(struct client *client)
 	struct clients *clients = client->clients;
 	if (client->dead || client->eof)
 		return;
-	if (client_is_blocked(client)) {
-		/* What waits here fails with what it waits for, and not after it: see set_deadline in session.c. */
+	if (is_blocked(client)) {
+		/* What waits here fails with what it waits for, and not after it: see begins_ms in session.c. */
 		if (client->in.len == 0 && !client->late)
 			client->read_ms = clock_now_ms();
 		client->late = true;
 		/* The watch ends only now, not when the wait began: most waits are over before there is more input. */
 		if (!run_ahead(client))
 			client_watch(client, client->watched & EV_WRITE);
-		wait_for_room(client);
 		return;
 	}
 	if (client->in.len > 0 && !client->partial) {
@@ -355,7 +292,7 @@ void client_readable(struct client *client)
 		give_request_up(client);
 		return;
 	}
-	ssize_t n = recv(client->fd, bytes + rest, room, 0); /* cheaper than read() */
+	ssize_t n = client_socket_receive(client, bytes + rest, room);
 	size_t len = rest + (n > 0 ? (size_t)n : 0);
 	uint64_t now_ms = clock_now_ms();
 	if (!client->late)
@@ -370,42 +307,13 @@ void client_readable(struct client *client)
 	}
 	if (n <= 0)
 		take_end(client, n);
-	if ((client->in.len > 0 || client->held != NULL) && client_is_blocked(client))
-		wait_for_room(client);
 }
 
 /* Going on --------------------------------------------------------------------------------------------- */
 
-/* Asks again for values that there was no room for, first come first; as many as will fit by what answers were like. */
-static void unpark(struct client *client, uint64_t now_ms)
-{
-	struct session *session = client->clients->options.session;
-	size_t max = client_output_max(client);
-	size_t used = client->out.len + client->stash_bytes;
-	struct request *request = client->head;
-	size_t n = used < max / 2 ? (max - used) / (client->estimate + 1) : 0;
-	if (n == 0 && client->out.len < max / 2 && request != NULL && request->parked)
-		n = 1; /* the next one in turn is always let through */
-	for (; request != NULL && n > 0; request = request->next) {
-		if (request->answer != ANSWER_NONE || request_group(request) != GROUP_READS)
-			continue;
-		n--; /* those on their way need their room too */
-		if (!request->parked)
-			continue;
-		request->expected_size = client_expected_size(client);
-		/* One that has failed by way of the log has had its time when there is no leader. */
-		uint64_t read_ms = request->overtakes ? request->since_ms : now_ms;
-		if (!session_has_room(session) || session_submit(session, request, read_ms, now_ms) < 0)
-			return; /* later, with the next answer or when there is room */
-		request->parked = request->overtakes = false;
-		raft_assert(client->n_parked > 0);
-		client->n_parked--;
-	}
-}
-
 static void finish_input(struct client *client)
 {
-	if (client->in.len == 0 || !client->partial || client_is_blocked(client))
+	if (client->in.len == 0 || !client->partial || is_blocked(client))
 		return;
 	/* What is left is cut off. When the bridge stops, the client may just not have come to the rest yet. */
 	const char *text = client->speaker.codec->unfinished;
@@ -421,27 +329,16 @@ void client_continue(struct client *client, uint64_t now_ms)
 	if (client->drained) {
 		client->read_ms = now_ms;
 		client->late = false;
-		if (client->held != NULL)
-			client->held->since_ms = now_ms;
 	}
 	client->drained = false;
-	client_free_stranded(client);
-	if (client->n_parked > 0)
-		unpark(client, now_ms);
-	if (client->held != NULL && !client_must_hold(client, client->held) &&
-	    session_has_room(client->clients->options.session)) {
-		struct request *request = client->held;
-		client->held = NULL;
-		submit(client, request, now_ms);
-	}
+	stream_resume(client->stream);
 	if (client->in.len > 0)
 		consume_own(client, now_ms);
 	if (client->eof)
 		finish_input(client);
-	if (client_is_blocked(client) || (client->n_parked > 0 && !session_has_room(client->clients->options.session)))
-		wait_for_room(client);
-	else if (!client->eof)
-		client_watch(client, (short)((client->watched & EV_WRITE) | EV_READ));
+	/* Also while nothing is read: a watch or a hold may have begun, which ends with the connection. */
+	client_watch(client, is_blocked(client) || client->eof ? client->watched
+							       : (short)((client->watched & EV_WRITE) | EV_READ));
 	if (client_is_finished(client))
 		client_mark_dirty(client);
 }

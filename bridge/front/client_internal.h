@@ -1,16 +1,14 @@
 /*
- * What client.c (connections), client_input.c (bytes to requests) and client_output.c (answers to bytes) share. Nobody
- * else includes this.
+ * What the files of front/ share. Only client_socket.c and client_accept.c make system calls; the simulator runs the others.
  */
 #ifndef RAFT_KV_BRIDGE_CLIENT_INTERNAL_H
 #define RAFT_KV_BRIDGE_CLIENT_INTERNAL_H
 
 #include "bridge/base/key_space.h"
+#include "bridge/engine/stats.h"
 #include "bridge/front/client.h"
 #include "bridge/front/client_notify.h"
 #include "bridge/front/first_codec.h"
-#include "bridge/engine/holds.h"
-#include "bridge/engine/large_keys.h"
 #include "bridge/line/line_protocol.h"
 #include "bridge/resp/resp.h"
 #include "bridge/front/sockets.h"
@@ -20,12 +18,8 @@
 #include <event2/event_struct.h>
 #include <sys/queue.h>
 
-#define CLIENT_REQUESTS_MAX 1024u	  /* unanswered, of one connection */
 #define CLIENT_OUTPUT_MAX (1024u * 1024u) /* unread answers of one connection; one more of any size may follow */
 #define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u) /* the same, when no more of its requests can be kept */
-#define CLIENT_VALUES_EXPECTED (2u * 1024u * 1024u) /* reads unanswered times the size of recent values */
-#define LOGGED_VALUE_MAX (64u * 1024u)		    /* larger values are not read by way of the log */
-#define CLIENT_READS_MIN 4u			    /* allowed whatever size is expected */
 #define SHARED_SIZE (64u * 1024u)		    /* of the buffer that connections without a rest read into */
 #define SHARED_REST_MAX (16u * 1024u)		    /* a rest up to this size is copied there first */
 #define INPUT_BYTES_MAX (256u * 1024u * 1024u)	    /* of requests that are unfinished, or wait, of all connections */
@@ -38,13 +32,6 @@
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
 #define WATCH_GONE EV_ET /* nothing is read or written, but the end of the connection ends its holds and its watch */
 
-/* Reads of one connection that are on their way through the log. The bridge keeps their values until the client takes them. */
-#define CLIENT_LOGGED_MAX 200u
-
-enum order_group { GROUP_WRITES, GROUP_READS, GROUP_STATUS, GROUP_HOLDS, GROUP_LOCAL, N_GROUPS };
-
-enum client_list { LIST_NONE, LIST_READY, LIST_STARVED, LIST_RETURNING };
-
 /* A listening socket. */
 struct listener {
 	struct event event;
@@ -56,15 +43,16 @@ struct listener {
 /* Most connections are idle most of the time: what each costs counts. */
 struct client {
 	TAILQ_ENTRY(client) all;
-	TAILQ_ENTRY(client) waiting; /* in clients.ready, .starved or .returning, as `list` says */
+	TAILQ_ENTRY(client) ready;   /* if is_ready */
 	STAILQ_ENTRY(client) dirty;  /* if is_dirty */
 	struct clients *clients;
+	struct stream *stream;
 	struct speaker speaker;
 	struct event event;
 	int fd;
 	short watched; /* EV_READ, EV_WRITE; or WATCH_GONE */
-	uint8_t list;
 	uint8_t listener; /* which of clients->listeners */
+	bool is_ready : 1;
 	bool is_dirty : 1;
 	bool eof : 1;	   /* nothing more is read */
 	bool quitting : 1; /* nothing more is served */
@@ -73,25 +61,10 @@ struct client {
 	bool leaving : 1;  /* the bridge stops, and serves nothing more that the client sends */
 	bool closing : 1;  /* the bridge stops: all is answered, and the client is given time to read it */
 	bool dead : 1;	   /* to be freed at the end of the turn */
-	bool deleting : 1; /* a write that repeats is not answered: no other may overtake its later steps */
 	bool late : 1;	   /* more input came while it had to wait, at read_ms at the latest */
 	bool drained : 1;  /* its own unread answers had stopped it, and do not any more */
 	bool stuffed : 1;  /* it reads nothing and sends more than can be kept, so its answers may take more room */
 	bool writing : 1;  /* its output is being added to */
-	bool watching : 1; /* the request at the head is a REQUEST_WATCH, and its `own` the watch */
-
-	uint16_t n_requests; /* at most CLIENT_REQUESTS_MAX and a few */
-	uint16_t unanswered[N_GROUPS];
-	uint16_t n_logged;    /* unanswered reads by way of the log: they count as writes */
-	uint16_t n_parked;    /* reads to be sent again when there is room for their answers; all after the first one */
-	uint16_t n_stranded;  /* client_order.c */
-	uint32_t estimate;    /* bytes of a value, as the large ones of late; 0: none was read yet */
-	struct request *head; /* unanswered, or answered and waiting for their turn */
-	struct request *tail;
-	struct request *held; /* made, but must wait for those of the other kind before it */
-	uint64_t last_read;   /* id of the copy whose answer was written last */
-	size_t stash_bytes;   /* of answers that wait for their turn */
-	LIST_HEAD(, hold) holds;
 
 	struct buffer in;
 	uint64_t read_ms; /* when the complete requests in it were read, or could have been served at the earliest */
@@ -107,8 +80,6 @@ struct clients {
 	struct event look_again; /* whether closing clients have read their answers; only while the bridge stops */
 	struct client_queue all;
 	struct client_queue ready;
-	struct client_queue starved;
-	struct client_queue returning; /* their held request returns values, and others do already */
 	STAILQ_HEAD(, client) dirty;
 	uint32_t n;
 	uint64_t accepted;
@@ -120,88 +91,58 @@ struct clients {
 	bool scarce;	      /* in the last turn, there was little room for answers */
 	size_t leaving_bytes; /* that codecs keep for connections that were shed in this turn */
 	uint64_t shed;	      /* connections that were closed to save memory */
-	uint32_t estimate;    /* bytes of one value, as in struct client */
-	struct large_keys large_keys;
 	uint8_t *shared; /* SHARED_SIZE */
 	struct first_codec first;
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
-	struct holds *holds;				      /* NULL: nobody has held a key yet */
-	TAILQ_HEAD(key_watch_list, key_watch) broken_watches; /* client_holds.c */
-	uint64_t mend_ms;
 	struct reports refused; /* users, each with a socket */
 };
 
 /* client_accept.c */
 bool listeners_start(struct clients *clients); /* False: no memory */
 void listeners_stop(struct clients *clients);
-/* It holds a key, or waits for one: it is missed soon when its host is gone. */
-void client_limit_silence(const struct client *client);
+void client_limit_silence(
+	const struct client *client); /* while it holds a key, it is missed soon when its host is gone */
 
-/* client_refused.c */
+/* client_socket.c */
+bool client_socket_watch(struct client *client, short what); /* as client_watch, or WATCH_GONE. False: no memory */
+/* As recv and send, without waiting. */
+ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size);
+ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size);
+/* As Redis shows the addresses of TCP. Leaves the text as it is for other sockets. */
+void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
+void client_socket_close(struct client *client);
+void client_socket_leave(struct client *client); /* the bridge stops: ends the connection if its time has come */
+/* Input that is unread when a connection is closed ends it with an error for the other side, and nc then drops the answers that it has
+ * not read yet. */
+void client_drop_input(struct clients *clients, int fd);
 /* Names the user and the process at the other end of a Unix socket: each user once in ten minutes. name: of the socket's section, or "". */
 void client_report_refused(struct clients *clients, int fd, const char *name, const char *why);
 
 /* client_codecs.c */
-bool codecs_start(struct clients *clients); /* False: no memory, or no random numbers */
+bool codecs_start(struct clients *clients); /* False: no memory */
 void codecs_stop(struct clients *clients);  /* Also after codecs_start has failed */
 
 /* client.c */
-void client_new(struct listener *listener, int fd);
-/* Input that is unread when a connection is closed ends it with an error for the other side, and nc then drops the answers that it has
- * not read yet. */
-void client_drop_input(struct clients *clients, int fd);
+bool client_new(struct listener *listener, int fd); /* False: no memory; fd is not closed */
 void client_mark_ready(struct client *client);
 void client_mark_dirty(struct client *client);
 /* EV_READ, EV_WRITE. With neither, a connection that holds or watches keys is still watched for its end. */
 void client_watch(struct client *client, short what);
-/* It is told this out of turn, its unanswered requests are given up, and the connection is closed. */
-void client_end(struct client *client, const struct line_problem *why);
 /* Its connection is broken, or memory for its answers is short. Freed at the end of the turn. */
 void client_kill(struct client *client);
 bool client_is_finished(const struct client *client);
 
-/* client_holds.c */
-bool client_holds_start(struct clients *clients); /* False: no memory */
-/* A REQUEST_HOLD, which is in the connection's queue. */
-void client_hold(struct client *client, struct request *request);
-void client_leave_holds(struct client *client);
-
 /* client_input.c */
-bool client_is_blocked(const struct client *client);
 void client_readable(struct client *client);
 bool client_may_run_ahead(const struct client *client); /* its requests are still read */
 /* Those that were held back, or whose answers had little room, go on when there is memory again. In each turn */
 void clients_let_run_ahead(struct clients *clients);
-/* Goes on with what waits: the held request, parked reads, buffered requests. */
+/* Goes on with what waits: requests in its stream, then those in its buffer. */
 void client_continue(struct client *client, uint64_t now_ms);
 
-/* client_order.c */
-uint32_t client_expected_size(const struct client *client); /* of the value that a read brings */
-/* The answer to this read has values of this size. */
-void client_note_large(struct client *client, const struct request *request, bool is_large);
-static inline void client_note_size(struct client *client, const struct request *request, uint32_t size)
-{
-	if (size > LOGGED_VALUE_MAX || client->clients->large_keys.n > 0)
-		client_note_large(client, request, size > LOGGED_VALUE_MAX);
-}
-/* Before client_must_hold. The request, or the reads before it, may have to go by way of the log. */
-void client_choose_way(struct client *client, struct request *request, uint64_t now_ms);
-/* Whether it must wait for others of its connection. */
-bool client_must_hold(const struct client *client, const struct request *request);
-bool client_waits_for_values(const struct client *client, const struct request *request);
-/* A read has failed by way of the log. It will be asked again if it can. False: no memory. */
-bool client_strand(struct client *client, struct request *request);
-/* Asks again, or gives up, the stranded reads for which that is decided. */
-void client_free_stranded(struct client *client);
-
 /* client_output.c */
-/* What is answered up to the first request that is not. */
-void client_emit_answered(struct client *client);
-void client_append(struct client *client, struct request *request);
-/* Writes a problem out of turn. */
-void client_emit_problem(struct client *client, const struct line_problem *problem);
 /* Answered by the bridge itself, in its turn. */
 void client_answer(struct client *client, const void *data, size_t size);
 void client_answer_problem(struct client *client, const struct line_problem *problem);
@@ -222,11 +163,6 @@ static inline void client_count_output(struct client *client, size_t before)
 }
 void client_shed_slow(struct client *client); /* it has too many messages */
 
-/* client_watch.c. Its request is at the head of the queue. */
-void client_watch_begin(struct client *client, struct request *request, uint64_t now_ms);
-void client_watch_end(struct client *client);	 /* the next request has come */
-void client_watch_leave(struct client *client);	 /* the connection ends */
-void client_watch_resume(struct client *client); /* some output was written */
 
 static inline bool client_is_remote(const struct client *client) /* by TCP */
 {
@@ -237,26 +173,7 @@ static inline bool client_is_remote(const struct client *client) /* by TCP */
  * Redis. */
 static inline bool client_leaves_at_end(const struct client *client)
 {
-	return client_is_remote(client) && (client->watching || client->unanswered[GROUP_HOLDS] > 0);
-}
-
-static inline enum order_group request_group(const struct request *request)
-{
-	switch ((enum request_kind)request->kind) {
-	case REQUEST_WRITE:
-		return GROUP_WRITES;
-	case REQUEST_READ:
-	case REQUEST_STALE:
-		return GROUP_READS;
-	case REQUEST_STATUS:
-		return GROUP_STATUS;
-	case REQUEST_HOLD:
-		return GROUP_HOLDS;
-	case REQUEST_WATCH:
-	case REQUEST_LOCAL:
-		break;
-	}
-	return GROUP_LOCAL;
+	return client_is_remote(client) && (stream_watches(client->stream) || stream_awaits_key(client->stream));
 }
 
 #endif

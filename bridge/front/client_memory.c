@@ -10,12 +10,13 @@
 
 static size_t size_of(const struct client *client)
 {
-	return client->out.capacity + resp_kept_bytes(client->clients->resp, &client->speaker);
+	return client->out.capacity + stream_kept_bytes(client->stream) +
+	       resp_kept_bytes(client->clients->resp, &client->speaker);
 }
 
 static size_t sum_of(const struct clients *clients)
 {
-	size_t kept = resp_all_kept_bytes(clients->resp);
+	size_t kept = resp_all_kept_bytes(clients->resp) + engine_kept_bytes(clients->options.engine);
 	return clients->output_bytes + (kept > clients->leaving_bytes ? kept - clients->leaving_bytes : 0);
 }
 
@@ -23,7 +24,7 @@ static size_t sum_of(const struct clients *clients)
 static void shed(struct client *client)
 {
 	struct clients *clients = client->clients;
-	clients->leaving_bytes += resp_kept_bytes(clients->resp, &client->speaker);
+	clients->leaving_bytes += stream_kept_bytes(client->stream) + resp_kept_bytes(clients->resp, &client->speaker);
 	clients->output_bytes -= client->out.capacity;
 	buffer_release(clients->options.pool, &client->out);
 	clients->shed++;

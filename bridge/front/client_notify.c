@@ -48,7 +48,7 @@ static void take_end(void *arg, const struct line_problem *why)
 static void close_watch(struct clients *clients)
 {
 	if (clients->notify.watch != NULL)
-		(void)watch_close(clients->options.watches, clients->notify.watch);
+		(void)watch_close(engine_watches(clients->options.engine), clients->notify.watch);
 	clients->notify.watch = NULL;
 	clients->notify.open_ms = 0;
 }
@@ -69,11 +69,12 @@ static void follow_wish(struct clients *clients, const struct resp_wish *wish, u
 						  .messages = true,
 						  .has_after = wish->after != RESP_AFTER_NOW,
 						  .after = wish->after != RESP_AFTER_NOW ? wish->after : 0};
-		notify->watch = watch_open(clients->options.watches, &wanted, now_ms);
+		notify->watch = watch_open(engine_watches(clients->options.engine), &wanted, now_ms);
 		notify->after = wish->after;
 		notify->open_ms = now_ms + OPEN_AGAIN_MS;
 	} else if (notify->watch != NULL && notify->has_keys != wish->keys) {
-		notify->has_gap |= !watch_set_prefix(clients->options.watches, notify->watch, no_keys, prefix_size);
+		notify->has_gap |=
+			!watch_set_prefix(engine_watches(clients->options.engine), notify->watch, no_keys, prefix_size);
 	}
 	notify->has_keys = wish->keys;
 }
@@ -127,7 +128,7 @@ static void deliver(struct clients *clients, uint64_t now_ms)
 	if (backlog->len == 0)
 		buffer_release(clients->options.pool, backlog);
 	if (clients->notify.watch != NULL && has_room(clients))
-		watch_resume(clients->options.watches, clients->notify.watch);
+		watch_resume(engine_watches(clients->options.engine), clients->notify.watch);
 }
 
 void client_notify_turn(struct clients *clients, uint64_t now_ms)

@@ -100,7 +100,7 @@ bool ctl_links_report_refusal(const struct ctl_links *links)
 			continue;
 		(void)ctl_fail(CTL_UNREACHABLE, "member %llu at %s refuses the connection: %s",
 			       (unsigned long long)link->member->id, link->member->client,
-			       access_explain(links->access, link->refusal, text));
+			       access_explain(links->access, (enum transport_refusal)link->refusal, text));
 		return true;
 	}
 	return false;

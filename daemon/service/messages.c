@@ -132,7 +132,6 @@ static const struct {
 	{"access-refused", "dd265a6a95874889a9020c7702237ca1"},
 	{"member-connected", "7340cce389b846f98cb76a57bf0dca25"},
 	{"member-disconnected", "456425f28151406284f1dde7b346356a"},
-	{"member-socket-failed", "8bf9e9a97ce8433491163e02d6c17715"},
 	{"bad-reply-frame", "eda5d43f261e46758a2ca07a241f790e"},
 	{"session-registered", "4d1130e254784f6b94157823897d11c1"},
 	{"session-expired", "17297a36c0c243d39c60b7f47d6b8a17"},

@@ -104,7 +104,7 @@ def test_many_big_values_in_flight(env):
 
 
 def test_unexpected_large_values_among_writes(env):
-    """Reads among writes go by way of the log. When their values are large all of a sudden, the leader takes some at a time, and all are answered."""
+    """Values are large all of a sudden. Reads among writes are all answered, and the leader takes writes that return such values some at a time."""
     value = b"x" * VALUE_MAX
     raft = {"metrics_listen": "{dir}/%i.metrics"}
     with Cluster(env, n_members=3, raft=raft) as cluster, cluster.connect(timeout=120) as client, cluster.connect() as redis:
@@ -118,6 +118,10 @@ def test_unexpected_large_values_among_writes(env):
         for _ in range(100):
             words_ok(client.receive())
             assert words_value(client.receive())[1] == value
+        client.send(b"txn put a 1 get a\n" * 100 + b"txn put a 1 get big\n" * 100)
+        for expected in [b"1"] * 100 + [value] * 100:
+            assert client.receive()[3] == expected
+            words_ok(client.receive())
         metrics = [Metrics(f"{cluster.dir}/{member}.metrics") for member in cluster.ids]
         assert any(each.value("raftkv_proposals_total", outcome="busy") for each in metrics), "the leader took all of them at once"
         cluster.wait_agreement()

@@ -1,642 +1,378 @@
-/*
- * See hosts.h. A host is a bridge with two clients, which lock a few keys, write on the condition that they hold the lock, and give it back or
- * vanish. The bridge's writes go one after another through a session of its own.
- *
- * What must hold:
- * - a lock's token only grows;
- * - of all writes with a token, none takes effect after one with a higher token;
- * - while a client believes that it holds a key, and its host runs, no other host takes the key or removes it. Only who breaks the rules
- *   does (the saboteur), and then the client is told;
- * - the store ends no lease before the host has told its clients that their keys are lost, unless the host is paused or the members' clocks
- *   are wrong;
- * - in the end nothing is left of all this.
- */
-#include "hosts.h"
+/* See hosts.h: the loop of a bridge, what it asks of the system, and its faults. */
+#include "hosts_internal.h"
 
-#include "bridge/engine/holds.h"
-#include "check.h"
+#include "bridge/clock.h"
+#include "bridge/front/client_internal.h"
 #include "daemon/base/assert.h"
-#include "fault_steps.h"
-#include "kv/bytes.h"
-#include "kv/limits.h"
+#include "daemon/service/service.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define LOCKS 3u
-#define NAME_SIZE 6u /* "lock-0" */
-#define LOCKERS 2u
-#define QUEUE_MAX 16u
-#define NEWS_MAX 256u
-#define SESSIONS_MAX 64u
-#define COMMAND_MAX 256u
-#define STEP_US 40000u /* from one look at everything to the next, and up to as much again */
-#define RETRY_US 60000u
-#define NEWS_US 30000u /* changes arrive so late at most */
-#define TIMEOUT_MS 5000u
-#define TOLD_MS                                                                                                        \
-	8200u /* after the last renewal that counts was handed over, whatever the members' clocks do; a turn included */
+#define STEP_US 40000u /* from one step of the programs to the next, and up to as much again */
+#define LINE_MAX_SIZE 9000u
+#define TURNS_MAX 10000u /* without any time passing */
+/* A connection has 1 MiB of answers in a buffer of at most twice that size, and about as much waiting for its turn. */
+#define MEMORY_MAX (HOST_PROGRAMS * 5u * 1024u * 1024u)
 
-enum phase { PHASE_IDLE, PHASE_ASKED, PHASE_HOLDS, PHASE_GIVES_BACK };
+static struct host *current; /* whose bridge is being run */
 
-struct locker {
-	struct sim *sim;
-	enum phase phase;
-	unsigned lock;
-	struct hold *hold;
-	uint64_t token;
-	uint64_t next_us; /* when it does something else */
-};
+/* What the bridge asks of the system ------------------------------------------------------------------- */
 
-struct job {
-	struct holds_write *write;
-	uint8_t operation;
-	uint64_t expected;
-	uint64_t handed_ms;
-	uint8_t value[COMMAND_MAX];
-	uint32_t size;
-};
-
-struct news {
-	uint64_t at_us, index;
-	unsigned lock;
-	bool gone;
-};
-
-/* Of a lock, while somebody on the host wants it. */
-struct lock_watch {
-	bool open;
-	uint64_t begins_us;
-	uint64_t began; /* changes after this entry are told; 0: none yet */
-};
-
-struct host {
-	struct sim *sim;
-	unsigned number;
-	struct holds *holds;	  /* NULL: the bridge is down */
-	uint64_t remembered;	  /* lease, in a file */
-	uint64_t renewed_ms;	  /* the last renewal that was confirmed was handed over then */
-	uint64_t paused_us;	  /* until then; 0: it has had a turn since */
-	uint64_t cut_us, down_us; /* until then */
-	uint64_t session, nonce, sequence, ticket, retry_us;
-	uint64_t sessions[SESSIONS_MAX]; /* all that it had */
-	unsigned n_sessions;
-	unsigned target;
-	bool helped; /* by the last answer: the target, or whom it named, may know more */
-	struct job queue[QUEUE_MAX];
-	unsigned n_queue;
-	struct news news[NEWS_MAX];
-	unsigned n_news;
-	struct lock_watch watches[LOCKS];
-	struct locker lockers[LOCKERS];
-};
-
-struct sim_hosts {
-	struct host hosts[SIM_HOSTS_MAX];
-	struct {
-		uint64_t revision; /* 0: there is no such key */
-		uint64_t token;	   /* the highest that somebody got */
-		uint64_t written;  /* the highest with which somebody wrote */
-		uint64_t spoilt;   /* the last entry of the saboteur */
-	} locks[LOCKS];
-	struct sim_random random;
-};
-
-static uint64_t below(struct sim *sim, uint64_t bound)
+uint64_t host_now_ms(const struct host *host)
 {
-	return sim_random_below(&sim->hosts->random, bound);
+	int64_t us = (int64_t)host->sim->now_us;
+	return (uint64_t)(us + us * host->drift_ppm / 1000000) / 1000 + UINT64_C(1000000) * host->number;
 }
 
-static uint64_t now_ms(const struct sim *sim)
+uint64_t clock_now_ms(void)
 {
-	return sim->now_us / 1000;
+	return host_now_ms(current);
 }
 
-static void name_lock(unsigned lock, uint8_t name[NAME_SIZE])
+uint64_t clock_wall_us(void)
 {
-	memcpy(name, "lock-", NAME_SIZE - 1);
-	name[NAME_SIZE - 1] = (uint8_t)('0' + lock);
+	return current->sim->now_us;
 }
 
-static bool runs(const struct sim *sim, const struct host *host)
+void service_log_lasting(int level, const char *event, const struct service_fields *fields, const char *format, ...)
 {
-	return host->holds != NULL && host->paused_us <= sim->now_us;
+	(void)level;
+	(void)fields;
+	(void)format;
+	sim_note(current->sim, "host %u log %s", current->number, event);
 }
 
-/* What holds.c asks for ------------------------------------------------------------------------------- */
-
-static bool on_write(void *arg, struct holds_write *write)
+bool listeners_start(struct clients *clients)
 {
-	struct host *host = arg;
-	if (host->n_queue == QUEUE_MAX)
-		return false;
-	struct job *job = &host->queue[host->n_queue++];
-	*job = (struct job){.write = write, .operation = write->operation, .handed_ms = now_ms(host->sim)};
-	if (write->operation == KV_LEASE) {
-		job->expected = write->lease;
-		job->size = KV_LEASE_VALUE_SIZE;
-		kv_put_u32(job->value, write->lasts_ms);
-		return true;
-	}
-	job->size = (uint32_t)kv_step_size(&write->step);
-	raft_assert(job->size <= COMMAND_MAX);
-	kv_step_encode(&write->step, job->value);
+	clients->listeners = malloc(sizeof *clients->listeners);
+	raft_assert(clients->listeners != NULL);
+	*clients->listeners = (struct listener){.clients = clients, .place = &clients->options.sockets->places[0]};
 	return true;
 }
 
-static void on_answered(void *arg, struct hold *hold, const struct hold_answer *answer)
+void listeners_stop(struct clients *clients)
 {
-	struct host *host = arg;
-	struct sim *sim = host->sim;
-	struct locker *locker = hold->owner;
-	sim_note(sim, "host %u: lock %u: verdict %u, %" PRIu64, host->number, locker->lock, answer->verdict,
-		 answer->number);
-	if (answer->verdict != HOLD_TAKEN) {
-		locker->phase = PHASE_IDLE;
-		locker->hold = NULL;
-		locker->next_us = sim->now_us + below(sim, 2000000);
-		return;
+	(void)clients;
+}
+
+bool client_socket_watch(struct client *client, short what)
+{
+	(void)client; /* poll_socket looks at client->watched */
+	(void)what;
+	return true;
+}
+
+static void take_front(struct buffer *buffer, size_t size)
+{
+	buffer->at += (uint32_t)size;
+	buffer->len -= (uint32_t)size;
+}
+
+ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size)
+{
+	struct host_socket *socket = &current->sockets[client->fd];
+	size_t n = socket->requests.len < size ? socket->requests.len : size;
+	errno = EAGAIN;
+	if (n == 0)
+		return socket->open ? -1 : 0;
+	if (host_below(current, 4) == 0)
+		n = 1 + host_below(current, n);
+	memcpy(bytes, socket->requests.bytes + socket->requests.at, n);
+	take_front(&socket->requests, n);
+	return (ssize_t)n;
+}
+
+ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size)
+{
+	struct host_socket *socket = &current->sockets[client->fd];
+	struct output output = {.pool = &current->sim->hosts->pool, .buffer = &socket->answers};
+	size_t room = socket->capacity - socket->answers.len, n = size < room ? size : room;
+	errno = socket->open ? EAGAIN : EPIPE;
+	if (!socket->open || n == 0)
+		return -1;
+	output_add(&output, bytes, n);
+	return (ssize_t)n;
+}
+
+void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
+{
+	(void)is_peer;
+	(void)snprintf(text, RESP_ADDRESS_SIZE, "program-%d", fd);
+}
+
+void client_socket_close(struct client *client)
+{
+	current->sockets[client->fd].client = NULL;
+}
+
+void client_socket_leave(struct client *client)
+{
+	(void)client; /* simulated bridges stop without clients_stop */
+	abort();
+}
+
+void client_limit_silence(const struct client *client)
+{
+	(void)client; /* for TCP only */
+}
+
+void client_report_refused(struct clients *clients, int fd, const char *name, const char *why)
+{
+	(void)clients;
+	(void)name;
+	sim_fail(current->sim, "host %u refuses a request of program %d: %s", current->number, fd, why);
+}
+
+/* The programs' ends of the sockets -------------------------------------------------------------------- */
+
+/* The bridge's end of the last connection must be closed. */
+void host_connect(struct host *host, struct host_socket *socket)
+{
+	raft_assert(socket->client == NULL && !socket->open);
+	take_front(&socket->requests, socket->requests.len);
+	take_front(&socket->answers, socket->answers.len);
+	socket->open = true;
+	socket->capacity = (size_t)64 * 1024 << host_below(host, 3);
+	bool made = client_new(host->clients->listeners, (int)(socket - host->sockets));
+	raft_assert(made);
+	socket->client = TAILQ_LAST(&host->clients->all, client_queue);
+}
+
+void host_close(struct host *host, struct host_socket *socket)
+{
+	sim_note(host->sim, "host %u: program %u closes", host->number, (unsigned)(socket - host->sockets));
+	socket->open = false;
+}
+
+void host_say(struct host *host, struct host_socket *socket, const char *format, ...)
+{
+	struct output output = {.pool = &host->sim->hosts->pool, .buffer = &socket->requests};
+	char *line = (char *)output_reserve(&output, LINE_MAX_SIZE);
+	va_list arguments;
+	va_start(arguments, format);
+	int n = vsnprintf(line, LINE_MAX_SIZE, format, arguments);
+	va_end(arguments);
+	raft_assert(n > 0 && (size_t)n < LINE_MAX_SIZE);
+	sim_note(host->sim, "host %u: program %u says %.*s", host->number, (unsigned)(socket - host->sockets),
+		 n < 60 ? n : 60, line);
+	line[n] = '\n';
+	output_use(&output, (size_t)n + 1);
+}
+
+/* Values have no line ends. */
+char *host_hear(struct host *host, struct host_socket *socket, bool redis)
+{
+	char *text = (char *)socket->answers.bytes + socket->answers.at, *at = text;
+	for (long missing = 1; missing > 0; missing--) {
+		size_t left = socket->answers.len - (size_t)(at - text);
+		char *end = left > 0 ? memchr(at, '\n', left) : NULL;
+		if (end == NULL)
+			return NULL;
+		if (redis && at[0] == '*' && at[1] != '-')
+			missing += strtol(at + 1, NULL, 10);
+		else if (redis ? at[0] == '$' && at[1] != '-'
+			       : strncmp(at, "KEY ", 4) == 0 || strncmp(at, "member ", 7) == 0)
+			missing++;
+		at = end + 1;
 	}
-	/* An answer can be late, and the saboteur has let somebody else take the key meanwhile. The client is told soon. */
-	uint64_t *token = &sim->hosts->locks[locker->lock].token;
-	if (answer->number <= *token && sim->hosts->locks[locker->lock].spoilt < answer->number)
-		sim_fail(sim, "lock %u is given away with token %" PRIu64 " after %" PRIu64, locker->lock,
-			 answer->number, *token);
-	*token = answer->number > *token ? answer->number : *token;
-	sim->counts.locks++;
-	locker->phase = PHASE_HOLDS;
-	locker->token = answer->number;
-	locker->next_us = sim->now_us + below(sim, below(sim, 3) == 0 ? 20000000 : 1000000);
+	at[-1] = '\0';
+	take_front(&socket->answers, (size_t)(at - text));
+	socket->heard_us = host->sim->now_us;
+	sim_note(host->sim, "host %u: program %u hears %.60s", host->number, (unsigned)(socket - host->sockets), text);
+	return text;
 }
 
-static void on_ended(void *arg, struct hold *hold, const struct line_problem *why)
+/* A request gets its time a second time when others of its kind work again. */
+void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
 {
-	struct host *host = arg;
-	struct locker *locker = hold->owner;
-	raft_assert(why != NULL && locker->hold == hold);
-	sim_note(host->sim, "host %u: lock %u is lost: %s", host->number, locker->lock, why->text);
-	host->sim->counts.locks_lost++;
-	locker->phase = PHASE_IDLE;
-	locker->hold = NULL;
-	locker->next_us = host->sim->now_us + below(host->sim, 1000000);
-}
-
-static void open_watch(struct host *host, struct lock_watch *watch)
-{
-	*watch = (struct lock_watch){.open = true, .begins_us = host->sim->now_us + below(host->sim, NEWS_US)};
-}
-
-static void *on_watch(void *arg, const uint8_t *key, size_t key_size)
-{
-	struct host *host = arg;
-	raft_assert(key_size == NAME_SIZE);
-	struct lock_watch *watch = &host->watches[key[NAME_SIZE - 1] - '0'];
-	open_watch(host, watch);
-	return watch;
-}
-
-static void on_unwatch(void *arg, void *watch)
-{
-	(void)arg;
-	*(struct lock_watch *)watch = (struct lock_watch){.open = false};
-}
-
-/* Changes were missed, and the watches begin again. */
-static void break_watches(struct host *host)
-{
-	for (unsigned k = 0; k < LOCKS; k++)
-		if (host->watches[k].open)
-			open_watch(host, &host->watches[k]);
-	holds_unsure(host->holds);
-}
-
-static void on_remember(void *arg, uint64_t lease)
-{
-	((struct host *)arg)->remembered = lease;
+	uint64_t waited_ms = (host->sim->now_us - socket->heard_us) / 1000;
+	if (waited_ms > 2 * host->timeout_ms + more_ms + 1000)
+		sim_fail(host->sim, "liveness: program %u of host %u has waited for an answer for %" PRIu64 " ms",
+			 (unsigned)(socket - host->sockets), host->number, waited_ms);
 }
 
 /* Life of a bridge ------------------------------------------------------------------------------------- */
 
-static void send_due(struct sim *sim, struct host *host);
-
-static void start(struct sim *sim, struct host *host)
+bool host_runs(const struct host *host)
 {
-	const struct holds_options options = {.events = {.write = on_write,
-							 .answered = on_answered,
-							 .ended = on_ended,
-							 .watch = on_watch,
-							 .unwatch = on_unwatch,
-							 .remember = on_remember,
-							 .arg = host},
-					      .former = host->remembered,
-					      .timeout_ms = TIMEOUT_MS};
-	host->holds = holds_new(&options);
-	raft_assert(host->holds != NULL);
-	host->session = 0;
-	host->n_queue = host->n_news = 0;
-	memset(host->watches, 0, sizeof host->watches);
-	host->ticket++;
-	sim_note(sim, "host %u starts, after lease %" PRIu64, host->number, host->remembered);
+	return host->engine != NULL && host->paused_us <= host->sim->now_us;
 }
 
-/* What was sent may still arrive. Clients come back for what they had. */
-static void stop(struct sim *sim, struct host *host, bool killed)
+static void start(struct host *host)
+{
+	struct sim *sim = host->sim;
+	struct kv_membership configured = {.count = sim_members(sim)};
+	for (unsigned k = 0; k < configured.count; k++)
+		configured.members[k] = (struct kv_member){.id = k + 1, .client = "sim"};
+	host->timeout_ms = host_below(host, 2) == 0 ? 5000 : 1000;
+	struct engine_options engine = {
+		.streams = clients_stream_events,
+		.pool = &host->pool,
+		.cluster = SIM_CLUSTER,
+		.configured = &configured,
+		.remembered = host->membership.count > 0 ? &host->membership : NULL,
+		.former_lease = host->lease,
+		.nonce = sim_random_u64(&sim->hosts->random) | 1,
+		.timeout_ms = host->timeout_ms,
+		.silence_ms = (uint32_t)((sim->plan.election_min_us + sim->plan.election_spread_us) / 1000)};
+	host_links_attach(host, &engine);
+	int r = engine_new(&engine, &host->engine);
+	if (r == 0)
+		r = clients_new(&(struct clients_options){.pool = &host->pool,
+							  .engine = host->engine,
+							  .config = &sim->hosts->config,
+							  .sockets = &sim->hosts->sockets,
+							  .connections_max = HOST_SOCKETS},
+				&host->clients);
+	raft_assert(r == 0);
+	sim_note(sim, "host %u starts, after lease %" PRIu64, host->number, host->lease);
+}
+
+/* What was sent may still arrive. */
+static void stop(struct host *host, bool killed)
 {
 	if (!killed) {
-		holds_stop(host->holds, now_ms(sim));
-		holds_turn(host->holds, now_ms(sim));
-		host->retry_us = 0;
-		send_due(sim, host);
+		engine_stop(host->engine, host_now_ms(host));
+		engine_turn(host->engine, host_now_ms(host));
 	}
-	for (unsigned k = 0; k < LOCKERS; k++) {
-		struct locker *locker = &host->lockers[k];
-		if (locker->hold != NULL)
-			hold_leave(host->holds, locker->hold);
-		locker->hold = NULL;
-		if (locker->phase != PHASE_HOLDS)
-			locker->phase = PHASE_IDLE;
-	}
-	host->n_queue = 0;
-	host->holds = holds_free(host->holds);
-	host->down_us = sim->now_us + below(sim, 12000000);
-	sim_note(sim, "host %u is %s", host->number, killed ? "killed" : "stopped");
+	host->clients = clients_free(host->clients);
+	host->engine = engine_free(host->engine);
+	if (host->pool.used_bytes != 0)
+		sim_fail(host->sim, "host %u has not freed %zu bytes", host->number, host->pool.used_bytes);
+	pool_fini(&host->pool);
+	host->down_us = host->sim->now_us + host_below(host, 12000000);
+	sim_note(host->sim, "host %u is %s", host->number, killed ? "killed" : "stopped");
 }
 
-static void suffer(struct sim *sim, struct host *host)
+static void suffer(struct host *host)
 {
-	uint64_t draw = below(sim, 3000);
-	if (sim->calm || host->holds == NULL || draw >= 24)
+	const struct sim *sim = host->sim;
+	uint64_t draw = host_below(host, 3000);
+	if (sim->calm || draw >= 20)
 		return;
-	if (draw >= 20)
-		break_watches(host);
-	else if (draw < 3)
-		host->paused_us = sim->now_us + below(sim, 15000000);
-	else if (draw < 18) /* long enough for its lease to end */
-		host->cut_us = sim->now_us + below(sim, 20000000);
+	if (draw < 3)
+		host->paused_us = sim->now_us + host_below(host, 15000000);
+	else if (draw < 12) /* long enough for its lease to end */
+		host->cut_us = sim->now_us + host_below(host, 20000000);
+	else if (draw < 18)
+		host->cut_us = sim->now_us + host_below(host, 500000);
 	else
-		stop(sim, host, draw == 18);
-}
-
-/* Its writes ------------------------------------------------------------------------------------------- */
-
-static void send(struct sim *sim, struct host *host)
-{
-	uint8_t bytes[KV_COMMAND_HEADER_SIZE + COMMAND_MAX];
-	const struct job *job = &host->queue[0];
-	struct kv_command command = {.operation = KV_REGISTER, .nonce = host->nonce, .expected = host->nonce};
-	if (host->session != 0)
-		command = (struct kv_command){.operation = job->operation,
-					      .session = host->session,
-					      .sequence = host->sequence,
-					      .acknowledged = host->sequence,
-					      .nonce = host->nonce,
-					      .expected = job->expected,
-					      .value = job->value,
-					      .value_size = job->size};
-	const struct replicator_command proposal = {bytes, (uint32_t)kv_command_size(&command)};
-	kv_command_encode(&command, bytes);
-	host->retry_us = sim->now_us + RETRY_US + below(sim, RETRY_US);
-	sim_protocol_write(sim, host->target, sim_ticket_write(SIM_HOST_CLIENT + host->number, host->ticket), &proposal,
-			   1);
-}
-
-static void send_due(struct sim *sim, struct host *host)
-{
-	if (host->n_queue == 0 || host->retry_us > sim->now_us || host->cut_us > sim->now_us)
-		return;
-	if (host->session == 0 && host->nonce == 0)
-		host->nonce = sim_random_u64(&sim->hosts->random) | 1;
-	if (sim->calm ? !host->helped : below(sim, 3) == 0)
-		host->target = (unsigned)below(sim, sim_members(sim));
-	host->helped = false;
-	send(sim, host);
-}
-
-static void finish(struct sim *sim, struct host *host, const struct holds_outcome *outcome)
-{
-	struct holds_write *write = host->queue[0].write;
-	if (write->operation == KV_LEASE && write->lasts_ms > 0 && outcome->fate == HOLDS_DONE && outcome->number != 0)
-		host->renewed_ms = host->queue[0].handed_ms;
-	host->n_queue--;
-	memmove(&host->queue[0], &host->queue[1], host->n_queue * sizeof host->queue[0]);
-	host->sequence++;
-	host->ticket++;
-	host->retry_us = 0;
-	holds_written(host->holds, write, outcome, now_ms(sim));
-}
-
-static void take_registered(struct host *host, uint64_t session)
-{
-	host->session = session;
-	host->sequence = 1;
-	host->sessions[host->n_sessions++ % SESSIONS_MAX] = session;
-	host->ticket++;
-	host->retry_us = 0;
-}
-
-static void take_applied(struct sim *sim, struct host *host, const struct kv_answer_body *body)
-{
-	struct holds_outcome outcome = {.fate = HOLDS_DONE, .number = body->number};
-	struct kv_results results;
-	if (host->session == 0) {
-		take_registered(host, body->number);
-		return;
-	}
-	if (body->status == KV_NO_SESSION || body->status == KV_RESULTS_GONE) {
-		if (body->status == KV_NO_SESSION)
-			host->session = host->nonce = 0;
-		outcome.fate = HOLDS_UNKNOWN;
-	} else if (body->status == KV_NOT_FOUND) {
-		outcome.number = 0;
-	} else if (body->status == KV_DONE) {
-		bool valid = kv_results_decode(body->data, body->size, &results) &&
-			     kv_results_next(&results, &outcome.result);
-		raft_assert(valid);
-	} else if (body->status != KV_OK) {
-		sim_fail(sim, "host %u: a write is answered with %s", host->number, kv_status_name(body->status));
-	}
-	finish(sim, host, &outcome);
-}
-
-void sim_hosts_answer(struct sim *sim, unsigned client, uint64_t ticket, const struct kv_answer_body *body)
-{
-	struct host *host = &sim->hosts->hosts[client - SIM_HOST_CLIENT];
-	if (!runs(sim, host) || host->cut_us > sim->now_us || sim_ticket_number(ticket) != host->ticket ||
-	    host->n_queue == 0)
-		return;
-	if (body->answer == KV_ANSWER_OK) {
-		host->helped = true;
-		take_applied(sim, host, body);
-		return;
-	}
-	if (body->number > 0 && body->answer == KV_ANSWER_NOT_LEADER) {
-		host->target = (unsigned)body->number - 1;
-		host->helped = true;
-	}
-	host->retry_us = sim->now_us + below(sim, RETRY_US);
-}
-
-/* Clients ---------------------------------------------------------------------------------------------- */
-
-/* A write that must not take effect once somebody else has the lock. It can be late, and come twice. */
-static void write_guarded(struct sim *sim, const struct host *host, const struct locker *locker)
-{
-	uint8_t bytes[KV_COMMAND_HEADER_SIZE + COMMAND_MAX], steps[COMMAND_MAX], name[NAME_SIZE], value[8];
-	const struct kv_step check = {.operation = KV_STEP_CHECK,
-				      .condition = KV_IF_REVISION,
-				      .revision = locker->token,
-				      .key = name,
-				      .key_size = NAME_SIZE};
-	const struct kv_step put = {.operation = KV_STEP_PUT,
-				    .key = (const uint8_t *)"guarded",
-				    .key_size = 7,
-				    .argument = value,
-				    .argument_size = sizeof value};
-	struct kv_command command = {.operation = KV_TRANSACTION, .value = steps};
-	name_lock(locker->lock, name);
-	kv_put_u64(value, locker->token);
-	kv_step_encode(&check, steps);
-	kv_step_encode(&put, steps + kv_step_size(&check));
-	command.value_size = (uint32_t)(kv_step_size(&check) + kv_step_size(&put));
-	kv_command_encode(&command, bytes);
-	const struct replicator_command proposal = {bytes, (uint32_t)kv_command_size(&command)};
-	if (host->cut_us <= sim->now_us)
-		sim_protocol_write(sim, host->target, sim_ticket_nobody(), &proposal, 1);
-}
-
-static void ask(struct sim *sim, struct host *host, struct locker *locker)
-{
-	uint8_t name[NAME_SIZE], value[2] = {(uint8_t)host->number, (uint8_t)(locker - host->lockers)};
-	struct hold_wish wish = {.key = name,
-				 .key_size = NAME_SIZE,
-				 .value = value,
-				 .value_size = sizeof value,
-				 .wait_ms = below(sim, 2) * below(sim, 15000),
-				 .owner = locker};
-	if (locker->phase == PHASE_IDLE)
-		locker->lock = (unsigned)below(sim, LOCKS);
-	name_lock(locker->lock, name);
-	locker->hold = hold_new(host->holds, &wish, now_ms(sim));
-	raft_assert(locker->hold != NULL);
-	locker->phase = PHASE_ASKED;
-	locker->next_us = sim->now_us + below(sim, 30000000);
-}
-
-static void go_on(struct sim *sim, struct host *host, struct locker *locker)
-{
-	bool returns =
-		locker->phase == PHASE_HOLDS && locker->hold == NULL; /* the bridge it was connected to is gone */
-	if (locker->phase == PHASE_HOLDS && !returns && below(sim, 4) == 0)
-		write_guarded(sim, host, locker);
-	if (sim->silent && returns)
-		locker->phase = PHASE_IDLE;
-	else if (returns)
-		ask(sim, host, locker);
-	if (sim->silent && locker->phase != PHASE_IDLE)
-		locker->next_us = 0;
-	if (locker->next_us > sim->now_us || locker->phase == PHASE_GIVES_BACK)
-		return;
-	if (locker->phase == PHASE_IDLE) {
-		if (!sim->silent)
-			ask(sim, host, locker);
-	} else if (locker->phase == PHASE_HOLDS && below(sim, 2) == 0) {
-		locker->phase = PHASE_GIVES_BACK;
-		hold_release(host->holds, locker->hold, NULL, now_ms(sim));
-	} else {
-		hold_leave(host->holds, locker->hold);
-		locker->hold = NULL;
-		locker->phase = PHASE_IDLE;
-		locker->next_us = sim->now_us + below(sim, 2000000);
-	}
-}
-
-/* Somebody who knows nothing of locks writes or deletes the key. */
-static void sabotage(struct sim *sim)
-{
-	uint8_t bytes[KV_COMMAND_HEADER_SIZE + NAME_SIZE], name[NAME_SIZE];
-	const struct kv_command command = {
-		.operation = below(sim, 2) == 0 ? KV_PUT : KV_DELETE, .key = name, .key_size = NAME_SIZE};
-	name_lock((unsigned)below(sim, LOCKS), name);
-	kv_command_encode(&command, bytes);
-	const struct replicator_command proposal = {bytes, sizeof bytes};
-	sim_protocol_write(sim, (unsigned)below(sim, sim_members(sim)), sim_ticket_nobody(), &proposal, 1);
+		stop(host, draw == 18);
 }
 
 /* Turns ------------------------------------------------------------------------------------------------ */
 
-static void hear(struct sim *sim, struct host *host)
+/* As the event loop does. True: the bridge was told something. */
+static bool poll_socket(struct host_socket *socket)
 {
-	unsigned n = 0;
-	uint8_t name[NAME_SIZE];
-	for (unsigned k = 0; k < LOCKS && host->cut_us <= sim->now_us; k++) {
-		struct lock_watch *watch = &host->watches[k];
-		if (!watch->open || watch->began != 0 || watch->begins_us > sim->now_us)
-			continue;
-		watch->began = sim->checks->modelled;
-		name_lock(k, name);
-		holds_began(host->holds, name, NAME_SIZE, watch->began);
-	}
-	for (; n < host->n_news && host->news[n].at_us <= sim->now_us && host->cut_us <= sim->now_us; n++) {
-		const struct news *news = &host->news[n];
-		const struct lock_watch *watch = &host->watches[news->lock];
-		if (watch->began == 0 || news->index <= watch->began)
-			continue;
-		name_lock(news->lock, name);
-		holds_changed(host->holds, name, NAME_SIZE, news->gone ? KV_EVENT_DELETE : KV_EVENT_PUT, news->index);
-	}
-	host->n_news -= n;
-	memmove(host->news, host->news + n, host->n_news * sizeof host->news[0]);
+	struct client *client = socket->client;
+	if (client == NULL || client->dead)
+		return false;
+	bool readable = (client->watched & EV_READ) != 0 && (socket->requests.len > 0 || !socket->open);
+	bool writable = (client->watched & EV_WRITE) != 0 && (socket->answers.len < socket->capacity || !socket->open);
+	if (client->watched == WATCH_GONE && !socket->open)
+		client_kill(client);
+	if (readable)
+		client_readable(client);
+	if (writable)
+		client_mark_dirty(client);
+	return readable || writable;
 }
 
-/* All that it could hear of it has arrived, and it is looking at no key. */
-static void check_told(const struct sim *sim, const struct host *host, const struct locker *locker)
+/* As bridge_turn. True: there may be more to do at once. */
+static bool turn(struct host *host)
 {
-	if (locker->phase != PHASE_HOLDS || locker->hold == NULL ||
-	    locker->token == sim->hosts->locks[locker->lock].revision || host->watches[locker->lock].began == 0 ||
-	    host->n_queue > 0)
-		return;
-	for (unsigned k = 0; k < host->n_news; k++)
-		if (host->news[k].lock == locker->lock)
-			return;
-	sim_fail(sim, "lock %u has changed since its client got token %" PRIu64 ", and host %u does not say so",
-		 locker->lock, locker->token, host->number);
+	uint64_t now_ms = host_now_ms(host);
+	bool again = false;
+	for (unsigned k = 0; k < HOST_SOCKETS; k++)
+		again |= poll_socket(&host->sockets[k]);
+	host_links_receive(host);
+	clients_resume(host->clients, now_ms);
+	engine_turn(host->engine, now_ms);
+	again |= clients_pending(host->clients);
+	clients_flush(host->clients);
+	if (host->pool.used_bytes > MEMORY_MAX)
+		sim_fail(host->sim, "host %u takes %zu bytes for its programs", host->number, host->pool.used_bytes);
+	for (unsigned k = 0; k < HOST_PROGRAMS; k++)
+		host_program_read(host, k);
+	for (unsigned k = 0; k < HOST_LOCKERS; k++)
+		host_locker_read(host, k);
+	return again || clients_pending(host->clients);
 }
 
-static void turn(struct sim *sim, struct host *host)
+static void run(struct host *host)
 {
-	if (host->holds == NULL && (host->down_us <= sim->now_us || sim->calm) &&
-	    sim->committed.level >= KV_COMMAND_LEVEL_LEASE)
-		start(sim, host);
-	if (sim->calm)
-		host->paused_us = host->cut_us = 0;
-	if (!runs(sim, host))
-		return;
+	uint64_t now_us = host->sim->now_us, now_ms = host_now_ms(host);
+	for (unsigned k = 0; host->paused_us != 0 && k < HOST_SOCKETS; k++)
+		host->sockets[k].heard_us = now_us;
 	host->paused_us = 0;
-	hear(sim, host);
-	holds_turn(host->holds, now_ms(sim));
-	for (unsigned k = 0; k < LOCKERS; k++)
-		check_told(sim, host, &host->lockers[k]);
-	for (unsigned k = 0; k < LOCKERS; k++)
-		go_on(sim, host, &host->lockers[k]);
-	holds_turn(host->holds, now_ms(sim));
-	send_due(sim, host);
-	suffer(sim, host);
+	for (unsigned n = 0; turn(host); n++)
+		if (n == TURNS_MAX)
+			sim_fail(host->sim, "liveness: the loop of host %u never sleeps", host->number);
+	uint64_t due_ms = engine_due_ms(host->engine, now_ms);
+	if (due_ms < now_ms + 2 * STEP_US / 1000)
+		host_wake(host, now_us + (due_ms > now_ms ? (due_ms - now_ms) * 1000 : 100));
 }
 
-static void plan_next(struct sim *sim, unsigned number)
+static void step(struct host *host)
 {
-	sim_schedule(sim, STEP_US + below(sim, STEP_US),
-		     (struct sim_event){.type = SIM_CLIENT, .member = SIM_HOST_CLIENT + number});
+	for (unsigned k = 0; k < HOST_PROGRAMS; k++)
+		host_program_step(host, k);
+	for (unsigned k = 0; k < HOST_LOCKERS; k++)
+		host_locker_step(host, k);
+	run(host);
+	suffer(host);
+}
+
+void host_wake(struct host *host, uint64_t at_us)
+{
+	struct sim *sim = host->sim;
+	if (at_us <= sim->now_us)
+		at_us = sim->now_us + 1;
+	if (host->wake_us > sim->now_us && host->wake_us <= at_us)
+		return;
+	host->wake_us = at_us;
+	sim_schedule(sim, at_us - sim->now_us,
+		     (struct sim_event){.type = SIM_CLIENT, .member = SIM_HOST_CLIENT + host->number});
 }
 
 void sim_hosts_event(struct sim *sim, unsigned client)
 {
-	unsigned number = client - SIM_HOST_CLIENT;
-	turn(sim, &sim->hosts->hosts[number]);
-	if (number == 0 && !sim->silent && sim->committed.level >= KV_COMMAND_LEVEL_LEASE && below(sim, 200) == 0)
-		sabotage(sim);
-	plan_next(sim, number);
-}
-
-/* What the members did --------------------------------------------------------------------------------- */
-
-static bool had_session(const struct host *host, uint64_t session)
-{
-	for (unsigned k = 0; k < host->n_sessions && k < SESSIONS_MAX; k++)
-		if (host->sessions[k] == session)
-			return true;
-	return false;
-}
-
-static bool clocks_are_right(const struct sim *sim)
-{
-	const uint64_t *faults = sim->counts.faults;
-	return faults[SIM_FAULT_drift] + faults[SIM_FAULT_leap] + faults[SIM_FAULT_wall_jump] == 0 &&
-	       faults[SIM_FAULT_wall_decades] + faults[SIM_FAULT_wall_of_all] + faults[SIM_FAULT_dead_battery] == 0 &&
-	       faults[SIM_FAULT_suspend] + sim->counts.time_steps == 0 && sim->plan.lease_drift_ppm == 0;
-}
-
-/* The client still believes that it has the key, and its host runs. */
-static void check_taken_away(const struct sim *sim, const struct host *host, const struct locker *locker,
-			     uint64_t index, const struct kv_command *command)
-{
-	if (command->operation == KV_EXPIRE) {
-		if (host->paused_us != 0)
-			return; /* it is over, and the host has not looked at the time yet */
-		if (clocks_are_right(sim) || now_ms(sim) - host->renewed_ms > TOLD_MS)
-			sim_fail(sim,
-				 "entry %" PRIu64 " removes lock %u, %" PRIu64
-				 " ms after the last renewal, and host %u has not told its client",
-				 index, locker->lock, now_ms(sim) - host->renewed_ms, host->number);
-		return;
+	struct host *host = current = &sim->hosts->hosts[client - SIM_HOST_CLIENT];
+	if (host->wake_us != sim->now_us)
+		return; /* it was woken earlier */
+	host->wake_us = 0;
+	if (sim->calm && host->paused_us > sim->now_us)
+		host->paused_us = sim->now_us;
+	if (sim->calm)
+		host->cut_us = host->down_us = 0;
+	if (host->engine == NULL && host->down_us <= sim->now_us)
+		start(host);
+	if (host_runs(host))
+		run(host);
+	if (host->step_us <= sim->now_us) {
+		host->step_us = sim->now_us + STEP_US + host_below(host, STEP_US);
+		if (host_runs(host))
+			step(host);
+		if (host->number == 0 && !sim->silent && host_below(host, 200) == 0)
+			host_locks_sabotage(host);
 	}
-	for (unsigned k = 0; k < SIM_HOSTS_MAX; k++)
-		if (command->session != 0 && had_session(&sim->hosts->hosts[k], command->session))
-			sim_fail(sim, "entry %" PRIu64 " of host %u changes lock %u, which a client of host %u holds",
-				 index, k, locker->lock, host->number);
-}
-
-static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision,
-			 const struct kv_command *command)
-{
-	uint64_t before = sim->hosts->locks[lock].revision;
-	sim->hosts->locks[lock].revision = revision;
-	if (command->session == 0 && command->operation != KV_EXPIRE)
-		sim->hosts->locks[lock].spoilt = index;
-	for (unsigned k = 0; k < SIM_HOSTS_MAX; k++) {
-		struct host *host = &sim->hosts->hosts[k];
-		if (host->holds == NULL)
-			continue;
-		raft_assert(host->n_news < NEWS_MAX);
-		uint64_t at_us = sim->now_us + below(sim, NEWS_US);
-		if (host->n_news > 0 && host->news[host->n_news - 1].at_us > at_us)
-			at_us = host->news[host->n_news - 1].at_us;
-		host->news[host->n_news++] =
-			(struct news){.at_us = at_us, .index = index, .lock = lock, .gone = revision == 0};
-		for (unsigned n = 0; n < LOCKERS; n++) {
-			const struct locker *locker = &host->lockers[n];
-			if (runs(sim, host) && locker->phase == PHASE_HOLDS && locker->hold != NULL &&
-			    locker->lock == lock && locker->token == before)
-				check_taken_away(sim, host, locker, index, command);
-		}
-	}
-}
-
-static void check_guarded(struct sim *sim, uint64_t index, const struct kv_command *command)
-{
-	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
-	struct kv_step step;
-	if (!kv_steps_next(&steps, &step) || step.operation != KV_STEP_CHECK || step.key_size != NAME_SIZE ||
-	    memcmp(step.key, "lock-", NAME_SIZE - 1) != 0)
-		return;
-	uint64_t *written = &sim->hosts->locks[step.key[NAME_SIZE - 1] - '0'].written;
-	if (step.revision < *written)
-		sim_fail(sim, "entry %" PRIu64 " writes with token %" PRIu64 ", after one with %" PRIu64, index,
-			 step.revision, *written);
-	*written = step.revision;
-	sim->counts.guarded_writes++;
+	host_links_serve(host);
+	host_wake(host, host->step_us);
 }
 
 void sim_hosts_modelled(struct sim *sim, uint64_t index, const struct kv_command *command,
 			const struct model_effect *effect)
 {
-	uint8_t name[NAME_SIZE];
-	bool names = command->operation == KV_EXPIRE ||
-		     (command->key_size == NAME_SIZE && memcmp(command->key, "lock-", NAME_SIZE - 1) == 0) ||
-		     (command->operation == KV_TRANSACTION &&
-		      memmem(command->value, command->value_size, "lock-", NAME_SIZE - 1) != NULL);
-	if (sim->hosts == NULL || !names)
+	if (sim->hosts == NULL)
 		return;
-	if (command->operation == KV_TRANSACTION && command->session == 0 && effect->reply.status == KV_DONE)
-		check_guarded(sim, index, command);
-	for (unsigned k = 0; k < LOCKS; k++) {
-		name_lock(k, name);
-		uint64_t revision = model_revision(sim->checks->model, name, NAME_SIZE);
-		if (revision != sim->hosts->locks[k].revision)
-			note_changed(sim, k, index, revision, command);
-	}
+	host_programs_modelled(sim, index, command);
+	host_locks_modelled(sim, index, command, effect);
 }
 
 /* Life ------------------------------------------------------------------------------------------------- */
@@ -645,39 +381,65 @@ void sim_hosts_new(struct sim *sim)
 {
 	if (sim->plan.hosts == 0)
 		return;
-	sim->hosts = calloc(1, sizeof *sim->hosts);
-	raft_assert(sim->hosts != NULL);
-	sim->hosts->random = (struct sim_random){sim->plan.seed ^ 0x686f737473u};
+	struct sim_hosts *hosts = sim->hosts = calloc(1, sizeof *sim->hosts);
+	raft_assert(hosts != NULL);
+	hosts->random = (struct sim_random){sim->plan.seed ^ 0x686f737473u};
+	hosts->sockets.n = 1;
+	hosts->sockets.places[0].space = key_space_all;
+	hosts->n_values = 1;
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
-		struct host *host = &sim->hosts->hosts[k];
+		struct host *host = &hosts->hosts[k];
 		host->sim = sim;
 		host->number = k;
-		plan_next(sim, k);
+		host->drift_ppm = (int64_t)host_below(host, 10001) - 5000;
+		host_links_init(host);
+		host_wake(host, sim->now_us + STEP_US);
 	}
 }
 
 void sim_hosts_free(struct sim *sim)
 {
-	if (sim->hosts == NULL)
+	struct sim_hosts *hosts = sim->hosts;
+	if (hosts == NULL)
 		return;
-	for (unsigned k = 0; k < SIM_HOSTS_MAX; k++)
-		if (sim->hosts->hosts[k].holds != NULL)
-			stop(sim, &sim->hosts->hosts[k], true);
-	free(sim->hosts);
+	for (unsigned k = 0; k < sim->plan.hosts; k++) {
+		current = &hosts->hosts[k];
+		if (current->engine != NULL)
+			stop(current, true);
+		host_links_fini(current);
+		for (unsigned n = 0; n < HOST_SOCKETS; n++) {
+			buffer_release(&hosts->pool, &current->sockets[n].requests);
+			buffer_release(&hosts->pool, &current->sockets[n].answers);
+		}
+	}
+	pool_fini(&hosts->pool);
+	free(hosts->values);
+	free(hosts->effects);
+	free(hosts->page);
+	free(hosts);
 	sim->hosts = NULL;
+}
+
+static bool waits(const struct host *host)
+{
+	if (host->engine == NULL)
+		return false;
+	const struct engine_stats stats = engine_get_stats(host->engine);
+	return clients_count(host->clients) + stats.queues.writes_waiting + stats.queues.writes_sent +
+		       stats.queues.reads + stats.holds.held + stats.holds.waiting + stats.watches.watches >
+	       0;
+}
+
+bool sim_hosts_wait(const struct sim *sim)
+{
+	for (unsigned k = 0; k < sim->plan.hosts; k++)
+		if (waits(&sim->hosts->hosts[k]))
+			return true;
+	return false;
 }
 
 void sim_hosts_check_calm(const struct sim *sim)
 {
-	for (unsigned k = 0; sim->hosts != NULL && k < SIM_HOSTS_MAX; k++) {
-		const struct host *host = &sim->hosts->hosts[k];
-		if (host->holds == NULL)
-			continue;
-		struct holds_stats stats = holds_get_stats(host->holds);
-		if (host->n_queue > 0 || stats.held + stats.waiting > 0)
-			sim_fail(sim,
-				 "liveness: host %u has %u writes that were not answered, %" PRIu64
-				 " clients hold a key and %" PRIu64 " wait",
-				 k, host->n_queue, stats.held, stats.waiting);
-	}
+	if (sim_hosts_wait(sim))
+		sim_fail(sim, "liveness: a bridge still has connections, requests, held keys or watches");
 }

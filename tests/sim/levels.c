@@ -18,7 +18,7 @@
 
 /* Programs --------------------------------------------------------------------------------------------- */
 
-/* Hosts wait for the newest level. Where there are many, all members know it from the start. */
+/* Hosts can do most at the newest level. Where there are many, all members know it from the start. */
 unsigned sim_level_at_first(const struct sim_plan *plan, unsigned number)
 {
 	if (plan->hosts == SIM_HOSTS_MAX)

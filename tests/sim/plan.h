@@ -202,6 +202,9 @@ struct sim_fault {
 	X(locks)                                                                                                       \
 	X(locks_lost)                                                                                                  \
 	X(guarded_writes)                                                                                              \
+	X(program_answers) /* that programs got from bridges */                                                        \
+	X(program_errors)  /* of these */                                                                              \
+	X(program_news)	   /* changes and messages that bridges told */                                                \
 	X(growth_refused)                                                                                              \
 	X(transactions)	     /* of clients, answered */                                                                \
 	X(time_steps)	     /* entries that step the cluster's time */                                                \

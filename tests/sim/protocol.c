@@ -193,6 +193,10 @@ void sim_protocol_answer(struct sim *sim, const struct sim_answer *answer, const
 		body.data = value->data;
 		body.size = value->size;
 	}
+	if (sim_ticket_client(answer->ticket) >= SIM_HOST_CLIENT) {
+		sim_hosts_answer(sim, answer->ticket, &body);
+		return;
+	}
 	kv_reply_encode(add(&frame, answer->ticket, 0, KV_REPLY_BODY_SIZE(body.size)), &body);
 	uint64_t delay = sim->plan.delay_min_us + sim_random_below(&sim->random_network, sim->plan.delay_spread_us + 1);
 	if (!sim_protocol_send(sim, &frame, KV_FRAME_REPLIES)) {
@@ -231,10 +235,6 @@ void sim_protocol_answered(struct sim *sim, const struct sim_event *event)
 	while (kv_frame_next(&reader, &item)) {
 		if (!kv_reply_decode(item.body, item.size, &body))
 			sim_fail(sim, "the reply to request %" PRIu64 " cannot be read", item.id);
-		if (event->member >= SIM_HOST_CLIENT) {
-			sim_hosts_answer(sim, event->member, item.id, &body);
-			continue;
-		}
 		struct sim_answer answer = {.ticket = item.id,
 					    .result = result_of((enum kv_answer)body.answer),
 					    .status = body.status,

@@ -339,7 +339,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_clients_silence(sim);
 	calm_us += calm_span_us(plan);
 	run_until(sim, calm_us, &fault);
-	for (unsigned more = 0; more < CALM_MORE && sim_clients_wait(sim); more++)
+	for (unsigned more = 0; more < CALM_MORE && (sim_clients_wait(sim) || sim_hosts_wait(sim)); more++)
 		run_until(sim, calm_us += calm_span_us(plan), &fault);
 	run_time(sim, &fault);
 	run_deadlines(sim, &fault);

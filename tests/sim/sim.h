@@ -28,7 +28,7 @@
  *   client.c    clients with sessions that retry, pipeline, duplicate and vanish; client_request.c: their requests
  *   watchers.c  clients that watch keys
  *   rogue.c     a client that keeps to no rule
- *   hosts.c     hosts whose clients hold keys
+ *   hosts.h     hosts with a bridge and its programs
  *   protocol.c  frames between clients and members
  *   operator.c  operators: they look, dump, back up; operator_watch.c: health and beats; operator_metrics.c: what monitors ask; operator_files.c: they check directories and load backups; operator_change.c:
  *               they change the membership; pages.c: what members answer them
@@ -227,7 +227,7 @@ struct sim {
 	struct sim_operator *operator; /* operator.c */
 	struct sim_watchers *watchers; /* watchers.c */
 	struct sim_rogue *rogue;       /* rogue.c */
-	struct sim_hosts *hosts;       /* hosts.c; NULL: nobody holds keys */
+	struct sim_hosts *hosts;       /* hosts.c; NULL: there are none */
 	struct sim_trial *trial;       /* trial.c; NULL: none, or over */
 	uint64_t answered_writes;
 	uint64_t acknowledged; /* highest index that any client has seen the effect of */

@@ -169,6 +169,7 @@ static void take_get(struct fixture *fixture, struct fake_member *member, const 
 	size_t key_size;
 	assert_true(kv_get_decode(item->body, item->size, &flags, &key, &key_size));
 	member->n_reads++;
+	member->n_ordered += (flags & KV_GET_ORDERED) != 0;
 	if (!member->leads && (flags & KV_GET_STALE) == 0) {
 		body.answer = KV_ANSWER_NOT_LEADER;
 	} else if (member->refuse_reads != 0) {
@@ -247,6 +248,7 @@ static void take_item(struct fixture *fixture, unsigned k, const struct kv_frame
 		break;
 	case KV_REQUEST_LEADER:
 		member->n_probes++;
+		body.status = (uint8_t)(fixture->is_old ? 0 : KV_LEADER_ORDERS_READS);
 		body.answer = member->leads ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER;
 		body.number = leader_id(fixture);
 		break;

@@ -38,6 +38,7 @@ struct fake_member {
 	bool refused_first;    /* in this frame */
 	uint64_t n_writes;     /* taken in */
 	uint64_t n_reads;
+	uint64_t n_ordered; /* gets with KV_GET_ORDERED */
 	uint64_t n_probes;
 	uint64_t n_memberships; /* asked for */
 };
@@ -49,7 +50,7 @@ struct fixture {
 	pid_t bridge;
 	struct zmq_context *context;
 	struct kv_store *store;
-	bool is_old;	 /* the members refuse transactions and ranges */
+	bool is_old;	 /* the members refuse transactions and ranges, and do not know KV_GET_ORDERED */
 	bool disk_full;	 /* the leader refuses all writes */
 	bool store_full; /* the leader refuses what adds to the store */
 	uint64_t index;

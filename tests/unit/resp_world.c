@@ -140,7 +140,6 @@ static void read_range(struct resp_world *world, struct request *request)
 static void read_store(struct resp_world *world, struct request *request)
 {
 	struct kv_value value;
-	size_t key_size;
 	if (request->type == KV_REQUEST_RANGE) {
 		read_range(world, request);
 		return;
@@ -151,8 +150,7 @@ static void read_store(struct resp_world *world, struct request *request)
 		answer_results(world, request, &reply);
 		return;
 	}
-	const uint8_t *key = request_get_key(request, &key_size);
-	if (kv_store_get(world->store, key, key_size, &value))
+	if (kv_store_get(world->store, request->bytes, request->key_size, &value))
 		answer(world, request, ANSWER_VALUE, value.data, value.size);
 	else
 		answer(world, request, ANSWER_NOT_FOUND, NULL, 0);

@@ -34,7 +34,7 @@ static void expect_status(struct fixture *f, int fd)
 	fixture_expect(f, fd, "OK");
 }
 
-/* The read is answered before the status, and its answer waits. */
+/* The read is answered before the status. */
 static void an_empty_value_waits_for_its_turn(void **state)
 {
 	struct fixture *f = *state;
@@ -51,7 +51,7 @@ static void an_empty_value_waits_for_its_turn(void **state)
 	close(fd);
 }
 
-/* From now on the bridge knows that values are small, and reads go by way of the log. */
+/* From now on the bridge knows that values are small. */
 static int connect_with_small_values(struct fixture *f)
 {
 	int fd = fixture_connect(f);
@@ -75,12 +75,11 @@ static void reads_among_writes_fail_with_them(void **state)
 	close(fd);
 }
 
-/* The leader refuses the write before the read once, and the read for good. */
+/* The leader refuses the write once, and answers the read after it. */
 static void a_read_that_is_asked_again_waits_for_the_writes_before_it(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
-	f->is_old = true;
 	f->members[0].n_applied = 2;
 	f->members[0].busy_every = 3;
 	fixture_say(f, fd, "put a 2\nget a\n");
@@ -138,27 +137,24 @@ static void a_read_that_is_outdated_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The first leader answers only the last read, and the next one only the first, which then shows a newer state. The one between them fails, and
- * a write follows. */
+/* The first leader answers only the last read, and the next one loses the answer to the second, which fails. A write follows. */
 static void a_read_after_a_failed_one_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
-	f->members[2].silent = true;
 	f->members[0].loses_next = 2;
-	fixture_say(f, fd, "status\nget a\nget b\nget a\n");
+	fixture_say(f, fd, "get a\nget b\nget a\nput a 2\n");
 	while (f->members[0].loses_next > 0)
 		fixture_pump(f, 1);
 	pump(f, 10);
 	f->members[1].answers_next = f->members[1].loses_next = 1;
 	fixture_elect(f, 1);
-	fixture_say(f, fd, "put a 2\n");
-	pump(f, 450);
-	f->members[2].silent = false;
-	expect_status(f, fd);
+	fixture_close_member(f, 0);
 	fixture_expect(f, fd, "VALUE 2 1");
 	fixture_expect_start(f, fd, "ERR ");
-	fixture_expect(f, fd, "VALUE 2 1");
+	char *line = fixture_read_line(f, fd, NULL); /* it may fail with the one before it */
+	assert_true(strcmp(line, "VALUE 2 1") == 0 || strncmp(line, "ERR no_quorum ", 14) == 0);
+	free(line);
 	fixture_expect(f, fd, "OK 3");
 	close(fd);
 }
@@ -185,9 +181,8 @@ static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The second read is answered first, and is asked again: the first one may have shown a newer state. Then a write takes it along by way of the
- * log. */
-static void a_read_that_is_asked_again_may_be_logged(void **state)
+/* The second read is answered first, and is asked again: the first one may have shown a newer state. A write of another key follows. */
+static void a_write_follows_a_read_that_is_asked_again(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
@@ -209,31 +204,31 @@ static void a_read_that_is_asked_again_may_be_logged(void **state)
 	close(fd);
 }
 
-/* Others that this connection has read are small. A read by way of the log would make all members keep the value. */
-static void a_value_that_is_known_to_be_large_is_not_read_by_way_of_the_log(void **state)
+/* No request waits for another, and no read takes an entry of the log. */
+static void reads_and_writes_of_other_keys_are_under_way_together(void **state)
 {
-	enum { PAIRS = 50, SIZE = 100000 };
-	static char text[SIZE + 64];
 	struct fixture *f = *state;
-	int fd = connect_with_small_values(f), other = fixture_connect(f);
-	size_t size = (size_t)sprintf(text, "put big ");
-	memset(text + size, 'x', SIZE);
-	text[size + SIZE] = '\n';
-	fixture_send(f, other, text, size + SIZE + 1);
-	fixture_expect_start(f, other, "OK ");
-	uint64_t n_reads = f->members[0].n_reads;
-	for (unsigned k = 0; k < PAIRS; k++)
-		fixture_say(f, fd, "put a 1\nget big\n");
-	for (unsigned k = 0; k < PAIRS; k++) {
-		fixture_expect_start(f, fd, "OK ");
-		fixture_expect_start(f, fd, "VALUE ");
-	}
-	assert_in_range(f->members[0].n_reads - n_reads, PAIRS, 2 * PAIRS);
+	struct fake_member *leader = &f->members[0];
+	int fd = connect_with_small_values(f);
+	uint64_t n_writes = leader->n_writes, index = f->index;
+	leader->loses_replies = true;
+	fixture_say(f, fd, "put b 1\nget a\nput c 1\nget b\nput d 1\nget c\nput a 2\n");
+	fixture_await_write(f, n_writes);
+	assert_int_equal(leader->n_writes, n_writes + 3); /* the last put waits for the read of its key */
+	assert_int_equal(leader->n_ordered, 3);
+	assert_int_equal(f->index, index + 3);
+	leader->loses_replies = false;
+	fixture_expect(f, fd, "OK 3");
+	fixture_expect(f, fd, "VALUE 2 1");
+	fixture_expect(f, fd, "OK 4");
+	fixture_expect(f, fd, "VALUE 3 1");
+	fixture_expect(f, fd, "OK 5");
+	fixture_expect(f, fd, "VALUE 4 1");
+	fixture_expect_start(f, fd, "OK ");
 	close(fd);
-	close(other);
 }
 
-/* The bridge takes values for small until the first answer comes, and must keep what the log has brought. It has not seen how this one grew. */
+/* The bridge takes values for small until the first answer comes. It has not seen how this one grew. */
 static void a_pipeline_of_writes_and_large_values_is_read_late(void **state)
 {
 	enum { PAIRS = 520 };
@@ -295,7 +290,7 @@ static void expect_metric(struct fixture *f, const char *expected)
 	close(fd);
 }
 
-/* It failed by way of the log, and was asked again. */
+/* The read waits for the write, whose outcome stays unknown. */
 static void a_read_that_is_answered_does_not_count_as_unknown(void **state)
 {
 	struct fixture *f = *state;
@@ -332,26 +327,62 @@ static void reads_among_writes_that_fail_are_answered(void **state)
 	close(fd);
 }
 
-/* The read fails where the writes do not, and cannot be asked again: it would see the later one. */
+/* The read fails where the writes do not. The later write waits until then. */
 static void a_read_that_failed_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
-	int fd = fixture_connect(f);
-	fixture_say(f, fd, "put a 1\n");
-	fixture_expect(f, fd, "OK 2");
-	fixture_say(f, fd, "get a\n");
-	fixture_expect(f, fd, "VALUE 2 1");
-	f->is_old = true; /* no transactions */
+	int fd = connect_with_small_values(f);
+	f->members[0].refuse_reads = KV_ANSWER_BUSY;
 	fixture_say(f, fd, "put a 2\nget a\nput a 3\n");
+	fixture_expect(f, fd, "OK 3");
+	pump(f, 100);
+	assert_int_equal(f->index, 3);
+	fixture_expect_start(f, fd, "ERR busy ");
+	fixture_expect(f, fd, "OK 4");
+	close(fd);
+}
+
+static void a_leader_that_does_not_order_reads_gets_them_after_the_writes(void **state)
+{
+	struct fixture *f = *state;
+	f->is_old = true;
+	int fd = connect_with_small_values(f);
+	uint64_t n_reads = f->members[0].n_reads;
+	fixture_say(f, fd, "put a 2\nget a\n");
+	fixture_expect(f, fd, "OK 3");
+	fixture_expect(f, fd, "VALUE 3 2");
+	assert_int_equal(f->members[0].n_reads, n_reads + 1);
+	assert_int_equal(f->members[0].n_ordered, 0);
+	close(fd);
+}
+
+/* The first copy is lost, and the second one is refused: the cluster's level is too low for it. */
+static void a_refused_write_with_a_copy_in_doubt_holds_up_no_other(void **state)
+{
+	struct fixture *f = *state;
+	int fd = connect_with_small_values(f);
+	f->is_old = f->members[0].withholds_writes = true;
+	uint64_t n_writes = f->members[0].n_writes;
+	fixture_say(f, fd, "put -t 60 a 2\n");
+	fixture_await_write(f, n_writes);
+	f->members[0].withholds_writes = false;
+	fixture_expect_start(f, fd, "ERR unknown ");
+	fixture_say(f, fd, "put a 3\n");
 	fixture_expect_start(f, fd, "OK ");
-	fixture_expect(f, fd, "ERR no_quorum no answer within request_timeout_ms; try again");
-	fixture_expect_start(f, fd, "OK ");
-	f->is_old = false;
-	fixture_say(f, fd, "put a 4\nget a\n");
-	fixture_expect_start(f, fd, "OK ");
-	char *line = fixture_read_line(f, fd, NULL);
-	assert_string_equal(line + strlen(line) - 2, " 4");
-	free(line);
+	close(fd);
+}
+
+static void holds_that_wait_for_each_other_fail_together(void **state)
+{
+	struct fixture *f = *state;
+	int fd = connect_with_small_values(f);
+	fixture_depose_all(f);
+	int64_t begin = fixture_now_ms();
+	for (unsigned k = 0; k < 20; k++)
+		fixture_say(f, fd, "hold lock me\n");
+	for (unsigned k = 0; k < 20; k++)
+		fixture_expect_start(f, fd, "ERR no_quorum ");
+	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* not 20 times 300 */
 	close(fd);
 }
 
@@ -362,8 +393,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(reads_among_writes_fail_with_them, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_is_asked_again_waits_for_the_writes_before_it,
 						start_patient, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_value_that_is_known_to_be_large_is_not_read_by_way_of_the_log,
-						start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(reads_and_writes_of_other_keys_are_under_way_together, start_patient,
+						fixture_stop),
 		cmocka_unit_test_setup_teardown(a_pipeline_of_writes_and_large_values_is_read_late, start_patient,
 						fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_shows_no_older_value_than_the_one_before_it, start_patient,
@@ -374,11 +405,18 @@ int main(void)
 						fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_after_a_status_does_not_see_a_later_write, start_patient,
 						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_that_is_asked_again_may_be_logged, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_write_follows_a_read_that_is_asked_again, start_patient,
+						fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_is_answered_does_not_count_as_unknown, start_with_metrics,
 						fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_among_writes_that_fail_are_answered, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_failed_does_not_see_a_later_write, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_leader_that_does_not_order_reads_gets_them_after_the_writes, start,
+						fixture_stop),
+		cmocka_unit_test_setup_teardown(holds_that_wait_for_each_other_fail_together, start_impatient,
+						fixture_stop),
+		cmocka_unit_test_setup_teardown(a_refused_write_with_a_copy_in_doubt_holds_up_no_other, start_patient,
+						fixture_stop),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

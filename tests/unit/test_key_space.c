@@ -104,8 +104,8 @@ static void every_request_has_whole_keys(void **state)
 {
 	struct world *world = *state;
 	expect_key(world, "put k v", "app/k");
-	EXPECT_STEPS(world, "get k", "app/k");
-	EXPECT_STEPS(world, "get -s k", "app/k");
+	expect_key(world, "get k", "app/k");
+	expect_key(world, "get -s k", "app/k");
 	expect_key(world, "delete k", "app/k");
 	expect_key(world, "cas k 0 v", "app/k");
 	EXPECT_STEPS(world, "put -t 5 k v", "app/k");

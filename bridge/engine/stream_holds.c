@@ -1,10 +1,7 @@
-/* See client.h: the keys that connections hold. holds.h has the rules; this file ties them to connections, to the session and to the clock. */
-#include "bridge/front/client_internal.h"
+/* The keys that streams hold. holds.h has the rules; this file ties them to streams, to the session and to watches. */
+#include "bridge/engine/internal.h"
 
-#include "bridge/clock.h"
-#include "bridge/front/lease_file.h"
-#include "daemon/base/assert.h"
-#include "daemon/service/service.h"
+#include "bridge/base/key_space.h"
 #include "kv/bytes.h"
 
 #include <stdlib.h>
@@ -19,12 +16,12 @@ static const char no_memory_text[] =
 
 static bool on_write(void *arg, struct holds_write *write)
 {
-	const struct clients *clients = arg;
+	const struct engine *engine = arg;
 	uint8_t lasts[KV_LEASE_VALUE_SIZE];
 	struct request_call call = {.kind = REQUEST_WRITE, .operation = write->operation};
 	/* Where clients write more than the members take, their keys must not be lost for it. The number of renewals is small. */
 	bool renews = write->operation == KV_LEASE && write->lease != 0 && write->lasts_ms > 0;
-	if (!renews && !session_has_room(clients->options.session))
+	if (!renews && !session_has_room(engine->session))
 		return false;
 	if (write->operation == KV_LEASE) {
 		kv_put_u32(lasts, write->lasts_ms);
@@ -34,13 +31,13 @@ static bool on_write(void *arg, struct holds_write *write)
 		call.steps = &write->step;
 		call.n_steps = 1;
 	}
-	struct request *request = request_new(clients->options.pool, &call, &key_space_all);
+	struct request *request = request_new(engine->options.pool, &call, &key_space_all);
 	if (request == NULL)
 		return false;
-	uint64_t now_ms = clock_now_ms();
 	request->own = write;
 	request->urgent = renews;
-	return session_submit(clients->options.session, request, now_ms, now_ms) == 0; /* a write is always taken */
+	return session_submit(engine->session, request, engine->now_ms, engine->now_ms) ==
+	       0; /* a write is always taken */
 }
 
 static void on_answered(void *arg, struct hold *hold, const struct hold_answer *answer)
@@ -50,8 +47,8 @@ static void on_answered(void *arg, struct hold *hold, const struct hold_answer *
 					[HOLD_RELEASED] = ANSWER_OK,
 					[HOLD_NOT_FOUND] = ANSWER_NOT_FOUND,
 					[HOLD_PROBLEM] = ANSWER_PROBLEM};
-	struct clients *clients = arg;
 	struct request *request = hold->request;
+	(void)arg;
 	if (answer->verdict != HOLD_TAKEN)
 		LIST_REMOVE(hold, owned);
 	hold->request = NULL;
@@ -60,16 +57,18 @@ static void on_answered(void *arg, struct hold *hold, const struct hold_answer *
 	request->answer = kinds[answer->verdict];
 	request->number = answer->number;
 	request->problem = answer->problem;
-	(void)clients_answered(&clients, request, answer->value, answer->value_size); /* of a hold, always taken */
+	stream_take_answer(request, answer->value, answer->value_size);
 }
 
 static void on_ended(void *arg, struct hold *hold, const struct line_problem *why)
 {
-	struct client *client = hold->owner;
-	(void)arg;
+	const struct engine *engine = arg;
+	struct stream *stream = hold->owner;
 	LIST_REMOVE(hold, owned);
-	if (why != NULL)
-		client_end(client, why);
+	if (why == NULL)
+		return;
+	engine->options.streams.lost(stream->owner, why);
+	stream_give_up(stream);
 }
 
 /* Changes of keys -------------------------------------------------------------------------------------- */
@@ -77,7 +76,7 @@ static void on_ended(void *arg, struct hold *hold, const struct line_problem *wh
 /* One for each key that somebody holds or waits for. */
 struct key_watch {
 	TAILQ_ENTRY(key_watch) broken; /* if watch is NULL */
-	struct clients *clients;
+	struct engine *engine;
 	struct watch *watch;
 	bool begun; /* the watch tells changes */
 	size_t size;
@@ -88,7 +87,7 @@ static void on_event(void *arg, const struct kv_event *event)
 {
 	const struct key_watch *watch = arg;
 	if (event->key_size == watch->size) /* others only begin like it */
-		holds_changed(watch->clients->holds, event->key, event->key_size, (enum kv_event_kind)event->kind,
+		holds_changed(watch->engine->holds, event->key, event->key_size, (enum kv_event_kind)event->kind,
 			      event->index);
 }
 
@@ -96,7 +95,7 @@ static void on_at(void *arg, uint64_t index)
 {
 	struct key_watch *watch = arg;
 	if (!watch->begun)
-		holds_began(watch->clients->holds, watch->key, watch->size, index);
+		holds_began(watch->engine->holds, watch->key, watch->size, index);
 	watch->begun = true;
 }
 
@@ -105,19 +104,19 @@ static void on_broken(void *arg, const struct line_problem *why)
 	struct key_watch *watch = arg;
 	(void)why;
 	watch->watch = NULL;
-	TAILQ_INSERT_TAIL(&watch->clients->broken_watches, watch, broken);
+	TAILQ_INSERT_TAIL(&watch->engine->broken_watches, watch, broken);
 }
 
 static void open_watch(struct key_watch *watch)
 {
 	static const struct watch_events events = {.event = on_event, .at = on_at, .ended = on_broken};
-	struct clients *clients = watch->clients;
+	struct engine *engine = watch->engine;
 	const struct watch_wish wish = {
 		.events = &events, .arg = watch, .prefix = watch->key, .prefix_size = watch->size};
 	watch->begun = false;
-	watch->watch = watch_open(clients->options.watches, &wish, clock_now_ms());
+	watch->watch = watch_open(engine->watches, &wish, engine->now_ms);
 	if (watch->watch == NULL)
-		TAILQ_INSERT_TAIL(&clients->broken_watches, watch, broken);
+		TAILQ_INSERT_TAIL(&engine->broken_watches, watch, broken);
 }
 
 static void *on_watch(void *arg, const uint8_t *key, size_t key_size)
@@ -125,7 +124,7 @@ static void *on_watch(void *arg, const uint8_t *key, size_t key_size)
 	struct key_watch *watch = calloc(1, sizeof *watch + key_size);
 	if (watch == NULL)
 		return NULL;
-	watch->clients = arg;
+	watch->engine = arg;
 	watch->size = key_size;
 	memcpy(watch->key, key, key_size);
 	open_watch(watch);
@@ -134,40 +133,41 @@ static void *on_watch(void *arg, const uint8_t *key, size_t key_size)
 
 static void on_unwatch(void *arg, void *key_watch)
 {
-	const struct clients *clients = arg;
+	const struct engine *engine = arg;
 	struct key_watch *watch = key_watch;
 	if (watch->watch != NULL)
-		(void)watch_close(clients->options.watches, watch->watch);
+		(void)watch_close(engine->watches, watch->watch);
 	else
-		TAILQ_REMOVE(&watch->clients->broken_watches, watch, broken);
+		TAILQ_REMOVE(&watch->engine->broken_watches, watch, broken);
 	free(watch);
 }
 
 /* What was missed meanwhile is found by looking at the keys. */
-static void mend_watches(struct clients *clients, uint64_t boot_ms)
+static void mend_watches(struct engine *engine)
 {
 	struct key_watch_list broken = TAILQ_HEAD_INITIALIZER(broken);
 	struct key_watch *watch;
-	if (TAILQ_EMPTY(&clients->broken_watches) || boot_ms < clients->mend_ms)
+	if (TAILQ_EMPTY(&engine->broken_watches) || engine->now_ms < engine->mend_ms)
 		return;
-	clients->mend_ms = boot_ms + MEND_MS;
-	TAILQ_CONCAT(&broken, &clients->broken_watches, broken);
+	engine->mend_ms = engine->now_ms + MEND_MS;
+	TAILQ_CONCAT(&broken, &engine->broken_watches, broken);
 	while ((watch = TAILQ_FIRST(&broken)) != NULL) {
 		TAILQ_REMOVE(&broken, watch, broken);
 		open_watch(watch);
 	}
-	holds_unsure(clients->holds);
+	holds_unsure(engine->holds);
 }
 
 static void on_remember(void *arg, uint64_t lease)
 {
-	const struct clients *clients = arg;
-	lease_file_write(clients->options.cluster_name, lease);
+	const struct engine *engine = arg;
+	if (engine->options.events.leased != NULL)
+		engine->options.events.leased(engine->options.events.arg, lease);
 }
 
 /* Life ------------------------------------------------------------------------------------------------- */
 
-static bool make_holds(struct clients *clients, uint64_t former)
+static bool make_holds(struct engine *engine, uint64_t former)
 {
 	const struct holds_options options = {.events = {.write = on_write,
 							 .answered = on_answered,
@@ -175,34 +175,34 @@ static bool make_holds(struct clients *clients, uint64_t former)
 							 .watch = on_watch,
 							 .unwatch = on_unwatch,
 							 .remember = on_remember,
-							 .arg = clients},
+							 .arg = engine},
 					      .former = former,
-					      .timeout_ms = clients->options.timeout_ms};
-	clients->holds = holds_new(&options);
-	return clients->holds != NULL;
+					      .timeout_ms = engine->options.timeout_ms};
+	engine->holds = holds_new(&options);
+	return engine->holds != NULL;
 }
 
-bool client_holds_start(struct clients *clients)
+bool stream_holds_start(struct engine *engine)
 {
-	uint64_t former = lease_file_read(clients->options.cluster_name);
-	return former == 0 || make_holds(clients, former);
+	uint64_t former = engine->options.former_lease;
+	return former == 0 || make_holds(engine, former);
 }
 
-void client_leave_holds(struct client *client)
+void stream_leave_holds(struct stream *stream)
 {
 	struct hold *hold;
-	while ((hold = LIST_FIRST(&client->holds)) != NULL) {
+	while ((hold = LIST_FIRST(&stream->holds)) != NULL) {
 		LIST_REMOVE(hold, owned);
-		hold_leave(client->clients->holds, hold);
+		hold_leave(stream->engine->holds, hold);
 	}
 }
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-static struct hold *find_hold(const struct client *client, const struct request *request)
+static struct hold *find_hold(const struct stream *stream, const struct request *request)
 {
 	struct hold *hold;
-	LIST_FOREACH(hold, &client->holds, owned)
+	LIST_FOREACH(hold, &stream->holds, owned)
 	{
 		if (hold_has_key(hold, request->bytes, request->key_size))
 			return hold;
@@ -210,14 +210,13 @@ static struct hold *find_hold(const struct client *client, const struct request 
 	return NULL;
 }
 
-void client_hold(struct client *client, struct request *request)
+void stream_hold(struct stream *stream, struct request *request, uint64_t since_ms)
 {
-	struct clients *clients = client->clients;
+	struct engine *engine = stream->engine;
 	bool releases = request->operation == KV_DELETE;
-	uint64_t now_ms = clock_boot_ms();
-	struct hold *hold = releases ? find_hold(client, request) : NULL;
+	struct hold *hold = releases ? find_hold(stream, request) : NULL;
 	if (hold != NULL) {
-		hold_release(clients->holds, hold, request, now_ms);
+		hold_release(engine->holds, hold, request, since_ms);
 		return;
 	}
 	const struct hold_wish wish = {.key = request->bytes,
@@ -226,24 +225,20 @@ void client_hold(struct client *client, struct request *request)
 				       .value_size = request->value_size,
 				       .only_looks = releases,
 				       .wait_ms = request->expected,
-				       .owner = client,
+				       .owner = stream,
 				       .request = request};
-	if (clients->holds != NULL || make_holds(clients, 0))
-		hold = hold_new(clients->holds, &wish, now_ms);
-	if (hold != NULL) {
-		LIST_INSERT_HEAD(&client->holds, hold, owned);
-		return;
-	}
-	request->answer = ANSWER_PROBLEM;
-	request->problem = (struct line_problem){.error = LINE_E_BUSY, .text = no_memory_text};
-	(void)clients_answered(&clients, request, NULL, 0);
+	if (engine->holds != NULL || make_holds(engine, 0))
+		hold = hold_new(engine->holds, &wish, since_ms);
+	if (hold != NULL)
+		LIST_INSERT_HEAD(&stream->holds, hold, owned);
+	else
+		stream_fail(request, LINE_E_BUSY, no_memory_text);
 }
 
 /* The session ------------------------------------------------------------------------------------------ */
 
-void clients_written(void *arg, struct request *request, const uint8_t *data, uint32_t size)
+void stream_holds_written(struct engine *engine, struct request *request, const uint8_t *data, uint32_t size)
 {
-	const struct clients *clients = *(struct clients **)arg;
 	struct holds_outcome outcome = {.fate = HOLDS_DONE, .number = request->number};
 	struct kv_results results;
 	switch ((enum answer_kind)request->answer) {
@@ -267,34 +262,21 @@ void clients_written(void *arg, struct request *request, const uint8_t *data, ui
 	case ANSWER_NONE:
 		break;
 	}
-	holds_written(clients->holds, request->own, &outcome, clock_boot_ms());
-}
-
-void clients_replaced(void *arg)
-{
-	const struct clients *clients = *(struct clients **)arg;
-	if (clients->holds != NULL)
-		holds_forget(clients->holds, clock_boot_ms());
+	holds_written(engine->holds, request->own, &outcome, engine->now_ms);
 }
 
 /* Turns ------------------------------------------------------------------------------------------------ */
 
-void clients_turn_holds(struct clients *clients)
+void stream_holds_turn(struct engine *engine)
 {
-	uint64_t boot_ms = clients->holds != NULL ? clock_boot_ms() : 0;
-	if (clients->holds == NULL)
+	if (engine->holds == NULL)
 		return;
-	mend_watches(clients, boot_ms);
-	holds_turn(clients->holds, boot_ms);
+	mend_watches(engine);
+	holds_turn(engine->holds, engine->now_ms);
 }
 
-uint64_t clients_holds_due_ms(const struct clients *clients, uint64_t now_ms)
+uint64_t stream_holds_due_ms(const struct engine *engine)
 {
-	uint64_t due_ms = clients->holds != NULL ? holds_due_ms(clients->holds) : UINT64_MAX;
-	uint64_t boot_ms = due_ms != UINT64_MAX ? clock_boot_ms() : 0;
-	if (due_ms > clients->mend_ms && !TAILQ_EMPTY(&clients->broken_watches))
-		due_ms = clients->mend_ms;
-	if (due_ms == UINT64_MAX)
-		return due_ms;
-	return due_ms > boot_ms ? now_ms + due_ms - boot_ms : now_ms;
+	uint64_t due_ms = engine->holds != NULL ? holds_due_ms(engine->holds) : UINT64_MAX;
+	return due_ms > engine->mend_ms && !TAILQ_EMPTY(&engine->broken_watches) ? engine->mend_ms : due_ms;
 }

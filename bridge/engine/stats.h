@@ -1,0 +1,45 @@
+/* What the engine counts, for metrics. */
+#ifndef RAFT_KV_BRIDGE_STATS_H
+#define RAFT_KV_BRIDGE_STATS_H
+
+#include "bridge/engine/watch.h"
+
+#include <stdint.h>
+
+struct session_counters {
+	uint64_t writes, reads, stale_reads; /* submitted; a read that is asked again counts again */
+	uint64_t frames;		     /* sent */
+	uint64_t restarts;		     /* of the window */
+	uint64_t unknown, failed;	     /* answered so */
+	uint64_t sessions;		     /* registered */
+};
+
+/* What waits, and how much may. */
+struct session_queues {
+	uint64_t writes_waiting, writes_waiting_max; /* without a number */
+	uint64_t writes_sent, writes_sent_max;	     /* numbered: sent, and not known to be applied */
+	uint64_t reads, reads_max;
+	uint64_t waiting_bytes, waiting_bytes_max; /* of the writes' commands */
+	uint64_t sent_bytes, sent_bytes_max;
+};
+
+#define HOLDS_MAX 65536u /* of all clients: held and waited for */
+
+struct holds_stats {
+	uint64_t held, waiting; /* clients */
+	uint64_t lost;		/* since the start */
+	uint64_t renewed_ms;	/* when the last renewal that counts was handed over; 0: there is no lease */
+};
+
+struct engine_stats {
+	struct session_counters counters;
+	struct session_queues queues;
+	struct holds_stats holds;
+	struct watches_stats watches;
+};
+
+struct engine;
+struct engine_stats engine_get_stats(const struct engine *engine);
+size_t engine_kept_bytes(const struct engine *engine); /* stream_kept_bytes of all streams */
+
+#endif

@@ -1,0 +1,220 @@
+/* See client_internal.h: the sockets of connections, and how they end when the bridge stops. */
+#include "bridge/front/client_internal.h"
+
+#include "bridge/clock.h"
+#include "daemon/base/assert.h"
+#include "daemon/service/service.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define DROPPED_PIECES_MAX 64u /* of input that nobody reads any more: a Unix socket holds far less */
+#define LOOK_AGAIN_US 10000    /* a client that waits for nothing does not tell that it has read its answers */
+#define REMOTE_READING_MS 500u /* that a client on TCP has to read an answer when the bridge stops */
+
+/* The client sends requests that will not be executed, or has closed the connection. */
+static void drop_piece(struct client *client)
+{
+	ssize_t n = recv(client->fd, client->clients->shared, SHARED_SIZE, MSG_DONTWAIT);
+	if (n == 0 || (n < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR))
+		client_kill(client);
+}
+
+static void on_client(evutil_socket_t fd, short what, void *arg)
+{
+	struct client *client = arg;
+	raft_assert(client->fd == fd);
+	if (client->closing) {
+		drop_piece(client);
+		return;
+	}
+	if (client->watched == WATCH_GONE) {
+		/* A half-closed connection does not count: the client still reads. */
+		struct pollfd closed = {.fd = fd, .events = client_leaves_at_end(client) ? POLLRDHUP : 0};
+		if (poll(&closed, 1, 0) > 0)
+			client_kill(client);
+		return;
+	}
+	if ((what & EV_READ) != 0)
+		client_readable(client);
+	if ((what & EV_WRITE) != 0)
+		client_mark_dirty(client);
+}
+
+bool client_socket_watch(struct client *client, short what)
+{
+	/* WATCH_GONE: one event for each change, and no more while input waits. */
+	short events = (short)((what == WATCH_GONE ? EV_READ | EV_ET : what) | EV_PERSIST);
+	if (client->watched != 0)
+		event_del(&client->event);
+	return what == 0 || (event_assign(&client->event, client->clients->options.base, client->fd, events, on_client,
+					  client) == 0 &&
+			     event_add(&client->event, NULL) == 0);
+}
+
+ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size)
+{
+	return recv(client->fd, bytes, size, 0); /* cheaper than read() */
+}
+
+ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size)
+{
+	return send(client->fd, bytes, size, MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+void client_drop_input(struct clients *clients, int fd)
+{
+	if (shutdown(fd, SHUT_RD) < 0) /* no more comes, but by TCP */
+		return;
+	for (unsigned k = 0; k < DROPPED_PIECES_MAX && recv(fd, clients->shared, SHARED_SIZE, MSG_DONTWAIT) > 0; k++)
+		;
+}
+
+void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
+{
+	struct sockaddr_storage storage = {0};
+	struct sockaddr *address = (struct sockaddr *)&storage;
+	socklen_t size = sizeof storage;
+	char host[INET6_ADDRSTRLEN], port[sizeof "65535"];
+	if ((is_peer ? getpeername(fd, address, &size) : getsockname(fd, address, &size)) == 0 &&
+	    getnameinfo(address, size, host, sizeof host, port, sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+		(void)snprintf(text, RESP_ADDRESS_SIZE, storage.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,
+			       port);
+}
+
+void client_socket_close(struct client *client)
+{
+	if (client->quitting || client->closing)
+		client_drop_input(client->clients, client->fd);
+	close(client->fd);
+}
+
+void client_report_refused(struct clients *clients, int fd, const char *name, const char *why)
+{
+	struct ucred from;
+	socklen_t size = sizeof from;
+	uint64_t now_us = clock_now_ms() * 1000;
+	char subject[REPORT_SUBJECT_SIZE], socket[80] = "";
+
+	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &from, &size) < 0)
+		return; /* not a Unix socket */
+	(void)snprintf(subject, sizeof subject, "%u %s", from.uid, name);
+	reports_expire(&clients->refused, now_us);
+	if (reports_has(&clients->refused, subject) || !reports_add(&clients->refused, subject, now_us))
+		return;
+	if (name[0] != '\0')
+		(void)snprintf(socket, sizeof socket, " at [socket %s]", name);
+	service_log(5, "refused-user", "refused a request of user %u, process %d%s: %s", from.uid, (int)from.pid,
+		    socket, why);
+}
+
+/* The end of the bridge --------------------------------------------------------------------------------- */
+
+/* What the client has sent is still read, up to the end of input that follows it now. What it sends from here on fails at once, with EPIPE:
+ * it knows that nobody will execute it. */
+static void end_input(struct client *client)
+{
+	client->leaving = true;
+	if (shutdown(client->fd, SHUT_RD) < 0)
+		client_kill(client); /* it is gone already */
+}
+
+static bool has_read_all(const struct client *client)
+{
+	struct tcp_info info;
+	socklen_t size = sizeof info;
+	int unread = 0;
+	if (!client_is_remote(client))
+		return ioctl(client->fd, TIOCOUTQ, &unread) < 0 || unread == 0;
+	/* TCP tells what the other host has received, not what the client has read. */
+	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 ||
+	       info.tcpi_last_data_sent >= REMOTE_READING_MS;
+}
+
+/* When a write fails, some libraries drop the answers that they have not read, and send those requests again. So writes of the client
+ * succeed until it has read all answers and the end after them. */
+static void begin_close(struct client *client)
+{
+	client->leaving = client->closing = true;
+	if (shutdown(client->fd, SHUT_WR) < 0 || has_read_all(client))
+		client_kill(client);
+	else
+		client_watch(client, EV_READ);
+}
+
+static void on_look_again(evutil_socket_t fd, short what, void *arg)
+{
+	struct clients *clients = arg;
+	struct client *client;
+	(void)fd;
+	(void)what;
+	TAILQ_FOREACH(client, &clients->all, all)
+	{
+		if (client->closing && !client->dead && has_read_all(client))
+			client_kill(client);
+	}
+}
+
+/* Clients of some protocols send a whole series of requests again when the connection ends within it. So it ends between two. */
+void client_socket_leave(struct client *client)
+{
+	int unread = 0;
+	if (client->dead)
+		return;
+	if (!client->speaker.codec->ends_quietly) {
+		if (!client->leaving)
+			end_input(client);
+	} else if (client->leaving) {
+		if (!client->quitting && client_is_finished(client))
+			begin_close(client); /* after clients_hurry */
+	} else if (!client_is_finished(client) && stream_is_idle(client->stream) && client->in.len == 0 &&
+		   client->out.len == 0 && ioctl(client->fd, FIONREAD, &unread) == 0 && unread == 0) {
+		begin_close(client);
+	}
+}
+
+/* For a client that is never quiet: the bridge answers the requests that it has read, and stops reading. */
+static void stop_reading(struct client *client)
+{
+	client->leaving = client->eof = true;
+	client_watch(client, client->watched & EV_WRITE);
+	client_mark_ready(client);
+}
+
+void clients_stop(struct clients *clients)
+{
+	const struct timeval interval = {.tv_usec = LOOK_AGAIN_US};
+	struct client *client;
+	raft_assert(!clients->stopping);
+	listeners_stop(clients);
+	clients->stopping = true;
+	/* If this fails, clients_hurry closes the connections. */
+	if (event_assign(&clients->look_again, clients->options.base, -1, EV_PERSIST, on_look_again, clients) == 0)
+		(void)event_add(&clients->look_again, &interval);
+	engine_stop(clients->options.engine, clock_now_ms());
+	TAILQ_FOREACH(client, &clients->all, all)
+	{
+		if (stream_watches(client->stream))
+			stream_end_watch(client->stream);
+		client_socket_leave(client);
+	}
+}
+
+void clients_hurry(struct clients *clients)
+{
+	struct client *client;
+	raft_assert(clients->stopping);
+	TAILQ_FOREACH(client, &clients->all, all)
+	{
+		if (client->closing)
+			client_kill(client); /* it does not read */
+		else if (!client->leaving && !client->dead)
+			stop_reading(client);
+	}
+}

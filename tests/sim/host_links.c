@@ -1,0 +1,463 @@
+/*
+ * See hosts.h. Frames between a bridge and a member keep their order; some are lost, and connections break. The member does with them what
+ * raftd does. It executes a read some time after it was confirmed, and sometimes after a later one, as a busy raftd does.
+ */
+#include "hosts_internal.h"
+
+#include "check.h"
+#include "watchers.h"
+
+#include "daemon/answers.h"
+#include "daemon/base/assert.h"
+#include "daemon/base/role.h"
+#include "operator.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PROPOSAL_MAX 16u
+#define LEVEL_ORDERS_READS 5u /* of the programs that know KV_GET_ORDERED */
+
+static struct host_item *add_item(struct host_items *items, const uint8_t *bytes, size_t size)
+{
+	struct host_item *item = calloc(1, sizeof *item + size);
+	raft_assert(item != NULL);
+	memcpy(item->bytes, bytes, size);
+	item->size = size;
+	TAILQ_INSERT_TAIL(items, item, entry);
+	return item;
+}
+
+static void drop_item(struct host_items *items, struct host_item *item)
+{
+	TAILQ_REMOVE(items, item, entry);
+	free(item);
+}
+
+static void drop_all(struct host_items *items)
+{
+	struct host_item *next;
+	for (struct host_item *item = TAILQ_FIRST(items); item != NULL; item = next) {
+		next = TAILQ_NEXT(item, entry);
+		free(item);
+	}
+	TAILQ_INIT(items);
+}
+
+/* Frames ----------------------------------------------------------------------------------------------- */
+
+static void put_frame(struct host *host, struct host_items *way, uint64_t connection, const uint8_t *frame, size_t size)
+{
+	const struct sim *sim = host->sim;
+	if (host->cut_us > sim->now_us || (!sim->calm && host_below(host, 300) == 0))
+		return;
+	struct host_item *item = add_item(way, frame, size);
+	item->connection = connection;
+	item->at_us = sim->now_us + sim->plan.delay_min_us + host_below(host, sim->plan.delay_spread_us + 1);
+	if (!sim->calm && host_below(host, 1000) == 0)
+		item->at_us += host_below(host, 3000000);
+	host_wake(host, item->at_us);
+}
+
+/* The first frame, taken out of the way, if it has arrived. */
+static struct host_item *take_frame(struct host *host, struct host_items *way)
+{
+	struct host_item *item = TAILQ_FIRST(way);
+	if (item != NULL && item->at_us > host->sim->now_us) {
+		host_wake(host, item->at_us);
+		return NULL;
+	}
+	if (item != NULL)
+		TAILQ_REMOVE(way, item, entry);
+	return item;
+}
+
+/* The bridge's side ------------------------------------------------------------------------------------ */
+
+static struct host_link *find_link(struct host *host, unsigned number)
+{
+	unsigned k = 0;
+	while (host->links[k].number != (int)number)
+		k++;
+	return &host->links[k];
+}
+
+static int on_connect(void *arg, unsigned member, uint64_t id, const char *endpoint)
+{
+	struct host *host = arg;
+	(void)endpoint;
+	if (id > sim_members(host->sim))
+		return -EHOSTUNREACH;
+	host->links[id - 1].number = (int)member;
+	return 0;
+}
+
+static void on_disconnect(void *arg, unsigned member)
+{
+	struct host_link *link = find_link(arg, member);
+	link->number = -1;
+	link->up = false;
+	link->connection++;
+}
+
+static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
+{
+	struct host *host = arg;
+	struct host_link *link = find_link(host, member);
+	if (!link->up || (!host->sim->calm && host_below(host, 500) == 0))
+		return -EAGAIN;
+	put_frame(host, &link->requests, link->connection, frame, size);
+	return 0;
+}
+
+static void on_note(void *arg, const struct engine_note *note)
+{
+	const struct host *host = arg;
+	sim_note(host->sim, "host %u log %s: %s", host->number, note->event, note->text);
+	if (note->level <= 3 && strcmp(note->event, "member-unreachable") != 0)
+		sim_fail(host->sim, "host %u reports an error: %s", host->number, note->text);
+}
+
+static void on_learned(void *arg, const struct kv_membership *membership)
+{
+	((struct host *)arg)->membership = *membership;
+}
+
+static void on_leased(void *arg, uint64_t lease)
+{
+	((struct host *)arg)->lease = lease;
+}
+
+void host_links_attach(struct host *host, struct engine_options *options)
+{
+	options->links =
+		(struct engine_links){.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .arg = host};
+	options->events =
+		(struct engine_events){.note = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
+}
+
+static void follow_member(struct host *host, unsigned member)
+{
+	struct host_link *link = &host->links[member];
+	const struct sim *sim = host->sim;
+	bool reachable = sim->members[member].up && !sim->checks->members[member].retired;
+	bool restarted = link->life != sim->members[member].life;
+	if (link->number < 0 || host->cut_us > sim->now_us ||
+	    (link->up ? reachable && !restarted && (sim->calm || host_below(host, 20000) > 0) : !reachable))
+		return;
+	if (restarted) {
+		drop_all(&link->requests);
+		drop_all(&link->taken);
+		link->life = sim->members[member].life;
+	}
+	link->up = !link->up;
+	link->connection++;
+	engine_link(host->engine, (unsigned)link->number, link->up ? ENGINE_LINK_UP : ENGINE_LINK_DOWN,
+		    host_now_ms(host));
+}
+
+void host_links_receive(struct host *host)
+{
+	for (unsigned k = 0; k < sim_members(host->sim); k++) {
+		struct host_link *link = &host->links[k];
+		struct host_item *frame;
+		while ((frame = take_frame(host, &link->replies)) != NULL) {
+			if (frame->connection == link->connection)
+				engine_receive(host->engine, (unsigned)link->number, frame->bytes, frame->size,
+					       host_now_ms(host));
+			free(frame);
+		}
+		follow_member(host, k);
+	}
+}
+
+/* The members' side ------------------------------------------------------------------------------------ */
+
+static void reply(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body answer)
+{
+	struct host_link *link = &host->links[member];
+	struct kv_frame frame = {0};
+	struct raft_status status;
+	raft_get_own_status(replica_core(host->sim->members[member].replica), &status);
+	answer.term = status.hard_state.term;
+	uint8_t *body = kv_frame_add(&frame, request->id, 0, KV_REPLY_BODY_SIZE(answer.size));
+	raft_assert(body != NULL);
+	kv_reply_encode(body, &answer);
+	kv_frame_finish(&frame, KV_FRAME_REPLIES, SIM_CLUSTER);
+	put_frame(host, &link->replies, request->connection, frame.buf, frame.len);
+	kv_frame_free(&frame);
+	drop_item(&link->taken, request);
+}
+
+static void refuse(struct host *host, unsigned member, struct host_item *request, enum kv_answer answer)
+{
+	reply(host, member, request, (struct kv_answer_body){.answer = (uint8_t)answer});
+}
+
+static void take_result(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body answer)
+{
+	const struct sim *sim = host->sim;
+	if (answer.answer == KV_ANSWER_DISK_FULL)
+		answer.number = sim->counts.growth_refused != sim->hosts->refused_growth ? KV_FULL_STORE : KV_FULL_DISK;
+	request->confirmed = request->type != KV_REQUEST_COMMAND && answer.answer <= KV_ANSWER_NOT_FOUND;
+	host_wake(host, sim->now_us + host_below(host, 2000));
+	if (!request->confirmed)
+		reply(host, member, request, answer);
+}
+
+void sim_hosts_answer(struct sim *sim, uint64_t ticket, const struct kv_answer_body *answer)
+{
+	struct host *host = &sim->hosts->hosts[sim_ticket_client(ticket) - SIM_HOST_CLIENT];
+	for (unsigned k = 0; k < sim_members(sim); k++) {
+		struct host_item *request, *next;
+		for (request = TAILQ_FIRST(&host->links[k].taken); request != NULL; request = next) {
+			next = TAILQ_NEXT(request, entry);
+			if (request->ticket == ticket)
+				take_result(host, k, request, *answer);
+		}
+	}
+}
+
+/* False: a request that waits has nothing to tell yet. */
+static bool read_changes(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body *answer)
+{
+	const struct changes_source source = sim_changes_source(&host->sim->members[member]);
+	struct kv_watch watch;
+	struct kv_watch_page page;
+	bool valid = kv_watch_decode(request->bytes, request->size, &watch), waits = (watch.flags & KV_WATCH_WAIT) != 0;
+	raft_assert(valid);
+	if (waits && source.applied <= watch.position.after)
+		return false;
+	answer->number = source.applied;
+	answer->size = (uint32_t)changes_write_page(&source, &watch, host->sim->hosts->page);
+	if (answer->size == 0)
+		answer->answer = KV_ANSWER_BUSY; /* its disk fails */
+	return !waits || !kv_watch_page_decode(answer->data, answer->size, &page) || page.count > 0 ||
+	       page.position.after != source.applied;
+}
+
+static void execute(struct host *host, unsigned member, struct host_item *request)
+{
+	struct sim *sim = host->sim;
+	struct kv_store *store = sim->members[member].store;
+	struct kv_answer_body answer = {.data = sim->hosts->page};
+	const uint8_t *bytes = request->bytes + KV_GET_BODY_SIZE(0);
+	size_t size = request->size - KV_GET_BODY_SIZE(0);
+	struct kv_value value = {0};
+	struct kv_range range;
+	struct kv_range_page page;
+	if (request->type == KV_REQUEST_GET) {
+		answer.answer = kv_store_get(store, bytes, size, &value) ? KV_ANSWER_OK : KV_ANSWER_NOT_FOUND;
+		answer.number = value.revision;
+		answer.data = value.data;
+		answer.size = value.size;
+	} else if (request->type == KV_REQUEST_READ) {
+		const struct kv_reply read = kv_store_read(store, sim_clock_wall_ms(sim, member), bytes, size);
+		answer = (struct kv_answer_body){.status = read.status,
+						 .number = read.revision,
+						 .data = read.results,
+						 .size = read.results_size};
+	} else if (request->type == KV_REQUEST_RANGE && kv_range_decode(request->bytes, request->size, &range)) {
+		answer.size = (uint32_t)kv_range_read(store, &range, sim->hosts->page, &page);
+		answer.number = page.applied;
+	} else if (!read_changes(host, member, request, &answer)) {
+		return;
+	}
+	reply(host, member, request, answer);
+}
+
+static bool is_wait(const struct host_item *request)
+{
+	return request->type == KV_REQUEST_WATCH && (request->flags & KV_WATCH_WAIT) != 0;
+}
+
+static void execute_reads(struct host *host, unsigned member, bool leads)
+{
+	struct host_item *next;
+	bool after_command = false;
+	for (struct host_item *request = TAILQ_FIRST(&host->links[member].taken); request != NULL; request = next) {
+		next = TAILQ_NEXT(request, entry);
+		after_command |= request->type == KV_REQUEST_COMMAND;
+		bool is_ordered = request->type != KV_REQUEST_WATCH && (request->flags & KV_GET_ORDERED) != 0;
+		if (!request->confirmed || (after_command && is_ordered))
+			continue;
+		if (is_wait(request) && !leads)
+			refuse(host, member, request, KV_ANSWER_NOT_LEADER);
+		else if (host->sim->calm || is_wait(request) || host_below(host, 50) > 0)
+			execute(host, member, request);
+	}
+}
+
+static bool is_unknown(const struct sim *sim, unsigned member, const struct replicator_status *status,
+		       const struct host_item *request)
+{
+	unsigned program = sim_level_of_program(sim, member);
+	struct kv_command command;
+	if (request->type == KV_REQUEST_COMMAND)
+		return kv_command_decode(request->bytes, request->size, &command) != KV_DECODE_OK ||
+		       status->level < kv_command_level(&command);
+	if (request->type == KV_REQUEST_WATCH)
+		return program < ((request->flags & KV_WATCH_MESSAGES) != 0 ? KV_COMMAND_LEVEL_MESSAGE : KV_READ_LEVEL);
+	if ((request->flags & KV_GET_ORDERED) != 0 && program < LEVEL_ORDERS_READS)
+		return true;
+	return (request->type == KV_REQUEST_READ || request->type == KV_REQUEST_RANGE) && status->level < KV_READ_LEVEL;
+}
+
+static void tell_about_itself(struct host *host, unsigned member, const struct replicator_status *status,
+			      struct host_item *request)
+{
+	struct kv_answer_body answer = {.number = status->leader, .data = host->sim->hosts->page};
+	struct replicator_membership from;
+	struct kv_membership membership;
+	if (request->type == KV_REQUEST_LEADER) {
+		answer.answer = status->role == RAFT_LEADER && !status->former ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER;
+		answer.status =
+			sim_level_of_program(host->sim, member) >= LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
+	} else if (request->type == KV_REQUEST_STATUS) {
+		kv_status_encode(host->sim->hosts->page,
+				 &(struct kv_member_status){.id = member + 1, .role = status->role});
+		answer.size = KV_STATUS_SIZE;
+	} else {
+		replica_get_membership(host->sim->members[member].replica, &from);
+		answers_membership(&from, &membership);
+		for (unsigned k = 0; k < membership.count; k++)
+			memcpy(membership.members[k].client, "sim", sizeof "sim");
+		kv_membership_encode(host->sim->hosts->page, &membership);
+		answer.size = (uint32_t)kv_membership_size(&membership);
+	}
+	reply(host, member, request, answer);
+}
+
+/* What a frame asks the member to propose, and to confirm. */
+struct work {
+	struct replicator_command commands[PROPOSAL_MAX];
+	uint32_t n_commands;
+	uint64_t read_ticket;
+	bool reads;
+};
+
+static void propose(struct host *host, unsigned member, struct work *work)
+{
+	uint64_t first = sim_ticket_write(SIM_HOST_CLIENT + host->number, host->ticket + 1 - work->n_commands);
+	host->sim->hosts->refused_growth = host->sim->counts.growth_refused;
+	if (work->n_commands > 0)
+		sim_member_write(host->sim, member, first, work->commands, work->n_commands);
+	work->n_commands = 0;
+}
+
+/* A member keeps one waiting request of each bridge. */
+static void drop_other_waits(struct host_link *link, const struct host_item *request)
+{
+	struct host_item *next;
+	for (struct host_item *other = TAILQ_FIRST(&link->taken); other != request; other = next) {
+		next = TAILQ_NEXT(other, entry);
+		if (is_wait(other))
+			drop_item(&link->taken, other);
+	}
+}
+
+static void take_request(struct host *host, unsigned member, struct work *work, struct host_item *request,
+			 const uint8_t *body)
+{
+	struct replicator_status status;
+	replica_get_status(host->sim->members[member].replica, &status);
+	if (request->size == 0) {
+		tell_about_itself(host, member, &status, request);
+	} else if (is_unknown(host->sim, member, &status, request)) {
+		refuse(host, member, request, KV_ANSWER_BAD_REQUEST);
+	} else if (!host->sim->calm && !is_wait(request) && host_below(host, 200) == 0) {
+		refuse(host, member, request, status.role == RAFT_LEADER ? KV_ANSWER_BUSY : KV_ANSWER_NOT_LEADER);
+	} else if (request->type == KV_REQUEST_COMMAND) {
+		request->ticket = sim_ticket_write(SIM_HOST_CLIENT + host->number, ++host->ticket);
+		work->commands[work->n_commands++] = (struct replicator_command){body, (uint32_t)request->size};
+	} else if (is_wait(request) || (request->flags & KV_GET_STALE) != 0) {
+		request->confirmed = true;
+		if (is_wait(request))
+			drop_other_waits(&host->links[member], request);
+	} else {
+		request->ticket = work->read_ticket;
+		work->reads = true;
+	}
+}
+
+static uint8_t flags_of(const struct kv_frame_item *item)
+{
+	struct kv_watch watch;
+	if (item->type == KV_REQUEST_WATCH)
+		return kv_watch_decode(item->body, item->size, &watch) ? watch.flags : 0;
+	return item->type != KV_REQUEST_COMMAND && item->size > 0 ? item->body[0] : 0;
+}
+
+/* The member may stop at any of its steps. What it has not taken by then is lost. */
+static void take_requests(struct host *host, unsigned member, const struct host_item *frame)
+{
+	struct sim *sim = host->sim;
+	struct work work = {.read_ticket = sim_ticket_read(SIM_HOST_CLIENT + host->number, ++host->ticket, 0)};
+	struct kv_frame_reader reader;
+	struct kv_frame_item item;
+	int r = kv_frame_read(frame->bytes, frame->size, KV_FRAME_REQUESTS, SIM_CLUSTER, &reader);
+	raft_assert(r == KV_FRAME_OK);
+	while (sim_member_listens(sim, member) && kv_frame_next(&reader, &item)) {
+		struct host_item *request = add_item(&host->links[member].taken, item.body, item.size);
+		request->connection = frame->connection;
+		request->id = item.id;
+		request->type = item.type;
+		request->flags = flags_of(&item);
+		take_request(host, member, &work, request, item.body);
+		if (work.n_commands == PROPOSAL_MAX)
+			propose(host, member, &work);
+	}
+	propose(host, member, &work);
+	if (work.reads)
+		sim_member_read(sim, member, work.read_ticket);
+}
+
+static bool serves(const struct host *host, unsigned member)
+{
+	const struct sim *sim = host->sim;
+	return sim_member_listens(sim, member) && host->links[member].life == sim->members[member].life &&
+	       !sim->checks->members[member].retired;
+}
+
+void host_links_serve(struct host *host)
+{
+	for (unsigned k = 0; k < sim_members(host->sim); k++) {
+		struct host_link *link = &host->links[k];
+		struct host_item *frame;
+		struct raft_status status;
+		while (serves(host, k) && (frame = take_frame(host, &link->requests)) != NULL) {
+			take_requests(host, k, frame);
+			free(frame);
+		}
+		if (TAILQ_EMPTY(&link->taken) || !serves(host, k) || sim_member_loads(host->sim, k))
+			continue;
+		raft_get_own_status(replica_core(host->sim->members[k].replica), &status);
+		execute_reads(host, k, status.role == RAFT_LEADER);
+	}
+}
+
+/* Life ------------------------------------------------------------------------------------------------- */
+
+void host_links_init(struct host *host)
+{
+	struct sim_hosts *hosts = host->sim->hosts;
+	if (hosts->page == NULL)
+		hosts->page = malloc(KV_WATCH_DATA_SIZE_MAX + KV_RANGE_DATA_SIZE_MAX);
+	raft_assert(hosts->page != NULL);
+	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
+		host->links[k].number = -1;
+		TAILQ_INIT(&host->links[k].requests);
+		TAILQ_INIT(&host->links[k].replies);
+		TAILQ_INIT(&host->links[k].taken);
+	}
+}
+
+void host_links_fini(struct host *host)
+{
+	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
+		drop_all(&host->links[k].requests);
+		drop_all(&host->links[k].replies);
+		drop_all(&host->links[k].taken);
+	}
+}

@@ -1,0 +1,237 @@
+/*
+ * See hosts.h. Programs lock a few keys, write on the condition that they hold the lock, and give it back or vanish.
+ *
+ * What must hold:
+ * - a lock's token only grows;
+ * - of all writes with a token, none takes effect after one with a higher token;
+ * - while a program believes that it holds a key, and its host runs, no bridge takes the key or removes it. Only the saboteur does, and then
+ *   the program is told;
+ * - the store ends no lease before the bridge has told its programs that their keys are lost, unless the host is paused or the members'
+ *   clocks are wrong.
+ */
+#include "hosts_internal.h"
+
+#include "bridge/engine/stats.h"
+#include "check.h"
+#include "fault_steps.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define NAME_SIZE 6u /* "lock-0" */
+#define WAIT_MS_MAX 15000u
+#define TOLD_MS 8200u	  /* after the last renewal that counts was handed over, whatever the members' clocks do */
+#define NEWS_US 60000000u /* a bridge that can renew its lease hears of a change within this time */
+
+static void name_lock(unsigned lock, uint8_t name[NAME_SIZE])
+{
+	memcpy(name, "lock-", NAME_SIZE - 1);
+	name[NAME_SIZE - 1] = (uint8_t)('0' + lock);
+}
+
+static bool is_lock(const uint8_t *key, size_t size)
+{
+	return size == NAME_SIZE && memcmp(key, "lock-", NAME_SIZE - 1) == 0;
+}
+
+/* Programs --------------------------------------------------------------------------------------------- */
+
+static void rest(struct host *host, struct host_locker *locker)
+{
+	*locker = (struct host_locker){.next_us = host->sim->now_us + host_below(host, 2000000)};
+}
+
+static void take_token(struct host *host, struct host_locker *locker, uint64_t token)
+{
+	struct sim *sim = host->sim;
+	uint64_t *highest = &sim->hosts->locks[locker->lock].token;
+	/* An answer can be late, and the saboteur has let somebody else take the key meanwhile. The program is told soon. */
+	if (token <= *highest && sim->hosts->locks[locker->lock].spoilt < token)
+		sim_fail(sim, "lock %u is given away with token %" PRIu64 " after %" PRIu64, locker->lock, token,
+			 *highest);
+	*highest = token > *highest ? token : *highest;
+	sim->counts.locks++;
+	locker->phase = PHASE_HOLDS;
+	locker->token = token;
+	locker->next_us = sim->now_us + host_below(host, host_below(host, 3) == 0 ? 20000000 : 1000000);
+}
+
+void host_locker_read(struct host *host, unsigned number)
+{
+	struct host_locker *locker = &host->lockers[number];
+	struct host_socket *socket = &host->sockets[HOST_PROGRAMS + number];
+	const char *text;
+	while (socket->open && (text = host_hear(host, socket, false)) != NULL) {
+		if (strncmp(text, "ERR lost ", 9) == 0) {
+			host->sim->counts.locks_lost++;
+			host_close(host, socket);
+			rest(host, locker);
+		} else if (locker->writes) {
+			locker->writes = false;
+		} else if (locker->phase == PHASE_ASKED && strncmp(text, "OK ", 3) == 0) {
+			take_token(host, locker, strtoull(text + 3, NULL, 10));
+		} else {
+			rest(host, locker);
+		}
+	}
+}
+
+static void ask(struct host *host, unsigned number, struct host_socket *socket)
+{
+	struct host_locker *locker = &host->lockers[number];
+	uint64_t wait_ms = host_below(host, 2) == 0 ? 1 + host_below(host, WAIT_MS_MAX) : 0;
+	unsigned lock = locker->phase == PHASE_HOLDS ? locker->lock : (unsigned)host_below(host, HOST_LOCKS);
+	if (!socket->open)
+		host_connect(host, socket);
+	host_say(host, socket, "hold -w %" PRIu64 "%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", lock,
+		 host->number, number);
+	socket->heard_us = host->sim->now_us;
+	*locker = (struct host_locker){
+		.phase = PHASE_ASKED, .lock = lock, .next_us = host->sim->now_us + host_below(host, 30000000)};
+}
+
+/* A program whose key was changed stays until it is told. */
+static bool awaits_news(struct host *host, struct host_locker *locker)
+{
+	const struct sim *sim = host->sim;
+	if (locker->phase != PHASE_HOLDS || locker->token == sim->hosts->locks[locker->lock].revision)
+		return false;
+	if (locker->changed_us == 0)
+		locker->changed_us = sim->now_us;
+	if (sim->now_us > locker->changed_us + NEWS_US)
+		sim_fail(sim,
+			 "lock %u has changed since its program got token %" PRIu64 ", and host %u does not say so",
+			 locker->lock, locker->token, host->number);
+	return true;
+}
+
+static void go_on(struct host *host, struct host_locker *locker, struct host_socket *socket)
+{
+	const struct sim *sim = host->sim;
+	bool is_due = sim->silent || locker->next_us <= sim->now_us;
+	bool is_free = locker->phase == PHASE_HOLDS && !locker->writes;
+	if (is_free)
+		socket->heard_us = sim->now_us;
+	else
+		host_check_patience(host, socket, locker->phase == PHASE_ASKED ? WAIT_MS_MAX : 0);
+	if (is_free && !is_due && host_below(host, 8) == 0) {
+		host_say(host, socket, "txn if lock-%u %" PRIu64 " put guarded 1", locker->lock, locker->token);
+		locker->writes = true;
+	}
+	if (awaits_news(host, locker) || !is_due || locker->phase == PHASE_GIVES_BACK)
+		return;
+	if (is_free && host_below(host, 2) == 0) {
+		host_say(host, socket, "release lock-%u", locker->lock);
+		locker->phase = PHASE_GIVES_BACK;
+	} else {
+		host_close(host, socket);
+		rest(host, locker);
+	}
+}
+
+void host_locker_step(struct host *host, unsigned number)
+{
+	struct host_locker *locker = &host->lockers[number];
+	struct host_socket *socket = &host->sockets[HOST_PROGRAMS + number];
+	const struct sim *sim = host->sim;
+	if (socket->open && (socket->client == NULL || (sim->silent && locker->phase == PHASE_IDLE)))
+		host_close(host, socket);
+	if (socket->open && locker->phase != PHASE_IDLE)
+		go_on(host, locker, socket);
+	/* A program whose bridge has ended comes back for the key that it had. */
+	else if (!sim->silent && (socket->open || socket->client == NULL) &&
+		 (locker->phase == PHASE_HOLDS || locker->next_us <= sim->now_us))
+		ask(host, number, socket);
+}
+
+/* Somebody who knows nothing of locks writes or deletes the key. */
+void host_locks_sabotage(struct host *host)
+{
+	uint8_t bytes[KV_COMMAND_HEADER_SIZE + NAME_SIZE], name[NAME_SIZE];
+	const struct kv_command command = {
+		.operation = host_below(host, 2) == 0 ? KV_PUT : KV_DELETE, .key = name, .key_size = NAME_SIZE};
+	name_lock((unsigned)host_below(host, HOST_LOCKS), name);
+	kv_command_encode(&command, bytes);
+	const struct replicator_command proposal = {bytes, sizeof bytes};
+	sim_protocol_write(host->sim, (unsigned)host_below(host, sim_members(host->sim)), sim_ticket_nobody(),
+			   &proposal, 1);
+}
+
+/* What the members did --------------------------------------------------------------------------------- */
+
+static bool clocks_are_right(const struct sim *sim)
+{
+	const uint64_t *faults = sim->counts.faults;
+	return faults[SIM_FAULT_drift] + faults[SIM_FAULT_leap] + faults[SIM_FAULT_wall_jump] == 0 &&
+	       faults[SIM_FAULT_wall_decades] + faults[SIM_FAULT_wall_of_all] + faults[SIM_FAULT_dead_battery] == 0 &&
+	       faults[SIM_FAULT_suspend] + sim->counts.time_steps == 0 && sim->plan.lease_drift_ppm == 0;
+}
+
+/* The program still believes that it has the key, and its host runs. */
+static void check_taken_away(const struct host *host, const struct host_locker *locker, uint64_t index,
+			     const struct kv_command *command)
+{
+	const struct sim *sim = host->sim;
+	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
+	/* After a pause, the bridge has not looked at the time yet. */
+	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > TOLD_MS))
+		sim_fail(sim,
+			 "entry %" PRIu64 " removes lock %u, %" PRIu64
+			 " ms after the last renewal, and host %u has not told its program",
+			 index, locker->lock, age_ms, host->number);
+	if (command->session != 0)
+		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which a program of host %u holds", index,
+			 locker->lock, host->number);
+}
+
+static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision,
+			 const struct kv_command *command)
+{
+	uint64_t before = sim->hosts->locks[lock].revision;
+	sim->hosts->locks[lock].revision = revision;
+	if (command->session == 0 && command->operation != KV_EXPIRE)
+		sim->hosts->locks[lock].spoilt = index;
+	for (unsigned k = 0; k < sim->plan.hosts; k++) {
+		const struct host *host = &sim->hosts->hosts[k];
+		for (unsigned n = 0; n < HOST_LOCKERS; n++) {
+			const struct host_locker *locker = &host->lockers[n];
+			if (host_runs(host) && locker->phase == PHASE_HOLDS &&
+			    host->sockets[HOST_PROGRAMS + n].client != NULL && locker->lock == lock &&
+			    locker->token == before)
+				check_taken_away(host, locker, index, command);
+		}
+	}
+}
+
+static void check_guarded(struct sim *sim, uint64_t index, const struct kv_command *command)
+{
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_step step;
+	if (!kv_steps_next(&steps, &step) || step.operation != KV_STEP_CHECK || !is_lock(step.key, step.key_size))
+		return;
+	uint64_t *written = &sim->hosts->locks[step.key[NAME_SIZE - 1] - '0'].written;
+	if (step.revision < *written)
+		sim_fail(sim, "entry %" PRIu64 " writes with token %" PRIu64 ", after one with %" PRIu64, index,
+			 step.revision, *written);
+	*written = step.revision;
+	sim->counts.guarded_writes++;
+}
+
+void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_command *command,
+			 const struct model_effect *effect)
+{
+	uint8_t name[NAME_SIZE];
+	if (command->operation != KV_EXPIRE && !is_lock(command->key, command->key_size) &&
+	    (command->operation != KV_TRANSACTION ||
+	     memmem(command->value, command->value_size, "lock-", NAME_SIZE - 1) == NULL))
+		return;
+	if (command->operation == KV_TRANSACTION && effect->changed)
+		check_guarded(sim, index, command);
+	for (unsigned k = 0; k < HOST_LOCKS; k++) {
+		name_lock(k, name);
+		uint64_t revision = model_revision(sim->checks->model, name, NAME_SIZE);
+		if (revision != sim->hosts->locks[k].revision)
+			note_changed(sim, k, index, revision, command);
+	}
+}
