@@ -29,6 +29,7 @@ uint64_t server_alarms(const struct server *server, const struct replicator_metr
 	return (metrics->disk_full ? KV_ALARM_DISK_FULL : 0) |
 	       (metrics->write_age_us > stalled_us ? KV_ALARM_DISK_STALLED : 0) | server_store_alarms(server) |
 	       server_time_alarms(server) | (server->status.duplicate != 0 ? KV_ALARM_DUPLICATE_MEMBER : 0) |
+	       (server->cannot_start_again ? KV_ALARM_NEXT_START : 0) |
 	       (server->n_open_endpoints > 0 ? KV_ALARM_OPEN_TO_NETWORK : 0) |
 	       (metrics->snapshot_no_room ? KV_ALARM_SNAPSHOT_NO_ROOM : 0);
 }

@@ -22,6 +22,7 @@ void server_get_facts(struct server *server, struct replicator_metrics *ret_metr
 {
 	const struct replicator_metrics *metrics = ret_metrics;
 	replicator_get_status(server->replicator, &server->status, sizeof server->status);
+	server_check_next_start(server);
 	replicator_get_metrics(server->replicator, ret_metrics, sizeof *ret_metrics);
 	answers_status(&server->status, metrics, server->store, ret_facts);
 #define MEMBER_FACT(name, shown, metric, meaning, value)

@@ -175,6 +175,8 @@ struct server {
 	struct server_counters counters;
 	struct metrics_endpoint *metrics; /* NULL: not served */
 	struct event *metrics_event;	  /* the next attempt to open it */
+	uint64_t files_stamp;		  /* next_start.c: of the files at the last check */
+	bool cannot_start_again;	  /* its result */
 	bool stopping;
 	int exit_code;
 };
@@ -262,6 +264,9 @@ uint64_t server_alarms(const struct server *server, const struct replicator_metr
 bool server_check(void *arg, bool ready, struct metrics_text *text);
 /* False: this member has an empty directory, or had one and has not received the cluster's data yet. Its store answers nothing. */
 bool server_has_data(struct server *server);
+
+/* next_start.c: sets cannot_start_again */
+void server_check_next_start(struct server *server);
 
 /* story.c: what happened lately, for those who look at the cluster */
 void server_begin_story(struct server *server); /* from here on events are kept */

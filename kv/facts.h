@@ -72,7 +72,9 @@ uint64_t kv_version_number(const char *text);
 	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                  \
 	ALARM(CLUSTER_TIME, "cluster_time",                                                                            \
 	      "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")                     \
-	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much")
+	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much") \
+	ALARM(NEXT_START, "next_start",                                                                                \
+	      "with its raft.conf and keys this member could not start again; its journal says why")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

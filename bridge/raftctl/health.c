@@ -6,6 +6,7 @@
 #include "backups.h"
 #include "daemon/metrics/json.h"
 #include "span.h"
+#include "next_start.h"
 #include "survey.h"
 
 #include <inttypes.h>
@@ -13,6 +14,7 @@
 #include <string.h>
 
 #define JOINING_NAME "vote"
+#define NEXT_START_NAME "next start"
 #define NAME_SIZE 32u
 
 struct health {
@@ -20,6 +22,8 @@ struct health {
 	uint64_t checks;
 	const char *well;		/* what a member is called that passes them */
 	bool joining[RAFT_MEMBERS_MAX]; /* has no vote yet: the cluster may not bear the loss of another one */
+	char cannot_start[RAFT_MEMBERS_MAX]
+			 [KEY_WHY_SIZE]; /* why a member of this host could not start again; empty: it could */
 };
 
 static void find_joining(const struct ctl *ctl, struct health *health)
@@ -30,9 +34,21 @@ static void find_joining(const struct ctl *ctl, struct health *health)
 				health->joining[k] = ctl->membership.members[j].role == KV_MEMBER_JOINING;
 }
 
+static void check_next_starts(struct ctl *ctl, struct health *health)
+{
+	for (unsigned k = 0; k < health->survey.n_members; k++) {
+		const struct page_member *member = &health->survey.members[k];
+		if (!member->told || !ctl_is_member_here(ctl, member->id) ||
+		    ctl_check_next_start(ctl, member->id, health->cannot_start[k]))
+			health->cannot_start[k][0] = '\0';
+	}
+}
+
 static enum page_verdict judge(const struct health *health, unsigned k)
 {
-	return health->joining[k] ? PAGE_FAILS : page_judge(&health->survey.members[k], health->checks);
+	if (health->joining[k] || health->cannot_start[k][0] != '\0')
+		return PAGE_FAILS;
+	return page_judge(&health->survey.members[k], health->checks);
 }
 
 /* "disk" of "disk: answers". */
@@ -77,6 +93,8 @@ static void print_text(const struct health *health)
 		if ((member->status.alarms & (KV_ALARM_CLUSTER_TIME | KV_ALARM_HOST_CLOCK)) != 0)
 			printf("  the clock at %s differs from the cluster's time by %s\n", member->client,
 			       ctl_signed_span((int64_t)member->status.clock_ahead_ms).text);
+		if (health->cannot_start[k][0] != '\0')
+			printf("  [-]" NEXT_START_NAME ": %s\n", health->cannot_start[k]);
 		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}
@@ -107,6 +125,8 @@ static bool print_json(const struct health *health, bool with_backups)
 				json_string(&json, NULL, kv_check_text(check, true));
 		if (health->joining[k])
 			json_string(&json, NULL, JOINING_NAME);
+		if (health->cannot_start[k][0] != '\0')
+			json_string(&json, NULL, NEXT_START_NAME);
 		json_end_array(&json);
 		json_begin_array(&json, "unknown");
 		for (; unknown != 0; unknown &= unknown - 1)
@@ -137,8 +157,10 @@ int ctl_health(struct ctl *ctl)
 	if (r == 0) {
 		bool with_backups = !ctl->options.live && ctl->options.id == 0;
 		bool fresh = true;
-		if (!ctl->options.live)
+		if (!ctl->options.live) {
 			find_joining(ctl, &health);
+			check_next_starts(ctl, &health);
+		}
 		if (ctl->options.json)
 			fresh = print_json(&health, with_backups);
 		else

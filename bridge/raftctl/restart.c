@@ -5,6 +5,7 @@
  */
 #include "raftctl.h"
 #include "call.h"
+#include "next_start.h"
 #include "replication.h"
 #include "systemctl.h"
 #include "rolling.h"
@@ -388,6 +389,19 @@ static int restart_bridge(const struct restart *restart)
 	return code;
 }
 
+/* For all members before the first one stops. */
+static int check_next_starts(const struct restart *restart)
+{
+	char why[KEY_WHY_SIZE];
+	for (unsigned k = 0; k < restart->n && !restart->ctl->options.force; k++)
+		if (!ctl_check_next_start(restart->ctl, restart->ids[k], why))
+			return ctl_fail(CTL_NEGATIVE,
+					"nothing was restarted, because member %" PRIu64
+					" could not start again: %s. --force restarts it anyway",
+					restart->ids[k], why);
+	return CTL_OK;
+}
+
 int ctl_restart(struct ctl *ctl)
 {
 	static struct restart restart;
@@ -397,6 +411,8 @@ int ctl_restart(struct ctl *ctl)
 				"--rolling is missing. To restart all members at once, which interrupts clients: "
 				"systemctl restart raft.target");
 	int code = find_units(&restart);
+	if (code == CTL_OK)
+		code = check_next_starts(&restart);
 	if (code == CTL_OK && restart.n > 0) {
 		code = open_links(&restart);
 		if (code == CTL_OK)

@@ -23,6 +23,7 @@ static const struct {
 	{"reloaded", "b1b6ca2e649742bb98a0811532555388"},
 	{"reload-failed", "d7e0a5dadbc740ada1a70e118fa8b696"},
 	{"restart-needed", "2c4c9327008d400dac52ad5aa6172bcf"},
+	{"next-start", "494b50f9e9f445be82d3f302750244c8"},
 	{"bind-failed", "50ea56a6d84741a6b7cab9f0d2e889a8"},
 	{"loopback-only", "cc82833be62a40fdbb4d7d05222d9a00"},
 	{"socket-invalid", "1115d663325d46229e7265ba7104d82c"},

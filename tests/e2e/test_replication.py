@@ -2,6 +2,8 @@
 
 import json
 import os
+import pathlib
+import re
 import shutil
 import subprocess
 
@@ -112,3 +114,27 @@ def test_a_removed_member_without_a_key_learns_it(env):
             cluster.restart(k)
         removed.start()
         wait_for(lambda: "not in the list, it was removed" in removed.log_since_start(), 15, "the refusal to be explained")
+
+
+def test_no_member_is_stopped_that_could_not_start_again(env):
+    """A key, a section or the data are gone: restart --rolling stops nobody, and health says why."""
+    with WithKeys(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        systemd = Systemd(cluster)
+        for path, reason in ((f"{cluster.dir}/private/member-2.key", "member-2.key"), (f"{cluster.dir}/private/cluster.key", "cluster.key")):
+            wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
+            assert cluster.member_status()[2]["alarms"] == []
+            os.rename(path, f"{path}.away")
+            result = systemd.raftctl("restart", "--rolling")
+            assert result.returncode == NEGATIVE and "could not start again" in result.stderr and reason in result.stderr, result
+            health = cluster.raftctl("health", "--id", 2)
+            assert health.returncode == NEGATIVE and re.search(rf"\[-]next start: .*{reason}", health.stdout.decode()), health
+            assert cluster.member_status()[2]["alarms"] == ["next_start"] and reason in cluster.members[2].log_since_start()
+            os.rename(f"{path}.away", path)
+        config = pathlib.Path(cluster.config)
+        text = config.read_text(encoding="ascii")
+        for old, new, reason in (("[member 2]", "[member 7]", "no section [member 2]"), ("/data\n", "/other\n", "its data are not in")):
+            config.write_text(text.replace(old, new), encoding="ascii")
+            result = systemd.raftctl("restart", "--rolling")
+            assert result.returncode == NEGATIVE and reason in result.stderr, result
+        assert systemd.restarted() == []

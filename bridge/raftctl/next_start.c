@@ -1,0 +1,61 @@
+/* See next_start.h. */
+#include "next_start.h"
+
+#include "daemon/transport/endpoint.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+static void keep_mistake(void *arg, const char *line)
+{
+	(void)snprintf(arg, KEY_WHY_SIZE, "%s", line);
+}
+
+/* From the file, which the next start reads: ctl->config has the cluster's members. NULL: `why` has the reason. */
+static const struct config_member *read_section(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	static struct config file;
+	if (config_read(ctl->options.config_path, &file, keep_mistake, why) != 0)
+		return NULL;
+	(void)snprintf(why, KEY_WHY_SIZE, "%.1000s has no section [member %" PRIu64 "]", ctl->options.config_path, id);
+	return config_find_member(&file, id);
+}
+
+/* 0, or why this host cannot listen there. The member that runs has the port. */
+static int check_endpoint(const char *endpoint)
+{
+	struct endpoint_addresses addresses;
+	int r = endpoint[0] != '\0' ? endpoint_resolve_local(endpoint, &addresses) : 0;
+	return r == -EADDRINUSE ? 0 : r;
+}
+
+bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
+{
+	char why[KEY_WHY_SIZE];
+	const struct config_member *member = read_section(ctl, id, why);
+	return member != NULL && ctl->options.key_path == NULL && access(member->data, R_OK) == 0 &&
+	       check_endpoint(member->peer) == 0;
+}
+
+bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	const struct config_member *member = read_section(ctl, id, why);
+	if (member == NULL)
+		return false;
+	const char *const endpoints[] = {member->peer, member->client, member->also_peer, member->also_client};
+	for (size_t k = 0; k < sizeof endpoints / sizeof endpoints[0]; k++) {
+		int r = check_endpoint(endpoints[k]);
+		if (r == 0)
+			continue;
+		(void)snprintf(why, KEY_WHY_SIZE, "it could not listen on %s: %s", endpoints[k], endpoint_explain(r));
+		return false;
+	}
+	if (access(member->data, F_OK) != 0 && errno == ENOENT) {
+		(void)snprintf(why, KEY_WHY_SIZE, "its data are not in %.1000s, which raft.conf names", member->data);
+		return false;
+	}
+	return true;
+}
