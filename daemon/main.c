@@ -114,6 +114,11 @@ static void server_stop_for(struct server *server, int why)
 			    "stopped: the disk is full, and its file system needs room to overwrite a file. Free some "
 			    "space; this member starts when there is room");
 		break;
+	case -EFBIG:
+		service_log(2, "disk-failed",
+			    "stopped: a file has reached the limit for the size of files. Raise it (ulimit -f, "
+			    "LimitFSIZE=): a snapshot is as large as all data");
+		break;
 	default:
 		service_log(2, "disk-failed",
 			    "stopped: the disk failed: %s. Check the disk, then start this member again. It uses only "
@@ -443,9 +448,8 @@ static void server_loop(struct server *server)
 	wait_end(server->wait);
 	server_warn_of_loopback(server);
 	server_warn_of_open(server);
-	service_log_fields(5, "ready", &fields, "member %llu of %u of cluster %s is ready",
-			   (unsigned long long)server->member->id, server->config->n_members,
-			   server->config->cluster_name);
+	service_log_fields(5, "ready", &fields, "member %llu of cluster %s is ready",
+			   (unsigned long long)server->member->id, server->config->cluster_name);
 	service_notify_ready();
 	server_turn(server);
 	/* A loopbreak before the loop has begun is forgotten. Ends by loopbreak only: signals are always pending. */
@@ -600,9 +604,24 @@ static bool read_config_again(const struct options *options, struct config *conf
 	return *ret_member != NULL;
 }
 
+static int check_file_size_limit(const struct config *config)
+{
+	struct rlimit limit;
+	if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur >= config->segment_size)
+		return EXIT_CODE_OK;
+	service_log(
+		2, "start-failed",
+		"the limit for the size of files is %llu KiB, but a file of the log has %u KiB, and a snapshot is as "
+		"large as all data. Raise the limit: ulimit -f, LimitFSIZE= in a unit, or the ulimits of a container",
+		(unsigned long long)limit.rlim_cur / 1024u, config->segment_size / 1024u);
+	return EXIT_CODE_CONFIG;
+}
+
 static int run_member(const struct options *options, struct config *config, const struct config_member *member)
 {
 	struct wait wait = {0};
+	if (check_file_size_limit(config) != EXIT_CODE_OK)
+		return EXIT_CODE_CONFIG;
 	for (;;) {
 		wait_begin_attempt(&wait);
 		int code = server_run(config, member, options->config, &wait);
@@ -629,6 +648,7 @@ int main(int argc, char **argv)
 	service_init("raftd", options.id, CONFIG_LOG_INFO);
 	heap_begin();
 	(void)signal(SIGPIPE, SIG_IGN); /* cannot fail for these signals */
+	(void)signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and is reported */
 	(void)signal(SIGHUP, SIG_IGN);	/* until there is something to reload */
 	struct config *config = calloc(1, sizeof *config);
 	if (config == NULL)

@@ -140,7 +140,8 @@ static void end_hold(struct holds *holds, struct held_key *key, const struct lin
 static void judge(struct holds *holds, struct held_key *key)
 {
 	static const struct line_problem changed = {.error = LINE_E_LOST,
-						    .text = "another request has changed the key"},
+						    .text = "another request has changed the key. If this machine was "
+							    "cloned while it held the key, the clone has taken it"},
 					 removed = {.error = LINE_E_LOST,
 						    .text = "another request has deleted the key"};
 	if (key->holder == NULL || key->changed <= key->holder->token)

@@ -1,5 +1,5 @@
 /*
- * raftctl get, scan, range, count, put, expire, ttl, delete and txn for users who cannot read an access key of this host: they ask the bridge.
+ * raftctl status, get, scan, range, count, put, expire, ttl, delete and txn for users who cannot read an access key of this host: they ask the bridge.
  * The line protocol takes the words of the command line as they are. The output is that of the commands that ask the members.
  */
 #include "raftctl.h"
@@ -231,6 +231,21 @@ static int print_range(struct client *client)
 	return ctl_items_end(&client->items, code);
 }
 
+/* A line for each member, as the bridge writes it. */
+static int print_status(struct client *client)
+{
+	bool has_leader = false, has_answer = false;
+	char *text = ask(client);
+	for (; text != NULL && begins(text, "member "); text = read_next(client)) {
+		has_leader |= strstr(text, " leader term ") != NULL;
+		has_answer |= strstr(text, " term ") != NULL;
+		puts(text);
+	}
+	if (text == NULL)
+		return client->code;
+	return has_leader ? CTL_OK : has_answer ? CTL_NEGATIVE : CTL_UNREACHABLE;
+}
+
 /* txn ------------------------------------------------------------------------------------------------------- */
 
 /* "ERR partial step 65, 66: not executed …" */
@@ -319,6 +334,8 @@ static int print_transaction(struct client *client)
 
 static int run(struct client *client)
 {
+	if (strcmp(client->command, "status") == 0)
+		return print_status(client);
 	if (strcmp(client->command, "txn") == 0)
 		return print_transaction(client);
 	if (strcmp(client->command, "scan") == 0 || strcmp(client->command, "range") == 0)

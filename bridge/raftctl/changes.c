@@ -91,7 +91,7 @@ static int print(struct changes *changes, const struct ctl *ctl, char *line)
 		if (is_passing || strncmp(line, "OK ", 3) == 0)
 			break;
 		if (strncmp(line, "ERR ", 4) == 0)
-			return ctl_fail(strncmp(line, "ERR bad_request ", 16) == 0 ? CTL_USAGE : CTL_FAILED,
+			return ctl_fail(strncmp(line, "ERR bad_request ", 16) == 0 && connection_explain(line) == line ? CTL_USAGE : CTL_FAILED,
 					"cannot watch %s: %s", prefix, connection_explain(line));
 		bool is_position = strncmp(line, "AT ", 3) == 0;
 		uint64_t revision = strtoull(strchr(line, ' ') + 1, NULL, 10);

@@ -181,7 +181,9 @@ bool connection_is_passing(const char *answer)
 
 const char *connection_explain(const char *answer)
 {
-	if (strstr(answer, "ERR unknown_command the first word is not a command") != answer)
+	/* An old bridge counts the words before it looks at the first one. */
+	if (strstr(answer, "ERR unknown_command the first word is not a command") != answer &&
+	    strstr(answer, "ERR bad_request too many words") != answer)
 		return answer;
 	return "the bridge of this host is too old: this needs version 0.3 or newer. After an upgrade, run 'systemctl "
 	       "restart raft-bridge'";

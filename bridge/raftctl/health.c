@@ -83,7 +83,8 @@ static void print_text(const struct health *health)
 		if (!survey_shows(survey, k))
 			continue;
 		if (!member->told) {
-			printf("member %" PRIu64 ": unreachable at %s\n", member->id, member->client);
+			printf("member %" PRIu64 ": %s at %s\n", member->id, survey_explain_absence(survey, k),
+			       member->client);
 			continue;
 		}
 		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->well);

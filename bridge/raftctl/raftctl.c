@@ -2,8 +2,7 @@
  * raftctl: the command line of the operator's tool. One table lists the commands with their options and arguments. Parsing, usage
  * and help follow from it.
  *
- * Options stand before the command or right after it. The first other word ends them. `--` ends them, too, for a key that begins
- * with '-'.
+ * Options stand before the command, right after it, or after all its arguments. `--` stands before a key that begins with '-'.
  */
 #include "raftctl.h"
 
@@ -576,6 +575,36 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, unsig
 	return check_output(command->run(ctl));
 }
 
+/* Reads options that follow the arguments, as in `get KEY --json`. Words that could be a key or a value stay arguments. */
+static int parse_last_options(const struct ctl_command *command, struct ctl *ctl, unsigned *given)
+{
+	int n = (command->flags & TAKES_KEY) != 0 ? command->arguments_min : command->arguments_max;
+	if (command->arguments_max == INT_MAX || (command->flags & HAS_VERB) != 0)
+		return CTL_OK;
+	while (n < ctl->n_arguments && ctl->arguments[n][0] != '-')
+		n++;
+	if (n >= ctl->n_arguments || n == 0)
+		return CTL_OK;
+	int code = parse_options(ctl->n_arguments - n + 1, ctl->arguments + n - 1, command, &ctl->options, given);
+	if (code == CTL_OK && n - 1 + optind < ctl->n_arguments)
+		return usage(command, "unexpected argument ", ctl->arguments[n - 1 + optind]);
+	ctl->n_arguments = n;
+	return code;
+}
+
+/* Names that users of Redis and etcd try. */
+static int refuse_command(const char *name)
+{
+	static const struct {
+		const char *name, *meant;
+	} others[] = {{"del", "delete KEY"},	{"rm", "delete KEY"},	    {"set", "put KEY VALUE"},
+		      {"ls", "scan -k PREFIX"}, {"keys", "scan -k PREFIX"}, {"list", "scan -k PREFIX"}};
+	for (size_t k = 0; k < sizeof others / sizeof others[0]; k++)
+		if (strcmp(name, others[k].name) == 0)
+			return ctl_fail(CTL_USAGE, "unknown command %s. Write: raftctl %s", name, others[k].meant);
+	return usage(NULL, *name == '\0' ? "a command is missing" : "unknown command ", name);
+}
+
 /* Reads the words after the command, argv[0]: options; for some commands a verb and more options; arguments. */
 static int parse_arguments(int argc, char **argv, const struct ctl_command *command, struct ctl *ctl, unsigned *given)
 {
@@ -595,7 +624,7 @@ static int parse_arguments(int argc, char **argv, const struct ctl_command *comm
 	}
 	ctl->n_arguments = argc;
 	ctl->arguments = argv;
-	return code;
+	return code == CTL_OK ? parse_last_options(command, ctl, given) : code;
 }
 
 int main(int argc, char **argv)
@@ -625,6 +654,6 @@ int main(int argc, char **argv)
 		return CTL_OK;
 	}
 	if (command == NULL)
-		return usage(NULL, *name == '\0' ? "a command is missing" : "unknown command ", name);
+		return refuse_command(name);
 	return run_command(&ctl, command, given);
 }

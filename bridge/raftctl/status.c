@@ -282,7 +282,8 @@ static void print_table(const struct survey *survey, const struct kv_application
 		if (survey->members[k].told)
 			print_member(&survey->members[k].status, leader, width);
 		else
-			printf("%6" PRIu64 "  unreachable at %s\n", member->id, member->client);
+			printf("%6" PRIu64 "  %s at %s\n", member->id, survey_explain_absence(survey, k),
+			       member->client);
 	}
 	for (unsigned k = survey->n_members; k < survey->links.n; k++)
 		if (survey_shows(survey, k))
@@ -314,6 +315,12 @@ static void print_table(const struct survey *survey, const struct kv_application
 
 int ctl_status(struct ctl *ctl)
 {
+	if (ctl_needs_bridge(ctl))
+		return ctl->options.json
+			       ? ctl_fail(CTL_FAILED,
+					  "status --json needs an access key of this host. Run it as root, or "
+					  "leave out --json to ask the bridge")
+			       : ctl_ask_bridge(ctl, "status");
 	struct survey survey;
 	struct kv_applications applications;
 	int r = survey_take(ctl, &survey);

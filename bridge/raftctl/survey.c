@@ -93,6 +93,11 @@ unsigned survey_reachable(const struct survey *survey)
 	return n;
 }
 
+const char *survey_explain_absence(const struct survey *survey, unsigned link)
+{
+	return survey->links.links[link].refused ? "runs, but refuses the keys of this host," : "unreachable";
+}
+
 bool survey_shows(const struct survey *survey, unsigned link)
 {
 	return link < survey->n_members || survey->members[link].told;

@@ -26,6 +26,8 @@ int survey_take(const struct ctl *ctl, struct survey *ret_survey) __attribute__(
 void survey_close(struct survey *survey);
 
 unsigned survey_reachable(const struct survey *survey); /* of the cluster */
+/* Why a member has not told its status, to be followed by " at ADDRESS". */
+const char *survey_explain_absence(const struct survey *survey, unsigned link);
 /* Members of the cluster are always shown. One that only the file names may have been removed: it is shown if it answers. */
 bool survey_shows(const struct survey *survey, unsigned link);
 

@@ -256,7 +256,8 @@ int ctl_watch(struct ctl *ctl)
 	static struct watch watch;
 	watch = (struct watch){.ctl = ctl, .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
 	int r = ctl_open(ctl, ctl->options.id, &watch.links);
-	watch.show = (struct watch_show){.json = ctl->options.json, .links = &watch.links};
+	watch.show = (struct watch_show){
+		.json = ctl->options.json, .counts_beats = ctl->options.count != 0, .links = &watch.links};
 	int code = r < 0 ? CTL_FAILED /* and it was said why */ : run(&watch);
 	watch_show_end(&watch.show);
 	ctl_links_close(&watch.links);

@@ -159,6 +159,8 @@ void watch_show_beat(struct watch_show *show, const struct kv_beats *beats, cons
 		show_beat_in_place(show, beats, beat, columns);
 		return;
 	}
+	if (!show->counts_beats)
+		return;
 	add_answers(show, &line, beats, beat);
 	show_line(show, "beat %-6" PRIu64 " leader %" PRIu64 "  term %" PRIu64 " %s%s", beat->number, beats->id,
 		  beat->term, line.text, beat->quorum == 0 ? "   NO MAJORITY" : "");

@@ -10,6 +10,7 @@
 
 struct watch_show {
 	bool json;
+	bool counts_beats; /* only then a pipe or a file gets a line of text for each heartbeat */
 	bool unfinished; /* the cursor stands in the line of the heartbeat */
 	const struct ctl_links *links;
 };

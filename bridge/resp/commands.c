@@ -46,6 +46,8 @@ static const struct {
 	 "every acknowledged write is on disk already; 'raftctl backup' makes a copy"},
 	{" failover replicaof slaveof psync replconf role sync ",
 	 "'raftctl' shows and changes the members, see raftctl(1)"},
+	{" sentinel ",
+	 "raft-kv needs no Sentinel: the bridge finds the leader. Connect to it as to a single Redis server"},
 	{" shutdown ", "systemctl stops the bridge"},
 	{" move swapdb ", "there is one database"},
 	{" dump migrate restore restore-asking ", "read the value and write it with SET"},

@@ -254,6 +254,9 @@ static const char *check_ipv6(const char *host, size_t len)
 	text[len] = '\0';
 	if (inet_pton(AF_INET6, text, &address) != 1)
 		return "what stands in brackets is not an IPv6 address (without a zone)";
+	if (IN6_IS_ADDR_LINKLOCAL(&address))
+		return "a link-local address (fe80::) works only with the name of an interface, which differs from "
+		       "host to host; use another address, such as one of fd00::/8";
 	return IN6_IS_ADDR_UNSPECIFIED(&address) ? "[::] is not an address that others can connect to" : NULL;
 }
 

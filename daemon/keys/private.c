@@ -85,8 +85,9 @@ static int check_guarded(const char *path, int fd, char *ret_why)
 	if ((file.st_mode & (S_IRWXG | S_IRWXO)) != 0)
 		return fail(
 			ret_why, -EPERM,
-			"%.600s has mode %04o, so other users may have the key: chmod 600 %.600s, and better make a "
-			"new key",
+			"%.500s has mode %04o, so other users may have the key: chmod 600 %.500s, and better make a "
+			"new key. If the files come from a secret volume and cannot be changed, set "
+			"CREDENTIALS_DIRECTORY to its folder",
 			path, (unsigned)file.st_mode & 07777, path);
 	return 0;
 }

@@ -83,11 +83,12 @@ static void write_alarm(struct json *json, const struct page_member *member, uin
 
 static void write_unreachable(struct json *json, const struct page_member *member)
 {
-	char advice[160];
+	char advice[256];
 	struct problem problem = {"unreachable", "no answer", advice};
 	(void)snprintf(advice, sizeof advice,
-		       "Run \"systemctl start raft@%" PRIu64
-		       "\" on its host. If it runs there, check the network between the hosts.",
+		       "Start it again. With \"make run\", press Ctrl-C there and run that again. On an installed "
+		       "host, run \"systemctl start raft@%" PRIu64
+		       "\". If it runs, check the network between the hosts.",
 		       member->id);
 	write_problem(json, member, &problem);
 }

@@ -72,10 +72,12 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent; /* its first copy of the data may take long */
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
-		replica_log_about(replica, about, 4, "follower-missing", "member %llu has %s for %llu s. %s",
+		replica_log_about(replica, about, 4, "follower-missing", "member %llu has %s for %llu s%s. %s",
 				  (unsigned long long)progress->id,
 				  is_silent ? "not answered the leader" : "lacked committed entries",
-				  (unsigned long long)(missing_us / 1000000u), describe_margin(replica, status));
+				  (unsigned long long)(missing_us / 1000000u),
+				  is_silent ? "" : ": its disk is slow or full, or large packets get lost (MTU)",
+				  describe_margin(replica, status));
 	}
 	if (follower->warned_term != 0 && seen.state == REPLICATOR_FOLLOWER_CURRENT &&
 	    progress->match >= follower->due_index && progress->match > 0) {
@@ -143,7 +145,7 @@ void replica_note_unheard(struct replica *replica, uint64_t leader)
 	if (replica_is_unheard(replica))
 		replica_log_lasting(replica, (struct replica_about){.peer = leader}, 4, "not-heard",
 				    "the leader, member %llu, gets no answers from this member. Check that this host "
-				    "can connect to the peer ports of the others, and that they accept its key",
+				    "can connect to the peer ports of the others, and that they accept its key. If it began with a large write, large packets get lost (MTU)",
 				    (unsigned long long)leader);
 }
 

@@ -175,7 +175,7 @@ class Scripts:
         self.policy = 104  # of a host that has a policy-rc.d: do it
         self.answers = {name: "exit 0" for name in FAKES}
 
-    def run(self, script, *arguments, mark=""):
+    def run(self, script, *arguments, mark="", stdin=subprocess.DEVNULL):
         """(exit status, calls, files that are left, what was said)"""
         for name, answer in self.answers.items():
             fake = self.directory / "fakes" / name
@@ -188,7 +188,7 @@ class Scripts:
         policy.chmod(0o755)
         environ |= {"FAKES": str(policy.parent), "CALLS": str(self.calls), "DPKG_MAINTSCRIPT_PACKAGE": "raft-kv", "DPKG_MAINTSCRIPT_NAME": "x"}
         command = ["unshare", "-m", "--propagation", "private", "sh", "-c", PRELUDE, "sh", *arguments]
-        result = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=60, check=False)
+        result = subprocess.run(command, env=environ, stdin=stdin, capture_output=True, text=True, timeout=60, check=False)
         calls = self.calls.read_text(encoding="ascii").splitlines()
         left = pathlib.Path(f"{self.calls}.left").read_text(encoding="ascii").split()
         return result.returncode, calls, left, result.stdout + result.stderr
@@ -238,11 +238,28 @@ def test_debian_scripts(env):
         assert status == 0 and "not all of what runs here was restarted" in said, f"{status} {said}"
 
         status, calls, left, _ = scripts.run(script["prerm"], "remove")
-        assert status == 0 and len(stops_or_restarts(calls)) == 1 and "raft@*.service" in calls[0] and left == DATA, f"{calls} {left}"
+        assert status == 0 and len(stops_or_restarts(calls)) == 1 and "raft@*.service" in stops_or_restarts(calls)[0] and left == DATA, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postrm"], "remove")
         assert status == 0 and left == DATA and stops_or_restarts(calls) == [], f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postrm"], "purge")
         assert status == 0 and left == ["/etc/systemd", "/etc/systemd/system"], f"{calls} {left}"
+
+
+def test_debian_removal_that_stops_the_cluster(env):
+    """On the host that makes the majority, a terminal is asked first; without one, the removal warns and goes on."""
+    needs("unshare")
+    with scratch(env) as directory:
+        scripts = Scripts(directory)
+        prerm = ROOT / "packaging/debian/raft-kv.prerm"
+        scripts.answers["systemctl"] = '[ "$3" = raft@1.service ]'
+        for down, typed, warns, removes in ((9, b"n\n", False, True), (3, None, True, True), (3, b"\n", True, False), (3, b"y\n", True, True)):
+            scripts.answers["raftctl"] = f'[ "$1" = health ] || printf "%s voter\\n" 1 2 3; [ "$3" != {down} ]'
+            keyboard, terminal = os.openpty()
+            os.write(keyboard, typed or b"")
+            status, calls, _, said = scripts.run(prerm, "remove", stdin=terminal if typed else subprocess.DEVNULL)
+            os.close(keyboard)
+            os.close(terminal)
+            assert ("only 1 of 3 voters" in said, status == 0, bool(stops_or_restarts(calls))) == (warns, removes, removes), f"{calls} {said}"
 
 
 def test_debian_downgrade(env):

@@ -51,7 +51,7 @@ static void test_parse_size_knows_binary_units_only(void **state)
 static void test_parse_endpoint(void **state)
 {
 	static const char *const right[] = {"tcp://127.0.0.1:7401",  "tcp://localhost:1", "tcp://[::1]:65535",
-					    "tcp://[fe80::1]:80",    "tcp://a-b_c.d:2",	  "tcp://1a.example:3",
+					    "tcp://[fd00::1]:80",    "tcp://a-b_c.d:2",	  "tcp://1a.example:3",
 					    "ipc:///run/raft/1/peer"};
 	static const struct {
 		const char *text, *why;
@@ -77,6 +77,7 @@ static void test_parse_endpoint(void **state)
 		{"tcp://[::1:1", "tcp://[address]:port"},
 		{"tcp://[]:1", "not an IPv6 address"},
 		{"tcp://[1.2.3.4]:1", "not an IPv6 address"},
+		{"tcp://[fe80::1]:1", "link-local"},
 		{"tcp://[fe80::1%eth0]:1", "not an IPv6 address"},
 		{"tcp://256.0.0.1:1", "not an IPv4 address"},
 		{"tcp://127.1:1", "not an IPv4 address"},

@@ -1,0 +1,75 @@
+"""Odd surroundings and usual mistakes: each works, or gets a message with its cause and its remedy."""
+
+import json
+import os
+import pathlib
+import subprocess
+
+from cluster import Cluster, wait_for
+from test_keys import WithKeys
+from test_raftctl_user import User
+
+NEGATIVE, USAGE, CONFIG = 1, 2, 78
+
+
+def test_words_and_options_as_other_tools_have_them(env):
+    """Options may follow the arguments, a value may still look like one, and names from other tools lead to the right command."""
+    with Cluster(env, n_members=1) as cluster:
+        assert cluster.raftctl("put", "k", "--json", "-t", "1h").stdout.startswith(b"OK ")
+        assert json.loads(cluster.raftctl("get", "k", "--json").stdout)["value"] == "--json"
+        assert cluster.raftctl("ttl", "k").stdout != b"never\n"
+        assert json.loads(cluster.raftctl("watch", "k", "-i", "--json", "--count", 1).stdout)["key"] == "k"
+        result = cluster.raftctl("get", "k", "--json", "other")
+        assert result.returncode == USAGE and b"unexpected argument other" in result.stderr, result
+        for word, meant in (("del", b"delete"), ("set", b"put"), ("ls", b"scan -k"), ("keys", b"scan -k")):
+            result = cluster.raftctl(word, "k")
+            assert result.returncode == USAGE and b"Write: raftctl " + meant in result.stderr, result
+        with cluster.connect() as client:
+            client.send(b"*2\r\n$8\r\nSENTINEL\r\n$7\r\nmasters\r\n")
+            assert b"needs no Sentinel" in client.socket.recv(1000)
+
+
+def test_status_for_a_user_and_events_in_a_pipe(env):
+    """A user without an access key gets the status from the bridge. watch-cluster writes no heartbeats into a pipe."""
+    with Cluster(env, n_members=2) as cluster:
+        cluster.wait_voters(cluster.ids)
+        user, leader = User(cluster), cluster.wait_leader()
+        result = user.run("status")
+        assert result.returncode == 0 and f"member {leader} leader term".encode() in result.stdout, result
+        with subprocess.Popen(cluster.raftctl_command("watch-cluster"), stdout=subprocess.PIPE) as watch:
+            try:
+                assert b" beat " in cluster.raftctl("watch-cluster", "--count", 10).stdout
+                cluster.members[leader].kill()
+                lines = list(iter(lambda: b"" if b"NO HEARTBEATS" in (line := watch.stdout.readline()) else line, b""))
+            finally:
+                watch.terminate()
+        assert lines and not any(b" beat " in line for line in lines), lines
+        wait_for(lambda: user.run("status").returncode == NEGATIVE, 10, "the status to lack a leader")
+
+
+def test_a_start_in_odd_surroundings_says_what_to_do(env):
+    """A key that the members refuse, a limit for the size of files, keys of a secret volume, and a link-local address."""
+    with WithKeys(env, n_members=1) as cluster:
+        stranger = pathlib.Path(cluster.dir, "other")
+        stranger.mkdir()
+        assert cluster.raftctl("init", 1, config=stranger / "raft.conf").returncode == 0
+        for command in ("status", "health"):
+            said = cluster.raftctl("--key", stranger / "private/operator.key", command).stdout
+            assert b"refuses the keys of this host" in said and b"unreachable" not in said, said
+        cluster.members[1].stop()
+
+        def refusal(*before):
+            result = subprocess.run([*before, *cluster.members[1].command], capture_output=True, text=True, timeout=20, check=False)
+            assert result.returncode == CONFIG, result
+            return result.stderr
+
+        assert "limit for the size of files is 1024 KiB" in refusal("prlimit", f"--fsize={1 << 20}")
+        os.chmod(f"{cluster.dir}/private/member-1.key", 0o440)
+        assert "CREDENTIALS_DIRECTORY" in refusal()
+        cluster.members[1].command[:0] = ["env", f"CREDENTIALS_DIRECTORY={cluster.dir}/private"]
+        cluster.members[1].start()
+        cluster.members[1].stop()
+        cluster.members[1].command.append("--check-config")
+        cluster.endpoints[1][0] = "tcp://[fe80::1]:7401"
+        cluster.write_config()
+        assert "link-local" in refusal()
