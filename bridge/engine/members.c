@@ -386,6 +386,21 @@ static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *l
 	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* cut when too long */
 }
 
+/* The other members hear their leader, and this bridge is connected to it but gets no answer. */
+static bool is_stuck_to_leader(const struct members *members, uint64_t now_ms)
+{
+	for (unsigned k = 0; k < members->n; k++) {
+		const struct member *silent = &members->members[k];
+		if (silent->id == 0 || !silent->up || !members_is_silent(members, k, now_ms))
+			continue;
+		for (unsigned j = 0; j < members->n; j++)
+			if (members->members[j].up && !members_is_silent(members, j, now_ms) &&
+			    members->members[j].follows == silent->id)
+				return true;
+	}
+	return false;
+}
+
 static void explain(const struct members *members, uint64_t now_ms, char text[TEXT_MAX])
 {
 	size_t len = 0;
@@ -407,6 +422,8 @@ static void explain(const struct members *members, uint64_t now_ms, char text[TE
 		else
 			add_text(text, &len, "knows no leader");
 	}
+	if (is_stuck_to_leader(members, now_ms))
+		add_text(text, &len, ". If this follows large writes, large packets get lost on the way there (MTU)");
 }
 
 /* Says once that there is no leader, and once that there is one again. */
