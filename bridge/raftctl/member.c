@@ -352,7 +352,7 @@ static int check_change_without(const struct kv_membership *membership, const st
 	return check_change(&left, add);
 }
 
-/* Waits until the leader hears the member, or has not heard it for GONE_US. A leader before 0.5 cannot tell: then the member's answers
+/* Waits until the leader hears the member, or has not heard it for GONE_US. If the leader does not tell, as before 0.5, the member's answers
  * to this command count. The wait is not taken from the time for the change. */
 static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const struct kv_member *member,
 			    bool *ret_gone)
@@ -367,8 +367,8 @@ static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const 
 		ctl_ask_replication(ctl, leader, &replication);
 		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
 		bool heard = leader == member->id ||
-			     (replication.leader_is_old ? who_answers(ctl, member->id, member->client) == member->id
-							: ctl_heard_since(&replication, member->id, began_us) != NULL);
+			     (row == NULL ? who_answers(ctl, member->id, member->client) == member->id
+					  : ctl_heard_since(&replication, member->id, began_us) != NULL);
 		*ret_gone =
 			!heard && (ctl_now_us() - began_us >= GONE_US || (row != NULL && row->silence_us >= GONE_US));
 		call->deadline_us = ctl_now_us() + left_us;

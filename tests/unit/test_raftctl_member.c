@@ -4,6 +4,7 @@
  */
 #include "daemon/transport/zmq_socket.h"
 #include "kv/admin.h"
+#include "kv/replication.h"
 #include "kv/request.h"
 
 #include <poll.h>
@@ -114,6 +115,16 @@ static void answer(struct fixture *f, const struct kv_frame_item *item)
 		kv_membership_encode(data, shown);
 		body.data = data;
 		body.size = (uint32_t)kv_membership_size(shown);
+	} else if (item->type == KV_REQUEST_STATUS) {
+		kv_status_encode(data, &(struct kv_member_status){.id = 1});
+		body.data = data;
+		body.size = KV_STATUS_SIZE;
+	} else if (item->type == KV_REQUEST_REPLICATION) {
+		static const struct kv_replication seen = {
+			.count = 1, .followers = {{.id = 3, .state = KV_FOLLOWER_SILENT, .silence_us = 60000000}}};
+		kv_replication_encode(data, &seen);
+		body.data = data;
+		body.size = (uint32_t)kv_replication_size(&seen);
 	} else {
 		assert_int_equal(item->type, KV_REQUEST_LEADER);
 	}
