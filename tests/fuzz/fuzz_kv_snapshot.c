@@ -54,30 +54,32 @@ static int try_load(const uint8_t *data, size_t size, size_t block)
 	return r;
 }
 
-/* The state's hash, as README.md defines it, of what the bytes say; they are known to be well-formed but for it. */
-static uint64_t hash_of(const uint8_t *data, size_t size)
+/* The state's hash, as README.md defines it, of what the bytes say; they are known to be well-formed up to the hash. False: the snapshot ends
+ * before the bytes do. The fuzzer finds such an end, with its checksum, by itself. */
+static bool hash_of(const uint8_t *data, size_t size, uint64_t *ret_hash)
 {
 	uint32_t sessions = kv_take_u32(data + 24);
-	const uint8_t *at = data + 32, *end = data + size - END_SIZE;
-	uint64_t hash = 0;
+	const uint8_t *at = data + 32;
 
+	*ret_hash = 0;
 	for (; sessions > 0; sessions--) {
-		hash += XXH3_64bits_withSeed(at, 32, 1);
+		*ret_hash += XXH3_64bits_withSeed(at, 32, 1);
 		at += 32 + 8 * (kv_take_u64(at + 8) + 1 - kv_take_u64(at + 16));
 	}
-	while (at < end) {
+	for (uint64_t keys = kv_take_u64(data + 16); keys > 0; keys--) {
 		size_t record = 14 + (size_t)kv_take_u32(at) + kv_take_u16(at + 12);
 
-		hash += XXH3_64bits(at, record);
+		*ret_hash += XXH3_64bits(at, record);
 		at += record;
 	}
-	return hash;
+	return at == data + size - END_SIZE;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	uint8_t *copy;
 	size_t block;
+	uint64_t hash;
 
 	if (size < 1)
 		return 0;
@@ -89,8 +91,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if ((data[0] & 1) != 0 && size >= 32 + END_SIZE) {
 		memcpy(copy, "RKVS\1\0\0\0", 8);
 		kv_put_u64(copy + size - 8, XXH3_64bits(copy, size - END_SIZE));
-		if (try_load(copy, size, block) == KV_LOAD_HASH) {
-			kv_put_u64(copy + size - END_SIZE, hash_of(copy, size));
+		if (try_load(copy, size, block) == KV_LOAD_HASH && hash_of(copy, size, &hash)) {
+			kv_put_u64(copy + size - END_SIZE, hash);
 			raft_assert(try_load(copy, size, block) == KV_LOAD_OK);
 		}
 	} else {
