@@ -4,7 +4,8 @@ in turn.
 
     disturbed.py --bin build [--keys 1000000] [--only snapshot,join]
 
-Disturbances: the leader writes snapshots; an empty member joins; keys expire, as many as the store has besides; a client scans all keys.
+Disturbances: the leader writes snapshots; an empty member joins; keys expire, as many as the store has besides; a client scans all keys;
+a client sends, one pipeline after another, requests that are cheap to send and expensive to serve.
 """
 import argparse
 import socket
@@ -22,6 +23,7 @@ RATIO_MAX = 2.0
 EXPIRY_SECONDS = 120
 LAG_MAX = 10000  # entries that a member may miss that has joined under load
 BATCH = 1000  # puts that wait for their answers together
+LARGE_WRITES = 100  # in one pipeline
 SLOWER = 4  # than raft-bench with many connections is one that puts keys that expire, at most
 
 
@@ -80,11 +82,40 @@ def disturb_by_expiry(store: Members, load: Load) -> str:
     return f"{before - count_expiring(store):,} keys"
 
 
+def send_again_and_again(store: Members, load: Load, commands: list[bytes]) -> str:
+    """A pipeline of commands of Redis, each with a reply of one line."""
+    n = 0
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(store.socket)
+        answers = connection.makefile("rb")
+        requests = b"".join(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+                            for words in map(bytes.split, commands))
+        while load.running():
+            connection.sendall(requests)
+            for command in commands:
+                answer = answers.readline()
+                if not answer.startswith(b":"):
+                    raise Failure(f"{command!r} was answered with {answer!r}")
+            n += len(commands)
+    return f"{n:,} requests"
+
+
+def disturb_by_counts(store: Members, load: Load) -> str:
+    return send_again_and_again(store, load, [b"DBSIZE"] * BATCH)
+
+
+def disturb_by_large_values(store: Members, load: Load) -> str:
+    """50 bytes make every member copy and hash a value of 1 MB."""
+    return send_again_and_again(store, load, [b"SETRANGE large 1000000 x"] * LARGE_WRITES)
+
+
 DISTURBANCES: dict[str, tuple[str, Callable[[Members, Load], str]]] = {
     "snapshot": ("the leader writes snapshots", disturb_by_snapshots),
     "join": ("an empty member joins", disturb_by_join),
     "expiry": ("keys expire", disturb_by_expiry),
     "scan": ("all keys are scanned", disturb_by_scan),
+    "counts": ("all keys are counted", disturb_by_counts),
+    "large": ("a value of 1 MB is rewritten", disturb_by_large_values),
 }
 
 
