@@ -8,15 +8,34 @@
 
 #define READ_ENTRIES_MAX 512u
 
+/* Work is counted in comparisons here (kv_watch_comparisons). */
+#define BEGIN_COMPARISONS (8u * KV_WATCH_COMPARISONS_PER_EFFORT) /* finding the place in the log and in the notes */
+#define ENTRY_COMPARISONS 16u
+#define EVENT_COMPARISONS 8u
+#define BYTES_PER_COMPARISON 8u /* of the log and of a page */
+
 struct changes_wait {
 	uint64_t client;
 	uint64_t id;
 	uint64_t since_us;
 	uint8_t *body; /* the watch points into it */
 	struct kv_watch watch;
+	uint32_t comparisons; /* for each change */
+	uint64_t ahead_of;    /* the client is ahead of this member, and is not looked at before this entry is applied */
 	bool searched; /* it wants no change up to changes_waits.searched */
 	bool found;    /* it wants the next change after its position */
 };
+
+static uint64_t comparisons_max(const struct changes_source *source)
+{
+	return (source->work_max > 0 ? source->work_max : CHANGES_WORK_MAX) * KV_WATCH_COMPARISONS_PER_EFFORT;
+}
+
+static void count_work(const struct changes_source *source, uint64_t comparisons)
+{
+	if (source->work != NULL)
+		*source->work += comparisons / KV_WATCH_COMPARISONS_PER_EFFORT;
+}
 
 /* Reading the log -------------------------------------------------------------------------------------- */
 
@@ -51,28 +70,45 @@ static bool read_entries(const struct changes_source *source, uint64_t after,
 
 /* Pages ------------------------------------------------------------------------------------------------ */
 
+struct page {
+	struct kv_watch_writer writer;
+	uint64_t per_event, comparisons, comparisons_max;
+};
+
 static bool add_entry(void *arg, uint64_t index, const uint8_t *command, size_t size)
 {
-	struct kv_watch_writer *writer = arg;
+	struct page *page = arg;
+	struct kv_watch_writer *writer = &page->writer;
 	raft_assert(writer->page.position.after + 1 == index);
-	return kv_watch_page_add(writer, command, size);
+	bool has_room = kv_watch_page_add(writer, command, size);
+	page->comparisons += ENTRY_COMPARISONS + size / BYTES_PER_COMPARISON + writer->passed * page->per_event;
+	return has_room && page->comparisons < page->comparisons_max;
 }
 
+/* False: the log cannot be read now. */
 static bool write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data,
-		       struct kv_watch_writer *writer)
+		       struct page *page)
 {
+	struct kv_watch_writer *writer = &page->writer;
 	uint64_t log_begin = source->first_index - 1;
-	if (!kv_watch_page_begin(writer, watch, source->store, log_begin, source->applied, data))
-		return true;
-	if (source->page_size_max > 0)
-		writer->size_max = source->page_size_max;
-	return read_entries(source, writer->page.position.after, add_entry, writer);
+	bool readable = true;
+	page->per_event = EVENT_COMPARISONS + kv_watch_comparisons(watch);
+	page->comparisons = BEGIN_COMPARISONS;
+	page->comparisons_max = comparisons_max(source);
+	if (kv_watch_page_begin(writer, watch, source->store, log_begin, source->applied, data)) {
+		if (source->page_size_max > 0)
+			writer->size_max = source->page_size_max;
+		readable = read_entries(source, writer->page.position.after, add_entry, page);
+	}
+	page->comparisons += writer->size / BYTES_PER_COMPARISON;
+	count_work(source, page->comparisons);
+	return readable;
 }
 
 size_t changes_write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data)
 {
-	struct kv_watch_writer writer;
-	return write_page(source, watch, data, &writer) ? kv_watch_page_end(&writer) : 0;
+	struct page page;
+	return write_page(source, watch, data, &page) ? kv_watch_page_end(&page.writer) : 0;
 }
 
 /* Requests that wait ----------------------------------------------------------------------------------- */
@@ -125,6 +161,7 @@ bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, con
 	memcpy(wait->body, body, size);
 	bool valid = kv_watch_decode(wait->body, size, &wait->watch);
 	raft_assert(valid && (wait->watch.flags & KV_WATCH_WAIT) != 0);
+	wait->comparisons = kv_watch_comparisons(&wait->watch);
 	return true;
 }
 
@@ -133,33 +170,49 @@ struct search {
 	struct changes_waits *waits;
 	struct kv_changes_reader reader;
 	unsigned missing; /* requests that want none of the changes so far */
+	uint32_t passed;  /* changes of the entry at hand */
+	uint64_t comparisons, comparisons_max;
 };
 
 static bool search_event(void *arg, const struct kv_event *event)
 {
 	struct search *search = arg;
-	for (unsigned k = 0; k < search->waits->n; k++) {
-		struct changes_wait *wait = &search->waits->waits[k];
-		if (!wait->searched || wait->found || !kv_watch_wants(&wait->watch, event))
+	struct changes_waits *waits = search->waits;
+	if (search->passed++ < waits->searched_events)
+		return true;
+	waits->searched_events++;
+	search->comparisons += EVENT_COMPARISONS;
+	for (unsigned k = 0; k < waits->n; k++) {
+		struct changes_wait *wait = &waits->waits[k];
+		search->comparisons += wait->comparisons;
+		/* A request that came while the search was behind knows some of these entries. */
+		if (!wait->searched || wait->found || event->index <= wait->watch.position.after ||
+		    !kv_watch_wants(&wait->watch, event))
 			continue;
 		wait->found = true;
 		wait->watch.position = (struct kv_watch_position){.after = event->index - 1};
 		search->missing--;
 	}
-	return search->missing > 0;
+	return search->missing > 0 && search->comparisons < search->comparisons_max;
 }
 
 static bool search_entry(void *arg, uint64_t index, const uint8_t *command, size_t size)
 {
 	struct search *search = arg;
+	search->passed = 0;
+	bool whole = command == NULL || kv_changes_visit(&search->reader, index, command, size, search_event, search);
+	search->comparisons += ENTRY_COMPARISONS + size / BYTES_PER_COMPARISON;
+	if (!whole)
+		return false;
 	search->waits->searched = index;
-	return command == NULL || kv_changes_visit(&search->reader, index, command, size, search_event, search);
+	search->waits->searched_events = 0;
+	return search->comparisons < search->comparisons_max;
 }
 
-/* Finds the requests that want one of the entries that were applied since the last call. */
-static void search_new_entries(struct changes_waits *waits, const struct changes_source *source)
+/* Finds the requests that want one of the entries that were applied since the last call. True: some entries are left for the next call. */
+static bool search_new_entries(struct changes_waits *waits, const struct changes_source *source)
 {
-	struct search search = {.waits = waits};
+	struct search search = {.waits = waits, .comparisons_max = comparisons_max(source)};
 	uint64_t begin = kv_changes_begin(source->store);
 	for (unsigned k = 0; k < waits->n; k++)
 		search.missing += waits->waits[k].searched && !waits->waits[k].found;
@@ -167,39 +220,60 @@ static void search_new_entries(struct changes_waits *waits, const struct changes
 	bool lost = waits->searched < begin || waits->searched < source->first_index - 1;
 	if (search.missing > 0 && !lost && waits->searched < source->applied) {
 		kv_changes_read(source->store, waits->searched, &search.reader);
-		(void)read_entries(source, waits->searched, search_entry, &search);
+		lost = !read_entries(source, waits->searched, search_entry, &search);
+		count_work(source, search.comparisons);
 	}
-	/* Those that were not searched to the end go on from where the search ended. */
+	if (search.missing > 0 && !lost)
+		return waits->searched < source->applied;
+	/* Those that cannot be searched to the end go on from where the search ended. */
 	for (unsigned k = 0; k < waits->n && waits->searched < source->applied; k++) {
 		struct changes_wait *wait = &waits->waits[k];
-		if (wait->searched && !wait->found)
+		if (wait->searched && !wait->found && wait->watch.position.after < waits->searched)
 			wait->watch.position = (struct kv_watch_position){.after = waits->searched};
 		wait->found |= wait->searched;
 	}
 	waits->searched = source->applied;
+	waits->searched_events = 0;
+	return false;
 }
 
-void changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
+/* Answers the request, or lets it wait for later entries. Returns the comparisons that this took. */
+static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const struct changes_source *source,
+			   uint8_t *data, changes_answer *answer, void *arg)
+{
+	struct changes_wait *wait = &waits->waits[number];
+	struct page page;
+	if ((wait->searched && !wait->found) || source->applied < wait->ahead_of)
+		return 0;
+	if (!write_page(source, &wait->watch, data, &page))
+		return page.comparisons; /* in the next turn */
+	const struct kv_watch_position *position = &page.writer.page.position;
+	/* The client can be ahead of a new leader, also by a part of the next entry. */
+	if (page.writer.page.count == 0 && position->after >= source->applied) {
+		wait->searched = position->after == source->applied && position->skip == 0;
+		wait->found = false;
+		if (wait->searched)
+			wait->watch.position = *position;
+		else
+			wait->ahead_of = source->applied + 1;
+		return page.comparisons;
+	}
+	answer(arg, wait->client, wait->id, data, kv_watch_page_end(&page.writer));
+	remove_wait(waits, number);
+	return page.comparisons;
+}
+
+bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
 		  changes_answer *answer, void *arg)
 {
-	search_new_entries(waits, source);
-	for (unsigned k = waits->n; k > 0; k--) {
-		struct changes_wait *wait = &waits->waits[k - 1];
-		struct kv_watch_writer writer;
-		if (wait->searched && !wait->found)
-			continue;
-		if (!write_page(source, &wait->watch, data, &writer))
-			continue; /* in the next turn */
-		/* The client can be ahead of a new leader, also by a part of the next entry. */
-		if (writer.page.count == 0 && writer.page.position.after >= source->applied) {
-			wait->searched =
-				writer.page.position.after == source->applied && writer.page.position.skip == 0;
-			wait->found = false;
-			continue;
-		}
-		answer(arg, wait->client, wait->id, data, kv_watch_page_end(&writer));
-		remove_wait(waits, k - 1);
-	}
+	bool more = search_new_entries(waits, source);
+	/* From the last to the first, and on from where the call before ended: every request has its turn. */
+	bool resumes = waits->unvisited > 0 && waits->unvisited < waits->n;
+	unsigned k = resumes ? waits->unvisited : waits->n;
+	for (uint64_t comparisons = 0; k > 0 && comparisons < comparisons_max(source); k--)
+		comparisons += visit_wait(waits, k - 1, source, data, answer, arg);
+	waits->unvisited = k;
+	return waits->n > 0 && (more || resumes || k > 0);
 }
 
 void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void *arg)

@@ -18,7 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A page ends after so many entries or bytes of the log, whatever it has found: a client must not hold up the others. */
+/* A page ends after so many entries or bytes of the log, or so much work, whatever it has found: a client must not hold up the others. */
+#define CHANGES_WORK_MAX 500u /* in the units of kv_store_effort */
 #define CHANGES_ENTRIES_MAX 4096u
 #define CHANGES_LOG_BYTES_MAX (1024u * 1024u)
 
@@ -27,6 +28,8 @@ struct changes_source {
 	uint64_t first_index; /* of the log */
 	uint64_t applied;
 	size_t page_size_max; /* 0: KV_WATCH_PAGE_SIZE_MAX */
+	uint64_t work_max;    /* 0: CHANGES_WORK_MAX */
+	uint64_t *work;	      /* the work that is done is added to it; may be NULL */
 	/* As replicator_read_log. */
 	int (*read_log)(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
 			uint64_t bytes_max, uint32_t *ret_n);
@@ -48,6 +51,8 @@ struct changes_waits {
 	struct changes_wait *waits;
 	unsigned n, capacity;
 	uint64_t searched; /* no request that has waited since then wants a change up to this entry */
+	uint32_t searched_events; /* nor one of so many changes of the next entry */
+	unsigned unvisited; /* the work of a call was spent before it came to so many of the first requests */
 };
 
 /* The request is a valid one with KV_WATCH_WAIT. It replaces the one that waits for the same client. False: too many wait, or no memory. */
@@ -57,8 +62,9 @@ bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, con
 /* Hands out the answer to a request, which does not wait any more. */
 typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page,
 			    size_t size);
-/* Answers the requests for which there is a change. data: as for changes_write_page. Call it when entries were applied or requests came. */
-void changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
+/* Answers the requests for which there is a change. data: as for changes_write_page. Call it when entries were applied or requests came.
+ * The search and the pages each end when their work reaches work_max. True: there is more to do, call it again soon. */
+bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
 		  changes_answer *answer, void *arg);
 /* Answers all with an empty page (size 0), as this member does not lead. answer: NULL if the process ends. */
 void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void *arg);

@@ -24,6 +24,8 @@ struct client {
 	uint32_t waiting;   /* requests not answered yet */
 	uint64_t returning; /* bytes of values that the answers to some of them will have, as their owner counts them */
 	uint16_t looks, unseen; /* requests.c: which of them are looked at */
+	uint64_t read_round;	/* reads.c: in which it has spent the share of a turn */
+	uint64_t kept;		/* its part of the member's account: account.h */
 	struct kv_frame frame;
 };
 

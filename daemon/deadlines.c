@@ -42,7 +42,6 @@ static void arm_expiry(struct server *server, uint64_t due_ms, uint64_t time_ms)
 
 bool server_tend_deadlines(struct server *server)
 {
-	server->effort_before = kv_store_effort(server->store);
 	int64_t step_ms = expiry_step_ms(&server->expiry, &server->status, server->store);
 	if (step_ms != 0) {
 		propose_own(server, step_ms, replicator_time_ms(server->replicator));

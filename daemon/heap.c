@@ -28,9 +28,16 @@ void heap_begin(void)
 	(void)mallopt(M_TRIM_THRESHOLD, (int)KEPT);
 }
 
+static uintptr_t begin, last_end;
+
+uint64_t heap_size(void)
+{
+	return last_end > begin ? last_end - begin : 0;
+}
+
 void heap_tend(void)
 {
-	static uintptr_t begin, last_end, large_until;
+	static uintptr_t large_until;
 	uintptr_t end = (uintptr_t)sbrk(0); /* no system call */
 
 	if (end == last_end)

@@ -36,7 +36,7 @@ static void note_mark(struct server *server, uint64_t index)
 static bool machine_turn_over(void *arg)
 {
 	const struct server *server = arg;
-	return kv_store_effort(server->store) - server->effort_before > SERVER_EFFORT_MAX;
+	return kv_store_effort(server->store) - server->effort_before >= SERVER_WORK_SHARE;
 }
 
 static void finish_expiry(struct server *server)

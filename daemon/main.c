@@ -36,6 +36,7 @@ enum exit_code {
 #define STOP_LINGER_MS 50u
 /* How soon a full client's queue is tried again. ZeroMQ does not tell when one of many has room. */
 #define RETRY_US 1000u
+#define PINS_US 900000u /* how soon pins are looked at again on a member that is idle */
 
 struct options {
 	const char *config;
@@ -62,11 +63,10 @@ static void server_take_frames(struct server *server)
 {
 	struct transport *transport = server->transport;
 	struct transport_event event;
-	size_t bytes = 0;
-	for (unsigned k = 0; server->clients_ready && k < SERVER_FRAMES_MAX && bytes < SERVER_FRAME_BYTES_MAX; k++) {
+	while (server->clients_ready && server->work < SERVER_WORK_SHARE) {
 		if (transport->ops->receive(transport, &event) == 0)
 			return;
-		bytes += event.len;
+		server->work += SERVER_FRAME_WORK + event.len / SERVER_WORK_BYTES;
 		if (server_identify(server, &event))
 			server_take_frame(server, event.connection, event.data, event.len);
 	}
@@ -150,6 +150,8 @@ static void server_watch_connections(struct server *server)
 
 static void server_turn(struct server *server)
 {
+	server->work = 0;
+	server->effort_before = kv_store_effort(server->store);
 	server_take_frames(server); /* the status is that of the end of the last turn: only turns change it */
 	int r = replicator_process(server->replicator);
 	if (r != 0) {
@@ -157,6 +159,10 @@ static void server_turn(struct server *server)
 		return;
 	}
 	server_refresh(server);
+	if (server_lacks_memory(server)) {
+		server_stop_now(server, EXIT_CODE_CONFIG); /* a restart would end in the same way */
+		return;
+	}
 	if (server->watchdog_withheld) /* fed as soon as the disk answers: its time may be over at the next ping's */
 		server_feed_watchdog(server);
 	server_tell_status(server);
@@ -167,20 +173,22 @@ static void server_turn(struct server *server)
 	heap_tend();
 	server_watch_connections(server);
 	server_report_refused(server);
-	kv_pins_expire(&server->pins, server->store);
+	bool pins_wait = kv_pins_any(&server->pins) && kv_pins_tend(&server->pins, server->store, metrics_now_us() / 1000);
 	bool expires = server_tend_deadlines(server);
-	if (server->waits.n > 0)
-		server_wake_watchers(server);
+	bool watchers_left = server->waits.n > 0 && server_wake_watchers(server);
 	bool reads_left = server_answer_reads(server);
 	bool blocked = clients_flush(&server->clients);
+	bool heap_left = server_tend_heap(server);
 	server_check_stop(server);
 	/* Reads that waited for a client's full queue go on once that has room, and nothing else may call for a turn then. */
 	reads_left |= !blocked && server->ready_batches.count > 0;
 	server->clients_ready = server->transport->ops->pending(server->transport);
-	if (reads_left || expires || server->clients_ready)
+	if (reads_left || watchers_left || heap_left || expires || server->clients_ready)
 		server_come_again(server, 0);
 	else if (blocked)
 		server_come_again(server, RETRY_US);
+	else if (pins_wait)
+		server_come_again(server, PINS_US);
 }
 
 static void on_work(evutil_socket_t fd, short what, void *arg)
@@ -194,6 +202,8 @@ static void on_work(evutil_socket_t fd, short what, void *arg)
 	metrics_count(&server->counters.turns, us);
 	if (us > server->counters.turn_us_max)
 		server->counters.turn_us_max = us;
+	if (server_turn_work(server) > server->counters.turn_work_max)
+		server->counters.turn_work_max = server_turn_work(server);
 }
 
 /* Several descriptors may be readable at once. The turn comes after them, before the loop waits again. */
@@ -394,6 +404,7 @@ static int server_open_store(struct server *server)
 	server->store = kv_store_new();
 	server_set_store_max(server);
 	kv_pins_init(&server->pins);
+	server->pins.garbage = &server->garbage;
 	server->base = event_base_new();
 	if (server->store != NULL && server->base != NULL && event_base_priority_init(server->base, n_priorities) == 0 &&
 	    applications_configure(&server->applications, server->config))
@@ -439,6 +450,7 @@ static void server_close(struct server *server)
 	clients_free(&server->clients);
 	kv_store_load_free(server->loader);
 	kv_pins_fini(&server->pins);
+	(void)kv_garbage_collect(&server->garbage, UINT64_MAX);
 	kv_store_free(server->store);
 }
 

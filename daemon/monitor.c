@@ -213,14 +213,16 @@ static void render_queues(const struct view *view)
 	labelled(view, "queue", "proposals", SERVER_WAITING_MAX);
 	labelled(view, "queue", "reads", SERVER_WAITING_MAX);
 	begin(view, METRICS_GAUGE, "raftkv_queue_bytes",
-	      "Bytes of entries that are uncommitted, that wait to be written, and that are cached.");
+	      "Bytes of entries that are uncommitted, wait to be written or are cached, and of reads that wait.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes);
 	labelled(view, "queue", "log_writes", view->more.write_queue_bytes);
 	labelled(view, "queue", "log_cache", view->status->log_cache_bytes);
+	labelled(view, "queue", "reads", server->account.used);
 	begin(view, METRICS_GAUGE, "raftkv_queue_limit_bytes", "Limit of raftkv_queue_bytes.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_writes", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_cache", view->more.log_cache_bytes_max);
+	labelled(view, "queue", "reads", ACCOUNT_SHARED_MAX + CLIENTS_MAX * ACCOUNT_ASSURED);
 }
 
 static void render_syncs(const struct view *view)
@@ -305,6 +307,8 @@ static void render_process(const struct view *view)
 	begin(view, METRICS_HISTOGRAM, "raftkv_loop_turn_duration_seconds",
 	      "Duration of each turn of the event loop. The member does nothing else meanwhile.");
 	metrics_histogram(view->text, &server->counters.turns);
+	single(view, METRICS_GAUGE, "raftkv_loop_turn_work_max",
+	       "Most work of one turn since the start, in units of about a small put.", server->counters.turn_work_max);
 	service_get_stats(&journal);
 	single(view, METRICS_COUNTER, "raftkv_journal_lines_total", "Lines written to the journal or stderr.",
 	       journal.lines);

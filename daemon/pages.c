@@ -85,6 +85,8 @@ void server_answer_dump(struct server *server, struct client *client, const stru
 	uint8_t *data = clients_answer_data(&server->clients, client, item->id, (uint32_t)size);
 	if (data != NULL)
 		answers_dump_write(snapshot, &request, &page, data, size);
+	if (!page.more)
+		kv_pins_finish(&server->pins, kv_snapshot_applied(snapshot));
 }
 
 static uint8_t answer_from_pins(int result)

@@ -8,8 +8,9 @@
 #include "kv/range.h"
 #include "kv/transaction.h"
 
-#include <stdlib.h>
 #include <string.h>
+
+#pragma GCC poison malloc calloc realloc /* what clients make a member keep belongs in the account */
 
 /* One read of a frame. In the items of a batch its bytes follow. */
 struct read_item {
@@ -19,7 +20,7 @@ struct read_item {
 	uint8_t type; /* enum kv_request_type */
 };
 
-/* Returns the bytes of the answer's value and its item's header. */
+/* Returns the bytes of the answer's value. */
 static size_t answer_get(struct server *server, struct client *client, uint64_t id, const uint8_t *key, size_t key_size)
 {
 	struct kv_answer_body answer = {.answer = KV_ANSWER_NOT_FOUND, .term = server->clients.term};
@@ -31,7 +32,7 @@ static size_t answer_get(struct server *server, struct client *client, uint64_t 
 		answer.size = value.size;
 	}
 	clients_answer(&server->clients, client, id, &answer, true);
-	return KV_ITEM_HEADER_SIZE + answer.size;
+	return answer.size;
 }
 
 /* The same for the steps of a transaction that writes nothing. */
@@ -46,7 +47,7 @@ static size_t answer_read(struct server *server, struct client *client, uint64_t
 					.data = reply.results,
 					.size = reply.results_size};
 	clients_answer(&server->clients, client, id, &answer, true);
-	return KV_ITEM_HEADER_SIZE + answer.size;
+	return answer.size;
 }
 
 /* The same for a page of a range, or its number of keys. */
@@ -58,7 +59,7 @@ static size_t answer_range(struct server *server, struct client *client, uint64_
 	raft_assert(valid); /* decode_read has looked */
 	if (!server_has_page(server)) {
 		clients_answer_plain(&server->clients, client, id, KV_ANSWER_BUSY, 0, true);
-		return KV_ITEM_HEADER_SIZE;
+		return 0;
 	}
 	size_t data_size = kv_range_read(server->store, &range, server->page, &page);
 	struct kv_answer_body answer = {.answer = KV_ANSWER_OK,
@@ -67,18 +68,23 @@ static size_t answer_range(struct server *server, struct client *client, uint64_
 					.data = server->page,
 					.size = (uint32_t)data_size};
 	clients_answer(&server->clients, client, id, &answer, true);
-	return KV_ITEM_HEADER_SIZE + data_size;
+	server->work += (range.flags & KV_RANGE_COUNT) != 0 ? KV_RANGE_COUNT_EFFORT
+							    : page.count / KV_RANGE_ITEMS_PER_EFFORT;
+	return data_size;
 }
 
-static size_t answer_item(struct server *server, struct client *client, const struct read_item *item)
+static void answer_item(struct server *server, struct client *client, const struct read_item *item)
 {
+	size_t bytes = item->size;
 	if (item->type == KV_REQUEST_GET)
-		return answer_get(server, client, item->id, item->bytes, item->size);
-	if (item->type == KV_REQUEST_READ)
-		return answer_read(server, client, item->id, item->bytes, item->size);
-	if (item->type == KV_REQUEST_WATCH)
-		return server_answer_changes(server, client, item->id, item->bytes, item->size);
-	return answer_range(server, client, item->id, item->bytes, item->size);
+		bytes += answer_get(server, client, item->id, item->bytes, item->size);
+	else if (item->type == KV_REQUEST_READ)
+		bytes += answer_read(server, client, item->id, item->bytes, item->size);
+	else if (item->type == KV_REQUEST_WATCH)
+		server_answer_changes(server, client, item->id, item->bytes, item->size);
+	else
+		bytes += answer_range(server, client, item->id, item->bytes, item->size);
+	server->work += 1 + bytes / SERVER_WORK_BYTES;
 }
 
 /* The next read of the batch. */
@@ -93,6 +99,12 @@ static struct read_item batch_next(struct server_read_batch *batch)
 	return item;
 }
 
+void server_free_batch(struct server *server, struct server_read_batch *batch)
+{
+	account_free(&server->account, &batch->client->kept, batch->items);
+	batch->items = NULL;
+}
+
 /* Answers every read of the batch with the same reason why not, and frees it. */
 static void refuse_batch(struct server *server, struct server_read_batch *batch, int why, bool held)
 {
@@ -100,8 +112,7 @@ static void refuse_batch(struct server *server, struct server_read_batch *batch,
 	timing_end(&server->counters.read_timing, batch->ticket, false);
 	while (batch->n > 0)
 		server_answer_result(server, batch->client, batch_next(batch).id, why, held);
-	free(batch->items);
-	batch->items = NULL;
+	server_free_batch(server, batch);
 }
 
 static struct server_read_batch take_batch(struct server *server, uint64_t ticket)
@@ -113,17 +124,52 @@ static struct server_read_batch take_batch(struct server *server, uint64_t ticke
 	return batch;
 }
 
-/* Answers reads of the batch until they are all answered, its client's queue is full, or the turn's bytes are used up. */
-static void answer_batch(struct server *server, struct server_read_batch *batch, size_t *bytes)
+/* Answers reads of the batch until they are all answered, its client's queue is full, or the turn's work has reached work_end. */
+static void answer_batch(struct server *server, struct server_read_batch *batch, uint64_t work_end)
 {
 	timing_end(&server->counters.read_timing, batch->ticket, true);
-	while (batch->n > 0 && !batch->client->blocked && *bytes <= SERVER_READ_BYTES_MAX) {
+	while (batch->n > 0 && !batch->client->blocked && server_turn_work(server) < work_end) {
 		struct read_item item = batch_next(batch);
-		*bytes += answer_item(server, batch->client, &item);
+		answer_item(server, batch->client, &item);
 		server->reads_waiting--;
 		server->reads_answered += batch->ticket != 0;
 		server->counters.stale_reads += batch->ticket == 0;
 	}
+	if (batch->n == 0)
+		server_free_batch(server, batch);
+}
+
+/* The batches of a client are answered in their order. A client that has spent the share of a turn is passed over until all others have had
+ * theirs. True: the share is spent. */
+static bool answer_round(struct server *server, uint64_t work_end, bool *ret_passed_over)
+{
+	for (size_t k = 0; k < server->ready_batches.count; k++) {
+		struct server_read_batch *batch = pending_at(&server->ready_batches, k);
+		if (batch->n == 0)
+			continue;
+		if (batch->client->read_round == server->read_round) {
+			*ret_passed_over = true;
+			continue;
+		}
+		answer_batch(server, batch, work_end);
+		if (server_turn_work(server) >= work_end) {
+			batch->client->read_round = server->read_round;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Answered batches may stand behind those of a client that does not read. */
+static void drop_answered(struct pending_queue *batches)
+{
+	size_t kept = 0;
+	for (size_t k = 0; k < batches->count; k++) {
+		const struct server_read_batch *batch = pending_at(batches, k);
+		if (batch->n > 0)
+			*(struct server_read_batch *)pending_at(batches, kept++) = *batch;
+	}
+	batches->count = kept;
 }
 
 /* Without memory a batch stays where it is, until a later turn. */
@@ -137,21 +183,18 @@ static void release_ordered(struct server *server)
 
 bool server_answer_reads(struct server *server)
 {
-	size_t bytes = 0;
 	release_ordered(server);
-	for (size_t k = server->ready_batches.count; k > 0 && bytes <= SERVER_READ_BYTES_MAX; k--) {
-		struct server_read_batch batch = *(struct server_read_batch *)pending_front(&server->ready_batches);
-		pending_pop(&server->ready_batches);
-		answer_batch(server, &batch, &bytes);
-		if (batch.n == 0) {
-			free(batch.items);
-			continue;
-		}
-		/* To the back: a client that does not read its answers must not hold up the others. */
-		int r = pending_push(&server->ready_batches, &batch);
-		raft_assert(r == 0); /* its place was just given up */
+	if (server->ready_batches.count == 0)
+		return false;
+	uint64_t work_end = server_turn_work(server) + SERVER_WORK_SHARE;
+	bool passed_over = false;
+	bool spent = answer_round(server, work_end, &passed_over);
+	if (!spent && passed_over) {
+		server->read_round++;
+		spent = answer_round(server, work_end, &passed_over);
 	}
-	return bytes > SERVER_READ_BYTES_MAX;
+	drop_answered(&server->ready_batches);
+	return spent;
 }
 
 void server_readable(void *arg, uint64_t ticket)
@@ -220,20 +263,25 @@ void server_take_read(struct server *server, struct client *client, const struct
 }
 
 /* Copies the frame's reads of one kind: the frame does not outlive this turn. Those that follow a reload of the keys in the same frame were
- * refused. */
-static uint8_t *copy_reads(const struct server *server, struct kv_frame_reader reader, const struct read_counts *reads,
-			   enum read_kind kind)
+ * refused. NULL: the account has no room for the copy, and the client was told so. */
+static uint8_t *copy_reads(struct server *server, struct client *client, struct kv_frame_reader reader,
+			   const struct read_counts *reads, enum read_kind kind)
 {
 	struct kv_frame_item item;
 	struct read_item read;
 	enum read_kind its_kind;
-	uint8_t *items = malloc(reads->size);
+	uint8_t *items = account_alloc(&server->account, &client->kept, reads->size);
 	uint8_t *cursor = items;
 	uint32_t left = reads->n;
-	while (items != NULL && left > 0 && kv_frame_next(&reader, &item)) {
+	while (left > 0 && kv_frame_next(&reader, &item)) {
 		if (!decode_read(server, &item, &read, &its_kind) || its_kind != kind)
 			continue;
 		left--;
+		if (items == NULL) {
+			server->counters.reads[KV_ANSWER_BUSY]++;
+			clients_answer_plain(&server->clients, client, item.id, KV_ANSWER_BUSY, 0, false);
+			continue;
+		}
 		memcpy(cursor, &read, sizeof read);
 		memcpy(cursor + sizeof read, read.bytes, read.size);
 		cursor += sizeof read + read.size;
@@ -271,9 +319,9 @@ void server_start_reads(struct server *server, struct client *client, const stru
 	if (reads->n == 0)
 		return;
 	struct server_read_batch batch = {
-		.client = client, .n = reads->n, .items = copy_reads(server, reader, reads, kind)};
+		.client = client, .n = reads->n, .items = copy_reads(server, client, reader, reads, kind)};
 	if (batch.items == NULL)
-		return; /* no memory: the client asks again */
+		return;
 	if (kind == READ_ORDERED)
 		batch.after = server->first_proposal_ticket + server->proposals.count;
 	int r = start_reads(server, &batch, kind == READ_STALE);

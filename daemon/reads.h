@@ -19,6 +19,8 @@ void server_take_read(struct server *server, struct client *client, const struct
 void server_start_reads(struct server *server, struct client *client, const struct read_counts *reads,
 			struct kv_frame_reader reader, enum read_kind kind);
 
+void server_free_batch(struct server *server, struct server_read_batch *batch);
+
 /* For server_machine. */
 void server_readable(void *arg, uint64_t ticket);
 void server_unreadable(void *arg, uint64_t ticket, int why);

@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define SMALL_ANSWER_WORK 32u /* status, membership and the like */
+
 void server_answer_result(struct server *server, struct client *client, uint64_t id, int result, bool held)
 {
 	uint64_t number = result == REPLICATOR_E_NOT_LEADER ? server->status.leader : 0;
@@ -27,7 +29,7 @@ struct frame_work {
 	bool out_of_order; /* a command of a session was refused: its next ones would be out of order, and come again */
 	uint64_t returning; /* as in struct client */
 	uint32_t n_commands;
-	uint32_t n_pages;
+	uint64_t answered_work; /* of the requests that were answered at once */
 	struct read_counts reads[READ_KINDS];
 };
 
@@ -159,9 +161,7 @@ static void take_leader(struct server *server, struct client *client, const stru
 /* The answers that may be long. */
 static void take_page(struct server *server, struct frame_work *work, const struct kv_frame_item *item)
 {
-	if (++work->n_pages > SERVER_PAGES_MAX)
-		clients_answer_plain(&server->clients, work->client, item->id, KV_ANSWER_BUSY, 0, false);
-	else if (item->type == KV_REQUEST_STATUS)
+	if (item->type == KV_REQUEST_STATUS)
 		server_answer_status(server, work->client, item->id);
 	else if (item->type == KV_REQUEST_USAGE || item->type == KV_REQUEST_APPLICATIONS)
 		server_answer_applications(server, work->client, item);
@@ -185,9 +185,47 @@ static void note_caller(struct server *server, const struct client *client, bool
 			       callers_count_lost(&server->callers, now));
 }
 
+/* The price of a request that is answered while its frame is taken. 0: it is queued, and paid for when it is carried out. */
+static uint64_t price_at_once(const struct kv_frame_item *item)
+{
+	switch (item->type) {
+	case KV_REQUEST_COMMAND:
+	case KV_REQUEST_GET:
+	case KV_REQUEST_READ:
+	case KV_REQUEST_RANGE:
+		return 0;
+	case KV_REQUEST_WATCH:
+		return kv_watch_waits(item->body, item->size) ? SMALL_ANSWER_WORK : 0;
+	case KV_REQUEST_LEADER:
+		return 1;
+	case KV_REQUEST_DUMP:
+	case KV_REQUEST_LOG:
+	case KV_REQUEST_BACKUP:
+	case KV_REQUEST_RELOAD:
+		return SERVER_WORK_SHARE; /* a page of a mebibyte, or files to read */
+	default:
+		return SMALL_ANSWER_WORK;
+	}
+}
+
+/* A frame cannot be left half taken. So its requests beyond one share of work are refused. */
+static bool pay(struct server *server, struct frame_work *work, const struct kv_frame_item *item)
+{
+	uint64_t price = price_at_once(item);
+	if (price > 0 && work->answered_work >= SERVER_WORK_SHARE) {
+		clients_answer_plain(&server->clients, work->client, item->id, KV_ANSWER_BUSY, 0, false);
+		return false;
+	}
+	work->answered_work += price;
+	server->work += price;
+	return true;
+}
+
 static void take_item(struct server *server, struct frame_work *work, const struct kv_frame_item *item)
 {
 	if (server->caller != KV_CALLER_ANYBODY && !server_may_ask(server, work->client, item))
+		return;
+	if (!pay(server, work, item))
 		return;
 	if (item->type == KV_REQUEST_LEADER || item->type == KV_REQUEST_MEMBERS)
 		note_caller(server, work->client, item->type == KV_REQUEST_LEADER);
@@ -311,7 +349,7 @@ void server_requests_fini(struct server *server)
 	for (unsigned k = 0; k < 3; k++) {
 		struct server_read_batch *batch;
 		while ((batch = pending_front(queues[k])) != NULL) {
-			free(batch->items);
+			server_free_batch(server, batch);
 			pending_pop(queues[k]);
 		}
 		pending_free(queues[k]);

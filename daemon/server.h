@@ -9,6 +9,7 @@
 #ifndef RAFT_KV_SERVER_H
 #define RAFT_KV_SERVER_H
 
+#include "account.h"
 #include "admission.h"
 #include "applications.h"
 #include "callers.h"
@@ -24,6 +25,7 @@
 #include "daemon/replicator/replicator.h"
 #include "daemon/service/service.h"
 #include "daemon/transport/endpoint.h"
+#include "kv/pack.h"
 #include "kv/pins.h"
 #include "kv/snapshot_stream.h"
 #include "kv/store.h"
@@ -31,27 +33,21 @@
 
 #include <event2/event.h>
 
-/* Bounds of one turn of the loop, so that timers and peers are looked at in between. */
-#define SERVER_FRAMES_MAX 64u
-/* Bytes of frames, the one that exceeds them included: a frame may hold a hundred thousand requests. */
-#define SERVER_FRAME_BYTES_MAX (1024u * 1024u)
+/* A turn of the loop has five shares of work, in the units of kv_store_effort: taking frames, applying, waking watchers, answering reads, and
+ * tending the heap. A part stops after the request that has spent its share, and goes on in the next turn. Timers and peers are looked at in between. */
+#define SERVER_WORK_SHARE 1000u
+#define SERVER_FRAME_WORK 16u	/* of a frame besides its bytes */
+#define SERVER_WORK_BYTES 1024u /* of frames and of answers that are one unit: they are copied and hashed several times */
 /* Requests that wait for a commit or a read round; beyond, clients are told KV_ANSWER_BUSY. */
 #define SERVER_WAITING_MAX 1000000u
 /* Commands proposed in one step: the replicator takes them all or none. A frame may hold more. */
 #define SERVER_PROPOSALS_MAX 8192u
-/* Bytes of answers to reads in one turn, values and items' headers: neither large values nor very many small ones may keep the
- * loop from its heartbeats. */
-#define SERVER_READ_BYTES_MAX (512u * 1024u)
-/* Of kv_store_effort: no more is applied in a turn after this. One command can add as much again. */
-#define SERVER_EFFORT_MAX 500u
 /* Bytes of values that a client's writes in flight return. More would wait in this process and take its time from heartbeats, and at last
  * answers would be lost. The client is told KV_ANSWER_BUSY and sends the rest again. */
 #define SERVER_RETURNING_MAX (16u * 1024u * 1024u)
 #define SERVER_RETURNING_SMALL 4096u /* a client that reads slowly gets no larger ones */
 #define SERVER_UNSEEN_MAX 16u	     /* of so many writes that return values, one is looked at … */
 #define SERVER_LOOKS 1000u	     /* … and after a large one, so many more */
-/* Status, dump and log answers to one frame: each may be a page of a mebibyte. */
-#define SERVER_PAGES_MAX 16u
 
 /* A write that the disk has not answered for so long is stuck: far above any sync of a disk that works. */
 #define SERVER_DISK_ALIVE_US 5000000u
@@ -65,6 +61,7 @@ struct server_counters {
 	uint64_t frames, frame_bytes;	/* of clients */
 	struct metrics_histogram turns; /* how long each turn of the loop took */
 	uint64_t turn_us_max;
+	uint64_t turn_work_max;
 	struct timing write_timing, read_timing; /* linearizable reads */
 };
 
@@ -82,7 +79,7 @@ struct server_read_batch {
 	struct client *client;
 	uint32_t n;	/* left to be answered */
 	size_t next;	/* where the first of them begins in items */
-	uint8_t *items; /* owned: n times struct read_item of reads.c, then its bytes */
+	uint8_t *items; /* in the account: n times struct read_item of reads.c, then its bytes */
 };
 
 /* What the status line was made of. Without padding: it is compared whole. */
@@ -135,6 +132,12 @@ struct server {
 	uint64_t store_max;		/* bytes that it may take */
 	struct admission admission;	/* what accepted writes may add to it */
 	struct applications applications;
+	uint64_t store_bearable;	/* bytes of it that the host has memory for */
+	uint64_t store_checked;		/* its bytes when that was last looked at */
+	uint64_t heap_unused;		/* the least bytes of the heap outside the store since the last pass of packing began */
+	bool packs;			/* such a pass is under way */
+	struct kv_pack pack;
+	struct kv_garbage garbage;	/* trees of snapshots and stores that are no longer needed */
 	bool store_was_full;		/* and the journal has it */
 	struct kv_store_loader *loader; /* while a snapshot is being loaded */
 	struct kv_pins pins;		/* of dumps and backups under way */
@@ -144,14 +147,17 @@ struct server {
 	uint64_t expiry_armed_ms; /* the cluster's time that expiry_event waits for; 0: it does not */
 	uint64_t expiry_armed_steps; /* status.time_steps when expiry_event was armed */
 	uint64_t effort_before;	  /* kv_store_effort when the turn began */
+	uint64_t work;		  /* of this turn, besides the store's effort */
 
 	struct pending_queue proposals;	    /* struct server_proposal */
 	uint64_t first_proposal_ticket;	    /* of the front; next one: this + count */
 	struct pending_queue read_batches;  /* struct server_read_batch: waiting for their rounds, in order */
-	struct pending_queue ready_batches; /* the same: may be answered now, some bytes a turn */
+	struct pending_queue ready_batches; /* the same: may be answered now, a share of work a turn */
 	struct pending_queue ordered_batches; /* confirmed, and waiting for proposals before them */
 	uint64_t next_read_ticket;
 	uint64_t reads_waiting;
+	uint64_t read_round; /* in which each client may spend the share of one turn */
+	struct account account; /* memory of the requests that wait */
 	uint8_t *page;		    /* scratch for a page of a range or of changes; NULL: nobody asked for one */
 	struct changes_waits waits; /* clients that wait for a change */
 
@@ -180,6 +186,12 @@ struct server {
 	bool stopping;
 	int exit_code;
 };
+
+/* The work of this turn so far. */
+static inline uint64_t server_turn_work(const struct server *server)
+{
+	return server->work + kv_store_effort(server->store) - server->effort_before;
+}
 
 /* addresses.c. Before the data are read, which may take long: 0 or negative errno, noted for the start that waits. */
 int server_check_endpoints(struct server *server);
@@ -232,13 +244,11 @@ uint64_t server_time_alarms(const struct server *server); /* bits of enum kv_ala
 
 /* watches.c: changes of keys */
 bool server_has_page(struct server *server); /* Makes server->page if need be. False: no memory */
-/* Answers a request for changes and returns the bytes that it counts for in the turn. */
-size_t server_answer_changes(struct server *server, struct client *client, uint64_t id, const uint8_t *body,
-			     size_t size);
+void server_answer_changes(struct server *server, struct client *client, uint64_t id, const uint8_t *body, size_t size);
 /* False: this is no request that waits for a change. */
 bool server_take_wait(struct server *server, struct client *client, const struct kv_frame_item *item);
-/* Once a turn, after replicator_process, if requests wait for changes. */
-void server_wake_watchers(struct server *server);
+/* Once a turn, after replicator_process, if requests wait for changes. True: another turn must follow at once. */
+bool server_wake_watchers(struct server *server);
 
 /* results.c: what a result of the replicator means for a client, and in words for an operator whose change was refused */
 enum kv_answer server_answer_from(int result);
@@ -279,6 +289,11 @@ bool server_write_state(void *arg, struct metrics_text *text);
 
 /* limit.c */
 void server_set_store_max(struct server *server);
+/* Once a turn. True: the log has made the store larger than store_max, and the host has no memory for more. The journal says how much it needs. */
+bool server_lacks_memory(struct server *server);
+/* Once a turn: frees a piece of the garbage, or packs a piece of the store if the heap has many holes.
+ * True: another turn must follow at once. */
+bool server_tend_heap(struct server *server);
 uint64_t server_store_alarms(const struct server *server);
 /* Once a turn: ends reservations, and says in the journal when the store is full, and no longer. */
 void server_watch_store(struct server *server);

@@ -20,12 +20,12 @@ struct state_snapshot {
 
 void server_snapshot_free(void *arg, void *opaque)
 {
+	struct server *server = arg;
 	struct state_snapshot *taken = opaque;
-	(void)arg;
 	if (taken == NULL)
 		return;
 	kv_snapshot_stream_free(taken->stream);
-	kv_snapshot_free(taken->snapshot);
+	kv_snapshot_discard(taken->snapshot, &server->garbage);
 	free(taken);
 }
 
@@ -94,8 +94,9 @@ int server_restore_end(void *arg, bool success)
 	}
 	server->loader = kv_store_load_free(server->loader);
 	if (store != NULL) {
-		kv_store_free(server->store);
+		kv_store_discard(server->store, &server->garbage);
 		server->store = store;
+		server->effort_before = kv_store_effort(store);
 		server->mark_index = server->mark_passed = 0; /* the state may have jumped over some */
 	}
 	return r;

@@ -9,9 +9,6 @@
 
 #include <stdlib.h>
 
-/* A page takes longer than its size says: the log is searched for it. */
-#define PAGE_COST (SERVER_READ_BYTES_MAX / 4)
-
 #define PAGE_CAPACITY                                                                                                  \
 	(KV_WATCH_DATA_SIZE_MAX > KV_RANGE_DATA_SIZE_MAX ? KV_WATCH_DATA_SIZE_MAX : KV_RANGE_DATA_SIZE_MAX)
 
@@ -28,16 +25,17 @@ static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entr
 	return replicator_read_log(arg, first_index, ret_entries, max_entries, bytes_max, ret_n);
 }
 
-static struct changes_source changes_source(const struct server *server)
+static struct changes_source changes_source(struct server *server)
 {
 	return (struct changes_source){.store = server->store,
 				       .first_index = server->status.first_index,
 				       .applied = server->status.applied,
+				       .work = &server->work,
 				       .read_log = read_log,
 				       .arg = server->replicator};
 }
 
-size_t server_answer_changes(struct server *server, struct client *client, uint64_t id, const uint8_t *body,
+void server_answer_changes(struct server *server, struct client *client, uint64_t id, const uint8_t *body,
 			     size_t size)
 {
 	struct changes_source source = changes_source(server);
@@ -53,7 +51,6 @@ size_t server_answer_changes(struct server *server, struct client *client, uint6
 		answer.data = server->page;
 	}
 	clients_answer(&server->clients, client, id, &answer, true);
-	return PAGE_COST + answer.size;
 }
 
 bool server_take_wait(struct server *server, struct client *client, const struct kv_frame_item *item)
@@ -82,11 +79,12 @@ static void answer_wait(void *arg, uint64_t connection, uint64_t id, const uint8
 		clients_answer(&server->clients, client, id, &answer, false);
 }
 
-void server_wake_watchers(struct server *server)
+bool server_wake_watchers(struct server *server)
 {
 	struct changes_source source = changes_source(server);
 	if (server->status.role != RAFT_LEADER || server->status.former)
 		changes_end_waits(&server->waits, answer_wait, server);
 	else if (server_has_page(server))
-		changes_wake(&server->waits, &source, server->page, answer_wait, server);
+		return changes_wake(&server->waits, &source, server->page, answer_wait, server);
+	return false;
 }

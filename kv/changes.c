@@ -2,7 +2,7 @@
  * Notes about entries, in blocks, the oldest first: see changes.h.
  *
  *     note    index u64, size of the events u32, number of the events u32, the events
- *     event   struct noted_event, then the bytes that the log does not have
+ *     event   struct noted_event, then the bytes that the log does not have. For a large value: a pointer to it
  *
  * Only this process reads them.
  */
@@ -18,6 +18,8 @@
 
 #define BLOCK_SIZE_MIN ((size_t)16 * 1024)
 #define NOT_IN_LOG UINT32_MAX
+#define KEPT_APART (UINT32_MAX - 1)
+#define NOTED_VALUE_SIZE_MAX 64u /* a larger one is kept apart */
 #define TIMED 0x80u /* flag of a noted kind */
 
 struct kv_notes_block {
@@ -28,6 +30,13 @@ struct kv_notes_block {
 	uint8_t bytes[];
 };
 
+struct kv_noted_value {
+	struct kv_noted_value *newer;
+	uint64_t index;
+	size_t size;
+	uint8_t bytes[];
+};
+
 struct note {
 	uint64_t index;
 	uint32_t size;
@@ -35,7 +44,7 @@ struct note {
 };
 
 struct noted_event {
-	uint32_t key_at, value_at; /* in the value of the command; NOT_IN_LOG: the bytes follow */
+	uint32_t key_at, value_at; /* in the value of the command; NOT_IN_LOG: the bytes follow; KEPT_APART: a pointer */
 	uint32_t value_size;
 	uint16_t key_size;
 	uint8_t kind;
@@ -59,8 +68,54 @@ static void drop_oldest(struct kv_changes *changes)
 	free(block);
 }
 
+static void drop_oldest_value(struct kv_changes *changes)
+{
+	struct kv_noted_value *value = changes->oldest_value;
+
+	changes->oldest_value = value->newer;
+	changes->values_begin = value->index;
+	changes->values_memory -= sizeof(*value) + value->size;
+	changes->memory -= sizeof(*value) + value->size;
+	free(value);
+}
+
+/* Drops the oldest values while they have more than half of the memory, else the oldest notes. Nothing of entry `index` is dropped. */
+static void make_room(struct kv_changes *changes, uint64_t index)
+{
+	while (changes->memory > (size_t)KV_NOTES_SIZE_MAX) {
+		if (changes->values_memory > KV_NOTES_SIZE_MAX / 2 && changes->oldest_value->index < index)
+			drop_oldest_value(changes);
+		else if (changes->memory - changes->values_memory > KV_NOTES_SIZE_MAX / 2 && changes->oldest != changes->newest)
+			drop_oldest(changes);
+		else
+			return;
+	}
+}
+
+/* Returns the copy. NULL: no memory. */
+static const uint8_t *keep_value(struct kv_changes *changes, const struct kv_event *event)
+{
+	struct kv_noted_value *value = malloc(sizeof(*value) + event->value_size);
+
+	if (value == NULL)
+		return NULL;
+	*value = (struct kv_noted_value){.index = event->index, .size = event->value_size};
+	memcpy(value->bytes, event->value, event->value_size);
+	if (changes->oldest_value != NULL)
+		changes->newest_value->newer = value;
+	else
+		changes->oldest_value = value;
+	changes->newest_value = value;
+	changes->values_memory += sizeof(*value) + value->size;
+	changes->memory += sizeof(*value) + value->size;
+	make_room(changes, event->index);
+	return value->bytes;
+}
+
 void kv_changes_fini(struct kv_changes *changes)
 {
+	while (changes->oldest_value != NULL)
+		drop_oldest_value(changes);
 	while (changes->oldest != NULL)
 		drop_oldest(changes);
 }
@@ -111,8 +166,7 @@ static uint8_t *extend(struct kv_changes *changes, uint64_t index, size_t size)
 			return NULL;
 		if (goes_on)
 			move_note(full, block);
-		while (changes->memory > KV_NOTES_SIZE_MAX && changes->oldest != changes->newest)
-			drop_oldest(changes);
+		make_room(changes, index);
 	}
 	if (!goes_on) {
 		memcpy(block->bytes + block->size, &(struct note){.index = index}, sizeof(struct note));
@@ -160,20 +214,29 @@ void kv_changes_note(struct kv_changes *changes, const struct kv_event *event)
 	};
 	size_t key_size = noted.key_at == NOT_IN_LOG ? event->key_size : 0;
 	size_t value_size = noted.value_at == NOT_IN_LOG ? event->value_size : 0;
-	size_t size = sizeof(noted) + key_size + value_size;
+	const void *value = event->value;
+	const uint8_t *kept = NULL;
+	size_t size;
 	struct note note;
 	uint8_t *at;
 
 	if (event->index <= changes->begin)
 		return; /* there was no memory for an earlier change of the same entry */
-	at = extend(changes, event->index, size);
+	if (value_size > NOTED_VALUE_SIZE_MAX) {
+		kept = keep_value(changes, event);
+		noted.value_at = KEPT_APART;
+		value = &kept;
+		value_size = sizeof(kept);
+	}
+	size = sizeof(noted) + key_size + value_size;
+	at = noted.value_at != KEPT_APART || kept != NULL ? extend(changes, event->index, size) : NULL;
 	if (at == NULL) {
 		begin_after(changes, event->index);
 		return;
 	}
 	memcpy(at, &noted, sizeof(noted));
 	kv_put_bytes(at + sizeof(noted), event->key, key_size);
-	kv_put_bytes(at + sizeof(noted) + key_size, event->value, value_size);
+	kv_put_bytes(at + sizeof(noted) + key_size, value, value_size);
 	raft_assert(changes->newest != NULL);
 	at = changes->newest->bytes + changes->newest->last_at;
 	memcpy(&note, at, sizeof(note));
@@ -222,7 +285,7 @@ void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_cha
 	/* Most readers want the newest entries. */
 	while (block != NULL && block->older != NULL && block->older->last_index > after)
 		block = block->older;
-	*ret_reader = (struct kv_changes_reader){.block = block};
+	*ret_reader = (struct kv_changes_reader){.block = block, .values_begin = store->changes.values_begin};
 }
 
 /* The note about the entry. False: there is none. */
@@ -232,7 +295,8 @@ static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct n
 		if (reader->at == reader->block->size) {
 			if (reader->block->newer == NULL)
 				return false;
-			*reader = (struct kv_changes_reader){.block = reader->block->newer};
+			reader->block = reader->block->newer;
+			reader->at = 0;
 			continue;
 		}
 		memcpy(ret_note, reader->block->bytes + reader->at, sizeof(*ret_note));
@@ -244,7 +308,8 @@ static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct n
 }
 
 /* Decodes an event of a note, and returns what follows. */
-static const uint8_t *decode_event(const uint8_t *at, const struct kv_command *command, struct kv_event *event)
+static const uint8_t *decode_event(const struct kv_changes_reader *reader, const uint8_t *at,
+				   const struct kv_command *command, struct kv_event *event)
 {
 	struct noted_event noted;
 
@@ -257,6 +322,13 @@ static const uint8_t *decode_event(const uint8_t *at, const struct kv_command *c
 	event->value_size = noted.value_size;
 	event->key = noted.key_at == NOT_IN_LOG ? at : command->value + noted.key_at;
 	at += noted.key_at == NOT_IN_LOG ? noted.key_size : 0;
+	event->value_is_lost = noted.value_at == KEPT_APART && event->index <= reader->values_begin;
+	if (noted.value_at == KEPT_APART) {
+		event->value = NULL;
+		if (!event->value_is_lost)
+			memcpy(&event->value, at, sizeof(event->value));
+		return at + sizeof(event->value);
+	}
 	event->value = noted.value_at == NOT_IN_LOG ? at : command->value + noted.value_at;
 	return at + (noted.value_at == NOT_IN_LOG ? noted.value_size : 0);
 }
@@ -295,7 +367,7 @@ bool kv_changes_visit(struct kv_changes_reader *reader, uint64_t index, const ui
 		return tell_command(index, &command, visit, arg);
 	at = reader->block->bytes + reader->at + sizeof(note);
 	for (uint32_t i = 0; i < note.count; i++) {
-		at = decode_event(at, &command, &event);
+		at = decode_event(reader, at, &command, &event);
 		if (!visit(arg, &event))
 			return false;
 	}

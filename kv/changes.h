@@ -5,6 +5,9 @@
  *
  * Notes are no part of the state: they have no hash and are in no snapshot. A member's history begins where its store was loaded, and
  * later when there are too many notes. kv_changes_begin returns where.
+ *
+ * A short step can compute a large value. Such values are kept apart from their notes and are dropped first. Then the history of their
+ * keys ends, and that of all other keys stays.
  */
 #ifndef KV_CHANGES_H
 #define KV_CHANGES_H
@@ -15,7 +18,7 @@
 
 struct kv_store;
 
-/* Limit in bytes of all notes. The notes of the newest entry are kept whatever their size. */
+/* Limit in bytes of all notes and their values. The notes of the newest entry are kept whatever their size. */
 #define KV_NOTES_SIZE_MAX (32u * 1024u * 1024u)
 
 enum kv_event_kind {
@@ -32,6 +35,7 @@ struct kv_event {
 	uint8_t kind;	/* enum kv_event_kind */
 	uint8_t cause;	/* enum kv_step_operation of the step that did it, 0: no transaction */
 	bool timed;	/* PUT: the same step gave the key a deadline */
+	bool value_is_lost; /* the member no longer has the value of this PUT */
 	uint16_t key_size;
 	uint32_t value_size; /* only PUT and MESSAGE have a value */
 	const uint8_t *key;
@@ -41,13 +45,17 @@ struct kv_event {
 /* Writing notes, while an entry is applied -------------------------------------------------- */
 
 struct kv_notes_block;
+struct kv_noted_value;
 
 struct kv_changes {
 	struct kv_notes_block *oldest, *newest;
 	uint64_t begin; /* entries after this one can be told */
 	/* The state that was loaded is of the first of these entries, and the snapshot of the second: nothing changed between them. */
 	uint64_t loaded, loaded_until;
-	size_t memory;
+	size_t memory; /* of notes and values */
+	struct kv_noted_value *oldest_value, *newest_value;
+	size_t values_memory;
+	uint64_t values_begin; /* entries after this one have all their values */
 	/* Value of the command that is being applied: the log keeps it, and notes refer to it. */
 	const uint8_t *command_value;
 	size_t command_value_size;
@@ -75,6 +83,7 @@ size_t kv_changes_memory(const struct kv_store *store);
 struct kv_changes_reader {
 	const struct kv_notes_block *block;
 	size_t at;
+	uint64_t values_begin;
 };
 /* The first entry will be one after `after`, which is not before kv_changes_begin. */
 void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_changes_reader *ret_reader);

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #define BUFFER_CAPACITY_MIN 512u
+#define DECIMAL_EFFORT 4u /* two texts are parsed digit by digit */
 
 /* A transaction under way. */
 struct run {
@@ -58,7 +59,6 @@ static bool may_touch(struct run *run, uint64_t bytes)
 	if (bytes > KV_TOUCHED_SIZE_MAX - run->touched)
 		return false;
 	run->touched += bytes;
-	kv_store_count_effort(run->store, bytes);
 	return true;
 }
 
@@ -157,6 +157,8 @@ static uint8_t test_condition(struct operation *operation)
 	if ((condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST) &&
 	    !may_touch(operation->run, old_size(operation)))
 		return KV_STEP_LIMIT;
+	if (condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST)
+		operation->run->store->effort += old_size(operation) / KV_EFFORT_BYTES;
 	holds = operation->record != NULL ? holds_for(operation->record, step) : holds_for_absent(step);
 	return holds ? KV_STEP_OK : KV_STEP_MISMATCH;
 }
@@ -378,6 +380,7 @@ static uint8_t run_add_decimal(struct operation *operation)
 	struct kv_decimal number = {.negative = false}, addend;
 	uint32_t size;
 
+	operation->run->store->effort += DECIMAL_EFFORT;
 	if (record != NULL && !kv_decimal_parse(kv_record_value(record), old_size(operation), &number))
 		return KV_STEP_NO_NUMBER;
 	if (!kv_decimal_parse(step->argument, step->argument_size, &addend))
@@ -403,6 +406,7 @@ static uint8_t write_at(struct operation *operation, uint64_t place)
 		return KV_STEP_VALUE_SIZE;
 	if (!may_touch(operation->run, size + new_size))
 		return KV_STEP_LIMIT;
+	operation->run->store->effort += new_size / KV_EFFORT_BYTES;
 	buffer->size = 0;
 	uint8_t *value = extend(buffer, new_size + 1); /* never nothing */
 	if (operation->record != NULL)
@@ -513,7 +517,7 @@ static uint8_t run_clear(struct operation *operation)
 	       run->removed_bytes < KV_REMOVED_SIZE_MAX) {
 		run->removed_keys++;
 		run->removed_bytes += old_size(operation);
-		kv_store_count_effort(run->store, old_size(operation));
+		kv_store_count_effort(run->store, KV_EFFORT_KEY_WEIGHT * kv_record_key_size(operation->record));
 		operation->result.number++;
 		remove_other(run, operation->step, &operation->path);
 		more = find_next(operation);
@@ -556,6 +560,7 @@ static uint8_t run_keys(struct operation *operation)
 	struct kv_result *result = &operation->result;
 
 	if ((step->flags & KV_STEP_VALUE) == 0) {
+		run->store->effort += KV_RANGE_COUNT_EFFORT;
 		result->number = (int64_t)kv_prefix_usage(run->store, step->key, step->key_size).keys;
 		return KV_STEP_OK;
 	}
@@ -575,7 +580,7 @@ static uint8_t run_keys(struct operation *operation)
 		uint8_t *item = extend(&run->store->results, size);
 		kv_put_u16(item, key_size);
 		kv_put_bytes(item + sizeof(key_size), kv_record_key(record), key_size);
-		kv_store_count_effort(run->store, size);
+		run->store->effort += result->number % KV_RANGE_ITEMS_PER_EFFORT == 0;
 		run->returned += size;
 		result->value_size += size;
 		result->number++;
@@ -658,6 +663,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned nu
 	size_t header = results->size;
 	struct operation operation = {.run = run, .step = step};
 
+	kv_store_count_effort(run->store, KV_EFFORT_KEY_WEIGHT * (uint64_t)step->key_size + step->wanted_size);
 	(void)extend(results, KV_RESULT_HEADER_SIZE);
 	operation.result.status = run_operation(&operation);
 	run->mismatched = operation.result.status == KV_STEP_MISMATCH;

@@ -29,7 +29,7 @@ static unsigned remove_keys(struct removal *removal, const struct kv_due_key *ke
 		raft_assert(path.found);
 		removal->keys_left--;
 		removal->bytes += kv_record_value_size(kv_path_record(&path));
-		kv_store_count_effort(store, kv_record_value_size(kv_path_record(&path)));
+		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * keys[removed].size);
 		kv_changes_note(&store->changes, &(struct kv_event){.index = removal->index,
 								    .kind = KV_EVENT_EXPIRE,
 								    .key = keys[removed].bytes,

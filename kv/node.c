@@ -21,14 +21,13 @@ _Static_assert(RECORD_HEADER_SIZE == RECORD_IMAGE_OFFSET + KV_RECORD_IMAGE_OFFSE
 
 /* glibc's malloc hands out 24, 40, 56 … bytes and takes 8 for itself. Asking for just these sizes tells which other
  * values a record has room for. */
-#define CHUNK_OVERHEAD 8u
 #define CHUNK_STEP 16u
 
 static size_t chunk_usable(size_t size)
 {
-	return ((size + CHUNK_OVERHEAD + CHUNK_STEP - 1) & ~(size_t)(CHUNK_STEP - 1)) - CHUNK_OVERHEAD;
+	return ((size + KV_BLOCK_OVERHEAD + CHUNK_STEP - 1) & ~(size_t)(CHUNK_STEP - 1)) - KV_BLOCK_OVERHEAD;
 }
-_Static_assert(RECORD_HEADER_SIZE + 1 + CHUNK_OVERHEAD > CHUNK_STEP, "no record is smaller than the smallest block");
+_Static_assert(RECORD_HEADER_SIZE + 1 + KV_BLOCK_OVERHEAD > CHUNK_STEP, "no record is smaller than the smallest block");
 
 /* Some trees hold other things than the store's keys and values: deadlines.c, results.c. */
 #define RECORD_KEY_SIZE_MAX (KV_KEY_SIZE_MAX + 8u)
@@ -143,7 +142,7 @@ bool kv_record_overwrite(struct kv_record *record, const struct kv_content *cont
 
 size_t kv_record_memory(const struct kv_record *record)
 {
-	return chunk_usable(size_of(record)) + CHUNK_OVERHEAD;
+	return chunk_usable(size_of(record)) + KV_BLOCK_OVERHEAD;
 }
 
 const uint8_t *kv_record_image(const struct kv_record *record, size_t *ret_size)
@@ -212,7 +211,7 @@ struct kv_node *kv_node_ref(struct kv_node *node)
 
 size_t kv_node_memory(const struct kv_node *node)
 {
-	return chunk_usable(node_size(node->level)) + CHUNK_OVERHEAD;
+	return chunk_usable(node_size(node->level)) + KV_BLOCK_OVERHEAD;
 }
 
 void kv_node_free_empty(struct kv_node *node)

@@ -28,6 +28,9 @@ _Static_assert(KV_NODE_SLOTS % 4 == 0 && KV_NODE_SLOTS >= 8, "a split leaves bot
 /* More levels than a tree of KV_NODE_SLOTS_MIN = 16 can have keys in an address space. */
 #define KV_LEVELS_MAX 24u
 
+/* What the allocator takes for itself of kv_record_memory and kv_node_memory. */
+#define KV_BLOCK_OVERHEAD 8u
+
 /* A record never changes while more than one holds it. The fields after the count are little-endian and without a
  * gap up to the last byte of the value, or of the deadline and the lease if there are any. These bytes are the record's
  * image: what the state's hash covers and what a snapshot's stream is made of. */

@@ -13,10 +13,13 @@ static uint64_t applied_of(const struct kv_store *store)
 	return stats.applied;
 }
 
-static void drop(struct kv_pin *pin)
+static void drop(struct kv_pins *pins, struct kv_pin *pin)
 {
 	kv_snapshot_stream_free(pin->stream);
-	kv_snapshot_free(pin->snapshot);
+	if (pins->garbage != NULL)
+		kv_snapshot_discard(pin->snapshot, pins->garbage);
+	else
+		kv_snapshot_free(pin->snapshot);
 	*pin = (struct kv_pin){.snapshot = NULL};
 }
 
@@ -35,7 +38,7 @@ void kv_pins_init(struct kv_pins *pins)
 void kv_pins_fini(struct kv_pins *pins)
 {
 	for (unsigned i = 0; i < KV_PINS_MAX; i++)
-		drop(&pins->pins[i]);
+		drop(pins, &pins->pins[i]);
 }
 
 void kv_pins_expire(struct kv_pins *pins, const struct kv_store *store)
@@ -44,7 +47,51 @@ void kv_pins_expire(struct kv_pins *pins, const struct kv_store *store)
 
 	for (unsigned i = 0; i < KV_PINS_MAX; i++)
 		if (pins->pins[i].snapshot != NULL && is_too_old(&pins->pins[i], applied))
-			drop(&pins->pins[i]);
+			drop(pins, &pins->pins[i]);
+}
+
+bool kv_pins_any(const struct kv_pins *pins)
+{
+	for (unsigned i = 0; i < KV_PINS_MAX; i++)
+		if (pins->pins[i].snapshot != NULL)
+			return true;
+	return false;
+}
+
+void kv_pins_finish(struct kv_pins *pins, uint64_t applied)
+{
+	for (unsigned i = 0; i < KV_PINS_MAX; i++) {
+		struct kv_pin *pin = &pins->pins[i];
+
+		if (pin->readers > 0 && kv_snapshot_applied(pin->snapshot) == applied)
+			pin->readers--;
+	}
+}
+
+bool kv_pins_tend(struct kv_pins *pins, const struct kv_store *store, uint64_t now_ms)
+{
+	/* A store that was loaded counts from 0 again. Then the differences wrap around: the pin shares nothing with that store. */
+	uint64_t replaced = kv_store_replaced(store);
+	bool time_counts = false;
+
+	kv_pins_expire(pins, store);
+	for (unsigned i = 0; i < KV_PINS_MAX; i++) {
+		struct kv_pin *pin = &pins->pins[i];
+		bool finished = pin->readers == 0;
+
+		if (pin->snapshot == NULL)
+			continue;
+		if (pin->idle_since_ms == 0)
+			pin->idle_since_ms = now_ms;
+		if (!finished && replaced - pin->replaced_when_taken <= KV_PIN_CHEAP_BYTES)
+			continue;
+		if (now_ms - pin->idle_since_ms >= (finished ? KV_PIN_FINISHED_MS : KV_PIN_IDLE_MS) ||
+		    (finished && replaced - pin->replaced_when_asked > KV_PIN_FINISHED_BYTES))
+			drop(pins, pin);
+		else
+			time_counts = true;
+	}
+	return time_counts;
 }
 
 static struct kv_pin *find(struct kv_pins *pins, const struct kv_store *store, uint64_t applied)
@@ -56,6 +103,8 @@ static struct kv_pin *find(struct kv_pins *pins, const struct kv_store *store, u
 		if (pin->snapshot == NULL || kv_snapshot_applied(pin->snapshot) != applied)
 			continue;
 		pin->asked_at = applied_of(store);
+		pin->replaced_when_asked = kv_store_replaced(store);
+		pin->idle_since_ms = 0;
 		pin->turn = ++pins->turns;
 		return pin;
 	}
@@ -72,20 +121,27 @@ const struct kv_snapshot *kv_pins_find(struct kv_pins *pins, const struct kv_sto
 const struct kv_snapshot *kv_pins_take(struct kv_pins *pins, struct kv_store *store)
 {
 	uint64_t applied = applied_of(store);
-	const struct kv_snapshot *known = kv_pins_find(pins, store, applied);
+	struct kv_pin *known = find(pins, store, applied);
 	struct kv_snapshot *snapshot;
 	struct kv_pin *oldest = &pins->pins[0]; /* a free one has turn 0 */
 
-	if (known != NULL)
-		return known;
+	if (known != NULL) {
+		known->readers++;
+		return known->snapshot;
+	}
 	snapshot = kv_store_snapshot(store);
 	if (snapshot == NULL)
 		return NULL;
 	for (unsigned i = 1; i < KV_PINS_MAX; i++)
 		if (pins->pins[i].turn < oldest->turn)
 			oldest = &pins->pins[i];
-	drop(oldest);
-	*oldest = (struct kv_pin){.snapshot = snapshot, .asked_at = applied, .turn = ++pins->turns};
+	drop(pins, oldest);
+	*oldest = (struct kv_pin){.snapshot = snapshot,
+				  .asked_at = applied,
+				  .turn = ++pins->turns,
+				  .readers = 1,
+				  .replaced_when_taken = kv_store_replaced(store),
+				  .replaced_when_asked = kv_store_replaced(store)};
 	return snapshot;
 }
 
@@ -126,5 +182,7 @@ int kv_pins_read(struct kv_pins *pins, const struct kv_store *store, uint64_t ap
 		return r;
 	*ret_size = kv_snapshot_stream_read(pin->stream, buf, capacity);
 	pin->offset += *ret_size;
+	if (*ret_size > 0 && pin->offset == kv_snapshot_stream_size(pin->snapshot))
+		kv_pins_finish(pins, applied);
 	return KV_PINS_OK;
 }

@@ -60,6 +60,10 @@ struct kv_range_page {
 #define KV_RANGE_SIZE_MAX (256u * 1024u)
 #define KV_RANGE_DATA_SIZE_MAX (KV_RANGE_PAGE_HEADER_SIZE + 16u + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
 
+/* In the units of kv_store_effort: a count, and how many items of a page are one unit besides their bytes. */
+#define KV_RANGE_COUNT_EFFORT 4u
+#define KV_RANGE_ITEMS_PER_EFFORT 4u
+
 /* Writes the first page of the range in the store as it is, and returns its size. data has KV_RANGE_DATA_SIZE_MAX bytes. */
 size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
 		     struct kv_range_page *ret_page);

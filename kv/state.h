@@ -31,6 +31,7 @@ struct kv_store {
 	uint64_t value_bytes;
 	uint64_t applied;
 	uint64_t effort;
+	uint64_t replaced;		/* see kv_store_replaced */
 	uint64_t expired, transactions; /* since the start: no part of the state */
 	struct kv_changes changes;	/* no part of the state */
 };
@@ -60,13 +61,14 @@ static inline void kv_store_count(struct kv_store *store, const struct kv_record
 	store->hash += kv_record_hash(record);
 }
 
-#define KV_EFFORT_BYTES 4096u
-
-/* Work on so many bytes of values. raftd ends its turn after a certain effort. */
+/* Work on one key, and on so many bytes. */
 static inline void kv_store_count_effort(struct kv_store *store, uint64_t bytes)
 {
 	store->effort += 1 + bytes / KV_EFFORT_BYTES;
 }
+
+/* A key is compared, copied and hashed several times in a search and a write. */
+#define KV_EFFORT_KEY_WEIGHT 8u
 
 /* Writes and removes at the path of the last seek up. */
 void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,

@@ -57,12 +57,22 @@ struct kv_store *kv_store_free(struct kv_store *store)
 
 /* Applying --------------------------------------------------------------------------------------------- */
 
+/* A key comes to the index of deadlines or of leases, or leaves it. */
+static void count_index_effort(struct kv_store *store, size_t key_size, uint64_t deadline, uint64_t lease)
+{
+	if (deadline != 0)
+		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key_size);
+	if (lease != 0)
+		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key_size);
+}
+
 /* Takes a record that has a deadline or a lease out of their indexes. */
 static void forget_times(struct kv_store *store, const struct kv_record *record)
 {
 	const uint8_t *key = kv_record_key(record);
 	size_t key_size = kv_record_key_size(record);
 
+	count_index_effort(store, key_size, kv_record_deadline(record), kv_record_lease(record));
 	if (kv_record_has_deadline(record))
 		kv_deadlines_remove(&store->deadlines, kv_record_deadline(record), key, key_size);
 	if (kv_record_lease(record) != 0)
@@ -74,6 +84,8 @@ static void discount(struct kv_store *store, const struct kv_record *record)
 {
 	raft_assert(store->keys > 0);
 	raft_assert(store->value_bytes >= kv_record_value_size(record));
+	store->effort += kv_record_value_size(record) / KV_EFFORT_BYTES;
+	store->replaced += kv_record_memory(record);
 	store->keys--;
 	store->key_bytes -= kv_record_key_size(record);
 	store->value_bytes -= kv_record_value_size(record);
@@ -85,6 +97,8 @@ static void discount(struct kv_store *store, const struct kv_record *record)
 void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
 		    const struct kv_content *content)
 {
+	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES; /* copied and hashed */
+	count_index_effort(store, key_size, content->deadline, content->lease);
 	if (path->found)
 		discount(store, kv_path_record(path));
 	kv_store_count(store, kv_tree_put(&store->tree, path, key, key_size, content));
@@ -195,10 +209,12 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 	raft_assert(index > store->applied);
 	raft_assert(index <= KV_REVISION_MAX);
 	store->applied = index;
+	store->effort++;
 	if (store->leases.count > 0)
 		kv_leases_pass(&store->leases, time_ms);
 	if (kv_command_decode(command, size, &decoded) != KV_DECODE_OK)
 		return (struct kv_reply){.status = KV_BAD_COMMAND};
+	store->effort += KV_EFFORT_KEY_WEIGHT * (uint64_t)decoded.key_size / KV_EFFORT_BYTES;
 	/* Without a session nothing protects a request from taking effect twice: the sender's choice. */
 	if (decoded.session == 0)
 		return apply_operation(store, index, time_ms, &decoded);
@@ -253,10 +269,14 @@ uint64_t kv_store_hash(const struct kv_store *store)
 	return store->hash + store->sessions.hash + kv_leases_hash(&store->leases);
 }
 
+uint64_t kv_store_kept_memory(const struct kv_store *store)
+{
+	return store->sessions.memory + store->sessions.results.tree.memory;
+}
+
 uint64_t kv_store_memory(const struct kv_store *store)
 {
-	return sizeof(*store) + store->tree.memory + store->sessions.memory + store->sessions.results.tree.memory +
-	       store->deadlines.tree.memory + kv_leases_memory(&store->leases);
+	return sizeof(*store) + store->tree.memory + kv_store_kept_memory(store) + store->deadlines.tree.memory + kv_leases_memory(&store->leases);
 }
 
 unsigned kv_store_level(const struct kv_store *store)
@@ -273,6 +293,11 @@ unsigned kv_store_level(const struct kv_store *store)
 uint64_t kv_store_effort(const struct kv_store *store)
 {
 	return store->effort;
+}
+
+uint64_t kv_store_replaced(const struct kv_store *store)
+{
+	return store->replaced;
 }
 
 void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats)

@@ -72,8 +72,13 @@ void kv_store_expect(const struct kv_store *store, const struct kv_expected *com
  * valid until the next call or kv_store_apply. KV_BAD_COMMAND: these are no steps, or one of them writes. */
 struct kv_reply kv_store_read(struct kv_store *store, uint64_t time_ms, const uint8_t *steps, size_t size);
 
-/* Grows with the work of transactions and KV_EXPIRE: by 1 for each key and for each 4 KiB of values. Puts and deletes of one key do not count. */
+/* The work of all commands and of kv_store_read so far. One unit is about a thousand instructions: a small put, a step, a change of an index, or
+ * KV_EFFORT_BYTES that are copied or hashed. No part of the state. */
+#define KV_EFFORT_BYTES 4096u
 uint64_t kv_store_effort(const struct kv_store *store);
+
+/* Bytes of the records that were overwritten or removed so far. A snapshot holds at most what was replaced since it was taken, and the nodes. */
+uint64_t kv_store_replaced(const struct kv_store *store);
 
 /* When the leader has to propose KV_EXPIRE for the leases: a second after the last entry at the latest. UINT64_MAX: there is no lease. */
 uint64_t kv_store_lease_due(const struct kv_store *store);
@@ -111,6 +116,8 @@ void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats);
 
 /* kv_stats.memory_bytes, for frequent use. */
 uint64_t kv_store_memory(const struct kv_store *store);
+/* The part of it that sessions keep for repeated requests. */
+uint64_t kv_store_kept_memory(const struct kv_store *store);
 
 /* How many bytes of values the answer to the command would have now, or a few more. */
 uint64_t kv_store_answer_size(const struct kv_store *store, const struct kv_command *command);

@@ -106,6 +106,11 @@ bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watc
 	return true;
 }
 
+bool kv_watch_waits(const uint8_t *body, size_t size)
+{
+	return size > BODY_OFFSET_FLAGS && (body[BODY_OFFSET_FLAGS] & KV_WATCH_WAIT) != 0;
+}
+
 /* Making a page ---------------------------------------------------------------------------------------- */
 
 bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store,
@@ -149,6 +154,15 @@ bool kv_watch_wants(const struct kv_watch *watch, const struct kv_event *event)
 	return false;
 }
 
+uint32_t kv_watch_comparisons(const struct kv_watch *watch)
+{
+	uint32_t comparisons = 1;
+
+	for (unsigned i = 0; i < watch->n_prefixes; i++)
+		comparisons += 1 + watch->prefixes[i].size / 64u;
+	return comparisons;
+}
+
 static void encode_event(uint8_t *at, const struct kv_event *event)
 {
 	kv_put_u64(at + EVENT_OFFSET_INDEX, event->index);
@@ -170,6 +184,12 @@ static bool add_event(void *arg, const struct kv_event *event)
 	if (writer->passed < writer->page.position.skip || !kv_watch_wants(writer->watch, event)) {
 		writer->passed++;
 		return true;
+	}
+	if (event->value_is_lost) {
+		/* The history of this key begins after the entry. Events before it are told first. */
+		if (writer->page.count == 0)
+			writer->page.begin = event->index;
+		return false;
 	}
 	if (writer->page.count > 0 && writer->size + size > writer->size_max)
 		return false;

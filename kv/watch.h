@@ -48,8 +48,13 @@ struct kv_watch {
 size_t kv_watch_size(const struct kv_watch *watch);
 void kv_watch_encode(uint8_t *body, const struct kv_watch *watch);		    /* kv_watch_size bytes */
 bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watch); /* points into the body */
+/* Whether the body has the flag KV_WATCH_WAIT. The rest is not looked at. */
+bool kv_watch_waits(const uint8_t *body, size_t size);
 
 bool kv_watch_wants(const struct kv_watch *watch, const struct kv_event *event);
+/* The work of one such call, in comparisons of a short prefix. */
+uint32_t kv_watch_comparisons(const struct kv_watch *watch);
+#define KV_WATCH_COMPARISONS_PER_EFFORT 64u /* kv_store_effort */
 
 struct kv_watch_page {
 	uint64_t begin; /* the member can tell entries after this one. Above the position: it has none of them */

@@ -8,7 +8,9 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/sysinfo.h>
+#include <unistd.h>
 
 /* The path of the process in the hierarchy: the line "0::PATH". False: the kernel has no control groups of version 2. */
 static bool read_path(const char *file_name, char ret_path[PATH_MAX])
@@ -31,12 +33,12 @@ static bool read_path(const char *file_name, char ret_path[PATH_MAX])
 }
 
 /* UINT64_MAX: this group has no limit. */
-static uint64_t read_limit(const char *hierarchy, const char *path)
+static uint64_t read_limit(const char *hierarchy, const char *path, const char *setting)
 {
 	char name[2 * PATH_MAX];
 	uint64_t limit = UINT64_MAX;
 
-	if (snprintf(name, sizeof name, "%s%s/memory.max", hierarchy, path) >= (int)sizeof name)
+	if (snprintf(name, sizeof name, "%s%s/%s", hierarchy, path, setting) >= (int)sizeof name)
 		return UINT64_MAX;
 	FILE *file = fopen(name, "re");
 	if (file == NULL)
@@ -53,7 +55,7 @@ static bool ends_with(const char *text, const char *end)
 	return size >= strlen(end) && strcmp(text + size - strlen(end), end) == 0;
 }
 
-uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing)
+uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind)
 {
 	char path[PATH_MAX];
 	uint64_t memory = places->machine_bytes / sharing;
@@ -63,7 +65,9 @@ uint64_t service_memory_from(const struct service_memory_places *places, unsigne
 		return memory;
 	bool own = ends_with(path, ".service");
 	for (;;) {
-		uint64_t limit = read_limit(places->hierarchy, path);
+		uint64_t limit = read_limit(places->hierarchy, path, "memory.max");
+		uint64_t high = kind == SERVICE_MEMORY_FAST ? read_limit(places->hierarchy, path, "memory.high") : limit;
+		limit = high < limit ? high : limit;
 		if (limit != UINT64_MAX && limit / (own ? 1 : sharing) < memory)
 			memory = limit / (own ? 1 : sharing);
 		char *slash = strrchr(path, '/');
@@ -74,7 +78,7 @@ uint64_t service_memory_from(const struct service_memory_places *places, unsigne
 	}
 }
 
-uint64_t service_memory(unsigned sharing)
+uint64_t service_memory(unsigned sharing, enum service_memory_kind kind)
 {
 	struct sysinfo machine;
 	int r = sysinfo(&machine);
@@ -83,5 +87,22 @@ uint64_t service_memory(unsigned sharing)
 	const struct service_memory_places places = {.membership = "/proc/self/cgroup",
 						     .hierarchy = "/sys/fs/cgroup",
 						     .machine_bytes = (uint64_t)machine.totalram * machine.mem_unit};
-	return service_memory_from(&places, sharing);
+	return service_memory_from(&places, sharing, kind);
+}
+
+uint64_t service_memory_mapped(void)
+{
+	uint64_t pages = read_limit("/proc", "/self", "statm"); /* its first number */
+
+	return pages != UINT64_MAX ? pages * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+}
+
+bool service_memory_can_map(uint64_t bytes)
+{
+	void *area = mmap(NULL, (size_t)bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+	if (area == MAP_FAILED)
+		return false;
+	(void)munmap(area, (size_t)bytes); /* it was just mapped */
+	return true;
 }

@@ -63,6 +63,7 @@ static const struct {
 	{"disk-full", "4dd5282908fe447abebf5c17a968fc7b"},
 	{"disk-has-room", "38b8479c3fdd4861909f2863e7f912ab"},
 	{"store-full", "184b7ef2f35b463bbe32f60a0eaac1cb"},
+	{"too-little-memory", "853ed29ca586470e94c446846e89c728"},
 	{"store-has-room", "95f24e0420ed484488f781d4ac82acb6"},
 
 	/* Snapshots */

@@ -7,6 +7,7 @@
 #include "watchers.h"
 
 #include "daemon/base/assert.h"
+#include "kv/pack.h"
 #include "kv/snapshot_stream.h"
 
 #include <errno.h>
@@ -309,6 +310,18 @@ static void propose_expiry(struct sim *sim, unsigned number)
 	sim_member_go_on(sim, number, r);
 }
 
+/* A turn takes time by the work that it did. In some turns the store is packed, as in raftd. */
+static void charge_turn(struct sim *sim, struct sim_member *member)
+{
+	uint64_t effort = kv_store_effort(member->store) - member->effort;
+	if (sim->plan.effort_us == 0 || sim->calm || effort == 0)
+		return;
+	if (member->busy_until_us < sim->now_us + effort * sim->plan.effort_us)
+		member->busy_until_us = sim->now_us + effort * sim->plan.effort_us;
+	for (struct kv_pack pack = {.tree = 0}; effort % 8 == 0 && kv_store_pack(member->store, &pack);)
+		;
+}
+
 /* False: not now. */
 static bool take_turn(struct sim *sim, unsigned number)
 {
@@ -321,6 +334,7 @@ static bool take_turn(struct sim *sim, unsigned number)
 	member->effort = kv_store_effort(member->store);
 	int r = replica_process(member->replica, read_us, sim_clock_wall_ms(sim, number));
 	replica_settle(member->replica, now_us);
+	charge_turn(sim, member);
 	member->goes_on = r == 0;
 	end_turn(sim, number, r);
 	member->goes_on = false;

@@ -39,6 +39,9 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	struct machine *machine = arg;
 	struct sim *sim = machine->sim;
 	struct sim_member *member = &sim->members[machine->member];
+	if (kv_store_effort(member->store) - member->effort > EFFORT_MAX)
+		sim_fail(sim, "member %u applies entry %llu although the work of its turn is spent", machine->member + 1,
+			 (unsigned long long)index);
 	struct kv_reply reply = kv_store_apply(member->store, index, time_ms, data, size);
 	struct raft_entry entry = {.term = raft_term_at(replica_core(member->replica), index),
 				   .time_ms = time_ms,

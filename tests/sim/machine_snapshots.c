@@ -106,6 +106,7 @@ int sim_machine_restore_end(void *arg, bool success)
 			member->wrong_since = stats.applied; /* it never had the hashes of what it skips */
 		kv_store_free(member->store);
 		member->store = store;
+		member->effort = kv_store_effort(store);
 		sim_check_restored(machine->sim, machine->member, machine->restored);
 	}
 	return r;

@@ -71,6 +71,7 @@
 	X(trial_background, 0, 1, 2, 500000)                                                                           \
 	X(old_files, 0, 1, 1, 300000)                                                                                  \
 	X(store_bytes, 0, 2500, 20000, 300000)                                                                         \
+	X(effort_us, 0, 1, 200, 300000)                                                                                \
 	X(copy_on_write, 0, 1, 1, 300000)                                                                              \
 	X(hosts, 0, 1, 3, 500000)
 

@@ -337,10 +337,12 @@ void sim_watchers_turn(struct sim *sim, unsigned number)
 		changes_end_waits(&member->waits, take_answer, &turn);
 		return;
 	}
-	const struct changes_source source = sim_changes_source(member);
-	do
-		changes_wake(&member->waits, &source, sim->watchers->page, take_answer, &turn);
-	while (wait_again(sim, number));
+	struct changes_source source = sim_changes_source(member);
+	source.work_max = source.applied % 2; /* 1: searches end within entries, and watchers ask again meanwhile */
+	for (bool more = true; more;) {
+		more = changes_wake(&member->waits, &source, sim->watchers->page, take_answer, &turn);
+		more = wait_again(sim, number) || (more && !sim_platter_excused(member->disk_files));
+	}
 	if (!sim_platter_excused(member->disk_files))
 		check_waits(sim, number, source.applied);
 }

@@ -54,7 +54,7 @@ static inline uint8_t *encode_steps(const struct kv_step *steps, unsigned n, siz
 
 	for (unsigned i = 0; i < n; i++)
 		size += kv_step_size(&steps[i]);
-	bytes = malloc(size);
+	bytes = malloc(size > 0 ? size : 1);
 	assert_non_null(bytes);
 	for (unsigned i = 0; i < n; i++) {
 		kv_step_encode(&steps[i], bytes + at);

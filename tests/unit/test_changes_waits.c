@@ -98,9 +98,55 @@ static void a_new_leader_tells_no_change_again(void **state)
 	kv_store_free(member.store);
 }
 
+static void count_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *data, size_t size)
+{
+	char told[16] = "";
+
+	take_answer(told, client, id, data, size);
+	assert_string_equal(told, "w");
+	((unsigned *)arg)[id]++;
+}
+
+/* The most requests with the most prefixes. Only the last change is wanted. */
+static void many_watchers_take_many_short_calls(void **state)
+{
+	static unsigned answers[CHANGES_WAITS_MAX];
+	struct member member = {.store = kv_store_new()};
+	struct kv_watch watch = {.flags = KV_WATCH_WAIT, .n_prefixes = KV_WATCH_PREFIXES_MAX};
+	struct changes_waits waits = {0};
+	struct changes_source source = source_of(&member, 0);
+	uint8_t body[256], *data = malloc(KV_WATCH_DATA_SIZE_MAX);
+
+	(void)state;
+	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++)
+		watch.prefixes[k] = (struct kv_watch_prefix){(const uint8_t *)"w", 1};
+	kv_watch_encode(body, &watch);
+	for (unsigned k = 0; k < CHANGES_WAITS_MAX; k++) {
+		assert_true(changes_wait(&waits, k + 1, k, body, kv_watch_size(&watch), 0));
+	}
+	while (changes_wake(&waits, &source, data, count_answer, answers))
+		;
+	for (unsigned k = 1; k <= ENTRIES_MAX; k++)
+		append_pair(&member, "a", k < ENTRIES_MAX ? "b" : "w");
+	source = source_of(&member, ENTRIES_MAX);
+	for (bool more = true; more;) {
+		uint64_t work = 0;
+		source.work = &work;
+		more = changes_wake(&waits, &source, data, count_answer, answers);
+		assert_true(work <= 3 * CHANGES_WORK_MAX);
+	}
+	for (unsigned k = 0; k < CHANGES_WAITS_MAX; k++)
+		assert_int_equal(answers[k], 1);
+	for (uint64_t index = 1; index <= member.last; index++)
+		free((void *)(uintptr_t)member.log[index].data);
+	free(data);
+	kv_store_free(member.store);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(many_watchers_take_many_short_calls),
 		cmocka_unit_test(a_new_leader_tells_no_change_again),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

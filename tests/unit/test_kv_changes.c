@@ -2,6 +2,7 @@
  * Changes that are read from the log and the store's notes (kv/changes.h), checked against the store itself: a copy of the keys that is
  * kept up to date by events alone is the same as the store after every entry.
  */
+#include "kv/watch.h"
 #include "kv/bytes.h"
 #include "kv/changes.h"
 #include "kv/snapshot_stream.h"
@@ -303,41 +304,74 @@ static void an_event_says_what_was_done(void **state)
 	free(trial);
 }
 
-/* Notes of large values fill the memory: history then begins later, and what is left is whole. */
+/* The page of a watcher of one key, over the entries after `after`. */
+static struct kv_watch_page page_of(struct trial *trial, uint8_t name, uint64_t after)
+{
+	static uint8_t data[KV_WATCH_DATA_SIZE_MAX];
+	const struct kv_watch watch = {.position = {.after = after}, .n_prefixes = 1, .prefixes = {{&name, 1}}};
+	struct kv_watch_writer writer;
+	struct kv_watch_page page;
+	bool more = kv_watch_page_begin(&writer, &watch, trial->store, 0, trial->index, data);
+
+	for (uint64_t i = after + 1; more && i <= trial->index; i++)
+		more = kv_watch_page_add(&writer, trial->log[i].command, trial->log[i].size);
+	assert_true(kv_watch_page_decode(data, kv_watch_page_end(&writer), &page));
+	return page;
+}
+
+static void apply_step(struct trial *trial, struct kv_step step, unsigned times)
+{
+	static struct kv_step steps[KV_STEPS_MAX];
+	size_t size;
+
+	for (unsigned i = 0; i < times; i++)
+		steps[i] = step;
+	uint8_t *bytes = encode_steps(steps, times, &size);
+	apply(trial, &(struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
+	free(bytes);
+	assert_true(kv_changes_memory(trial->store) <= KV_NOTES_SIZE_MAX);
+}
+
+static void large_values_end_only_the_history_of_their_key(void **state)
+{
+	struct trial *trial = malloc(sizeof(*trial));
+	struct kv_watch_page page;
+	struct kv_event event;
+
+	(void)state;
+	begin(trial, 1);
+	uint64_t first = trial->index;
+	for (unsigned i = 0; i < 100; i++) {
+		apply_step(trial, STEP(KV_STEP_OVERWRITE, "a", .first = 1000000 + i, ARGUMENT("x")), 1);
+		apply_step(trial, STEP(KV_STEP_ADD, "b", .first = 1), 1);
+	}
+	page = page_of(trial, 'b', first);
+	assert_true(page.begin == 0 && page.count == 100);
+	page = page_of(trial, 'a', first);
+	assert_true(page.begin > page.position.after && page.count == 0);
+	page = page_of(trial, 'a', trial->index - 30);
+	assert_true(kv_watch_event_decode(&page, &event));
+	assert_true(event.value_size == 1000086 && event.value[event.value_size - 1] == 'x');
+	end(trial);
+	free(trial);
+}
+
+/* Notes fill the memory: history then begins later, and what is left is whole. */
 static void the_memory_of_notes_is_bounded(void **state)
 {
 	struct trial *trial = malloc(sizeof(*trial));
-	const size_t size = 1000 * 1000;
-	uint8_t *value = calloc(1, size);
 	uint64_t begin_before = 0;
 
 	(void)state;
 	begin(trial, 1);
-	for (unsigned i = 0; i < 100; i++) {
-		uint8_t name = (uint8_t)('a' + i % KEYS);
-		const struct kv_step steps[] = {{.operation = KV_STEP_PUT,
-						 .key = &name,
-						 .key_size = 1,
-						 .argument = value,
-						 .argument_size = size},
-						{.operation = KV_STEP_APPEND,
-						 .key = &name,
-						 .key_size = 1,
-						 .argument = &name,
-						 .argument_size = 1}};
-		size_t bytes_size;
-		uint8_t *bytes = encode_steps(steps, 2, &bytes_size);
-
-		apply(trial, &(struct kv_command){
-				     .operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)bytes_size});
-		free(bytes);
-		assert_true(kv_changes_memory(trial->store) <= KV_NOTES_SIZE_MAX);
+	for (unsigned i = 0; i < 200; i++) {
+		apply_step(trial, STEP(KV_STEP_OVERWRITE, "a", .first = 63, ARGUMENT("x")), KV_STEPS_MAX);
 		assert_true(kv_changes_begin(trial->store) >= begin_before);
 		begin_before = kv_changes_begin(trial->store);
 		assert_true(begin_before < trial->index);
 	}
-	assert_in_range(begin_before, 101 - 32, 101 - 14);
-	free(value);
+	assert_in_range(begin_before, 201 - 102, 201 - 20); /* the notes of an entry have 320 KiB */
+	assert_true(page_of(trial, 'a', begin_before).count > 0);
 	end(trial);
 	free(trial);
 }
@@ -407,6 +441,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_change_is_told_in_order),
 		cmocka_unit_test(an_event_says_what_was_done),
+		cmocka_unit_test(large_values_end_only_the_history_of_their_key),
 		cmocka_unit_test(the_memory_of_notes_is_bounded),
 		cmocka_unit_test(small_notes_are_kept_for_long),
 		cmocka_unit_test(history_begins_where_a_snapshot_was_loaded),

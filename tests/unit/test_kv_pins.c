@@ -180,9 +180,54 @@ static void far_jump_takes_several_calls(void **state)
 	end(&world, &pins);
 }
 
+static void replace_mebibytes(struct world *world, unsigned n)
+{
+	static const uint8_t value[KV_VALUE_SIZE_MAX];
+	const struct kv_command command = {
+		.operation = KV_PUT, .key = (const uint8_t *)"k", .key_size = 1, .value = value, .value_size = sizeof value};
+
+	for (unsigned i = 0; i < n; i++)
+		(void)world_apply(world, &command);
+	put(world);
+}
+
+static void a_pin_goes_soon_after_its_last_reader(void **state)
+{
+	static struct world world;
+	struct kv_pins pins;
+	uint8_t bytes[4096];
+	size_t size;
+
+	(void)state;
+	begin(&world, &pins);
+	struct kv_store *store = world.stores[0];
+	assert_ptr_equal(kv_pins_take(&pins, store), kv_pins_take(&pins, store));
+	kv_pins_finish(&pins, 1);
+	assert_false(kv_pins_tend(&pins, store, 1));
+	assert_false(kv_pins_tend(&pins, store, 100 * KV_PIN_IDLE_MS)); /* the other reader is slow, and that costs nothing */
+	assert_int_equal(kv_pins_read(&pins, store, 1, 0, bytes, sizeof bytes, &size), KV_PINS_OK);
+	assert_true(kv_pins_tend(&pins, store, 1));
+	assert_true(kv_pins_tend(&pins, store, KV_PIN_FINISHED_MS));
+	assert_false(kv_pins_tend(&pins, store, KV_PIN_FINISHED_MS + 1));
+	assert_false(kv_pins_any(&pins));
+
+	kv_pins_finish(&pins, kv_snapshot_applied(kv_pins_take(&pins, store)));
+	replace_mebibytes(&world, 5);
+	assert_false(kv_pins_tend(&pins, store, 1));
+	assert_false(kv_pins_any(&pins));
+
+	assert_non_null(kv_pins_take(&pins, store)); /* its reader goes away */
+	replace_mebibytes(&world, 17);
+	assert_true(kv_pins_tend(&pins, store, 1));
+	assert_false(kv_pins_tend(&pins, store, KV_PIN_IDLE_MS + 1));
+	assert_false(kv_pins_any(&pins));
+	end(&world, &pins);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_pin_goes_soon_after_its_last_reader),
 		cmocka_unit_test(pages_find_the_state_that_the_first_was_of),
 		cmocka_unit_test(one_too_many_drops_the_one_asked_for_the_longest_ago),
 		cmocka_unit_test(pin_that_nobody_asks_for_goes),

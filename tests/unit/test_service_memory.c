@@ -15,6 +15,7 @@
 #define MIB ((uint64_t)1024 * 1024)
 
 static char dir[64];
+static enum service_memory_kind kind = SERVICE_MEMORY_FAST;
 
 static void write_file(const char *name, const char *text)
 {
@@ -42,7 +43,7 @@ static uint64_t memory(const char *membership, unsigned sharing)
 	write_file("membership", membership);
 	snprintf(path, sizeof path, "%s/membership", dir);
 	const struct service_memory_places places = {.membership = path, .hierarchy = dir, .machine_bytes = 8000 * MIB};
-	return service_memory_from(&places, sharing);
+	return service_memory_from(&places, sharing, kind);
 }
 
 static int start(void **state)
@@ -92,12 +93,25 @@ static void a_container_is_shared(void **state)
 	write_file("memory.max", "2097152000\n");
 	assert_true(memory("0::/\n", 1) == 2000 * MIB);
 	assert_true(memory("0::/\n", 2) == 1000 * MIB);
-	assert_true(service_memory(1) > 0);
+	assert_true(service_memory(1, kind) > 0);
+}
+
+static void a_unit_that_is_slowed_down_has_less(void **state)
+{
+	(void)state;
+	write_file("raft.slice/raft@1.service/memory.high", "524288000\n");
+	assert_int_equal(memory("0::/raft.slice/raft@1.service\n", 1), 500 * MIB);
+	kind = SERVICE_MEMORY_HARD;
+	assert_int_equal(memory("0::/raft.slice/raft@1.service\n", 1), 1000 * MIB);
+	kind = SERVICE_MEMORY_FAST;
+	write_file("raft.slice/raft@1.service/memory.high", "max\n");
+	assert_int_equal(memory("0::/raft.slice/raft@1.service\n", 1), 1000 * MIB);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_unit_that_is_slowed_down_has_less),
 		cmocka_unit_test(a_machine_is_shared),
 		cmocka_unit_test(a_unit_has_its_own_limit_and_shares_that_of_its_slice),
 		cmocka_unit_test(a_container_is_shared),

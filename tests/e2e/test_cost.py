@@ -1,0 +1,139 @@
+"""Requests that are cheap to send and expensive to serve: members stay within their memory, and within their work for a turn."""
+
+import re
+import struct
+
+import zmtp
+from cluster import Cluster, Skip, slow, wait_for, words_ok
+from kvclient import ask_all, join
+from scrape import Metrics
+
+MIB = 1 << 20
+SHARE = 1000  # SERVER_WORK_SHARE
+METRICS = {"metrics_listen": "{dir}/%i.metrics"}
+PATIENT = {"request_timeout_ms": 30000}
+
+
+def redis(client, commands):
+    """Sends the commands in a pipeline. Returns the first line of each reply; none of them may have more."""
+    replies = []
+    for first in range(0, len(commands), 1000):
+        part = [[word if isinstance(word, bytes) else str(word).encode() for word in words] for words in commands[first : first + 1000]]
+        client.send(b"".join(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words) for words in part))
+        replies += [client.receive_line().strip() for _ in part]
+    return replies
+
+
+def wait_level(cluster):
+    with cluster.connect() as client:
+        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 20, "the level to rise")
+
+
+def metric(cluster, k, name, **labels):
+    return Metrics(f"{cluster.dir}/{k}.metrics").value(name, **labels)
+
+
+def test_small_writes_of_large_values_stay_within_the_limit(env):
+    """Pipelines of SETRANGE, COPY and RENAME fill the store up to store_max and no further; what fits is not refused."""
+    with Cluster(env, n_members=3, raft={"store_max": "16MiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+        wait_level(cluster)
+
+        def taken(commands):
+            replies = redis(client, commands)
+            assert all(not reply.startswith(b"-") or reply.startswith(b"-OOM") for reply in replies), f"{set(replies)}"
+            cluster.wait_agreement()
+            assert all(member["store_bytes"] <= 16 * MIB for member in cluster.member_status().values())
+            return sum(not reply.startswith(b"-") for reply in replies)
+
+        assert taken([("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(300)]) == 16
+        assert taken([("DEL", f"k{k}") for k in range(1, 16)]) == 15
+        assert taken([("COPY", "k0", f"c{k}") for k in range(300)]) == 15
+        assert taken([("DEL", "c0", "c1")]) == 1
+        assert taken([("SET", f"s{k}", "v") for k in range(4000)]) == 4000
+        assert 1000 < taken([("RENAME", f"s{k}", f"s{k}" + "x" * 1000) for k in range(4000)]) < 3000
+
+
+def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
+    """A log that makes more data than the host holds ends the member with status 78, which systemd does not restart. With that memory it starts."""
+    if env.sanitized(env.bin):
+        raise Skip("sanitizers need all address space")
+    with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+        wait_level(cluster)
+        assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(400)])) == {b":1000001"}
+        member = cluster.members[1]
+        member.stop()
+        cluster.settings["raft"]["store_max"] = "16MiB"
+        cluster.write_config()
+        command = member.command
+        member.command = ["prlimit", f"--as={600 * MIB}", *command]
+        member.start(wait=False)
+        member.wait_exit(78, timeout=60)
+        needed = re.search(r"it needs up to (\d+) MiB", member.log_since_start())
+        assert needed and 400 < int(needed[1]) < 2000, member.log_since_start()
+        member.command = ["prlimit", f"--as={int(needed[1]) * MIB}", *command]
+        member.start()
+        wait_for(lambda: cluster.raftctl("count", "k").stdout == b"400\n", 60, "all keys")
+
+
+def test_turns_keep_their_shares_of_work(env):
+    """Long pipelines of expensive writes and reads, and many watchers: no turn does more than its shares and one request for each."""
+    with Cluster(env, n_members=1, raft=METRICS, bridge=PATIENT) as cluster, cluster.connect() as client:
+        wait_level(cluster)
+        watchers = [cluster.connect_to(cluster.add_bridge(f"watcher-{k}")[1]) for k in range(4)]
+        for watcher in watchers:
+            watcher.send(b"watch n/\n")
+            watcher.receive_line()
+        keys = [b"n/%d" % k for k in range(20_000)]
+        for words in ask_all(cluster.socket, [join("put", key, b"1") for key in keys], depth=2000):
+            words_ok(words)
+        assert redis(client, [("SETRANGE", "large", 200_000, "x")]) == [b":200001"]
+        for commands in (
+            [("INCR", key) for key in keys],
+            [("INCRBYFLOAT", "large", 1)] * 2000,
+            [("APPEND", "large", "x")] * 300,
+            [("COPY", "large", "copy", "REPLACE")] * 300,
+            [("PEXPIRE", "large", 1_000_000 + k) for k in range(300)],
+            [("EXISTS", *keys[:200])] * 300,
+            [("DBSIZE",)] * 5000,
+        ):
+            assert not any(reply.startswith(b"-") and b"float" not in reply for reply in redis(client, commands)), f"{commands[0][0]}"
+        for watcher in watchers:
+            watcher.close()
+        most = metric(cluster, 1, "raftkv_loop_turn_work_max")
+        env.note(f"{most:.0f} units in a turn")
+        assert SHARE <= most <= 6 * SHARE
+
+
+def test_client_that_reads_no_answers_cannot_fill_a_member(env):
+    """Reads of a client that takes no answers wait in the member's account. Beyond its part they are refused, and other clients are served."""
+    xxh3 = zmtp.load_xxh3()
+    with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client:
+        words_ok(client.ask("put", b"k" * 1000, b"v" * 1_000_000))
+        get = (2, struct.pack("<B7x", 1) + b"k" * 1000)  # stale
+        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(k, *get) for k in range(500)]))
+        with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection:
+            zmtp.shake_hands(connection)
+            for _ in range(200):
+                connection.sendall(frame)
+            wait_for(lambda: metric(cluster, 1, "raftkv_reads_total", outcome="busy") > 0, 30, "reads to be refused")
+            assert 16 * MIB < metric(cluster, 1, "raftkv_queue_bytes", queue="reads") <= 32 * MIB
+            assert client.ask("get", b"k" * 1000)[0] == b"VALUE"
+        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="reads") == 0, 100, "the account to be empty")
+
+
+@slow
+def test_values_of_changing_sizes_leave_no_holes(env):
+    """Nine of ten values are deleted and five times larger ones fill the store, again and again: the process stays below 1.5 times store_max."""
+    limit = 200 * MIB
+    with Cluster(env, n_members=1, raft={"store_max": limit}, bridge=PATIENT) as cluster:
+        first, most = 0, 0
+        for size in (1000, 5000, 25000, 125000):
+            room = limit - cluster.member_status()[1]["store_bytes"]
+            keys = [b"%09d" % k for k in range(first, first + int(0.97 * room) // (size + 80))]
+            first += len(keys)
+            for words in ask_all(cluster.socket, [join("put", key, b"v" * size) for key in keys], connections=1, depth=64):
+                words_ok(words)
+            most = max(most, cluster.members[1].rss())
+            ask_all(cluster.socket, [join("delete", key) for k, key in enumerate(keys) if k % 10], connections=1)
+        env.note(f"{most / limit:.2f} times store_max")
+        assert most < 1.5 * limit or env.sanitized(cluster.bin)
