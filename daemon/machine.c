@@ -6,6 +6,8 @@
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"
 
+#include <string.h>
+
 static struct server_proposal take_proposal(struct server *server, uint64_t ticket)
 {
 	struct server_proposal *front = pending_front(&server->proposals);
@@ -99,6 +101,8 @@ static void machine_log(void *arg, const struct replicator_event *event)
 					.index = event->index,
 					.peer = event->peer};
 	(void)arg;
+	if (strcmp(event->name, "slow-turn") == 0)
+		return; /* advice for programmers: the store bounds the work of a turn */
 	if (event->lasts)
 		service_log_lasting(event->level, event->name, &fields, "%s", event->text);
 	else

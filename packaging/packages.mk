@@ -73,6 +73,8 @@ install-library: $(OUT)/$(SONAME) $(OUT)/libreplicator.pc
 	$(INSTALL_DATA) daemon/base/entry.h $(DESTDIR)$(INCLUDEDIR)/raft-kv/entry.h
 	sed -i 's|"../base/entry.h"|"../entry.h"|' $(DESTDIR)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
 	$(INSTALL_DATA) packaging/examples/counter/counter.c $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/counter.c
+	$(INSTALL_DATA) packaging/examples/bank/bank.c $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.c
+	$(INSTALL_DATA) packaging/examples/bank/bank.py $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.py
 
 # Packages are made from a copy of the tree as it is, changes included. PACKAGE_VERSION=0.1.1 gives it another version, to try
 # an upgrade.

@@ -21,6 +21,7 @@
 #endif
 #define RAFT_LEVEL_CLOCK 3u   /* leaders tell the cluster's time (daemon/replicator/clock.c) */
 #define RAFT_LEVEL_MAJORITY_TIME 5u /* it follows the clocks of a majority, and an entry can step it */
+#define RAFT_LEVEL_SUBMIT 5u  /* members pass requests on to the leader (daemon/replicator/submit.c) */
 #define RAFT_LEVEL_LIMIT 255u /* it is one byte of a configuration */
 
 /* A program with a bug may send any number. A member that took over one near the end of the range could not count on from there, nor
@@ -41,7 +42,9 @@ enum raft_entry_type {
 	RAFT_ENTRY_NOOP = 1,	/* opens a leader's term (Raft paper, section 8); no data */
 	RAFT_ENTRY_COMMAND = 2, /* data belongs to the state machine */
 	RAFT_ENTRY_CONFIG = 3,	/* data is a membership; reserved for membership changes */
+	RAFT_ENTRY_SUBMITTED = 4, /* a tag by which its sender recognises it, then data for the state machine */
 };
+#define RAFT_ENTRY_TAG_SIZE 16u
 
 struct raft_entry {
 	uint64_t term;	     /* the term of the leader that created the entry; never 0 */

@@ -34,6 +34,7 @@ struct reading {
 	struct scan scan;
 	dictionary *dictionary;
 	struct config config;
+	bool needs_clients;
 };
 
 static struct config_member *find_draft_member(struct config *config, uint64_t id)
@@ -329,7 +330,9 @@ static void check_members(struct reading *reading)
 		(void)snprintf(section, sizeof(section), "member %llu", (unsigned long long)member->id);
 		check_present(reading, section, "peer",
 			      "an endpoint like tcp://host:7401, where the other members reach it");
-		check_present(reading, section, "client", "an endpoint like tcp://host:7501, where bridges reach it");
+		if (reading->needs_clients)
+			check_present(reading, section, "client",
+				      "an endpoint like tcp://host:7501, where bridges reach it");
 		set_data(reading, member, section);
 		set_metrics(reading, member, section);
 	}
@@ -464,7 +467,9 @@ static int compare_members(const void *a, const void *b)
 	return (left->id > right->id) - (left->id < right->id);
 }
 
-int config_read(const char *path, struct config *ret_config, void (*report)(void *arg, const char *line), void *arg)
+/* text: NULL to read the file. */
+static int read_config(const char *path, const char *text, struct config *ret_config,
+		       void (*report)(void *arg, const char *line), void *arg)
 {
 	raft_assert(path != NULL && ret_config != NULL && report != NULL);
 	struct config_mistakes failed = {.path = path, .report = report, .arg = arg};
@@ -476,7 +481,10 @@ int config_read(const char *path, struct config *ret_config, void (*report)(void
 	}
 	reading->mistakes = failed;
 	schema_set_defaults(&reading->config);
-	if (scan_file(&reading->mistakes, &reading->scan) == 0) {
+	reading->needs_clients = text == NULL;
+	int scanned = text != NULL ? scan_bytes(&reading->mistakes, text, strlen(text), &reading->scan)
+				   : scan_file(&reading->mistakes, &reading->scan);
+	if (scanned == 0) {
 		check_names(reading);
 		set_values(reading);
 		check_present(reading, "cluster", "name", "the name of the cluster, the same for all members");
@@ -498,6 +506,17 @@ int config_read(const char *path, struct config *ret_config, void (*report)(void
 		iniparser_freedict(reading->dictionary);
 	free(reading);
 	return count;
+}
+
+int config_read(const char *path, struct config *ret_config, void (*report)(void *arg, const char *line), void *arg)
+{
+	return read_config(path, NULL, ret_config, report, arg);
+}
+
+int config_read_text(const char *text, struct config *ret_config, void (*report)(void *arg, const char *line),
+		     void *arg)
+{
+	return read_config("", text, ret_config, report, arg);
 }
 
 const struct config_member *config_find_member(const struct config *config, uint64_t id)

@@ -161,6 +161,10 @@ struct config {
 int config_read(const char *path, struct config *ret_config, void (*report)(void *arg, const char *line), void *arg)
 	__attribute__((warn_unused_result));
 
+/* The same for the text that libreplicator makes of a program's configuration. Members need no client endpoint there. Mistakes name no file. */
+int config_read_text(const char *text, struct config *ret_config, void (*report)(void *arg, const char *line),
+		     void *arg) __attribute__((warn_unused_result));
+
 /* Reports the sections and settings with which version 0.`release` does not start, as config_read reports mistakes. Returns their number. */
 int config_check_release(const char *path, unsigned release, void (*report)(void *arg, const char *line), void *arg);
 

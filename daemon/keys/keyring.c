@@ -288,3 +288,16 @@ int keyring_read(const char *path, struct keyring **ret, void (*report)(void *ar
 		(void)keyring_free(reading.ring); /* always NULL */
 	return reading.mistakes.count;
 }
+
+int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line),
+		  void *arg)
+{
+	struct reading reading = {.mistakes = {.path = name, .report = report, .arg = arg}};
+
+	read_text(&reading, (struct key_span){text, strlen(text)});
+	if (reading.mistakes.count == 0)
+		*ret = reading.ring;
+	else
+		(void)keyring_free(reading.ring); /* always NULL */
+	return reading.mistakes.count;
+}

@@ -56,6 +56,9 @@ struct keyring; /* what the file holds; never changes */
  * line in the form `file:line: what is wrong`. *ret is then untouched. A file that cannot be read is one mistake. */
 int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
 	__attribute__((warn_unused_result));
+/* The same for a text in memory. name: stands for the file in mistakes. */
+int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line),
+		  void *arg) __attribute__((warn_unused_result));
 struct keyring *keyring_free(struct keyring *ring); /* returns NULL; NULL is fine */
 
 /* The line that has this key, or NULL. Takes the same time for a file of any length. */

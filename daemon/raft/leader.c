@@ -314,6 +314,14 @@ static void replicate(struct raft *core, struct raft_peer *peer)
 	raft_assert(peer->next <= core->log.last_index + 1);
 }
 
+void raft_hurry_append(struct raft *core, uint64_t member)
+{
+	raft_assert(core->role == RAFT_LEADER);
+	for (unsigned i = 0; i < core->n_peers; i++)
+		if (core->peers[i].id == member && raft_peer_replicates(&core->peers[i]))
+			core->peers[i].heartbeat_due = true;
+}
+
 void raft_flush_leader(struct raft *core)
 {
 	raft_assert(core->role == RAFT_LEADER);

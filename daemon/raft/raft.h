@@ -350,6 +350,9 @@ bool raft_lease_holds(const struct raft *core, uint64_t now_us);
  * it, or with a higher one, was given after this call. It hurries nobody: the next heartbeat brings it. */
 uint64_t raft_number_appends(struct raft *core);
 
+/* Of a leader. The next step sends that member an append, and with it the commit index: somebody there waits for it. */
+void raft_hurry_append(struct raft *core, uint64_t member);
+
 /* The log may forget entries up to index (committed, durable here, in a durable snapshot).  Peers that still need one
  * of them are listed in the next update. */
 void raft_compact(struct raft *core, uint64_t index);

@@ -8,9 +8,21 @@ struct replica_applying {
 	uint64_t commit;
 	uint64_t leader_commit; /* as the leader said last; this member may lack entries up to it */
 	uint64_t applied;
+	uint64_t n_in_turn;  /* entries that the current or last call of replica_process has applied */
 	uint64_t applied_ms; /* the time of the last applied entry */
 	uint64_t retry_us;   /* nothing is applied before: the next entry could not be read for want of memory */
 };
+
+/* The entry as programs see it: a submitted command is a command, without its tag. */
+static inline struct raft_entry replica_untagged(struct raft_entry entry)
+{
+	if (entry.type == RAFT_ENTRY_SUBMITTED && entry.size >= RAFT_ENTRY_TAG_SIZE) {
+		entry.type = RAFT_ENTRY_COMMAND;
+		entry.data += RAFT_ENTRY_TAG_SIZE;
+		entry.size -= RAFT_ENTRY_TAG_SIZE;
+	}
+	return entry;
+}
 
 int replica_apply(struct replica *replica) __attribute__((warn_unused_result));
 

@@ -20,7 +20,10 @@ log_event(const struct replica *replica, struct replicator_event *event, const c
 		event->role = (unsigned)status.role;
 		event->leader = status.leader;
 	}
-	replica->machine->log(replica->machine_arg, event);
+	if (replica->options.log_0_1 != NULL)
+		replica->options.log_0_1(replica->machine_arg, event->level, event->name, text);
+	else
+		replica->machine->log(replica->machine_arg, event);
 }
 
 void replica_log(const struct replica *replica, int level, const char *event, const char *format, ...)

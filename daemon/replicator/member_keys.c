@@ -126,3 +126,76 @@ int member_keys_reload(struct member_keys *keys, char *message)
 		key_guard_set(keys->guard, ring);
 	return r;
 }
+
+/* Keys as texts ---------------------------------------------------------------------------------------- */
+
+/* The line of the ring for this private key; NULL: there is none, or the text is no key. */
+static const struct key_line *find_pair(const struct keyring *ring, const char *text, struct key *ret_private)
+{
+	struct key public_key;
+
+	if (text == NULL || !key_parse(text, strlen(text), ret_private) || curve_public(ret_private, &public_key) != 0)
+		return NULL;
+	return keyring_find(ring, &public_key);
+}
+
+/* As read_files. */
+static int read_texts(const struct replicator_keys *texts, uint64_t id, struct keyring **ret_ring,
+		      struct transport_keys *ret_zmq, char *message)
+{
+	struct lines lines = {.text = message};
+	struct transport_keys zmq = {.serves = true};
+
+	message[0] = '\0';
+	if (keyring_parse("authorized", texts->authorized != NULL ? texts->authorized : "", ret_ring, add_line,
+			  &lines) != 0)
+		return REPLICATOR_E_CONFIG;
+	const struct key_line *cluster = find_pair(*ret_ring, texts->cluster_private, &zmq.server_private);
+	const struct key_line *own = find_pair(*ret_ring, texts->member_private, &zmq.own_private);
+	if (cluster == NULL || cluster->role != KEY_CLUSTER) {
+		add_line(&lines, "cluster_private: wanted is the private key for a line 'cluster' of authorized");
+	} else if (own == NULL || own->role != KEY_MEMBER || own->member != id) {
+		add_line(&lines, "member_private: wanted is the private key for this member's line of authorized");
+	} else {
+		zmq.own_public = own->key;
+		zmq.n_cluster_keys = keyring_cluster_keys(*ret_ring, zmq.cluster_keys);
+		*ret_zmq = zmq;
+	}
+	explicit_bzero(&zmq, sizeof(zmq));
+	if (lines.len == 0)
+		return 0;
+	*ret_ring = keyring_free(*ret_ring);
+	return REPLICATOR_E_CONFIG;
+}
+
+int member_keys_from_texts(const struct replicator_keys *texts, const struct config *config, uint64_t id,
+			   struct member_keys **ret, char *message)
+{
+	struct keyring *ring = NULL;
+	struct member_keys *keys = calloc(1, sizeof(*keys));
+
+	if (keys == NULL)
+		return -ENOMEM;
+	keys->config = *config;
+	keys->id = id;
+	int r = read_texts(texts, id, &ring, &keys->zmq, message);
+	if (r == 0) {
+		keys->guard = key_guard_new(ring, 1u << KEY_MEMBER);
+		r = keys->guard != NULL ? 0 : -ENOMEM;
+	}
+	if (r == 0)
+		*ret = keys;
+	else
+		(void)member_keys_free(keys); /* always NULL */
+	return r;
+}
+
+int member_keys_set_texts(struct member_keys *keys, const struct replicator_keys *texts, char *message)
+{
+	struct keyring *ring = NULL;
+	int r = read_texts(texts, keys->id, &ring, &keys->zmq, message);
+
+	if (r == 0)
+		key_guard_set(keys->guard, ring);
+	return r;
+}

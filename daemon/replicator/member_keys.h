@@ -12,7 +12,7 @@
 #include "../transport/transport.h"
 
 struct member_keys {
-	char *config_path;
+	char *config_path; /* NULL: the program has given the keys as texts */
 	uint64_t id;
 	struct config config;	 /* as it was at the start: ports do not change later */
 	struct key_guard *guard; /* NULL: no port uses keys */
@@ -23,6 +23,13 @@ struct member_keys {
  * negative errno: message (REPLICATOR_MESSAGE_MAX bytes) has the reasons, one a line. */
 int member_keys_new(const char *config_path, const struct config *config, uint64_t id, unsigned roles,
 		    struct member_keys **ret, char *message) __attribute__((warn_unused_result));
+/* The same for a program that gives its keys as texts. Only members' keys are accepted. */
+struct replicator_keys;
+int member_keys_from_texts(const struct replicator_keys *texts, const struct config *config, uint64_t id,
+			   struct member_keys **ret, char *message) __attribute__((warn_unused_result));
+/* Replaces such keys, as member_keys_reload does. */
+int member_keys_set_texts(struct member_keys *keys, const struct replicator_keys *texts, char *message)
+	__attribute__((warn_unused_result));
 struct member_keys *member_keys_free(struct member_keys *keys); /* after the transport; returns NULL; NULL is fine */
 
 void member_keys_fill(const struct member_keys *keys, struct transport_options *options);

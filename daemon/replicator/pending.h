@@ -22,6 +22,7 @@ struct pending_read {
 	uint64_t ticket;
 	bool failed; /* leadership was lost first */
 	bool leased; /* it is confirmed by a lease, not by a round */
+	bool submitted; /* it has no ticket: submit_leader.c knows who asked */
 };
 
 /* First-in first-out ring of fixed-size elements that grows by doubling. Zero-initialise, set element_size. */

@@ -9,6 +9,7 @@
 #include "connections.h"
 #include "divergence.h"
 #include "duplicates.h"
+#include "every_entry.h"
 #include "former.h"
 #include "founding.h"
 #include "journal.h"
@@ -23,6 +24,8 @@
 #include "snapshot_send.h"
 #include "snapshot_take.h"
 #include "strangers.h"
+#include "submit.h"
+#include "submit_leader.h"
 #include "update.h"
 
 #include "../transport/wire.h"
@@ -138,6 +141,13 @@ static bool is_impossible(const struct replica *replica, const struct wire_messa
 		return wire->checkpoint.index > RAFT_INDEX_MAX;
 	case WIRE_NOT_A_MEMBER:
 		return wire->not_a_member.config_index > RAFT_INDEX_MAX;
+	case WIRE_SUBMIT:
+		return !replica_is_submission(wire);
+	case WIRE_READ_REPLY:
+		return wire->read.index > RAFT_INDEX_MAX;
+	case WIRE_HASHES:
+		return wire->hashes.first_index > RAFT_INDEX_MAX;
+	case WIRE_READ_REQUEST:
 	case WIRE_VOTE_REQUEST:
 	case WIRE_VOTE_REPLY:
 	case WIRE_APPEND_REPLY:
@@ -196,6 +206,15 @@ static int replica_take_frame(struct replica *replica, const struct transport_ev
 	case WIRE_CLOCK_ANSWER:
 		replica_on_clock_answer(replica, &wire);
 		return 0;
+	case WIRE_SUBMIT:
+	case WIRE_READ_REQUEST:
+		return replica_on_submission(replica, &wire);
+	case WIRE_READ_REPLY:
+		replica_on_read_reply(replica, &wire);
+		return 0;
+	case WIRE_HASHES:
+		replica_on_hashes(replica, &wire);
+		return replica->failed;
 	}
 	return 0;
 }

@@ -12,9 +12,11 @@
 #include "distance.h"
 #include "divergence.h"
 #include "duplicates.h"
+#include "every_entry.h"
 #include "followers.h"
 #include "former.h"
 #include "founding.h"
+#include "leader_news.h"
 #include "level.h"
 #include "membership.h"
 #include "other_founding.h"
@@ -28,6 +30,8 @@
 #include "snapshot_send.h"
 #include "snapshot_take.h"
 #include "start.h"
+#include "submit.h"
+#include "submit_leader.h"
 #include "trace.h"
 #include "writes.h"
 
@@ -52,6 +56,7 @@ struct replica_parts {
 	struct replica_founding founding;
 	struct replica_frames frames;
 	struct replica_installing installing;
+	struct replica_leader_news leader_news;
 	struct replica_levels levels;
 	struct replica_membership membership;
 	struct replica_other_founding other_founding;
@@ -61,6 +66,8 @@ struct replica_parts {
 	struct replica_requests requests;
 	struct replica_room room;
 	struct replica_sending sending;
+	struct replica_submitted submitted;
+	struct replica_submitters submitters;
 	struct replica_taking taking;
 	struct replica_trace trace;
 	struct replica_writes writes;
@@ -97,6 +104,7 @@ static struct replica *allocate(void)
 		.founding = &parts->founding,
 		.frames = &parts->frames,
 		.installing = &parts->installing,
+		.leader_news = &parts->leader_news,
 		.levels = &parts->levels,
 		.membership = &parts->membership,
 		.other_founding = &parts->other_founding,
@@ -106,6 +114,8 @@ static struct replica *allocate(void)
 		.requests = &parts->requests,
 		.room = &parts->room,
 		.sending = &parts->sending,
+		.submitted = &parts->submitted,
+		.submitters = &parts->submitters,
 		.taking = &parts->taking,
 		.trace = &parts->trace,
 		.writes = &parts->writes,
@@ -131,6 +141,8 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica->machine = machine;
 	replica->machine_arg = arg;
 	replica_requests_start(replica);
+	replica_submitted_start(replica);
+	replica_submitters_start(replica);
 	replica->entries = malloc(WIRE_ENTRIES_MAX * sizeof *replica->entries);
 	replica->sizes = malloc(WIRE_ENTRIES_MAX * sizeof *replica->sizes);
 	int r = replica->entries == NULL || replica->sizes == NULL ? -ENOMEM : 0;
@@ -166,6 +178,9 @@ struct replica *replica_free(struct replica *replica)
 	storage_free(replica->storage);
 	raft_free(replica->core);
 	replica_requests_fini(replica);
+	replica_submitted_fini(replica);
+	replica_submitters_fini(replica);
+	free(replica->every_entry);
 	free(replica->entries);
 	free(replica->sizes);
 	free(replica);
@@ -190,6 +205,10 @@ static int replica_tend(struct replica *replica)
 	if (r == 0)
 		r = replica_tend_taking(replica);
 	replica_tend_poll(replica);
+	if (r == 0 && replica_has_submitted(replica))
+		r = replica_pass_on_submitted(replica);
+	if (r == 0 && replica->submitters->some_wait)
+		r = replica_tell_submitters(replica);
 	replica_tend_sending(replica);
 	replica_tend_divergence(replica);
 	replica_tend_distance(replica);
@@ -202,6 +221,7 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 	replica->now_us = now_us;
 	replica->wall_ms = wall_ms;
 	replica->work_left = false;
+	replica->applying->n_in_turn = 0;
 	if (r == 0)
 		r = storage_process(replica->storage, now_us);
 	if (r == 0)
@@ -226,6 +246,12 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 	}
 	if (r == 0)
 		replica_release_reads(replica);
+	if (r == 0 && replica_has_submitted(replica))
+		replica_answer_submitted(replica);
+	if (r == 0 && replica->every_entry != NULL)
+		replica_send_hashes(replica);
+	if (r == 0 && replica->machine->leader_changed != NULL)
+		replica_tell_leader_news(replica);
 	if (r == 0)
 		r = replica->failed; /* found out somewhere deep in this turn */
 	if (r == 0 && replica->membership->removed)
@@ -253,6 +279,8 @@ uint64_t replica_deadline_us(const struct replica *replica)
 	deadline = earlier(deadline, earlier(replica->levels->look_us, replica_taking_deadline_us(replica)));
 	deadline = earlier(deadline, replica_receiving_deadline_us(replica));
 	deadline = earlier(deadline, replica_poll_deadline_us(replica));
+	if (replica_has_submitted(replica))
+		deadline = earlier(deadline, replica_submitted_deadline_us(replica));
 	if (replica->applying->retry_us > replica->now_us)
 		deadline = earlier(deadline, replica->applying->retry_us);
 	return deadline;

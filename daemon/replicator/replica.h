@@ -23,6 +23,8 @@ struct replica_options {
 	uint32_t apply_entries_max;  /* in one call of replica_process; 0: the usual */
 	unsigned level_max;	     /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
 	unsigned level_limit;	     /* this member lets the cluster rise no further; 0: as far as it knows */
+	/* In place of the machine's log, for a program of release 0.1; NULL: it is a later one. */
+	void (*log_0_1)(void *arg, int level, const char *event, const char *text);
 	bool heal; /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
 	struct raft_options
 		raft; /* id and timing; its seed is replaced by the one above; promised_us is in the directory */
@@ -53,6 +55,13 @@ int replica_propose(struct replica *replica, const struct replicator_command *co
 		    uint64_t first_ticket, uint64_t now_us, uint64_t wall_ms) __attribute__((warn_unused_result));
 int replica_step_time(struct replica *replica, int64_t step_ms, const struct replicator_command *command,
 		      uint64_t ticket, uint64_t now_us, uint64_t wall_ms) __attribute__((warn_unused_result));
+int replica_submit(struct replica *replica, const struct replicator_command *commands, uint32_t n,
+		   uint64_t first_ticket, uint64_t now_us) __attribute__((warn_unused_result));
+int replica_submit_read(struct replica *replica, uint64_t ticket, uint64_t now_us) __attribute__((warn_unused_result));
+void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us);
+int replica_compare_every_entry(struct replica *replica) __attribute__((warn_unused_result));
+/* The owner says that the last call of replica_process took so long: it is reported. */
+void replica_note_slow_turn(const struct replica *replica, uint64_t took_us);
 /* The time that an entry would carry which is proposed now. */
 uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall_ms);
 int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us) __attribute__((warn_unused_result));

@@ -48,11 +48,13 @@ struct replica {
 	struct replica_distance *distance;
 	struct replica_divergence *divergence;
 	struct replica_duplicates *duplicates;
+	struct replica_every_entry *every_entry; /* NULL: states are not compared after every entry */
 	struct replica_followers *followers;
 	struct replica_former *former;
 	struct replica_founding *founding;
 	struct replica_frames *frames;	       /* receive.h */
 	struct replica_installing *installing; /* snapshot_install.h */
+	struct replica_leader_news *leader_news;
 	struct replica_levels *levels;	       /* level.h */
 	struct replica_membership *membership;
 	struct replica_other_founding *other_founding;
@@ -62,6 +64,8 @@ struct replica {
 	struct replica_requests *requests;
 	struct replica_room *room;
 	struct replica_sending *sending; /* snapshot_send.h */
+	struct replica_submitted *submitted;   /* submit.h */
+	struct replica_submitters *submitters; /* submit_leader.h */
 	struct replica_taking *taking;	 /* snapshot_take.h */
 	struct replica_trace *trace;
 	struct replica_writes *writes;

@@ -4,11 +4,14 @@
  */
 #include "replicator.h"
 
+#include "code_config.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 #include "daemon/config/config.h"
+#include "daemon/transport/curve.h"
 #include "daemon/transport/wire.h"
 #include "member_keys.h"
+#include "old_status.h"
 #include "owner.h"
 #include "replica.h"
 
@@ -28,6 +31,7 @@ _Static_assert(CONFIG_ENDPOINT_MAX <= RAFT_ENDPOINT_MAX && RAFT_ENDPOINT_MAX <= 
 	       "an endpoint of the file fits everywhere");
 
 _Static_assert(REPLICATOR_COMMANDS_MAX == WIRE_ENTRIES_MAX, "commands of one call go into one frame");
+_Static_assert(REPLICATOR_KEY_SIZE == KEY_TEXT_SIZE, "a key is the same text as in files");
 
 /* Entries on their way to one follower; uncommitted entries of a leader. Reasons: one batch fits a frame and a flush; the
  * window keeps a link of 10 Gbit/s and 5 ms busy; uncommitted data bound a leader's memory when a quorum is slow. */
@@ -35,8 +39,10 @@ _Static_assert(REPLICATOR_COMMANDS_MAX == WIRE_ENTRIES_MAX, "commands of one cal
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
 
-/* The table as it was in the first library of this name. */
-#define MACHINE_SIZE_MIN (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
+#define REMINDER_US 50000u
+
+/* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
+#define MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
 
 struct replicator {
 	struct replica *replica;
@@ -47,6 +53,9 @@ struct replicator {
 	int epoll_fd;
 	int timer_fd;
 	uint64_t armed_us; /* when the timer fires, or did, and is readable since; UINT64_MAX: not armed */
+	uint64_t patience_us; /* the longest election timeout */
+	uint64_t reminder_us; /* the timer fires then at the latest, if that is in the future: see end_request */
+	bool is_in_call;      /* a call that finds this set comes from a function of the machine */
 };
 
 /* Neither the threads of a replicator nor its ZeroMQ sockets are there after a fork, and libzmq would wait for ever. */
@@ -99,7 +108,11 @@ const char *replicator_result_name(int result)
 		return "diverged state";
 	case REPLICATOR_E_LEVEL:
 		return "a newer version is needed";
+	case REPLICATOR_E_TIMEOUT:
+		return "no leader served it in time";
 	}
+	if (result == -EDEADLK)
+		return "called from a function of the state machine";
 	return result < 0 ? strerror(-result) : "unknown result";
 }
 
@@ -261,20 +274,37 @@ static int arm_timer(struct replicator *replicator, uint64_t deadline_us, uint64
 	return 0;
 }
 
+/* What is wrong with a table of a known size; NULL: nothing. A machine may load snapshots without writing any. */
+static const char *find_mistake(const struct replicator_machine *machine)
+{
+	int n_writing = !!machine->snapshot_take + !!machine->snapshot_read + !!machine->snapshot_free;
+	int n_loading = !!machine->restore_begin + !!machine->restore_feed + !!machine->restore_end;
+	if (!machine->apply || !machine->dropped || !machine->readable || !machine->unreadable || !machine->log)
+		return "the state machine lacks one of the functions that every machine has: apply, dropped, readable, "
+		       "unreadable, log";
+	if (n_writing % 3 != 0)
+		return "the state machine has only some of snapshot_take, snapshot_read and snapshot_free: it needs "
+		       "all "
+		       "or none";
+	if (n_loading % 3 != 0 || n_loading < n_writing)
+		return "the state machine lacks restore_begin, restore_feed or restore_end: it could not start from a "
+		       "snapshot";
+	return NULL;
+}
+
 /* A program that was compiled with an older header has a smaller table. One compiled with a newer header may have
  * functions that this library does not know: it must not be used, since they would be expected to be called. */
 static int copy_machine(struct replicator *replicator, const struct replicator_machine *machine, char *message)
 {
-	struct replicator_machine *copy = &replicator->machine;
-	bool known = machine->size >= MACHINE_SIZE_MIN && machine->size <= sizeof *copy;
-	if (known)
-		memcpy(copy, machine, machine->size);
-	if (known && copy->apply && copy->dropped && copy->readable && copy->unreadable && copy->log)
+	const char *mistake = "the state machine's size is none of this library: set it to sizeof(struct "
+			      "replicator_machine), and use a library that is not older than the header";
+	if (machine->size >= MACHINE_SIZE_0_1 && machine->size <= sizeof replicator->machine) {
+		memcpy(&replicator->machine, machine, machine->size);
+		mistake = find_mistake(&replicator->machine);
+	}
+	if (mistake == NULL)
 		return 0;
-	(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
-		       known ? "the state machine lacks one of the functions that every machine has"
-			     : "the state machine's size is none of this library: set it to sizeof(struct "
-			       "replicator_machine), and use a library that is not older than the header");
+	(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s", mistake);
 	return -EINVAL;
 }
 
@@ -313,6 +343,9 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 	struct disk *disk = NULL;
 
 	fill_options(config, id, &options);
+	if (replicator->machine.size == MACHINE_SIZE_0_1)
+		memcpy((void *)&options.log_0_1, (const void *)&replicator->machine.log, sizeof options.log_0_1);
+	replicator->patience_us = options.raft.election_timeout_max_us;
 	int r = open_disk(config_find_member(config, id), &disk, message);
 	if (r < 0)
 		return r;
@@ -337,10 +370,36 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 	return r;
 }
 
-int replicator_new(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
-		   struct replicator **ret_replicator, char *message)
+static int read_file(struct replicator *replicator, const char *path, uint64_t id, struct config *ret_config,
+		     char *message)
 {
 	struct report report = {message, 0};
+	if (config_read(path, ret_config, report_line, &report) != 0)
+		return REPLICATOR_E_CONFIG;
+	if (config_find_member(ret_config, id) == NULL) {
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s: there is no section [member %llu]", path,
+			       (unsigned long long)id);
+		return REPLICATOR_E_CONFIG;
+	}
+	return member_keys_new(path, ret_config, id, 1u << KEY_MEMBER, &replicator->keys, message);
+}
+
+static int read_struct(struct replicator *replicator, const struct replicator_config *given, struct config *ret_config,
+		       char *message)
+{
+	struct report report = {message, 0};
+	if (code_config_read(given, ret_config, report_line, &report) != 0)
+		return REPLICATOR_E_CONFIG;
+	if (given->keys == NULL)
+		return 0;
+	return member_keys_from_texts(given->keys, ret_config, given->id, &replicator->keys, message);
+}
+
+/* The configuration is `given`, or if that is NULL in the file. */
+static int create(uint64_t id, const char *config_path, const struct replicator_config *given,
+		  const struct replicator_machine *machine, void *arg, struct replicator **ret_replicator,
+		  char *message)
+{
 	message[0] = '\0';
 	struct config *config = calloc(1, sizeof *config);
 	struct replicator *replicator = calloc(1, sizeof *replicator);
@@ -356,15 +415,8 @@ int replicator_new(uint64_t id, const char *config_path, const struct replicator
 	r = copy_machine(replicator, machine, message);
 	if (r != 0)
 		goto out;
-	r = REPLICATOR_E_CONFIG;
-	if (config_read(config_path, config, report_line, &report) != 0)
-		goto out;
-	if (config_find_member(config, id) == NULL) {
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s: there is no section [member %llu]", config_path,
-			       (unsigned long long)id);
-		goto out;
-	}
-	r = member_keys_new(config_path, config, id, 1u << KEY_MEMBER, &replicator->keys, message);
+	r = given != NULL ? read_struct(replicator, given, config, message)
+			  : read_file(replicator, config_path, id, config, message);
 	if (r == 0)
 		r = open_replica(replicator, config, id, arg, message);
 	if (r == -EACCES || r == -EPERM)
@@ -381,10 +433,23 @@ out:
 	return 0;
 }
 
+int replicator_new(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
+		   struct replicator **ret_replicator, char *message)
+{
+	return create(id, config_path, NULL, machine, arg, ret_replicator, message);
+}
+
+int replicator_open(const struct replicator_config *config, const struct replicator_machine *machine, void *arg,
+		    struct replicator **ret_replicator, char *message)
+{
+	return create(config->id, NULL, config, machine, arg, ret_replicator, message);
+}
+
 struct replicator *replicator_free(struct replicator *replicator)
 {
-	if (replicator == NULL)
-		return NULL;
+	if (replicator == NULL || replicator->is_in_call)
+		return replicator;
+	replicator->is_in_call = true; /* snapshot_free may be called */
 	if (replicator->epoll_fd >= 0)
 		(void)close(replicator->epoll_fd); /* nothing was written to it */
 	if (replicator->timer_fd >= 0)
@@ -404,19 +469,113 @@ int replicator_fd(const struct replicator *replicator)
 	return replicator->epoll_fd;
 }
 
-int replicator_process(struct replicator *replicator)
+/* Calls ------------------------------------------------------------------------------------------------ */
+
+/* 0: the member may be asked for something now. */
+static int check_caller(const struct replicator *replicator)
 {
-	struct key_refused refused;
 	if (replicator->forks != n_forks)
 		return -ECHILD;
+	return replicator->is_in_call ? -EDEADLK : 0;
+}
+
+/* Begins a call in which functions of the machine may run. If it returns 0, end_request or end_call must follow. */
+static int begin_call(struct replicator *replicator)
+{
+	int r = check_caller(replicator);
+	if (r == 0)
+		replicator->is_in_call = true;
+	return r;
+}
+
+static int end_call(struct replicator *replicator, int result)
+{
+	replicator->is_in_call = false;
+	return result;
+}
+
+/* Makes the descriptor readable at that time at the latest; 0: at once. */
+static void wake_at(struct replicator *replicator, uint64_t time_us, uint64_t now_us)
+{
+	int r = arm_timer(replicator, time_us, now_us);
+	raft_assert(r == 0); /* it fails only for a bad descriptor */
+}
+
+/* The program may forget to call replicator_process after a request. With other members the next heartbeat wakes it. A member that is
+ * alone gets a reminder. Later turns leave that in place, so a busy program does not pay for a timer with each request. */
+static int end_request(struct replicator *replicator, int result, uint64_t now_us)
+{
+	if (result == 0 && replicator->armed_us > now_us + replicator->patience_us) {
+		replicator->reminder_us = now_us + REMINDER_US;
+		wake_at(replicator, replicator->reminder_us, now_us);
+	}
+	return end_call(replicator, result);
+}
+
+static int take_turn(struct replicator *replicator)
+{
+	struct key_refused refused;
 	uint64_t now = clock_us(CLOCK_BOOTTIME);
 	if (replicator->keys != NULL && key_guard_take_refused(replicator->keys->guard, now, &refused))
 		replica_note_stranger(replicator->replica, &refused);
 	int r = replica_process(replicator->replica, now, clock_us(CLOCK_REALTIME) / 1000u);
 	if (r != 0)
 		return r;
-	replica_settle(replicator->replica, clock_us(CLOCK_BOOTTIME));
-	return arm_timer(replicator, replica_deadline_us(replicator->replica), now);
+	uint64_t end = clock_us(CLOCK_BOOTTIME);
+	replica_settle(replicator->replica, end);
+	if (end - now > replicator->patience_us)
+		replica_note_slow_turn(replicator->replica, end - now);
+	uint64_t deadline = replica_deadline_us(replicator->replica);
+	if (replicator->reminder_us > now && replicator->reminder_us < deadline)
+		deadline = replicator->reminder_us;
+	return arm_timer(replicator, deadline, now);
+}
+
+int replicator_process(struct replicator *replicator)
+{
+	int r = begin_call(replicator);
+	return r != 0 ? r : end_call(replicator, take_turn(replicator));
+}
+
+/* Ticket 0 stands for "none" in apply. */
+static bool has_tickets(uint32_t n, uint64_t first_ticket)
+{
+	return first_ticket != 0 && first_ticket <= UINT64_MAX - (n - 1);
+}
+
+int replicator_submit(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
+		      uint64_t first_ticket)
+{
+	int r = check_caller(replicator);
+	if (r != 0 || n == 0)
+		return r;
+	if (!has_tickets(n, first_ticket))
+		return -EINVAL;
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	wake_at(replicator, 0, now);
+	return replica_submit(replicator->replica, commands, n, first_ticket, now);
+}
+
+int replicator_submit_read(struct replicator *replicator, uint64_t ticket)
+{
+	int r = check_caller(replicator);
+	if (r != 0)
+		return r;
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	wake_at(replicator, 0, now);
+	return replica_submit_read(replicator->replica, ticket, now);
+}
+
+void replicator_set_submit_timeout(struct replicator *replicator, uint32_t timeout_ms)
+{
+	replica_set_submit_timeout(replicator->replica, (uint64_t)timeout_ms * 1000u);
+	wake_at(replicator, 0, clock_us(CLOCK_BOOTTIME));
+}
+
+int replicator_compare_every_entry(struct replicator *replicator)
+{
+	int r = check_caller(replicator);
+	return r != 0 ? r : replica_compare_every_entry(replicator->replica);
 }
 
 int replicator_propose(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
@@ -424,15 +583,23 @@ int replicator_propose(struct replicator *replicator, const struct replicator_co
 {
 	if (n == 0)
 		return 0;
-	return replica_propose(replicator->replica, commands, n, first_ticket, clock_us(CLOCK_BOOTTIME),
-			       clock_us(CLOCK_REALTIME) / 1000u);
+	int r = has_tickets(n, first_ticket) ? begin_call(replicator) : -EINVAL;
+	if (r != 0)
+		return r;
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	r = replica_propose(replicator->replica, commands, n, first_ticket, now, clock_us(CLOCK_REALTIME) / 1000u);
+	return end_request(replicator, r, now);
 }
 
 int replicator_step_time(struct replicator *replicator, int64_t step_ms, const struct replicator_command *command,
 			 uint64_t ticket)
 {
-	return replica_step_time(replicator->replica, step_ms, command, ticket, clock_us(CLOCK_BOOTTIME),
-				 clock_us(CLOCK_REALTIME) / 1000u);
+	int r = has_tickets(1, ticket) ? begin_call(replicator) : -EINVAL;
+	if (r != 0)
+		return r;
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	r = replica_step_time(replicator->replica, step_ms, command, ticket, now, clock_us(CLOCK_REALTIME) / 1000u);
+	return end_request(replicator, r, now);
 }
 
 uint64_t replicator_time_ms(struct replicator *replicator)
@@ -442,12 +609,16 @@ uint64_t replicator_time_ms(struct replicator *replicator)
 
 int replicator_read(struct replicator *replicator, uint64_t ticket)
 {
-	return replica_read(replicator->replica, ticket, clock_us(CLOCK_BOOTTIME));
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	int r = begin_call(replicator);
+	return r != 0 ? r : end_request(replicator, replica_read(replicator->replica, ticket, now), now);
 }
 
 int replicator_transfer(struct replicator *replicator, uint64_t target)
 {
-	return replica_transfer(replicator->replica, target, clock_us(CLOCK_BOOTTIME));
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	int r = begin_call(replicator);
+	return r != 0 ? r : end_request(replicator, replica_transfer(replicator->replica, target, now), now);
 }
 
 /* As in raft.conf. A program whose clients never connect to a member by itself has no endpoint for them. */
@@ -469,20 +640,29 @@ static bool is_possible(const struct replicator_change *change)
 
 int replicator_change(struct replicator *replicator, const struct replicator_change *change, uint64_t *ret_index)
 {
-	if (!is_possible(change))
-		return -EINVAL;
-	return replica_change(replicator->replica, change, clock_us(CLOCK_BOOTTIME), clock_us(CLOCK_REALTIME) / 1000u,
-			      ret_index);
+	int r = is_possible(change) ? begin_call(replicator) : -EINVAL;
+	if (r != 0)
+		return r;
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	r = replica_change(replicator->replica, change, now, clock_us(CLOCK_REALTIME) / 1000u, ret_index);
+	return end_request(replicator, r, now);
 }
 
 int replicator_bootstrap(struct replicator *replicator)
 {
-	return replica_bootstrap(replicator->replica, clock_us(CLOCK_BOOTTIME), clock_us(CLOCK_REALTIME) / 1000u);
+	int r = begin_call(replicator);
+	if (r != 0)
+		return r;
+	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	r = replica_bootstrap(replicator->replica, now, clock_us(CLOCK_REALTIME) / 1000u);
+	return end_request(replicator, r, now);
 }
 
 int replicator_snapshot(struct replicator *replicator)
 {
-	int r = replica_snapshot(replicator->replica);
+	int r = check_caller(replicator);
+	if (r == 0)
+		r = replica_snapshot(replicator->replica);
 	return r == 0 ? arm_timer(replicator, 0, 0) : r;
 }
 
@@ -492,7 +672,7 @@ static void ignore_line(void *arg, const char *line)
 	(void)line;
 }
 
-int replicator_reload_members(struct replicator *replicator, const char *config_path)
+static int reload_members(struct replicator *replicator, const char *config_path)
 {
 	struct raft_config founders;
 	struct config *config = calloc(1, sizeof *config);
@@ -507,14 +687,50 @@ int replicator_reload_members(struct replicator *replicator, const char *config_
 	return r == 0 ? arm_timer(replicator, 0, 0) : r;
 }
 
+int replicator_reload_members(struct replicator *replicator, const char *config_path)
+{
+	int r = begin_call(replicator);
+	return r != 0 ? r : end_call(replicator, reload_members(replicator, config_path));
+}
+
 int replicator_reload_keys(struct replicator *replicator, char *message)
 {
 	message[0] = '\0';
-	if (replicator->keys == NULL)
-		return 0;
-	int r = member_keys_reload(replicator->keys, message);
+	int r = check_caller(replicator);
+	if (r != 0 || replicator->keys == NULL || replicator->keys->config_path == NULL)
+		return r;
+	r = member_keys_reload(replicator->keys, message);
 	if (r == 0)
 		transport_set_keys(replicator->transport, &replicator->keys->zmq);
+	return r;
+}
+
+int replicator_set_keys(struct replicator *replicator, const struct replicator_keys *keys, char *message)
+{
+	message[0] = '\0';
+	int r = check_caller(replicator);
+	if (r != 0)
+		return r;
+	if (replicator->keys == NULL || replicator->keys->config_path != NULL) {
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
+			       "this member did not get its keys from replicator_open");
+		return -EINVAL;
+	}
+	r = member_keys_set_texts(replicator->keys, keys, message);
+	if (r == 0)
+		transport_set_keys(replicator->transport, &replicator->keys->zmq);
+	return r;
+}
+
+int replicator_make_key(char ret_private[REPLICATOR_KEY_SIZE], char ret_public[REPLICATOR_KEY_SIZE])
+{
+	struct key private_key, public_key;
+	int r = curve_new(&private_key, &public_key);
+	if (r == 0) {
+		(void)key_format(&private_key, ret_private);
+		(void)key_format(&public_key, ret_public);
+	}
+	explicit_bzero(&private_key, sizeof private_key);
 	return r;
 }
 
@@ -550,7 +766,8 @@ void replicator_get_status(const struct replicator *replicator, struct replicato
 {
 	struct replicator_status status;
 	replica_get_status(replicator->replica, &status);
-	copy_known(ret_status, size, &status, sizeof status);
+	if (!old_status_fill(&status, ret_status, size))
+		copy_known(ret_status, size, &status, sizeof status);
 }
 
 unsigned replicator_get_beats(const struct replicator *replicator, uint64_t after, struct replicator_beat *ret_beats,
@@ -569,7 +786,9 @@ void replicator_get_metrics(const struct replicator *replicator, struct replicat
 int replicator_read_log(struct replicator *replicator, uint64_t first_index, struct raft_entry *ret_entries,
 			uint32_t max_entries, uint64_t bytes_max, uint32_t *ret_n)
 {
-	return replica_read_log(replicator->replica, first_index, ret_entries, max_entries, bytes_max, ret_n);
+	int r = check_caller(replicator); /* the entries that are being applied may lie in the same buffer */
+	return r != 0 ? r
+		      : replica_read_log(replicator->replica, first_index, ret_entries, max_entries, bytes_max, ret_n);
 }
 
 uint64_t replicator_failed_checks(const struct replicator *replicator)

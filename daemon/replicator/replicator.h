@@ -1,26 +1,27 @@
 /*
  * The embeddable replicator: a member of a Raft cluster inside your program.
  *
- * Create it with an id and a configuration file. Put commands in its outbox with replicator_propose; every member's
+ * Create it with an id and a configuration. Hand it commands with replicator_submit, on any member; every member's
  * state machine, yours included, is handed the committed ones in one and the same order. The state machine is a table
- * of functions, all called from replicator_process on your thread.
+ * of functions, all called on your thread.
  *
  * It fits any event loop: watch one descriptor for reading, and when it is readable call replicator_process. Call it as well
- * after you have asked for something (replicator_propose, _read, _transfer, _change, _bootstrap), once for all of it and before
- * you wait again: the descriptor does not tell of your own calls, and what you asked for could wait for ever.
+ * after replicator_propose, _read, _transfer, _change and _bootstrap, once for all of them and before you wait again. Without
+ * that call, what you asked for may wait for up to an election timeout.
  *
  *     struct replicator *r;
  *     replicator_new(1, "/etc/raft/raft.conf", &machine, arg, &r, message);
- *     while (replicator_process(r) == 0) { poll(replicator_fd(r) and yours); propose and read what you like; }
+ *     while (replicator_process(r) == 0) { poll(replicator_fd(r) and yours); submit what you like; }
  *
  * Thread rules: one thread makes all calls for one replicator. The replicator runs three disk threads, ZeroMQ's threads, and one
  * thread for each member that has a host name in its endpoint.
- * Functions of the machine must not call into the replicator: what they hand out would change under them.
+ * Functions of the machine may only look at the replicator (replicator_get_* and the like). Calls that ask it for something return
+ * -EDEADLK there.
  * After fork() or daemon(), the child cannot use what replicator_new made before: call it after them.
  *
- * What a newer libreplicator.so.0 may change: struct replicator_machine and struct replicator_status can grow at their ends, so
+ * What a newer libreplicator.so.0 may change: the structs replicator_machine, _config, _status and _metrics can grow at their ends, so
  * the library is told how large the program knows them to be; results and functions may be added. Nothing else changes
- * under this name.
+ * under this name: tests/e2e/test_library.py runs programs of every release.
  */
 #ifndef RAFT_KV_REPLICATOR_H
 #define RAFT_KV_REPLICATOR_H
@@ -47,7 +48,7 @@ enum replicator_result {
 	REPLICATOR_E_BUSY = 2,	      /* definite: a queue is full or a hand-over is under way; try again */
 	REPLICATOR_E_NOT_READY = 3,   /* definite: this leader has committed nothing in its term yet; try again */
 	REPLICATOR_E_DISK_FULL = 4,   /* definite: no room for the log */
-	REPLICATOR_E_UNKNOWN = 5,     /* appended, then leadership was lost: it may still be committed */
+	REPLICATOR_E_UNKNOWN = 5,     /* this member cannot know whether the command takes effect */
 	REPLICATOR_E_LOST = 6,	      /* a read whose leader lost its leadership; try again */
 	REPLICATOR_E_TARGET = 7,      /* hand-over: the target is no other voter of the cluster */
 	REPLICATOR_E_CONFIG = 8,      /* the configuration is wrong */
@@ -59,6 +60,7 @@ enum replicator_result {
 	REPLICATOR_E_REMOVED = 14,    /* this member was removed from the cluster: stop, and do not start again */
 	REPLICATOR_E_DIVERGED = 15,   /* this member's state differs from the others': stop, keep the directory */
 	REPLICATOR_E_LEVEL = 16,      /* the data directory, or the cluster, needs a newer program than this one */
+	REPLICATOR_E_TIMEOUT = 17,    /* definite: no leader has served the submitted request in time */
 };
 const char *replicator_result_name(int result);
 
@@ -79,26 +81,31 @@ struct replicator_command {
 	const uint8_t *data; /* copied */
 	uint32_t size;	     /* at most RAFT_ENTRY_SIZE_MAX */
 };
-#define REPLICATOR_COMMANDS_MAX 16384u /* of one call of replicator_propose */
+#define REPLICATOR_COMMANDS_MAX 16384u /* of one call of replicator_propose or replicator_submit */
+#define REPLICATOR_SUBMIT_SIZE_MAX (RAFT_ENTRY_SIZE_MAX - RAFT_ENTRY_TAG_SIZE) /* of a command for replicator_submit */
 #define REPLICATOR_AHEAD_MAX 16u
+
+struct replicator_member;
 
 /* The state machine. arg is the pointer given to replicator_new. Those up to log must not be NULL. */
 struct replicator_machine {
 	size_t size; /* sizeof(struct replicator_machine) where the program was compiled */
 	/* A command is committed: apply it. Indexes increase; other members see the same. ticket: the one under which this
-	 * member proposed it, 0 if it was proposed elsewhere or before a loss of leadership. data lives until the return. */
+	 * member was given it; 0 if another member was, or dropped was called for it. data lives until the return.
+	 * After a restart the commands since the newest snapshot are applied again, with ticket 0. */
 	void (*apply)(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket);
-	/* The fate of the proposal is not known (REPLICATOR_E_UNKNOWN): it may be applied later, with ticket 0. */
+	/* REPLICATOR_E_UNKNOWN: the command may take effect, once, without its ticket. Only of submitted commands,
+	 * REPLICATOR_E_TIMEOUT: it never takes effect. */
 	void (*dropped)(void *arg, uint64_t ticket, int why);
 	/* The read with this ticket may be answered from the state now: it is linearizable (dissertation, section 6.4). */
 	void (*readable)(void *arg, uint64_t ticket);
-	/* The read cannot be answered: REPLICATOR_E_LOST. */
+	/* The read cannot be answered: REPLICATOR_E_LOST, or REPLICATOR_E_TIMEOUT if it was submitted. */
 	void (*unreadable)(void *arg, uint64_t ticket, int why);
 	/* The event and its texts live until the return. */
 	void (*log)(void *arg, const struct replicator_event *event);
 
 	/*
-	 * Snapshots. A machine that has none leaves all of these NULL; then its log grows for ever, and a member that fell
+	 * Snapshots. A machine that has none leaves all six of these NULL; then its log grows for ever, and a member that fell
 	 * behind its beginning cannot catch up. All members' machines must write and read the same bytes.
 	 */
 	/* The state as of the last applied entry, in constant time and unchanged by what is applied later; NULL: no memory
@@ -130,6 +137,9 @@ struct replicator_machine {
 	/* Some commands that are applied next, unless turn_over says otherwise, at most REPLICATOR_AHEAD_MAX. For a machine that can fetch from
 	 * memory what several of them need at once. It must not change anything. NULL: never called. */
 	void (*ahead)(void *arg, const struct replicator_command *commands, uint32_t n);
+	/* Another member leads, or the leader has other endpoints. leader: NULL if none is known; it lives until the return. Its
+	 * endpoints are "" while this member's log does not name it yet. May be NULL. */
+	void (*leader_changed)(void *arg, const struct replicator_member *leader);
 };
 
 /* Who belongs to the cluster. The log decides; the configuration file only says whom to expect at the very first start. */
@@ -280,6 +290,8 @@ struct replicator_metrics {
 	struct replicator_peer_metrics peers[RAFT_MEMBERS_MAX]; /* in the order of the status */
 	bool snapshot_no_room; /* the last snapshot found no room on the disk: the log grows until there is some */
 	struct replicator_follower followers[RAFT_MEMBERS_MAX]; /* in the order of peers; all zero unless it leads */
+	uint64_t submitted_bytes, submitted_bytes_max; /* of commands without an answer; full means REPLICATOR_E_BUSY */
+	uint64_t submitted_reads, submitted_reads_max; /* reads without an answer; full means REPLICATOR_E_BUSY */
 };
 
 /* A leader's beat: see replicator_get_beats. */
@@ -305,11 +317,45 @@ struct replicator;
 int replicator_new(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
 		   struct replicator **ret_replicator, char *message) __attribute__((warn_unused_result));
 
+/* A configuration without a file. All texts are copied. */
+struct replicator_address {
+	uint64_t id;
+	const char *peer;   /* where the other members reach it: tcp://host:port or ipc:///path */
+	const char *client; /* where the program's clients reach it, only for leader_changed and the membership; may be NULL */
+};
+struct replicator_keys {
+	const char *cluster_private; /* the same on all members */
+	const char *member_private;  /* of this member */
+	const char *authorized;	     /* public keys, as in authorized_keys: lines "cluster KEY" and "member ID KEY" */
+};
+struct replicator_config {
+	size_t size;	       /* sizeof(struct replicator_config) where the program was compiled */
+	const char *cluster;   /* its name */
+	uint64_t id;	       /* of this member */
+	const char *directory; /* of this member's data; it must exist */
+	const struct replicator_address *members; /* this member among them */
+	unsigned n_members;
+	const struct replicator_keys *keys; /* NULL: none; then all members must be on this host, or … */
+	bool open_to_network;		    /* … everybody who reaches the endpoints may act as a member */
+	const char *settings;		    /* lines of the section [raft] of raft.conf(5); may be NULL */
+};
+/* As replicator_new. */
+int replicator_open(const struct replicator_config *config, const struct replicator_machine *machine, void *arg,
+		    struct replicator **ret_replicator, char *message) __attribute__((warn_unused_result));
+
+/* A new pair of keys, as text. 0, or -ENOTSUP: libzmq was built without encryption. */
+#define REPLICATOR_KEY_SIZE 45u
+int replicator_make_key(char ret_private[REPLICATOR_KEY_SIZE], char ret_public[REPLICATOR_KEY_SIZE])
+	__attribute__((warn_unused_result));
+/* As replicator_reload_keys, for a member that replicator_open gave keys. For any other member -EINVAL. */
+int replicator_set_keys(struct replicator *replicator, const struct replicator_keys *keys, char *message)
+	__attribute__((warn_unused_result));
+
 /* Stops: closes sockets, waits for writes under way. Proposals and reads that wait are forgotten without a call. NULL is
- * fine. Returns NULL. */
+ * fine. Returns NULL; called from a function of the machine, it does nothing and returns its argument. */
 struct replicator *replicator_free(struct replicator *replicator);
 
-/* Readable (watch it by level, not by edge): call replicator_process. It does not become readable by your own calls: see the top. */
+/* Readable (watch it by level, not by edge): call replicator_process. */
 int replicator_fd(const struct replicator *replicator);
 
 /* Does all that is due and returns without blocking. 0, or the member must stop now: a negative errno, the disk failed (a
@@ -317,9 +363,26 @@ int replicator_fd(const struct replicator *replicator);
  * process has forked since replicator_new. */
 int replicator_process(struct replicator *replicator) __attribute__((warn_unused_result));
 
-/* Proposes n commands in this order, all or none. The k-th has ticket first_ticket + k; tickets are the caller's,
+/* On any member: has n commands replicated. The library passes them on to the leader, and again to the next leader. Each takes effect at
+ * most once, in the order of their submission on this member. The k-th has ticket first_ticket + k; tickets are the caller's, never 0.
+ * Returns 0: every one ends in apply or dropped, in this order. Otherwise none was taken: _E_BUSY, _E_DISK_FULL, -ENOMEM; -EINVAL: a
+ * command is too large, there are too many, or a ticket is 0. Needs feature level 5, and waits for it as for a leader. */
+int replicator_submit(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
+		      uint64_t first_ticket) __attribute__((warn_unused_result));
+
+/* On any member: asks for a linearizable read of this member's state. Returns 0: it ends in readable or unreadable. _E_BUSY, -ENOMEM. */
+int replicator_submit_read(struct replicator *replicator, uint64_t ticket) __attribute__((warn_unused_result));
+
+/* How long submitted commands and reads wait for their outcome, those that wait already included. At first 5000; 0: for ever. */
+void replicator_set_submit_timeout(struct replicator *replicator, uint32_t timeout_ms);
+
+/* For tests of a program: from now on this member compares its state after every entry with the members that do so, too. A member that
+ * finds a difference names the entry and stops with _E_DIVERGED. 0, -ENOMEM, or -EOPNOTSUPP: the machine has no state_hash. */
+int replicator_compare_every_entry(struct replicator *replicator) __attribute__((warn_unused_result));
+
+/* On the leader only: proposes n commands in this order, all or none. The k-th has ticket first_ticket + k; tickets are the caller's,
  * never 0. Returns 0: every one ends in apply or dropped. Otherwise _E_NOT_LEADER, _E_BUSY, _E_DISK_FULL: nothing
- * was appended; -EINVAL: a command is too large, or there are too many; -ENOMEM. */
+ * was appended; -EINVAL: a command is too large, there are too many, or a ticket is 0; -ENOMEM. */
 int replicator_propose(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
 		       uint64_t first_ticket) __attribute__((warn_unused_result));
 
@@ -333,7 +396,7 @@ uint64_t replicator_time_ms(struct replicator *replicator);
 int replicator_step_time(struct replicator *replicator, int64_t step_ms, const struct replicator_command *command,
 			 uint64_t ticket) __attribute__((warn_unused_result));
 
-/* Asks for a linearizable read: ends in readable or unreadable. Returns 0, _E_NOT_LEADER, _E_NOT_READY or -ENOMEM. */
+/* On the leader only: asks for a linearizable read, which ends in readable or unreadable. Returns 0, _E_NOT_LEADER, _E_NOT_READY or -ENOMEM. */
 int replicator_read(struct replicator *replicator, uint64_t ticket) __attribute__((warn_unused_result));
 
 /* Hands leadership to target (0: the best follower). 0: begun; the status shows the outcome. _E_NOT_LEADER, _E_TARGET, _E_BUSY. */

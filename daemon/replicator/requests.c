@@ -11,6 +11,7 @@
 #include "pending.h"
 #include "room.h"
 #include "snapshot_take.h"
+#include "submit_leader.h"
 #include "update.h"
 
 #include "../transport/wire.h"
@@ -48,48 +49,45 @@ void replica_requests_fini(struct replica *replica)
 	pending_free(&replica->requests->reads);
 }
 
-/* At most WIRE_ENTRIES_MAX commands as one step of the core. */
-static int replica_propose_step(struct replica *replica, const struct raft_status *status,
-				const struct replicator_command *commands, uint32_t n, uint64_t first_ticket,
-				uint64_t time_ms)
+int replica_admit(struct replica *replica, struct raft_status *ret_status)
 {
-	uint64_t first_index = 0;
+	/* First: clients stay with a member that answers "disk full" or "busy". */
+	raft_get_own_status(replica->core, ret_status);
+	if (ret_status->role != RAFT_LEADER)
+		return REPLICATOR_E_NOT_LEADER;
+	if (replica_is_former(replica))
+		return REPLICATOR_E_NOT_LEADER; /* so they look for the recovered cluster */
+	if (!storage_has_room(replica->storage))
+		return REPLICATOR_E_DISK_FULL;
+	if (replica->taking->log_size != REPLICA_LOG_FITS)
+		return REPLICATOR_E_BUSY;
 	if (replica_yields_to_other_founding(replica))
 		return REPLICATOR_E_NOT_READY;
 	if (replica_clock_is_waiting(replica))
 		return REPLICATOR_E_BUSY;
+	return 0;
+}
+
+int replica_append_commands(struct replica *replica, const struct raft_status *status, struct raft_entry *entries,
+			    uint32_t n, uint64_t time_ms)
+{
+	uint64_t first_index = 0;
 	for (uint32_t k = 0; k < n; k++) {
-		if (commands[k].size > RAFT_ENTRY_SIZE_MAX)
-			return -EINVAL;
-		replica->sizes[k] = commands[k].size;
-		replica->entries[k] = (struct raft_entry){
-			.term = status->hard_state.term,
-			.time_ms = time_ms,
-			.type = RAFT_ENTRY_COMMAND,
-			.size = commands[k].size,
-			.data = commands[k].data,
-		};
+		entries[k].term = status->hard_state.term;
+		entries[k].time_ms = time_ms;
+		replica->sizes[k] = entries[k].size;
 	}
 	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
 				   .now_us = replica->now_us,
 				   .propose = {.sizes = replica->sizes, .n_entries = n}};
 	if (!replica_has_room(replica, &event))
 		return REPLICATOR_E_DISK_FULL;
-	struct pending_run run = {.first_index = status->last_index + 1,
-				  .n = n,
-				  .term = status->hard_state.term,
-				  .first_ticket = first_ticket};
-	int r = pending_push(&replica->requests->runs, &run);
-	if (r < 0)
-		return r;
-	r = replica_step(replica, &event, replica->entries, &first_index);
-	if (r != RAFT_OK) {
-		replica->requests->runs.count--; /* the one just pushed */
-		if (r == RAFT_E_BUSY)
-			replica_note_refusal(replica);
+	int r = replica_step(replica, &event, entries, &first_index);
+	if (r == RAFT_E_BUSY)
+		replica_note_refusal(replica);
+	if (r != RAFT_OK)
 		return result_from_core(r);
-	}
-	raft_assert(first_index == run.first_index);
+	raft_assert(first_index == status->last_index + 1);
 	replica->requests->n_proposed += n;
 	return 0;
 }
@@ -103,17 +101,26 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 		return replica->failed;
 	if (n > WIRE_ENTRIES_MAX)
 		return -EINVAL;
-	/* First: clients stay with a member that answers "disk full" or "busy". */
-	raft_get_own_status(replica->core, &status);
-	if (status.role != RAFT_LEADER)
-		return REPLICATOR_E_NOT_LEADER;
-	if (replica_is_former(replica))
-		return REPLICATOR_E_NOT_LEADER; /* so they look for the recovered cluster */
-	if (!storage_has_room(replica->storage))
-		return REPLICATOR_E_DISK_FULL;
-	if (replica->taking->log_size != REPLICA_LOG_FITS)
-		return REPLICATOR_E_BUSY;
-	return replica_propose_step(replica, &status, commands, n, first_ticket, time_ms);
+	int r = replica_admit(replica, &status);
+	if (r != 0)
+		return r;
+	for (uint32_t k = 0; k < n; k++) {
+		if (commands[k].size > RAFT_ENTRY_SIZE_MAX)
+			return -EINVAL;
+		replica->entries[k] = (struct raft_entry){
+			.type = RAFT_ENTRY_COMMAND, .size = commands[k].size, .data = commands[k].data};
+	}
+	struct pending_run run = {.first_index = status.last_index + 1,
+				  .n = n,
+				  .term = status.hard_state.term,
+				  .first_ticket = first_ticket};
+	r = pending_push(&replica->requests->runs, &run);
+	if (r < 0)
+		return r;
+	r = replica_append_commands(replica, &status, replica->entries, n, time_ms);
+	if (r != 0)
+		replica->requests->runs.count--; /* the one just pushed */
+	return r;
 }
 
 int replica_propose(struct replica *replica, const struct replicator_command *commands, uint32_t n,
@@ -150,10 +157,12 @@ uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall
 	return replica_clock_now_ms(replica);
 }
 
-int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
+static int start_read(struct replica *replica, uint64_t ticket, bool submitted, uint64_t now_us)
 {
-	struct pending_read read = {
-		.read_id = replica->requests->next_read_id, .read_index = UINT64_MAX, .ticket = ticket};
+	struct pending_read read = {.read_id = replica->requests->next_read_id,
+				    .read_index = UINT64_MAX,
+				    .ticket = ticket,
+				    .submitted = submitted};
 	if (replica->failed != 0)
 		return replica->failed;
 	if (replica_is_former(replica))
@@ -172,6 +181,16 @@ int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
 	}
 	replica->requests->next_read_id++;
 	return 0;
+}
+
+int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
+{
+	return start_read(replica, ticket, false, now_us);
+}
+
+int replica_confirm_submitted_read(struct replica *replica)
+{
+	return start_read(replica, 0, true, replica->now_us);
 }
 
 int replica_transfer(struct replica *replica, uint64_t target, uint64_t now_us)
@@ -231,7 +250,9 @@ void replica_release_reads(struct replica *replica)
 			read.failed = true;
 		replica->requests->n_leased_reads += read.leased && !read.failed;
 		pending_pop(&replica->requests->reads);
-		if (read.failed)
+		if (read.submitted)
+			replica_reply_to_read(replica, &read);
+		else if (read.failed)
 			replica->machine->unreadable(replica->machine_arg, read.ticket, REPLICATOR_E_LOST);
 		else
 			replica->machine->readable(replica->machine_arg, read.ticket);

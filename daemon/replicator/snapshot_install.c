@@ -152,6 +152,7 @@ static int restoring_end(struct replica *replica)
 	if (r == 0) {
 		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
 		replica->applying->applied_ms = restoring->time_ms;
+		replica->taking->known_index = restoring->index;
 	}
 	return r;
 }

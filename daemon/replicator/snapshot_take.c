@@ -106,6 +106,8 @@ static bool is_due(const struct replica *replica)
 	if (replica->taking->wanted || newest.index < replica->damage->at ||
 	    (newest.index < replica->damage->until && replica->applying->applied >= replica->damage->until))
 		return true;
+	if (storage_needs_compaction(replica->storage, replica->applying->applied))
+		return true; /* the disk may be too small for the log to reach its share */
 	return log_bytes(replica) >= log_share(replica, &newest);
 }
 
@@ -185,14 +187,22 @@ uint64_t replica_taking_deadline_us(const struct replica *replica)
 	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
-static void produce_slice(struct replica *replica)
+static int produce_slice(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
 	taking->filled = replica->machine->snapshot_read(replica->machine_arg, taking->snapshot, taking->buf,
 							 REPLICA_SNAPSHOT_SLICE);
+	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
+		replica_log(
+			replica, 2, "bad-machine",
+			"snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact",
+			taking->filled, REPLICA_SNAPSHOT_SLICE);
+		return -EOVERFLOW;
+	}
 	taking->taken = 0;
 	taking->read_all = taking->filled == 0;
 	taking->next_us = replica->now_us + (taking->log_size == REPLICA_LOG_FITS ? PACE_US : 0);
+	return 0;
 }
 
 /* Hands on what was produced; produces more when all of it was taken. */
@@ -204,7 +214,9 @@ static int taking_feed(struct replica *replica)
 	if (needs_slice(taking)) {
 		if (replica->now_us < taking->next_us)
 			return 0;
-		produce_slice(replica);
+		r = produce_slice(replica);
+		if (r != 0)
+			return r;
 	}
 	if (taking->taken < taking->filled) {
 		r = storage_snapshot_write(replica->storage, taking->buf + taking->taken,
@@ -225,12 +237,17 @@ static int taking_feed(struct replica *replica)
 }
 
 /* Up to where the log is no longer needed: the older of the two newest snapshots. Starting from that one would lead over
- * the log behind it, so when that is damaged, the newest. */
+ * the log behind it, so when that is damaged, the newest. The newest also when room is short and this frees a segment. */
 static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest;
-	if (replica->damage->until == 0 || !storage_snapshot_newest(replica->storage, &newest) ||
-	    newest.index < replica->damage->at)
+	uint64_t known = replica->taking->known_index;
+	bool needs_room = storage_needs_compaction(replica->storage, known);
+	bool has_newest =
+		(needs_room || replica->damage->until != 0) && storage_snapshot_newest(replica->storage, &newest);
+	bool skips_damage = has_newest && replica->damage->until != 0 && newest.index >= replica->damage->at;
+	bool makes_room = has_newest && needs_room && newest.index == known;
+	if (!skips_damage && !makes_room)
 		return storage_snapshot_keeps(replica->storage, ret_index, ret_term);
 	*ret_index = newest.index;
 	*ret_term = newest.term;
@@ -282,6 +299,7 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 		return;
 	}
 	replica->taking->n_taken++;
+	replica->taking->known_index = progress->index;
 	replica->taking->no_room = false;
 	replica->taking->retry_us = replica->now_us; /* the next one is due when there is enough new log, not before */
 	replica_log_about(replica, (struct replica_about){.index = newest.index}, 6, "snapshot-durable",
@@ -292,7 +310,6 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 int replica_tend_taking(struct replica *replica)
 {
 	struct storage_snapshot_progress progress;
-	int r = 0;
 	if (replica->machine->snapshot_take == NULL)
 		return 0;
 	storage_snapshot_written(replica->storage, &progress);
@@ -301,13 +318,12 @@ int replica_tend_taking(struct replica *replica)
 		note_given_up(replica, &progress);
 	}
 	note_finished(replica, &progress);
-	if (replica->taking->snapshot != NULL)
+	int r = compact(replica); /* first: it may make the room for which a snapshot would be due */
+	if (r == 0 && replica->taking->snapshot != NULL)
 		r = taking_feed(replica);
-	else if (progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
+	else if (r == 0 && progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
 		 replica->now_us >= replica->taking->retry_us && is_due(replica))
 		r = taking_begin(replica);
-	if (r == 0)
-		r = compact(replica);
 	tend_log_size(replica);
 	return r;
 }

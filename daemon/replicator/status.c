@@ -16,6 +16,7 @@
 #include "room.h"
 #include "snapshot_install.h"
 #include "snapshot_take.h"
+#include "submit.h"
 #include "trace.h"
 
 #include "../storage/snapshots.h"
@@ -216,6 +217,10 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 		.write_age_us = storage_oldest_write_age_us(replica->storage),
 		.n_peers = core.n_peers,
 		.snapshot_no_room = replica->taking->no_room,
+		.submitted_bytes = replica->submitted->bytes,
+		.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max,
+		.submitted_reads = replica->submitted->reads.count,
+		.submitted_reads_max = REPLICA_SUBMITTED_READS_MAX,
 	};
 	memcpy(ret_metrics->sync_buckets, disk.sync_histogram, sizeof disk.sync_histogram);
 	for (unsigned k = 0; k < core.n_peers; k++)
@@ -260,6 +265,9 @@ int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_
 	if (first_index <= status.base_index)
 		first_index = status.base_index + 1;
 	int r = storage_read(replica->storage, first_index, max_entries, bytes_max, ret_entries, ret_n);
+	for (uint32_t k = 0; r == 0 && k < *ret_n; k++)
+		if (ret_entries[k].type == RAFT_ENTRY_SUBMITTED)
+			ret_entries[k] = replica_untagged(ret_entries[k]);
 	return r > 0 ? -EIO : r;
 }
 

@@ -66,6 +66,11 @@ static const struct {
 	{"too-little-memory", "853ed29ca586470e94c446846e89c728"},
 	{"store-has-room", "95f24e0420ed484488f781d4ac82acb6"},
 
+	/* Programs with libreplicator */
+	{"slow-turn", "e6f54baec47247e98646a1293854b719"},
+	{"bad-machine", "ad0d6d9ab69c41d88969e692d49c8225"},
+	{"submit-level", "3058d8d31ee84b6e991bc32adf55b656"},
+
 	/* Snapshots */
 	{"log-outgrown", "c34b1889d5fc4f4da4613bd0b12cea30"},
 	{"snapshot", "4b50684df82c47bb8dfe9836f908e32b"},

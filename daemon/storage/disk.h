@@ -95,6 +95,8 @@ struct disk_ops {
 	int (*fd)(struct disk *disk);
 	/* Age in microseconds of the oldest unfinished LOG-lane job, 0 when idle. */
 	uint64_t (*oldest_job_age_us)(struct disk *disk);
+	/* Bytes that are free for new files; UINT64_MAX: not known. NULL: never known. */
+	uint64_t (*free_bytes)(struct disk *disk);
 };
 
 struct disk {

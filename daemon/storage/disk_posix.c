@@ -235,6 +235,14 @@ static int posix_fd(struct disk *base)
 	return posix_of(base)->event;
 }
 
+static uint64_t posix_free_bytes(struct disk *base)
+{
+	struct statfs info;
+	if (fstatfs(posix_of(base)->directory, &info) < 0 || info.f_blocks == 0) /* 0: it has no limit, or names none */
+		return UINT64_MAX;
+	return (uint64_t)info.f_bavail * (uint64_t)info.f_frsize;
+}
+
 static uint64_t posix_oldest_job_age_us(struct disk *base)
 {
 	struct posix_disk *disk = posix_of(base);
@@ -406,6 +414,7 @@ static const struct disk_ops posix_ops = {
 	.take = posix_take,
 	.fd = posix_fd,
 	.oldest_job_age_us = posix_oldest_job_age_us,
+	.free_bytes = posix_free_bytes,
 };
 
 static struct posix_disk *posix_of(struct disk *disk)

@@ -204,6 +204,7 @@ struct storage {
 	unsigned n_background;
 	unsigned n_segment_jobs;
 	bool full; /* the last attempt to prepare a file found no room */
+	bool is_tight; /* when the newest segment was begun, the log was about to take the room of the next snapshot */
 	uint64_t retry_full_us;
 	unsigned reserves;	  /* bit k: the disk's reserve file k is there */
 	bool short_of_room;	  /* … some are not, for lack of room */

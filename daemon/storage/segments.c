@@ -70,6 +70,17 @@ int segments_reserve(struct storage *storage)
 
 /* Rolling ------------------------------------------------------------------------------------------- */
 
+/* The next spare, and the one after it, might leave no room for a snapshot. The state may have grown as much as the log. */
+static bool is_tight(struct storage *storage)
+{
+	struct storage_snapshot_info newest = {0};
+	if (storage->disk->ops->free_bytes == NULL)
+		return false;
+	(void)storage_snapshot_newest(storage, &newest); /* none: no bytes */
+	uint64_t snapshot_bytes = newest.file_bytes + (storage->log_written - storage->log_mark);
+	return storage->disk->ops->free_bytes(storage->disk) < snapshot_bytes + 2 * (uint64_t)storage->options.segment_size;
+}
+
 /* Header and name are two jobs of the LOG lane, in front of the segment's first record: each is synced before the next
  * begins, and if one fails the disk refuses the rest. */
 int segments_roll(struct storage *storage)
@@ -125,6 +136,7 @@ int segments_roll(struct storage *storage)
 	storage->offset = FORMAT_HEADER_SIZE;
 	storage->checksum = checksum;
 	storage->roll_wanted = false;
+	storage->is_tight = is_tight(storage);
 	return 0;
 }
 
@@ -154,6 +166,7 @@ void segments_retire(struct storage *storage)
 		storage->retired[storage->n_retired++] = (struct storage_retired){
 			.sequence = storage->segments[i].sequence, .size = storage->segments[i].size};
 	storage->n_segments -= n;
+	storage->is_tight = false;
 	memmove(storage->segments, storage->segments + n, storage->n_segments * sizeof(*storage->segments));
 	raft_assert(storage->n_segments > 0);
 	/* What is not durable yet still needs the term in front of it. */

@@ -501,6 +501,12 @@ const char *storage_damage(const struct storage *storage)
 	return storage->damage;
 }
 
+bool storage_needs_compaction(const struct storage *storage, uint64_t index)
+{
+	return (storage->is_tight || is_full(storage)) && storage->n_segments > 1 &&
+	       storage->segments[1].base_index <= index;
+}
+
 int storage_compact(struct storage *storage, uint64_t index, uint64_t term)
 {
 	if (storage->error < 0)

@@ -167,6 +167,9 @@ int storage_read(struct storage *storage, uint64_t first_index, uint32_t max_ent
  * compacted up to what is the last entry now. */
 const char *storage_damage(const struct storage *storage);
 
+/* The disk is full or nearly so, and a compaction up to this index would free a segment. */
+bool storage_needs_compaction(const struct storage *storage, uint64_t index);
+
 /* Entries up to index are no longer needed: whole segments before it are recycled. A good snapshot at index or beyond must
  * be durable. term: of the entry at index. Returns 0, -EINVAL (no such snapshot, beyond the end, or another term), or the
  * disk's final error. */

@@ -44,6 +44,9 @@
 #define ENDPOINT_SIZE 208u
 #define CLOCK_QUESTION_SIZE 24u
 #define CLOCK_ANSWER_SIZE 32u
+#define SUBMIT_SIZE 24u /* and the entries */
+#define READ_SIZE 24u
+#define HASHES_SIZE 16u /* and the hashes */
 #define ENTRY_HEADER_SIZE 24u
 
 #define FLAG_0 1u
@@ -188,11 +191,33 @@ static int body_size(uint8_t type)
 		return CLOCK_QUESTION_SIZE;
 	case WIRE_CLOCK_ANSWER:
 		return CLOCK_ANSWER_SIZE;
+	case WIRE_SUBMIT:
+		return SUBMIT_SIZE;
+	case WIRE_READ_REQUEST:
+	case WIRE_READ_REPLY:
+		return READ_SIZE;
+	case WIRE_HASHES:
+		return HASHES_SIZE;
 	}
 	return -1;
 }
 
 /* Encoding --------------------------------------------------------------------------------------------- */
+
+/* The size of a frame that has these entries after `size` bytes; 0: it is over a limit. */
+static size_t add_entries_size(size_t size, const struct raft_entry *entries, uint32_t n)
+{
+	if (n > WIRE_ENTRIES_MAX)
+		return 0;
+	for (uint32_t k = 0; k < n; k++) {
+		if (entries[k].size > RAFT_ENTRY_SIZE_MAX)
+			return 0;
+		size += ENTRY_HEADER_SIZE + padded_size(entries[k].size);
+		if (size > WIRE_FRAME_SIZE_MAX)
+			return 0;
+	}
+	return size;
+}
 
 size_t wire_encoded_size(const struct wire_message *message)
 {
@@ -204,20 +229,15 @@ size_t wire_encoded_size(const struct wire_message *message)
 		return message->snapshot_chunk.size <= WIRE_CHUNK_BYTES_MAX
 			       ? size + padded_size(message->snapshot_chunk.size)
 			       : 0;
+	if (message->type == WIRE_SUBMIT)
+		return add_entries_size(size, message->submit.entries, message->submit.n_entries);
+	if (message->type == WIRE_HASHES)
+		return message->hashes.n <= WIRE_HASHES_MAX ? size + message->hashes.n * sizeof(uint64_t) : 0;
 	if (message->type != WIRE_APPEND)
 		return size;
-	if (message->append.n_entries > WIRE_ENTRIES_MAX)
-		return 0;
 	if (message->append.time_ms != 0)
 		size += APPEND_TIME_SIZE;
-	for (uint32_t k = 0; k < message->append.n_entries; k++) {
-		if (message->append.entries[k].size > RAFT_ENTRY_SIZE_MAX)
-			return 0;
-		size += ENTRY_HEADER_SIZE + padded_size(message->append.entries[k].size);
-		if (size > WIRE_FRAME_SIZE_MAX)
-			return 0;
-	}
-	return size;
+	return add_entries_size(size, message->append.entries, message->append.n_entries);
 }
 
 static uint8_t *encode_entry(uint8_t *at, const struct raft_entry *entry)
@@ -225,7 +245,7 @@ static uint8_t *encode_entry(uint8_t *at, const struct raft_entry *entry)
 	uint32_t padded = padded_size(entry->size);
 
 	raft_assert(entry->term != 0);
-	raft_assert(entry->type >= RAFT_ENTRY_NOOP && entry->type <= RAFT_ENTRY_CONFIG);
+	raft_assert(entry->type >= RAFT_ENTRY_NOOP && entry->type <= RAFT_ENTRY_SUBMITTED);
 	raft_assert(entry->type != RAFT_ENTRY_NOOP || entry->size == 0);
 	put_u64(at, entry->term);
 	put_u64(at + 8, entry->time_ms);
@@ -254,6 +274,17 @@ static uint8_t *encode_append(uint8_t *at, const struct wire_message *message)
 	}
 	for (uint32_t k = 0; k < message->append.n_entries; k++)
 		at = encode_entry(at, &message->append.entries[k]);
+	return at;
+}
+
+static uint8_t *encode_submit(uint8_t *at, const struct wire_message *message)
+{
+	put_u64(at, message->submit.oldest);
+	put_u64(at + 8, message->submit.applied);
+	put_u64(at + 16, message->submit.n_entries);
+	at += SUBMIT_SIZE;
+	for (uint32_t k = 0; k < message->submit.n_entries; k++)
+		at = encode_entry(at, &message->submit.entries[k]);
 	return at;
 }
 
@@ -350,6 +381,18 @@ static uint8_t *encode_body(uint8_t *at, const struct wire_message *message)
 		put_u64(at + 16, message->clock_answer.time_ms);
 		put_u64(at + 24, message->clock_answer.log_ms);
 		return at + CLOCK_ANSWER_SIZE;
+	case WIRE_SUBMIT:
+		return encode_submit(at, message);
+	case WIRE_READ_REQUEST:
+	case WIRE_READ_REPLY:
+		put_u64(at, message->read.run);
+		put_u64(at + 8, message->read.number);
+		put_u64(at + 16, message->read.index);
+		return at + READ_SIZE;
+	case WIRE_HASHES:
+		put_u64(at, message->hashes.first_index);
+		put_u64(at + 8, message->hashes.n);
+		return mempcpy(at + HASHES_SIZE, message->hashes.data, message->hashes.n * sizeof(uint64_t));
 	}
 	raft_assert(body_size(message->type) >= 0);
 	return at;
@@ -392,9 +435,9 @@ static int decode_entry(const uint8_t **at, const uint8_t *end, struct raft_entr
 	uint64_t term = get_u64(cursor);
 	if (size > RAFT_ENTRY_SIZE_MAX)
 		return WIRE_E_LIMIT;
-	if (type < RAFT_ENTRY_NOOP || type > RAFT_ENTRY_CONFIG || term == 0)
+	if (type < RAFT_ENTRY_NOOP || type > RAFT_ENTRY_SUBMITTED || term == 0)
 		return WIRE_E_FORMAT;
-	if (type == RAFT_ENTRY_NOOP && size != 0)
+	if ((type == RAFT_ENTRY_NOOP && size != 0) || (type == RAFT_ENTRY_SUBMITTED && size < RAFT_ENTRY_TAG_SIZE))
 		return WIRE_E_FORMAT;
 	const uint8_t *data = cursor + ENTRY_HEADER_SIZE;
 	uint32_t padded = padded_size(size);
@@ -411,6 +454,20 @@ static int decode_entry(const uint8_t **at, const uint8_t *end, struct raft_entr
 	raft_assert(data + padded <= end);
 	*at = data + padded;
 	return WIRE_OK;
+}
+
+/* [at, end) must hold exactly n entries. */
+static int decode_entries(const uint8_t *at, const uint8_t *end, uint64_t n, struct raft_entry *entries,
+			  uint32_t max_entries)
+{
+	if (n > WIRE_ENTRIES_MAX || n > max_entries)
+		return WIRE_E_LIMIT;
+	for (uint32_t k = 0; k < n; k++) {
+		int r = decode_entry(&at, end, &entries[k]);
+		if (r != WIRE_OK)
+			return r;
+	}
+	return at == end ? WIRE_OK : WIRE_E_FORMAT;
 }
 
 /* The time behind the fixed part of an append; moves *at behind it. 0: there is none. */
@@ -439,17 +496,10 @@ static int decode_append(const uint8_t *body, const uint8_t *end, struct raft_en
 
 	raft_assert(at <= end);
 	int r = decode_time(body, &at, end, &message->append.time_ms);
+	if (r == WIRE_OK)
+		r = decode_entries(at, end, n_entries, entries, max_entries);
 	if (r != WIRE_OK)
 		return r;
-	if (n_entries > WIRE_ENTRIES_MAX || n_entries > max_entries)
-		return WIRE_E_LIMIT;
-	for (uint32_t k = 0; k < n_entries; k++) {
-		r = decode_entry(&at, end, &entries[k]);
-		if (r != WIRE_OK)
-			return r;
-	}
-	if (at != end)
-		return WIRE_E_FORMAT;
 	message->append.prev_index = get_u64(body);
 	message->append.prev_term = get_u64(body + 8);
 	message->append.commit = get_u64(body + 16);
@@ -627,6 +677,32 @@ static int decode_clock_answer(const uint8_t *body, struct wire_message *message
 	return WIRE_OK;
 }
 
+static int decode_submit(const uint8_t *body, const uint8_t *end, struct raft_entry *entries, uint32_t max_entries,
+			 struct wire_message *message)
+{
+	uint64_t n = get_u64(body + 16);
+
+	message->submit.oldest = get_u64(body);
+	message->submit.applied = get_u64(body + 8);
+	message->submit.n_entries = (uint32_t)n;
+	message->submit.entries = entries;
+	return n > 0 ? decode_entries(body + SUBMIT_SIZE, end, n, entries, max_entries) : WIRE_E_FORMAT;
+}
+
+static int decode_hashes(const uint8_t *body, const uint8_t *end, struct wire_message *message)
+{
+	uint64_t n = get_u64(body + 8);
+
+	if (n > WIRE_HASHES_MAX)
+		return WIRE_E_LIMIT;
+	if (n == 0 || (size_t)(end - body) != HASHES_SIZE + n * sizeof(uint64_t))
+		return WIRE_E_FORMAT;
+	message->hashes.first_index = get_u64(body);
+	message->hashes.n = (uint32_t)n;
+	message->hashes.data = body + HASHES_SIZE;
+	return WIRE_OK;
+}
+
 /* Is this a whole, undamaged frame of a version that this file knows? Nothing before this is believed. */
 static int check_frame(const uint8_t *frame, size_t len)
 {
@@ -649,7 +725,7 @@ static int check_frame(const uint8_t *frame, size_t len)
 	return WIRE_OK;
 }
 
-/* The body's size was checked against its type: exact, but for an append's entries and a chunk's data. */
+/* The body's size was checked against its type: exact, unless entries or data follow. */
 static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entry *entries, uint32_t max_entries,
 		       struct wire_message *message)
 {
@@ -683,8 +759,23 @@ static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entr
 		return decode_clock_question(body, message);
 	case WIRE_CLOCK_ANSWER:
 		return decode_clock_answer(body, message);
+	case WIRE_SUBMIT:
+		return decode_submit(body, end, entries, max_entries, message);
+	case WIRE_READ_REQUEST:
+	case WIRE_READ_REPLY:
+		message->read.run = get_u64(body);
+		message->read.number = get_u64(body + 8);
+		message->read.index = get_u64(body + 16);
+		return WIRE_OK;
+	case WIRE_HASHES:
+		return decode_hashes(body, end, message);
 	}
 	return WIRE_E_FORMAT;
+}
+
+static bool has_fixed_size(uint8_t type)
+{
+	return type != WIRE_APPEND && type != WIRE_SNAPSHOT_CHUNK && type != WIRE_SUBMIT && type != WIRE_HASHES;
 }
 
 int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, uint32_t max_entries,
@@ -703,7 +794,7 @@ int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, ui
 		return WIRE_E_FORMAT;
 	if (rest < (size_t)body)
 		return WIRE_E_SHORT;
-	if (message.type != WIRE_APPEND && message.type != WIRE_SNAPSHOT_CHUNK && rest != (size_t)body)
+	if (has_fixed_size(message.type) && rest != (size_t)body)
 		return WIRE_E_FORMAT;
 	message.cluster = get_u64(frame + AT_CLUSTER);
 	message.from = get_u64(frame + AT_FROM);

@@ -20,6 +20,7 @@
 #define WIRE_FRAME_SIZE_MAX (8u * 1024u * 1024u)
 #define WIRE_ENTRIES_MAX 16384u		    /* in one append */
 #define WIRE_ENDPOINT_MAX 200u		    /* characters */
+#define WIRE_HASHES_MAX 8192u		    /* in one frame */
 #define WIRE_CHUNK_BYTES_MAX (256u * 1024u) /* of a snapshot in one frame: delays a heartbeat behind it by little */
 
 enum wire_type {
@@ -37,6 +38,10 @@ enum wire_type {
 	WIRE_ENDPOINT = 12,	  /* leader or candidate, to a member that is silent: here I can be answered */
 	WIRE_CLOCK_QUESTION = 13, /* leader or founder: what does your wall clock show? */
 	WIRE_CLOCK_ANSWER = 14,
+	WIRE_SUBMIT = 15,       /* to the leader: append these commands, unless you have already */
+	WIRE_READ_REQUEST = 16, /* to the leader: what must I have applied to answer a read? */
+	WIRE_READ_REPLY = 17,   /* leader: this entry */
+	WIRE_HASHES = 18,       /* in tests of programs: the hashes of my state after these entries */
 };
 
 struct wire_message {
@@ -115,6 +120,21 @@ struct wire_message {
 			uint64_t time_ms; /* the cluster's; 0: the sender does not know it */
 			uint64_t log_ms;  /* of the sender's last entry */
 		} clock_answer;
+		struct {
+			uint64_t oldest;  /* number of the oldest command that the sender waits for */
+			uint64_t applied; /* up to this index the log has none of the commands that it waits for */
+			uint32_t n_entries;		  /* at least 1 */
+			const struct raft_entry *entries; /* as in an append */
+		} submit;
+		struct {
+			uint64_t run, number; /* chosen by the member that asks */
+			uint64_t index;	      /* of a reply */
+		} read;
+		struct {
+			uint64_t first_index;
+			uint32_t n;	     /* 1 to WIRE_HASHES_MAX */
+			const uint8_t *data; /* n times u64, little-endian. decode: points into the frame */
+		} hashes;
 	};
 };
 

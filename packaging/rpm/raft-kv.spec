@@ -60,8 +60,8 @@ Requires:       libreplicator0%{?_isa} = %{version}-%{release}
 
 %description -n libreplicator-devel
 Replicates the state machine of a program on several hosts. This package has
-the header, the pkg-config file and an example, a replicated counter of less
-than 100 lines.
+the header, the pkg-config file and examples: a replicated counter of less
+than 100 lines, and a bank in C and in Python.
 
 %prep
 %setup -q

@@ -2,13 +2,16 @@
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
+import sys
 import tempfile
 
-from cluster import Process, free_ports, wait_for
+from cluster import Process, Skip, free_ports, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+HEADER = "daemon/replicator/replicator.h"
 EXAMPLE = "usr/share/doc/libreplicator-dev/examples/counter.c"
 
 
@@ -149,3 +152,88 @@ def test_header_stands_alone(env):
         assert shown and all(name.startswith("replicator_") and name.endswith("@@REPLICATOR_0") for name in shown), shown
     finally:
         shutil.rmtree(directory)
+
+
+def git(*arguments):
+    result = subprocess.run(["git", "-C", str(ROOT), *arguments], capture_output=True, check=False) if shutil.which("git") else None
+    if result is None or result.returncode != 0:
+        raise Skip("git's history does not reach back to the earlier releases")
+    return result.stdout
+
+
+def releases():
+    """{version: commit}, oldest first."""
+    return dict(re.findall(r"^\t(\d+\.\d+\.\d+)\) echo (\w+) ;;", (ROOT / "tests/e2e/releases").read_text(encoding="utf-8"), re.M))
+
+
+def compile_with_release(directory, commit, source, *options):
+    """Compiles with the header of that commit, and links with the library that is installed in the directory."""
+    tree = f"{directory}/{commit}"
+    os.makedirs(tree, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", tree], input=git("archive", commit, "daemon", "packaging/examples/counter"), check=True)
+    program, libraries = f"{tree}/{pathlib.Path(source).stem}", f"{directory}/usr/lib"
+    command = ["cc", "-Wall", "-Werror", f"-I{tree}", f"-I{tree}/daemon", *options, os.path.join(tree, source), "-o", program]
+    result = subprocess.run([*command, f"-L{libraries}", "-lreplicator", f"-Wl,-rpath,{libraries}"], capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
+    return program
+
+
+def test_programs_of_every_release_run(env):
+    """Programs that were compiled with the header of each release get their log, status, snapshots and "not the leader" from this library."""
+    assert len(releases()) >= 4
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-library-") as directory:
+        install(env, directory)
+        for version, commit in releases().items():
+            minor = int(version.split(".")[1])
+            program = compile_with_release(directory, commit, str(ROOT / "tests/e2e/old_program.c"), f"-DRELEASE={minor}")
+            place = pathlib.Path(directory, version)
+            (place / "1").mkdir(parents=True)
+            lines = ["[cluster]", "name = old", "[member 1]", f"peer = ipc://{place}/p", f"client = ipc://{place}/c"]
+            (place / "raft.conf").write_text("\n".join([*lines, "[raft]", f"data_root = {place}", "read_mode = lease", ""]), encoding="ascii")
+            result = subprocess.run([program, place / "raft.conf"], capture_output=True, text=True, timeout=30, check=False)
+            wanted = {"log 5 blank: starting with an empty log", "status: id 1 role 3 blank 0 peers 2: 2 3 guard intact", "restored 1"}
+            wanted |= {"since 0.2: voters 1 leased_reads 18 last peer 3"} if minor > 1 else set()
+            assert result.returncode == 0 and wanted <= set(result.stdout.splitlines()), (version, result)
+            run_counters(place / "counters", compile_with_release(directory, commit, "packaging/examples/counter/counter.c"))
+
+
+def test_symbols_name_their_first_release(_env):
+    """Debian's symbols file has every function of replicator.h, with the first release whose header had it."""
+    this = re.search(r"^VERSION +:= (\S+)", (ROOT / "Makefile").read_text(encoding="utf-8"), re.M)[1]
+    headers = [(version, git("show", f"{commit}:{HEADER}").decode()) for version, commit in releases().items()]
+    first = {}
+    for version, header in [*headers, (this, (ROOT / HEADER).read_text(encoding="utf-8"))]:
+        for name in re.findall(r"\b(replicator_\w+)\(", re.sub(r"/\*.*?\*/", "", header, flags=re.S)):
+            first.setdefault(name, version)
+    symbols = (ROOT / "packaging/debian/libreplicator0.symbols").read_text(encoding="utf-8")
+    listed = dict(re.findall(r"^ (replicator_\w+)@\S+ (\S+)$", symbols, re.M))
+    assert listed == first, set(listed.items()) ^ set(first.items())
+
+
+def test_first_program_of_the_manual(env):
+    """The program with which replicator(3) begins compiles, and counts its starts."""
+    page = (ROOT / "packaging/man/replicator.3").read_text(encoding="utf-8")
+    source = page.split(".Bd -literal")[1].split("\n", 1)[1].split("\n.Ed")[0].replace("\\e", "\\")
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-library-") as directory:
+        install(env, directory)
+        pathlib.Path(directory, EXAMPLE).write_text(source.replace("7401", str(free_ports(1)[0])) + "\n", encoding="utf-8")
+        program = compile_example(directory, "cc", "-Wno-unused-parameter")
+        os.mkdir(f"{directory}/data")
+        for n in (1, 2):
+            assert subprocess.run([program], cwd=directory, capture_output=True, text=True, timeout=30, check=True).stdout == f"start {n}\n"
+
+
+def test_banks_in_c_and_python(env):
+    """The second example, as installed: moves on every member take effect once while leaders are killed and members come and go."""
+    pythons = [python for python in (sys.executable, "/usr/bin/python3") if os.path.exists(python)]
+    python = next((p for p in pythons if subprocess.run([p, "-c", "import cffi"], capture_output=True, check=False).returncode == 0), None)
+    if python is None or "san-" in str(env.bin):
+        raise Skip("this needs Python's cffi, and a library without sanitizers")
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-library-") as directory:
+        install(env, directory)
+        environ = os.environ | {"PKG_CONFIG_PATH": f"{directory}/usr/lib/pkgconfig", "PKG_CONFIG_SYSROOT_DIR": directory}
+        environ |= {"LD_LIBRARY_PATH": f"{directory}/usr/lib", "RAFT_BANK_PORTS": " ".join(map(str, free_ports(4)))}
+        command = [python, ROOT / "packaging/debian/tests/bank", pathlib.Path(directory, EXAMPLE).parent]
+        result = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=200, check=False)
+        assert result.returncode == 0, result.stderr
+        return result.stdout.strip()

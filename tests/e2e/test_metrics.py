@@ -231,8 +231,8 @@ def test_health_says_which_check_fails(env):
         wait_for(lambda: cluster.raftctl("health", "--json").returncode == 0, 15, "all members to be ready again")
 
 
-def test_a_full_disk_raises_an_alarm_until_there_is_room(env):
-    """The disk of the only member fills: writes are refused by name, status and metrics say why. It grows: all is well again."""
+def on_a_small_disk(env, work):
+    """The only member has 24 MiB: six segments, and not a byte more."""
     cluster = Cluster(env, n_members=1, raft=SOCKETS | {"segment_size": "4MiB", "snapshot_log_size": "1GiB"})
     mount = ["mount", "-t", "tmpfs", "-o", "size=24m", "raft-e2e", cluster.data(1)]
     if os.geteuid() != 0 or subprocess.run(mount, capture_output=True, check=False).returncode != 0:
@@ -241,17 +241,34 @@ def test_a_full_disk_raises_an_alarm_until_there_is_room(env):
         return
     try:
         with cluster, cluster.connect() as client:
-            fill_the_disk(cluster, client)
+            work(cluster, client)
     finally:
         subprocess.run(["umount", "--lazy", cluster.data(1)], check=True)
         cluster.remove()
 
 
+def test_the_log_alone_fills_no_disk_for_good(env):
+    """Four times the size of the disk is written to one key, and no snapshot is due by the configuration."""
+
+    def write(_cluster, client):
+        for _ in range(200):
+            wait_for(lambda: client.ask("put", b"k", b"v" * 500_000)[0] == b"OK", 15, "room for a write")
+
+    on_a_small_disk(env, write)
+
+
+def test_a_full_disk_raises_an_alarm_until_there_is_room(env):
+    """The disk of the only member fills: writes are refused by name, status and metrics say why. It grows: all is well again."""
+    on_a_small_disk(env, fill_the_disk)
+
+
 def fill_the_disk(cluster, client):
     value = b"v" * 500_000
+    words_ok(client.ask("put", b"k", value))
+    subprocess.run(["dd", "if=/dev/zero", f"of={cluster.data(1)}/ballast", "bs=64k"], capture_output=True, check=False)
     refused = next(words for words in (client.ask("put", b"k", value) for _ in range(100)) if words[0] == b"ERR")
     assert refused[1] == b"disk_full", f"{refused}"
-    assert cluster.member_status()[1]["alarms"] == ["disk_full"]
+    wait_for(lambda: cluster.member_status()[1]["alarms"] == ["disk_full", "snapshot_no_room"], 15, "both alarms")
     assert b"member 1: ALARM disk_full" in cluster.raftctl("status").stdout
     health = cluster.raftctl("health")
     assert health.returncode != 0 and b"[-]disk space: none" in health.stdout, health.stdout
@@ -261,7 +278,7 @@ def fill_the_disk(cluster, client):
     subprocess.run(["mount", "-o", "remount,size=128m", cluster.data(1)], check=True)
     wait_for(lambda: cluster.member_status()[1]["alarms"] == [], 15, "the alarm to end")
     words_ok(client.ask("put", b"k", value))
-    assert Metrics(where(cluster, 1)).value("raftkv_disk_full") == 0
+    wait_for(lambda: Metrics(where(cluster, 1)).value("raftkv_disk_full") == 0, 15, "the cached metrics to be replaced")
 
 
 def test_a_crowd_of_bad_clients_disturbs_nobody(env):

@@ -347,7 +347,7 @@ mount -t overlay none -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$1/root
 mount -t tmpfs none "$1/root/run"
 for place in dev proc; do mount --rbind "/$place" "$1/root/$place"; done
 mkdir "$1/root/packages"
-cp "$2"/*.deb "$3" "$1/root/packages"
+cp "$2"/*.deb "$3"/library "$3"/bank "$1/root/packages"
 rm -rf "$1/root/etc/raft" "$1/root/var/lib/raft" "$1/root/var/lib/man-db/auto-update"
 chroot "$1/root" sh -euc "$4"
 """
@@ -389,6 +389,8 @@ id raft >/dev/null
 
 dpkg -i libreplicator0_*.deb libreplicator-dev_*.deb
 sh ./library
+ip link set lo up
+/usr/bin/python3 ./bank
 """
 
 
@@ -423,7 +425,7 @@ def test_debian_packages_live(env):
         if subprocess.run([*private, mountable, "sh", directory / "copy"], capture_output=True, check=False).returncode != 0:
             raise Skip("this kernel lets nobody mount an overlay here")
         life = f"V={version}\n{LIFE}"
-        arguments = [directory / "copy", debs, ROOT / "packaging/debian/tests/library", life]
+        arguments = [directory / "copy", debs, ROOT / "packaging/debian/tests", life]
         result = subprocess.run([*private, COPY, "sh", *arguments], capture_output=True, text=True, timeout=120, check=False)
         assert result.returncode == 0, f"{result.stdout}\n{result.stderr}"
 

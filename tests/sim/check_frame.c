@@ -5,6 +5,7 @@
  * A leader may send entries before its own sync has returned; its term is durable even so.
  */
 #include "check.h"
+#include "submitters.h"
 #include "durable.h"
 
 #include "daemon/base/assert.h"
@@ -211,6 +212,10 @@ static bool promises_term(const struct wire_message *message)
 	case WIRE_ENDPOINT:
 	case WIRE_CLOCK_QUESTION:
 	case WIRE_CLOCK_ANSWER:
+	case WIRE_SUBMIT:
+	case WIRE_READ_REQUEST:
+	case WIRE_READ_REPLY:
+	case WIRE_HASHES:
 		return false;
 	}
 	return true;
@@ -283,6 +288,12 @@ void sim_check_frame(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 	case WIRE_ENDPOINT:
 		if (message.term != 0) /* who does not lead names none */
 			sim_check_leads(sim, from, message.term);
+		break;
+	case WIRE_SUBMIT:
+	case WIRE_READ_REQUEST:
+	case WIRE_READ_REPLY:
+	case WIRE_HASHES:
+		sim_submitters_sent(sim, from);
 		break;
 	case WIRE_SNAPSHOT_REQUEST:
 	case WIRE_CHECKPOINT:

@@ -303,6 +303,7 @@ static const struct disk_ops sim_disk_ops = {
 	.take = disk_take,
 	.fd = disk_fd,
 	.oldest_job_age_us = disk_oldest_age,
+	.free_bytes = sim_disk_free_bytes,
 };
 
 struct disk *sim_platter_new(struct sim *sim, unsigned member)

@@ -91,6 +91,7 @@ void sim_disk_note_names_kept(struct sim_disk *disk);	 /* … and after it */
 
 /* disk_room.c */
 bool sim_disk_is_full(struct sim_disk *disk, uint64_t more);
+uint64_t sim_disk_free_bytes(struct disk *base);
 /* So many bytes, for now: false: there is no room, and no reserve. *ret_n_reserves: files that were removed. */
 bool sim_disk_can_overwrite(struct sim_disk *disk, uint64_t size, unsigned *ret_n_reserves);
 

@@ -17,6 +17,17 @@ bool sim_disk_is_full(struct sim_disk *disk, uint64_t more)
 	return true;
 }
 
+uint64_t sim_disk_free_bytes(struct disk *base)
+{
+	struct sim_disk *disk = (struct sim_disk *)base;
+	uint64_t used = platter_bytes(&disk->platter), size = disk->sim->plan.disk_bytes;
+	if (disk->sim->now_us < sim_disk_faults_of(disk)->full_until_us)
+		return 0;
+	if (disk->sim->calm)
+		return UINT64_MAX;
+	return used < size ? size - used : 0;
+}
+
 bool sim_lacked_room(const struct sim *sim)
 {
 	const struct sim_counts *counts = &sim->counts;

@@ -1,5 +1,6 @@
 /* A member's state machine: it applies entries, and answers the clients whose requests they are. Its snapshots: machine_snapshots.c. */
 #include "machine.h"
+#include "submitters.h"
 
 #include "daemon/base/assert.h"
 
@@ -52,6 +53,8 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	sim_sessions_applied(sim, machine->member, index, time_ms, data, size, reply);
 	sim_member_check_memory(sim, machine->member);
 	sim_snapshots_applied(sim, machine->member);
+	if (sim_submitters_applied(sim, machine->member, index, data, size, ticket))
+		return;
 	if (ticket == sim_ticket_expiry())
 		expiry_finished(&member->expiry, index % 8 == 0);
 	if (ticket == 0 || ticket == sim_ticket_expiry())
@@ -83,6 +86,8 @@ static void machine_ahead(void *arg, const struct replicator_command *commands, 
 static void machine_dropped(void *arg, uint64_t ticket, int why)
 {
 	struct machine *machine = arg;
+	if (sim_submitters_dropped(machine->sim, machine->member, ticket, why))
+		return;
 	if (ticket == sim_ticket_expiry()) {
 		expiry_finished(&machine->sim->members[machine->member].expiry, true);
 		return;
@@ -101,6 +106,8 @@ static void machine_readable(void *arg, uint64_t ticket)
 	uint8_t name[SIM_KEY_SIZE];
 	struct kv_stats stats;
 	const struct kv_store *store = sim->members[machine->member].store;
+	if (sim_submitters_readable(sim, machine->member, ticket))
+		return;
 	kv_store_stats(store, &stats);
 	struct sim_answer reply = {.ticket = ticket, .place = stats.applied};
 	sim_key_name(sim_ticket_key(ticket), name);

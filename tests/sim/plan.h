@@ -158,6 +158,7 @@
 	X(disk_gone, 3000000, 30000000, 250000)                                                                        \
 	X(bad_sector, 1000000, 15000000, 300000)                                                                       \
 	X(doomed_change, 100000, 2000000, 400000)                                                                      \
+	X(submit, 3000, 100000, 800000)                                                                                \
 	X(watch, 5000, 200000, 600000)
 
 /* What stays when all other faults are over: trial.c. */
@@ -213,6 +214,8 @@ struct sim_fault {
 	X(changes_told)	     /* to watchers */                                                                         \
 	X(histories_short)   /* watchers that asked a member for what it cannot tell */                                \
 	X(watchers_restored) /* that asked a restored cluster */                                                       \
+	X(submitted_elsewhere) /* commands that a member other than the leader has answered */                         \
+	X(submitted_unknown)                                                                                           \
 	SIM_FAULT_COUNTERS(X)
 
 struct sim_counts {

@@ -5,6 +5,7 @@
 #include "hosts.h"
 #include "rogue.h"
 #include "sim.h"
+#include "submitters.h"
 #include "transactions.h"
 #include "watchers.h"
 
@@ -88,6 +89,7 @@ static void world_begin(struct sim *sim)
 	sim_rogue_new(sim);
 	sim_hosts_new(sim);
 	sim_watchers_new(sim);
+	sim_submitters_new(sim);
 	sim_members_new(sim);
 	sim_clients_begin(sim);
 }
@@ -111,6 +113,7 @@ static void world_end(struct sim *sim)
 	sim_operator_free(sim);
 	sim_rogue_free(sim);
 	sim_watchers_free(sim);
+	sim_submitters_free(sim);
 	(void)XXH3_freeState(sim->history);
 	free(sim);
 }
@@ -355,6 +358,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_check_calm(sim);
 	sim_members_check_calm(sim);
 	sim_watchers_check_calm(sim);
+	sim_submitters_check_calm(sim);
 	sim_history_check(sim);
 	sim_recovery(sim);
 	if (sim->counts.operations <= operations)

@@ -27,6 +27,7 @@
  *   transactions.c, transfers.c  what they put into transactions
  *   client.c    clients with sessions that retry, pipeline, duplicate and vanish; client_request.c: their requests
  *   watchers.c  clients that watch keys
+ *   submitters.c  programs that submit commands and reads on any member
  *   rogue.c     a client that keeps to no rule
  *   hosts.h     hosts with a bridge and its programs
  *   protocol.c  frames between clients and members
@@ -228,6 +229,7 @@ struct sim {
 	struct sim_watchers *watchers; /* watchers.c */
 	struct sim_rogue *rogue;       /* rogue.c */
 	struct sim_hosts *hosts;       /* hosts.c; NULL: there are none */
+	struct sim_submitters *submitters; /* submitters.c */
 	struct sim_trial *trial;       /* trial.c; NULL: none, or over */
 	uint64_t answered_writes;
 	uint64_t acknowledged; /* highest index that any client has seen the effect of */

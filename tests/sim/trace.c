@@ -79,6 +79,19 @@ static void describe_frame(const struct sim_event *event, char *text, size_t siz
 		(void)snprintf(text, size, "clock answer, wall %" PRIu64 ", time %" PRIu64, m.clock_answer.wall_ms,
 			       m.clock_answer.time_ms);
 		return;
+	case WIRE_SUBMIT:
+		(void)snprintf(text, size, "submit %u commands for term %" PRIu64 ", oldest %" PRIu64,
+			       m.submit.n_entries, m.term, m.submit.oldest);
+		return;
+	case WIRE_READ_REQUEST:
+		(void)snprintf(text, size, "read request %" PRIu64, m.read.number);
+		return;
+	case WIRE_READ_REPLY:
+		(void)snprintf(text, size, "read reply %" PRIu64 ", entry %" PRIu64, m.read.number, m.read.index);
+		return;
+	case WIRE_HASHES:
+		(void)snprintf(text, size, "%u hashes from entry %" PRIu64, m.hashes.n, m.hashes.first_index);
+		return;
 	case WIRE_ENDPOINT:
 		(void)snprintf(text, size, "endpoint %s", m.endpoint.peer);
 		return;

@@ -464,6 +464,12 @@ static int memory_fd(struct disk *base)
 	return -1;
 }
 
+static uint64_t memory_free_bytes(struct disk *base)
+{
+	const struct memory_disk *disk = memory_of(base);
+	return disk->capacity > used_bytes(disk) ? disk->capacity - used_bytes(disk) : 0;
+}
+
 static uint64_t memory_age(struct disk *base)
 {
 	const struct queue *queue = &memory_of(base)->queues[DISK_LANE_LOG];
@@ -485,6 +491,7 @@ static const struct disk_ops memory_ops = {
 	.take = memory_take,
 	.fd = memory_fd,
 	.oldest_job_age_us = memory_age,
+	.free_bytes = memory_free_bytes,
 };
 
 /* Control --------------------------------------------------------------------------------------------- */

@@ -39,6 +39,7 @@ static void machine_dropped(void *arg, uint64_t ticket, int why)
 	struct node *node = arg;
 	assert_true(ticket > 0 && why != 0);
 	node->n_dropped++;
+	node->last_dropped = why;
 }
 
 static void machine_readable(void *arg, uint64_t ticket)
@@ -148,7 +149,15 @@ static bool machine_turn_over(void *arg)
 	return node->slow;
 }
 
+static void machine_leader_changed(void *arg, const struct replicator_member *leader)
+{
+	struct node *node = arg;
+	node->leader = leader != NULL ? *leader : (struct replicator_member){0};
+	node->n_leader_changes++;
+}
+
 static const struct replicator_machine machine = {
+	.leader_changed = machine_leader_changed,
 	.apply = machine_apply,
 	.dropped = machine_dropped,
 	.readable = machine_readable,

@@ -59,7 +59,10 @@ struct node {
 	uint64_t last_time_ms; /* in that entry */
 	uint64_t last_ticket;
 	uint64_t n_dropped;
+	int last_dropped; /* why */
 	uint64_t n_readable;
+	struct replicator_member leader; /* as it was told; id 0: none */
+	unsigned n_leader_changes;
 	bool slow; /* each command takes a turn of its own */
 	struct {
 		uint8_t bytes[NODE_STATE_SIZE];

@@ -86,6 +86,23 @@ static void draw_entries(struct rogue *rogue, struct wire_message *message, cons
 	message->append.round = near(rogue, 5);
 }
 
+static void draw_submission(struct rogue *rogue, struct wire_message *message, const struct replicator_status *status)
+{
+	memset(rogue->bytes, 0, sizeof rogue->bytes);
+	rogue->bytes[0] = (uint8_t)below(rogue, 40); /* the run */
+	rogue->bytes[8] = (uint8_t)near(rogue, 1);   /* the command's number */
+	for (unsigned k = 0; k < 2; k++)
+		rogue->entries[k] =
+			(struct raft_entry){.term = 1,
+					    .type = below(rogue, 8) > 0 ? RAFT_ENTRY_SUBMITTED : RAFT_ENTRY_CONFIG,
+					    .size = 20,
+					    .data = rogue->bytes};
+	message->submit.oldest = near(rogue, 1);
+	message->submit.applied = near(rogue, status->applied);
+	message->submit.n_entries = 1 + (below(rogue, 8) == 0);
+	message->submit.entries = rogue->entries;
+}
+
 /* One message of any type to one member. */
 static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 {
@@ -95,6 +112,8 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 					 .from_incarnation = below(rogue, 16) == 0 ? 4711 : rogue->incarnation,
 					 .to = to,
 					 .term = near(rogue, status.term)};
+	if (below(rogue, 4) == 0)
+		message->type = (uint8_t)(WIRE_SUBMIT + below(rogue, 4));
 	switch ((enum wire_type)message->type) {
 	case WIRE_VOTE_REQUEST:
 		message->vote_request.last_index = near(rogue, status.last_index);
@@ -163,6 +182,19 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 	case WIRE_ENDPOINT:
 		(void)snprintf(message->endpoint.peer, sizeof message->endpoint.peer, "%s:%u",
 			       below(rogue, 2) == 0 ? "test" : "moved", ROGUE);
+		break;
+	case WIRE_SUBMIT:
+		draw_submission(rogue, message, &status);
+		break;
+	case WIRE_READ_REQUEST:
+	case WIRE_READ_REPLY:
+		message->read.number = near(rogue, 1);
+		message->read.index = near(rogue, status.commit);
+		break;
+	case WIRE_HASHES:
+		message->hashes.first_index = near(rogue, status.applied);
+		message->hashes.n = 1 + (uint32_t)below(rogue, sizeof rogue->bytes / 8);
+		message->hashes.data = rogue->bytes;
 		break;
 	case WIRE_TIMEOUT_NOW:
 		break;

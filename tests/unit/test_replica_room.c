@@ -473,11 +473,41 @@ static void log_goes_though_every_snapshot_is_followed_by_a_start(void **state)
 	cluster_free(cluster);
 }
 
+/* The log has its share after two segments, and is usually kept for two snapshots. The disk holds less: three segments and some more, or
+ * four segments and no room for a snapshot beside them. */
+static void a_disk_that_the_log_has_filled_gets_free(void **state)
+{
+	(void)state;
+	for (unsigned variant = 0; variant < 4; variant++) {
+		unsigned n = variant < 2 ? 1 : 3, quarters = 15 + variant % 2, n_taken = 0;
+		struct replica_cluster *cluster = cluster_new(n);
+		cluster->filling = variant % 2 * SEGMENT / 4;
+		cluster->options.snapshot_log_bytes = 2 * SEGMENT;
+		for (unsigned id = 1; id <= n; id++)
+			memory_disk_set_capacity(cluster_node(cluster, id)->disk, SEGMENT * quarters / 4);
+		cluster_start_all(cluster);
+		assert_int_not_equal(cluster_elect(cluster), 0);
+		for (unsigned k = 0; k < 4000 && n_taken < 20 * SEGMENT / 4000; k++) {
+			unsigned leader = cluster_leader(cluster);
+			n_taken += leader != 0 && cluster_propose(cluster, leader, 4, 1000) == 0;
+			cluster_run_ms(cluster, 5);
+		}
+		assert_int_equal(n_taken, 20 * SEGMENT / 4000);
+		nobody_stopped(cluster);
+		cluster_kill(cluster, 1);
+		assert_int_equal(cluster_start(cluster, 1), 0);
+		cluster_run_ms(cluster, 3000);
+		assert_int_equal(cluster_node(cluster, 1)->n_applied, 4 * n_taken);
+		cluster_free(cluster);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(elects_and_reads_with_all_disks_full),
 		cmocka_unit_test(full_leader_hands_over),
+		cmocka_unit_test(a_disk_that_the_log_has_filled_gets_free),
 		cmocka_unit_test(full_follower_names_the_leader),
 		cmocka_unit_test(full_leader_hands_over_when_large_entries_do_not_fit),
 		cmocka_unit_test(full_follower_is_not_ready),

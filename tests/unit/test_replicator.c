@@ -93,7 +93,7 @@ static void a_machine_of_an_older_header_is_taken(void **state)
 	char message[REPLICATOR_MESSAGE_MAX];
 	struct replicator *replicator;
 	struct replicator_machine older = machine;
-	older.size = offsetof(struct replicator_machine, state_hash) + sizeof(void *);
+	older.size = offsetof(struct replicator_machine, starting) + sizeof(void *); /* 0.2.0 */
 	assert_int_equal(open_with(*state, &older, &replicator, message), 0);
 	replicator_free(replicator);
 }
@@ -271,6 +271,273 @@ static void after_a_fork_the_child_is_told_so(void **state)
 	replicator_free(replicator);
 }
 
+/* Mistakes of programs --------------------------------------------------------------------------------- */
+
+static void *on_take(void *arg)
+{
+	return arg;
+}
+
+static size_t read_too_much(void *arg, void *snapshot, uint8_t *buf, size_t capacity)
+{
+	(void)arg, (void)snapshot, (void)buf;
+	return capacity + 1;
+}
+
+static void on_free(void *arg, void *snapshot)
+{
+	(void)arg, (void)snapshot;
+}
+
+static int on_begin(void *arg, uint64_t index)
+{
+	(void)arg, (void)index;
+	return 0;
+}
+
+static int on_feed(void *arg, const uint8_t *buf, size_t len)
+{
+	(void)arg, (void)buf, (void)len;
+	return 0;
+}
+
+static int on_restored(void *arg, bool success)
+{
+	(void)arg, (void)success;
+	return 0;
+}
+
+/* Bit k: it has the k-th of the six functions for snapshots. */
+static struct replicator_machine with_snapshots(unsigned bits)
+{
+	struct replicator_machine table = machine;
+	table.snapshot_take = bits & 1 ? on_take : NULL;
+	table.snapshot_read = bits & 2 ? read_too_much : NULL;
+	table.snapshot_free = bits & 4 ? on_free : NULL;
+	table.restore_begin = bits & 8 ? on_begin : NULL;
+	table.restore_feed = bits & 16 ? on_feed : NULL;
+	table.restore_end = bits & 32 ? on_restored : NULL;
+	return table;
+}
+
+static void incomplete_groups_are_refused(void **state)
+{
+	char message[REPLICATOR_MESSAGE_MAX];
+	for (unsigned bits = 0; bits < 64; bits++) {
+		struct replicator *replicator;
+		struct replicator_machine table = with_snapshots(bits);
+		bool is_complete = bits == 0 || bits == 070 || bits == 077;
+		assert_int_equal(open_with(*state, &table, &replicator, message), is_complete ? 0 : -EINVAL);
+		assert_true(is_complete || strstr(message, bits % 8 % 7 != 0 ? "snapshot_read" : "restore_begin"));
+		replicator_free(replicator);
+	}
+}
+
+/* A program whose apply does what the test says. */
+struct program {
+	struct answers answers; /* first, for on_applied and on_read */
+	struct replicator *replicator;
+	void (*in_apply)(struct program *program);
+	char journal[8192];
+};
+
+static void program_apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size,
+			  uint64_t ticket)
+{
+	struct program *program = arg;
+	if (program->in_apply != NULL)
+		program->in_apply(program);
+	on_applied(arg, index, time_ms, data, size, ticket);
+}
+
+static void program_log(void *arg, const struct replicator_event *event)
+{
+	struct program *program = arg;
+	size_t used = strlen(program->journal);
+	(void)snprintf(program->journal + used, sizeof program->journal - used, "%s\n", event->text);
+}
+
+static const struct replicator_command one_byte = {(const uint8_t *)"x", 1};
+
+/* It is configured in code, and has applied the command with ticket 1 on return. */
+static void start_program(const struct place *place, struct program *program)
+{
+	char message[REPLICATOR_MESSAGE_MAX], peer[128];
+	(void)snprintf(peer, sizeof peer, "ipc://%s/p", place->directory);
+	const struct replicator_config config = {.size = sizeof config,
+						 .cluster = "test",
+						 .id = 7,
+						 .directory = place->data,
+						 .members = &(struct replicator_address){.id = 7, .peer = peer},
+						 .n_members = 1};
+	struct replicator_machine table = with_snapshots(077);
+	table.apply = program_apply;
+	table.readable = on_read;
+	table.log = program_log;
+	assert_int_equal(replicator_open(&config, &table, program, &program->replicator, message), 0);
+	assert_int_equal(replicator_submit(program->replicator, &one_byte, 1, 1), 0);
+	run_until(program->replicator, &program->answers.applied, 1);
+}
+
+static void call_everything(struct program *program)
+{
+	struct replicator *replicator = program->replicator;
+	struct replicator_status status;
+	struct raft_entry entry;
+	uint64_t index;
+	uint32_t n;
+	assert_int_equal(replicator_process(replicator), -EDEADLK);
+	assert_int_equal(replicator_propose(replicator, &one_byte, 1, 9), -EDEADLK);
+	assert_int_equal(replicator_read(replicator, 9), -EDEADLK);
+	assert_int_equal(replicator_submit(replicator, &one_byte, 1, 9), -EDEADLK);
+	assert_int_equal(replicator_submit_read(replicator, 9), -EDEADLK);
+	assert_int_equal(replicator_transfer(replicator, 0), -EDEADLK);
+	assert_int_equal(replicator_change(replicator, &(struct replicator_change){.type = REPLICATOR_REMOVE}, &index),
+			 -EDEADLK);
+	assert_int_equal(replicator_bootstrap(replicator), -EDEADLK);
+	assert_int_equal(replicator_snapshot(replicator), -EDEADLK);
+	assert_int_equal(replicator_read_log(replicator, 1, &entry, 1, 1000, &n), -EDEADLK);
+	assert_ptr_equal(replicator_free(replicator), replicator);
+	replicator_get_status(replicator, &status, sizeof status);
+	assert_int_equal(status.id, 7);
+}
+
+static void calls_from_a_callback_are_refused(void **state)
+{
+	struct program program = {.in_apply = call_everything};
+	start_program(*state, &program);
+	assert_null(replicator_free(program.replicator));
+}
+
+static void take_long(struct program *program)
+{
+	(void)program;
+	assert_int_equal(usleep(400000), 0);
+}
+
+static void a_slow_apply_is_logged(void **state)
+{
+	struct program program = {.in_apply = take_long};
+	start_program(*state, &program);
+	assert_non_null(strstr(program.journal, "apply took "));
+	replicator_free(program.replicator);
+}
+
+static void ticket_0_is_refused(void **state)
+{
+	const struct replicator_command two[] = {one_byte, one_byte};
+	struct program program = {0};
+	start_program(*state, &program);
+	assert_int_equal(replicator_propose(program.replicator, two, 1, 0), -EINVAL);
+	assert_int_equal(replicator_propose(program.replicator, two, 2, UINT64_MAX), -EINVAL);
+	assert_int_equal(replicator_submit(program.replicator, two, 1, 0), -EINVAL);
+	assert_int_equal(replicator_submit(program.replicator, two, 2, UINT64_MAX - 1), 0);
+	run_until(program.replicator, &program.answers.applied, UINT64_MAX);
+	replicator_free(program.replicator);
+}
+
+static void a_snapshot_read_that_returns_too_much_stops_the_member(void **state)
+{
+	struct program program = {0};
+	int r;
+	start_program(*state, &program);
+	assert_int_equal(replicator_snapshot(program.replicator), 0);
+	while ((r = replicator_process(program.replicator)) == 0)
+		wait_for_work(program.replicator);
+	assert_int_equal(r, -EOVERFLOW);
+	assert_non_null(strstr(program.journal, "snapshot_read returned"));
+	replicator_free(program.replicator);
+}
+
+static void a_program_that_only_waits_after_a_request_is_woken(void **state)
+{
+	struct program program = {0};
+	start_program(*state, &program);
+	struct replicator *replicator = program.replicator;
+	struct pollfd polled = {.fd = replicator_fd(replicator), .events = POLLIN};
+	for (uint64_t ticket = 2; ticket < 4; ticket++) {
+		do
+			assert_int_equal(replicator_process(replicator), 0);
+		while (poll(&polled, 1, 600) == 1); /* until it has nothing left to do */
+		assert_int_equal(
+			(ticket == 2 ? replicator_propose : replicator_submit)(replicator, &one_byte, 1, ticket), 0);
+		wait_for_work(replicator);
+		run_until(replicator, &program.answers.applied, ticket);
+	}
+	replicator_free(replicator);
+}
+
+/* Configuration in code -------------------------------------------------------------------------------- */
+
+static void expect_mistake(struct replicator_config config, const char *beginning)
+{
+	char message[REPLICATOR_MESSAGE_MAX];
+	struct replicator *replicator = NULL;
+	assert_int_equal(replicator_open(&config, &machine, NULL, &replicator, message), REPLICATOR_E_CONFIG);
+	if (strncmp(message, beginning, strlen(beginning)) != 0)
+		fail_msg("\"%s\" does not begin with \"%s\"", message, beginning);
+}
+
+static void mistakes_in_a_struct_are_named(void **state)
+{
+	const struct place *place = *state;
+	struct replicator_address members[] = {{.id = 1, .peer = "ipc:///nowhere/1"},
+					       {.id = 2, .peer = "ipc:///nowhere/2"}};
+	const struct replicator_config good = {.size = sizeof good,
+					       .cluster = "test",
+					       .id = 1,
+					       .directory = place->data,
+					       .members = members,
+					       .n_members = 2};
+	struct replicator_config config = good;
+	config.size--;
+	expect_mistake(config, "size: ");
+	config = good, config.id = 3;
+	expect_mistake(config, "id: ");
+	config = good, config.directory = NULL;
+	expect_mistake(config, "directory: ");
+	config = good, config.cluster = "two words";
+	expect_mistake(config, "[cluster] name: ");
+	config = good, config.settings = "heartbeat_ms = 500";
+	expect_mistake(config, "[raft] heartbeat_ms: ");
+	members[1].peer = "tcp://host";
+	expect_mistake(good, "[member 2] peer: ");
+	members[1].peer = "ipc:///a\"\n[member 3]";
+	expect_mistake(good, "members: ");
+	members[1].peer = "tcp://192.0.2.1:7401"; /* it is refused before any socket is opened */
+	expect_mistake(good, "keys: ");
+}
+
+static void keys_must_fit_their_lines(void **state)
+{
+	const struct place *place = *state;
+	char private[2][REPLICATOR_KEY_SIZE], public[2][REPLICATOR_KEY_SIZE], lines[200], peer[128];
+	char message[REPLICATOR_MESSAGE_MAX];
+	struct replicator *replicator = NULL;
+	for (unsigned k = 0; k < 2; k++)
+		assert_int_equal(replicator_make_key(private[k], public[k]), 0);
+	(void)snprintf(lines, sizeof lines, "cluster %s\nmember 1 %s\n", public[0], public[1]);
+	(void)snprintf(peer, sizeof peer, "ipc://%s/p", place->directory);
+	struct replicator_keys keys = {private[1], private[1], lines};
+	const struct replicator_config config = {.size = sizeof config,
+						 .cluster = "test",
+						 .id = 1,
+						 .directory = place->data,
+						 .members = &(struct replicator_address){.id = 1, .peer = peer},
+						 .n_members = 1,
+						 .keys = &keys};
+	expect_mistake(config, "cluster_private: ");
+	keys = (struct replicator_keys){private[0], private[0], lines};
+	expect_mistake(config, "member_private: ");
+	keys = (struct replicator_keys){private[0], private[1], lines};
+	assert_int_equal(replicator_open(&config, &machine, NULL, &replicator, message), 0);
+	assert_int_equal(replicator_set_keys(replicator, &keys, message), 0);
+	keys.authorized = "member one";
+	assert_int_equal(replicator_set_keys(replicator, &keys, message), REPLICATOR_E_CONFIG);
+	assert_non_null(strstr(message, "authorized:1: "));
+	replicator_free(replicator);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -282,6 +549,15 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_malformed_change_is_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(as_many_commands_as_allowed_are_proposed_at_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(after_a_fork_the_child_is_told_so, setup, teardown),
+		cmocka_unit_test_setup_teardown(incomplete_groups_are_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(calls_from_a_callback_are_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_slow_apply_is_logged, setup, teardown),
+		cmocka_unit_test_setup_teardown(ticket_0_is_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_snapshot_read_that_returns_too_much_stops_the_member, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_program_that_only_waits_after_a_request_is_woken, setup, teardown),
+		cmocka_unit_test_setup_teardown(mistakes_in_a_struct_are_named, setup, teardown),
+		cmocka_unit_test_setup_teardown(keys_must_fit_their_lines, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -295,12 +295,72 @@ static void test_endpoint(void **state)
 	}
 }
 
+static int decode_submit(uint64_t n, uint32_t size, struct wire_message *ret)
+{
+	struct frame frame;
+	static struct raft_entry entry;
+	begin(&frame, 15);
+	add(&frame, 5, 8);
+	add(&frame, 1000, 8);
+	add(&frame, n, 8);
+	add(&frame, 9, 8); /* the entry: term, time, size, type, data */
+	add(&frame, 0, 8);
+	add(&frame, size, 4);
+	add(&frame, 4, 4);
+	add(&frame, 4711, 8);
+	add(&frame, 6, 8);
+	seal(&frame);
+	int r = wire_decode(frame.at, frame.len, &entry, 1, ret);
+	if (r == WIRE_OK)
+		assert_same(&frame, ret);
+	free(frame.at);
+	return r;
+}
+
+static void test_submit(void **state)
+{
+	(void)state;
+	struct wire_message got;
+	assert_int_equal(decode_submit(1, 16, &got), WIRE_OK);
+	assert_true(got.submit.oldest == 5 && got.submit.applied == 1000 && got.submit.n_entries == 1);
+	assert_int_equal(decode_submit(1, 15, &got), WIRE_E_FORMAT); /* shorter than a tag */
+	assert_int_equal(decode_submit(0, 16, &got), WIRE_E_FORMAT);
+	assert_int_equal(decode_submit(((uint64_t)1 << 32) + 1, 16, &got), WIRE_E_LIMIT);
+}
+
+/* Both frames have three numbers here. */
+static void test_read_reply_and_hashes(void **state)
+{
+	(void)state;
+	for (uint8_t type = 17; type <= 18; type++) {
+		for (uint64_t second = 0; second < 3; second++) {
+			struct frame frame;
+			struct wire_message got;
+			begin(&frame, type);
+			add(&frame, 1000, 8);
+			add(&frame, second, 8);
+			add(&frame, 77, 8);
+			seal(&frame);
+			bool is_good = type == 17 || second == 1;
+			assert_int_equal(wire_decode(frame.at, frame.len, NULL, 0, &got),
+					 is_good ? WIRE_OK : WIRE_E_FORMAT);
+			if (type == 17)
+				assert_true(got.read.run == 1000 && got.read.number == second && got.read.index == 77);
+			else if (is_good)
+				assert_true(got.hashes.first_index == 1000 && got.hashes.data[0] == 77);
+			if (is_good)
+				assert_same(&frame, &got);
+			free(frame.at);
+		}
+	}
+}
+
 static void test_the_next_type_is_unknown(void **state)
 {
 	(void)state;
 	struct frame frame;
 	struct wire_message got;
-	begin(&frame, 13);
+	begin(&frame, 200);
 	seal(&frame);
 	assert_int_equal(decode(&frame, &got), WIRE_E_FORMAT);
 	free(frame.at);
@@ -318,6 +378,8 @@ int main(void)
 		cmocka_unit_test(test_not_a_member),
 		cmocka_unit_test(test_checkpoint),
 		cmocka_unit_test(test_endpoint),
+		cmocka_unit_test(test_submit),
+		cmocka_unit_test(test_read_reply_and_hashes),
 		cmocka_unit_test(test_the_next_type_is_unknown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

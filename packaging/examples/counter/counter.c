@@ -4,7 +4,7 @@
  *     cc counter.c -o counter $(pkg-config --cflags --libs libreplicator)
  *     ./counter 1 counter.conf        # one process for each [member N] of counter.conf; its data directory must exist
  *
- * Type a number to add it, or just Enter to read the total: any number of times, on the member that leads.
+ * Type a number to add it, or just Enter to read the total: any number of times, on any member.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -32,7 +32,7 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 static void dropped(void *arg, uint64_t ticket, int why)
 {
 	(void)arg, (void)ticket;
-	printf("unknown: %s; read the total before adding again\n", replicator_result_name(why));
+	printf("%s: %s\n", why == REPLICATOR_E_UNKNOWN ? "unknown" : "no", replicator_result_name(why));
 }
 
 /* No write that ended before this read began is missing from the total. */
@@ -64,7 +64,7 @@ static void take_line(struct replicator *replicator, char *line, uint64_t ticket
 		printf("type a whole number, or nothing\n");
 		return;
 	}
-	int r = end == line ? replicator_read(replicator, ticket) : replicator_propose(replicator, &command, 1, ticket);
+	int r = end == line ? replicator_submit_read(replicator, ticket) : replicator_submit(replicator, &command, 1, ticket);
 	if (r != 0)
 		printf("no: %s\n", replicator_result_name(r)); /* nothing was changed */
 }

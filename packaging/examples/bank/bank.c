@@ -1,0 +1,271 @@
+/*
+ * A replicated bank: requests on any member, snapshots, changes of the membership, and no configuration file.
+ *
+ *     cc bank.c -o bank $(pkg-config --cflags --libs libreplicator)
+ *     ./bank 1 DIRECTORY 1=tcp://127.0.0.1:7401 2=tcp://127.0.0.1:7402 3=tcp://127.0.0.1:7403
+ *
+ * Each line of the input gets one answer, which begins with the number of that line:
+ *
+ *     move FROM TO AMOUNT    ok INDEX | poor INDEX | refused: WHY | unknown
+ *     balance ACCOUNT        balance AMOUNT | refused: WHY
+ *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member
+ *     remove ID              the same
+ *
+ * Answers with the number 0 say who leads. Members on several hosts need keys: BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED in the
+ * environment. BANK_SETTINGS may have lines of the section [raft] of raft.conf(5). bank.py is the same program in Python.
+ */
+#include <endian.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <replicator/replicator.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ACCOUNTS 16u
+#define OPENING 1000000u
+
+/* The state. Commands and snapshots are read on other hosts, so their numbers are little-endian. */
+static uint64_t balances[ACCOUNTS];
+
+struct image {
+	uint64_t balances_le[ACCOUNTS];
+	size_t at; /* bytes that were read from it, or put into it */
+};
+
+static void refuse(void *arg, uint64_t ticket, int why)
+{
+	(void)arg;
+	if (why == REPLICATOR_E_UNKNOWN)
+		printf("%" PRIu64 " unknown\n", ticket);
+	else
+		printf("%" PRIu64 " refused: %s\n", ticket, replicator_result_name(why));
+}
+
+/* Runs on every member, and again after a restart. Only with a ticket does somebody wait for the outcome. */
+static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
+{
+	uint64_t words[3];
+	(void)arg, (void)time_ms;
+	if (size != sizeof words)
+		return;
+	memcpy(words, data, sizeof words);
+	uint64_t from = le64toh(words[0]), to = le64toh(words[1]), amount = le64toh(words[2]);
+	bool is_covered = from < ACCOUNTS && to < ACCOUNTS && balances[from] >= amount;
+	if (is_covered) {
+		balances[from] -= amount;
+		balances[to] += amount;
+	}
+	if (ticket != 0)
+		printf("%" PRIu64 " %s %" PRIu64 "\n", ticket, is_covered ? "ok" : "poor", index);
+}
+
+/* The ticket of a read has room for its account. */
+static void readable(void *arg, uint64_t ticket)
+{
+	(void)arg;
+	printf("%" PRIu64 " balance %" PRIu64 "\n", ticket / ACCOUNTS, balances[ticket % ACCOUNTS]);
+}
+
+static void unreadable(void *arg, uint64_t ticket, int why)
+{
+	refuse(arg, ticket / ACCOUNTS, why);
+}
+
+static void leader_changed(void *arg, const struct replicator_member *leader)
+{
+	(void)arg;
+	if (leader != NULL)
+		printf("0 leader %" PRIu64 " %s\n", leader->id, leader->peer);
+	else
+		printf("0 no leader\n");
+}
+
+static void say(void *arg, const struct replicator_event *event)
+{
+	(void)arg;
+	if (event->level <= 6)
+		(void)fprintf(stderr, "<%d>%s: %s\n", event->level, event->name, event->text);
+}
+
+/* Snapshots. This state is small enough to be copied at once; a large one would share its memory with the snapshot. */
+static void *snapshot_take(void *arg)
+{
+	struct image *image = calloc(1, sizeof *image);
+	(void)arg;
+	for (unsigned k = 0; image != NULL && k < ACCOUNTS; k++)
+		image->balances_le[k] = htole64(balances[k]);
+	return image;
+}
+
+static size_t snapshot_read(void *arg, void *snapshot, uint8_t *buf, size_t capacity)
+{
+	struct image *image = snapshot;
+	size_t left = sizeof image->balances_le - image->at, n = left < capacity ? left : capacity;
+	(void)arg;
+	memcpy(buf, (const uint8_t *)image->balances_le + image->at, n);
+	image->at += n;
+	return n;
+}
+
+static void snapshot_free(void *arg, void *snapshot)
+{
+	(void)arg;
+	free(snapshot);
+}
+
+static struct image incoming;
+
+static int restore_begin(void *arg, uint64_t index)
+{
+	(void)arg, (void)index;
+	incoming.at = 0;
+	return 0;
+}
+
+static int restore_feed(void *arg, const uint8_t *buf, size_t len)
+{
+	(void)arg;
+	if (len > sizeof incoming.balances_le - incoming.at)
+		return -EBADMSG;
+	memcpy((uint8_t *)incoming.balances_le + incoming.at, buf, len);
+	incoming.at += len;
+	return 0;
+}
+
+static int restore_end(void *arg, bool success)
+{
+	(void)arg;
+	if (success && incoming.at != sizeof incoming.balances_le)
+		return -EBADMSG;
+	for (unsigned k = 0; success && k < ACCOUNTS; k++)
+		balances[k] = le64toh(incoming.balances_le[k]);
+	return 0;
+}
+
+static uint64_t state_hash(void *arg)
+{
+	uint64_t hash = 0;
+	(void)arg;
+	for (unsigned k = 0; k < ACCOUNTS; k++)
+		hash = (hash ^ balances[k]) * 1099511628211u;
+	return hash;
+}
+
+/* Requests. */
+static bool parse_number(const char *word, uint64_t *ret)
+{
+	char *end = NULL;
+	if (word == NULL || *word < '0' || *word > '9')
+		return false;
+	errno = 0;
+	*ret = strtoull(word, &end, 10);
+	return errno == 0 && *end == '\0';
+}
+
+static int change(struct replicator *replicator, uint64_t line, uint64_t id, const char *peer)
+{
+	const struct replicator_change wanted = {
+		.type = peer != NULL ? REPLICATOR_ADD : REPLICATOR_REMOVE, .id = id, .peer = peer, .client = ""};
+	uint64_t index = 0;
+	int r = replicator_change(replicator, &wanted, &index);
+	if (r == 0)
+		printf("%" PRIu64 " begun %" PRIu64 "\n", line, index);
+	return r;
+}
+
+static int take_line(struct replicator *replicator, char *text, uint64_t line)
+{
+	const char *words[4];
+	uint64_t a = 0, b = 0, c = 0;
+	for (unsigned k = 0; k < 4; k++)
+		words[k] = strtok(k == 0 ? text : NULL, " \n");
+	if (!parse_number(words[1], &a))
+		return -EINVAL;
+	if (strcmp(words[0], "move") == 0 && parse_number(words[2], &b) && parse_number(words[3], &c) && a < ACCOUNTS &&
+	    b < ACCOUNTS) {
+		const uint64_t bytes[3] = {htole64(a), htole64(b), htole64(c)};
+		const struct replicator_command command = {(const uint8_t *)bytes, sizeof bytes};
+		return replicator_submit(replicator, &command, 1, line);
+	}
+	if (strcmp(words[0], "balance") == 0 && a < ACCOUNTS)
+		return replicator_submit_read(replicator, line * ACCOUNTS + a);
+	if (strcmp(words[0], words[2] != NULL ? "add" : "remove") == 0)
+		return change(replicator, line, a, words[2]);
+	return -EINVAL;
+}
+
+static int serve(struct replicator *replicator)
+{
+	struct pollfd polled[2] = {{.fd = replicator_fd(replicator), .events = POLLIN}, {.fd = 0, .events = POLLIN}};
+	char text[512];
+	uint64_t line = 0;
+	int r;
+	(void)setvbuf(stdin, NULL, _IONBF, 0); /* poll must see what waits */
+	(void)setvbuf(stdout, NULL, _IOLBF, 0);
+	while ((r = replicator_process(replicator)) == 0) {
+		if (poll(polled, 2, -1) <= 0 || polled[1].revents == 0)
+			continue;
+		if (fgets(text, sizeof text, stdin) == NULL)
+			break;
+		int why = take_line(replicator, text, ++line);
+		if (why != 0)
+			refuse(NULL, line, why);
+	}
+	return r;
+}
+
+static const struct replicator_machine machine = {
+	.size = sizeof machine,
+	.apply = apply,
+	.dropped = refuse,
+	.readable = readable,
+	.unreadable = unreadable,
+	.log = say,
+	.snapshot_take = snapshot_take,
+	.snapshot_read = snapshot_read,
+	.snapshot_free = snapshot_free,
+	.restore_begin = restore_begin,
+	.restore_feed = restore_feed,
+	.restore_end = restore_end,
+	.state_hash = state_hash,
+	.leader_changed = leader_changed,
+};
+
+int main(int argc, char **argv)
+{
+	const struct replicator_keys keys = {.cluster_private = getenv("BANK_CLUSTER_KEY"),
+					     .member_private = getenv("BANK_MEMBER_KEY"),
+					     .authorized = getenv("BANK_AUTHORIZED")};
+	struct replicator_address members[RAFT_MEMBERS_MAX] = {{0}};
+	struct replicator_config config = {.size = sizeof config,
+					   .cluster = "bank",
+					   .members = members,
+					   .keys = keys.authorized != NULL ? &keys : NULL,
+					   .settings = getenv("BANK_SETTINGS")};
+	bool is_usage = argc > 3 && argc - 3 <= (int)RAFT_MEMBERS_MAX && parse_number(argv[1], &config.id);
+	for (int k = 3; is_usage && k < argc; k++) {
+		struct replicator_address *member = &members[config.n_members++];
+		is_usage = parse_number(strtok(argv[k], "="), &member->id);
+		member->peer = strtok(NULL, "");
+	}
+	if (!is_usage) {
+		(void)fprintf(stderr, "usage: bank ID DIRECTORY ID=PEER ...\n");
+		return 2;
+	}
+	config.directory = argv[2];
+	for (unsigned k = 0; k < ACCOUNTS; k++)
+		balances[k] = OPENING;
+	struct replicator *replicator = NULL;
+	char message[REPLICATOR_MESSAGE_MAX];
+	if (replicator_open(&config, &machine, NULL, &replicator, message) != 0) {
+		(void)fprintf(stderr, "%s\n", message);
+		return 1;
+	}
+	int r = serve(replicator);
+	if (r != 0)
+		(void)fprintf(stderr, "stopped: %s\n", replicator_result_name(r));
+	replicator_free(replicator);
+	return r == 0 ? 0 : 1;
+}

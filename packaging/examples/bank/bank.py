@@ -1,0 +1,232 @@
+"""The bank of bank.c in Python, through cffi. Arguments, lines, commands and snapshots are the same, so both can be in one cluster.
+
+    python3 bank.py 1 DIRECTORY 1=tcp://127.0.0.1:7401 2=tcp://127.0.0.1:7402 3=tcp://127.0.0.1:7403
+"""
+
+import errno
+import os
+import select
+import struct
+import sys
+import traceback
+from typing import Any, NoReturn
+
+import cffi  # type: ignore
+
+ACCOUNTS, OPENING = 16, 1000000
+COMMAND, STATE = struct.Struct("<3Q"), struct.Struct(f"<{ACCOUNTS}Q")
+E_UNKNOWN, ADD, REMOVE, MESSAGE_MAX = 5, 1, 2, 8192
+
+# What this program uses of replicator.h. The library keeps these layouts.
+ffi = cffi.FFI()
+ffi.cdef("""
+struct replicator;
+struct replicator_event { int level; const char *name, *text; };
+struct replicator_command { const uint8_t *data; uint32_t size; };
+struct replicator_member { uint64_t id; unsigned role; uint64_t incarnation; char peer[201], client[201]; };
+struct replicator_machine {
+    size_t size;
+    void (*apply)(void *, uint64_t, uint64_t, const uint8_t *, uint32_t, uint64_t);
+    void (*dropped)(void *, uint64_t, int);
+    void (*readable)(void *, uint64_t);
+    void (*unreadable)(void *, uint64_t, int);
+    void (*log)(void *, const struct replicator_event *);
+    void *(*snapshot_take)(void *);
+    size_t (*snapshot_read)(void *, void *, uint8_t *, size_t);
+    void (*snapshot_free)(void *, void *);
+    int (*restore_begin)(void *, uint64_t);
+    int (*restore_feed)(void *, const uint8_t *, size_t);
+    int (*restore_end)(void *, bool);
+    uint64_t (*state_hash)(void *);
+    void *starting, *turn_over, *ahead;
+    void (*leader_changed)(void *, const struct replicator_member *);
+};
+struct replicator_change { int type; uint64_t id; bool stay_learner; const char *peer, *client; uint64_t if_index; };
+struct replicator_address { uint64_t id; const char *peer, *client; };
+struct replicator_keys { const char *cluster_private, *member_private, *authorized; };
+struct replicator_config {
+    size_t size; const char *cluster; uint64_t id; const char *directory; const struct replicator_address *members; unsigned n_members;
+    const struct replicator_keys *keys; bool open_to_network; const char *settings;
+};
+const char *replicator_result_name(int);
+int replicator_open(const struct replicator_config *, const struct replicator_machine *, void *, struct replicator **, char *);
+struct replicator *replicator_free(struct replicator *);
+int replicator_fd(const struct replicator *);
+int replicator_process(struct replicator *);
+int replicator_submit(struct replicator *, const struct replicator_command *, uint32_t, uint64_t);
+int replicator_submit_read(struct replicator *, uint64_t);
+int replicator_change(struct replicator *, const struct replicator_change *, uint64_t *);
+""")
+lib: Any = ffi.dlopen("libreplicator.so.0")
+kept: list[Any] = []  # cffi frees memory and callbacks that no Python object refers to
+
+
+def keep(thing: Any) -> Any:
+    kept.append(thing)
+    return thing
+
+
+def to_c(text: str | None) -> Any:
+    return ffi.NULL if text is None else keep(ffi.new("char[]", os.fsencode(text)))
+
+
+def from_c(text: Any) -> str:
+    return os.fsdecode(ffi.string(text))
+
+
+def answer(line: int, text: str) -> None:
+    print(line, text, flush=True)
+
+
+def refuse(line: int, why: int) -> None:
+    answer(line, "unknown" if why == E_UNKNOWN else f"refused: {from_c(lib.replicator_result_name(why))}")
+
+
+class Bank:
+    """The state machine. Each method has the name and the parameters of a function in struct replicator_machine."""
+
+    def __init__(self) -> None:
+        self.balances = [OPENING] * ACCOUNTS
+        self.outgoing = self.incoming = b""
+
+    def apply(self, _arg: Any, index: int, _time_ms: int, data: Any, size: int, ticket: int) -> None:
+        if size != COMMAND.size:
+            return
+        source, target, amount = COMMAND.unpack(ffi.buffer(data, size)[:])
+        is_covered = source < ACCOUNTS and target < ACCOUNTS and self.balances[source] >= amount
+        if is_covered:
+            self.balances[source] -= amount
+            self.balances[target] += amount
+        if ticket != 0:
+            answer(ticket, f"{'ok' if is_covered else 'poor'} {index}")
+
+    def dropped(self, _arg: Any, ticket: int, why: int) -> None:
+        refuse(ticket, why)
+
+    def readable(self, _arg: Any, ticket: int) -> None:
+        answer(ticket // ACCOUNTS, f"balance {self.balances[ticket % ACCOUNTS]}")
+
+    def unreadable(self, _arg: Any, ticket: int, why: int) -> None:
+        refuse(ticket // ACCOUNTS, why)
+
+    def log(self, _arg: Any, event: Any) -> None:
+        if event.level <= 6:
+            print(f"<{event.level}>{from_c(event.name)}: {from_c(event.text)}", file=sys.stderr)
+
+    def leader_changed(self, _arg: Any, leader: Any) -> None:
+        answer(0, f"leader {leader.id} {from_c(leader.peer)}" if leader != ffi.NULL else "no leader")
+
+    def snapshot_take(self, _arg: Any) -> Any:
+        self.outgoing = STATE.pack(*self.balances)
+        return ffi.cast("void *", 1)  # the library takes one snapshot at a time, so any pointer but NULL will do
+
+    def snapshot_read(self, _arg: Any, _snapshot: Any, buf: Any, capacity: int) -> int:
+        piece, self.outgoing = self.outgoing[:capacity], self.outgoing[capacity:]
+        ffi.memmove(buf, piece, len(piece))
+        return len(piece)
+
+    def snapshot_free(self, _arg: Any, _snapshot: Any) -> None:
+        self.outgoing = b""
+
+    def restore_begin(self, _arg: Any, _index: int) -> int:
+        self.incoming = b""
+        return 0
+
+    def restore_feed(self, _arg: Any, buf: Any, size: int) -> int:
+        self.incoming += ffi.buffer(buf, size)[:]
+        return 0 if len(self.incoming) <= STATE.size else -errno.EBADMSG
+
+    def restore_end(self, _arg: Any, success: bool) -> int:
+        if success and len(self.incoming) != STATE.size:
+            return -errno.EBADMSG
+        if success:
+            self.balances = list(STATE.unpack(self.incoming))
+        return 0
+
+    def state_hash(self, _arg: Any) -> int:
+        value = 0
+        for balance in self.balances:
+            value = (value ^ balance) * 1099511628211 % 2**64
+        return value
+
+
+def give_up(kind: Any, error: Any, trace: Any) -> NoReturn:
+    """cffi would go on after an exception in a callback, and this member's state would differ from the others'."""
+    traceback.print_exception(kind, error, trace)
+    os._exit(1)
+
+
+def make_machine(bank: Bank) -> Any:
+    machine = ffi.new("struct replicator_machine *", {"size": ffi.sizeof("struct replicator_machine")})
+    for name, field in ffi.typeof("struct replicator_machine").fields or []:
+        if hasattr(bank, name):
+            setattr(machine, name, keep(ffi.callback(field.type, getattr(bank, name), onerror=give_up)))
+    return machine
+
+
+def make_config(arguments: list[str]) -> Any:
+    members = [{"id": int(number), "peer": to_c(peer)} for number, _, peer in (word.partition("=") for word in arguments[2:])]
+    keys = [to_c(os.environ.get(f"BANK_{name}")) for name in ("CLUSTER_KEY", "MEMBER_KEY", "AUTHORIZED")]
+    return ffi.new("struct replicator_config *", {
+        "size": ffi.sizeof("struct replicator_config"),
+        "cluster": to_c("bank"),
+        "id": int(arguments[0]),
+        "directory": to_c(arguments[1]),
+        "members": keep(ffi.new("struct replicator_address[]", members)),
+        "n_members": len(members),
+        "keys": keep(ffi.new("struct replicator_keys *", keys)) if "BANK_AUTHORIZED" in os.environ else ffi.NULL,
+        "settings": to_c(os.environ.get("BANK_SETTINGS")),
+    })
+
+
+def change(replicator: Any, line: int, kind: int, member: int, peer: bytes) -> int:
+    texts = {"peer": ffi.new("char[]", peer), "client": ffi.new("char[]", b"")}
+    index = ffi.new("uint64_t *")
+    result = lib.replicator_change(replicator, ffi.new("struct replicator_change *", {"type": kind, "id": member, **texts}), index)
+    if result == 0:
+        answer(line, f"begun {index[0]}")
+    return result
+
+
+def take_line(replicator: Any, text: bytes, line: int) -> int:
+    match [int(word) if word.isdigit() and len(word) < 20 else word for word in text.split()]:
+        case [b"move", int(source), int(target), int(amount)] if source < ACCOUNTS and target < ACCOUNTS:
+            data = ffi.from_buffer("uint8_t[]", COMMAND.pack(source, target, amount))
+            return lib.replicator_submit(replicator, ffi.new("struct replicator_command *", [data, len(data)]), 1, line)
+        case [b"balance", int(account)] if account < ACCOUNTS:
+            return lib.replicator_submit_read(replicator, line * ACCOUNTS + account)
+        case [b"add", int(member), bytes(peer)]:
+            return change(replicator, line, ADD, member, peer)
+        case [b"remove", int(member)]:
+            return change(replicator, line, REMOVE, member, b"")
+    return -errno.EINVAL
+
+
+def serve(replicator: Any) -> int:
+    rest, line = b"", 0
+    while (result := lib.replicator_process(replicator)) == 0:
+        if 0 not in select.select([0, lib.replicator_fd(replicator)], [], [])[0]:
+            continue
+        if not (arrived := os.read(0, 4096)):
+            break
+        *texts, rest = (rest + arrived).split(b"\n")
+        for line, text in enumerate(texts, line + 1):
+            if (why := take_line(replicator, text, line)) != 0:
+                refuse(line, why)
+    return result
+
+
+def main() -> None:
+    if len(sys.argv) < 4:
+        sys.exit("usage: bank.py ID DIRECTORY ID=PEER ...")
+    replicator, message = ffi.new("struct replicator **"), ffi.new("char[]", MESSAGE_MAX)
+    if lib.replicator_open(make_config(sys.argv[1:]), make_machine(Bank()), ffi.NULL, replicator, message) != 0:
+        sys.exit(from_c(message))
+    result = serve(replicator[0])
+    lib.replicator_free(replicator[0])
+    if result != 0:
+        sys.exit(f"stopped: {from_c(lib.replicator_result_name(result))}")
+
+
+if __name__ == "__main__":
+    main()
