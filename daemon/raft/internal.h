@@ -46,6 +46,7 @@ struct raft_peer {
 	uint64_t match_round; /* newest round when match last grew: who refuses it in a later one has lost it */
 	uint64_t losses;      /* how often that was so */
 	uint64_t round;	      /* highest round this peer has answered */
+	bool confirmed_reads; /* it was in the quorum that answered the last round for reads first */
 	uint64_t last_sent_us;
 	uint64_t patience_us; /* what it said that it waits longer after a calm append (calm.c) */
 	uint64_t calm_us;     /* the next heartbeat may come so much later than usual */
@@ -121,6 +122,8 @@ struct raft_reads {
 	size_t n_in_flight;
 	uint64_t round;	       /* newest round started in this leadership */
 	uint64_t round_wanted; /* with reads in flight: an answer to this one or a later one will do */
+	uint64_t asked_all_us; /* when all voters were last asked for a round */
+	uint64_t ask_rest_us;  /* with reads in flight: when the other voters are asked; UINT64_MAX: all were */
 };
 
 /* A leader's claim to be the only one for a while, and a voter's promise that it rests on: lease.c. */
@@ -315,6 +318,8 @@ int raft_reads_reserve(struct raft *core) __attribute__((warn_unused_result));
 void raft_reads_begin_step(struct raft *core);
 void raft_on_read(struct raft *core, uint64_t read_id);
 void raft_reads_advance(struct raft *core);
+uint64_t raft_reads_deadline(const struct raft *core);
+void raft_reads_tick(struct raft *core);
 void raft_reads_fail(struct raft *core);
 
 /* lease.c; raft_settle_promise is in raft.h */

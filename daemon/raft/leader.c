@@ -42,6 +42,7 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	peer->match_round = 0;
 	peer->next = next;
 	peer->round = 0;
+	peer->confirmed_reads = false;
 	peer->lease_us = 0;
 	peer->trip_us = 0;
 	peer->n_trips = 0;
@@ -353,6 +354,8 @@ uint64_t raft_leader_deadline(const struct raft *core)
 	raft_assert(core->role == RAFT_LEADER);
 	if (lease_deadline < deadline)
 		deadline = lease_deadline;
+	if (raft_reads_deadline(core) < deadline)
+		deadline = raft_reads_deadline(core);
 	for (unsigned i = 0; i < core->n_peers; i++) {
 		uint64_t due = heartbeat_deadline(core, &core->peers[i]);
 
@@ -397,5 +400,6 @@ void raft_leader_tick(struct raft *core)
 	}
 	if (core->transfer.target != RAFT_NO_MEMBER && core->now_us >= core->transfer.deadline_us)
 		raft_transfer_abort(core);
+	raft_reads_tick(core);
 	heartbeats(core);
 }

@@ -92,6 +92,55 @@ static void test_answers_to_an_older_round_confirm_nothing(void **state) /* etcd
 	assert_true(read_of(1, 1)->ready);
 }
 
+/* Five members, of which 4 and 5 have confirmed a read. The next read has begun. */
+static void begin_second_read(void)
+{
+	begin(5, 0);
+	rc_elect(&c, 1);
+	assert_int_equal(rc_read(&c, 1), RAFT_OK);
+	uint64_t round = round_of(2);
+	confirm(4, round);
+	confirm(5, round);
+	confirm(2, round); /* too late to count as quick */
+	rc_lose(&c, 1, 0, 0);
+	assert_int_equal(rc_read(&c, 1), RAFT_OK);
+}
+
+static void test_the_quickest_voters_are_asked_and_the_others_when_one_is_late(void **state)
+{
+	(void)state;
+	begin_second_read();
+	uint64_t began_us = c.now_us;
+	assert_int_equal(rc_count(&c, 1, 0, RAFT_MESSAGE_APPEND), 2);
+	uint64_t round = round_of(4);
+	assert_int_equal(round_of(5), round);
+	confirm(4, round);
+	assert_false(read_of(1, 1)->ready);
+	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
+	assert_int_equal(c.now_us - began_us, RC_HEARTBEAT_US / 10);
+	assert_int_equal(rc_count(&c, 1, 4, RAFT_MESSAGE_APPEND), 0);
+	confirm(3, round_of(3));
+	assert_true(read_of(1, 1)->ready);
+
+	rc_lose(&c, 1, 0, 0);
+	assert_int_equal(rc_read(&c, 1), RAFT_OK);
+	assert_int_equal(rc_count(&c, 1, 0, RAFT_MESSAGE_APPEND), 2);
+	assert_int_equal(round_of(3), round_of(4));
+}
+
+static void test_all_voters_are_asked_once_in_a_heartbeat_interval(void **state)
+{
+	(void)state;
+	begin_second_read();
+	uint64_t round = round_of(4);
+	confirm(4, round);
+	confirm(5, round);
+	rc_lose(&c, 1, 0, 0);
+	c.now_us += RC_HEARTBEAT_US;
+	assert_int_equal(rc_read(&c, 1), RAFT_OK);
+	assert_int_equal(rc_count(&c, 1, 0, RAFT_MESSAGE_APPEND), 4);
+}
+
 static void test_reads_that_arrive_during_a_round_share_the_next_one(void **state)
 {
 	uint64_t first, second;
@@ -108,8 +157,8 @@ static void test_reads_that_arrive_during_a_round_share_the_next_one(void **stat
 	confirm(3, first);
 	assert_true(read_of(1, 0)->ready);
 	assert_false(read_of(1, 1)->ready);
-	assert_int_equal(rc_count(&c, 1, 0, RAFT_MESSAGE_APPEND), 2);
-	second = round_of(2);
+	assert_int_equal(rc_count(&c, 1, 0, RAFT_MESSAGE_APPEND), 1);
+	second = round_of(3);
 	assert_true(second > first);
 	confirm(3, second);
 	for (unsigned i = 1; i <= 9; i++)
@@ -320,6 +369,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(test_read_waits_for_a_quorum_that_was_asked_after_it, end),
 		cmocka_unit_test_teardown(test_answers_to_an_older_round_confirm_nothing, end),
+		cmocka_unit_test_teardown(test_the_quickest_voters_are_asked_and_the_others_when_one_is_late, end),
+		cmocka_unit_test_teardown(test_all_voters_are_asked_once_in_a_heartbeat_interval, end),
 		cmocka_unit_test_teardown(test_reads_that_arrive_during_a_round_share_the_next_one, end),
 		cmocka_unit_test_teardown(test_follower_answers_a_new_round_at_once_although_its_disk_is_busy, end),
 		cmocka_unit_test_teardown(test_new_round_in_an_append_with_entries_is_answered_before_the_disk, end),
