@@ -53,7 +53,7 @@
  * log_level = info               ; error, warning, notice, info, debug
  * metrics_listen = off           ; off, /run/raft/%i/metrics.sock, tcp://127.0.0.1:760%i; %i is the member's id. An address
  *                                ; of the network only as: open-to-network tcp://10.0.0.1:7601
- * local_sockets = /run/raft/%i   ; off, or a directory: see config_local_endpoint
+ * local_sockets = off            ; off, or a directory; without effect
  * [bridge]                       ; optional
  * socket = /run/raft/kv.sock
  * socket_mode = 0660             ; octal
@@ -143,7 +143,7 @@ struct config {
 	uint64_t store_max;	       /* bytes; 0: a share of the memory */
 	uint32_t feature_level_max;    /* the cluster is held at this feature level; 0: it is not */
 	enum config_log_level log_level;
-	char local_sockets[CONFIG_SOCKET_PATH_MAX + 1]; /* with its %i; "": off */
+	char local_sockets[CONFIG_SOCKET_PATH_MAX + 1]; /* without effect; files of 0.4 may have it */
 	char bridge_socket[CONFIG_PATH_MAX + 1];
 	uint32_t bridge_socket_mode;
 	uint32_t request_timeout_ms;
@@ -177,12 +177,6 @@ const struct config_member *config_find_member(const struct config *config, uint
 
 /* Connections to this endpoint use keys, on both sides. Never for ipc, whose file mode says who may connect. */
 bool config_is_keyed(const struct config *config, const char *endpoint);
-
-/* Where bridges of the same host reach a member besides its client endpoint: ipc:// and a path in local_sockets. The path names the cluster
- * and the client endpoint, so that two clusters of one host never meet. False: there is none, because local_sockets is off, client is no tcp
- * endpoint, or the path is too long for a socket. */
-bool config_local_endpoint(const struct config *config, uint64_t id, const char *client,
-			   char ret[CONFIG_ENDPOINT_MAX + 1]);
 
 /* Strict parsers, also for command lines. True and *ret only if the whole text is one value in range. */
 bool config_parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *ret);

@@ -1,6 +1,5 @@
 /*
- * Places of which each member has its own: where metrics and health are served (config_parse_listen in parse.h), and where bridges of the same
- * host connect (config_local_endpoint in config.h).
+ * Places of which each member has its own: where metrics and health are served (config_parse_listen in parse.h).
  *
  * Metrics are served nowhere by default. A loopback address or a Unix socket stays on the host; anything else has to be asked for in
  * words that say what it means, as whoever connects is shown everything, and nothing is encrypted.
@@ -150,19 +149,4 @@ bool config_parse_local_sockets(const char *text, char ret[CONFIG_SOCKET_PATH_MA
 		return false;
 	memcpy(ret, text, strlen(text) + 1);
 	return true;
-}
-
-bool config_local_endpoint(const struct config *config, uint64_t id, const char *client,
-			   char ret[CONFIG_ENDPOINT_MAX + 1])
-{
-	char directory[TEXT_MAX];
-	const char *why;
-
-	raft_assert(config != NULL && id != 0 && client != NULL);
-	if (config->local_sockets[0] == '\0' || strncmp(client, TCP_PREFIX, strlen(TCP_PREFIX)) != 0 ||
-	    !expand(config->local_sockets, id, directory, &why))
-		return false;
-	int n = snprintf(ret, CONFIG_ENDPOINT_MAX + 1, "ipc://%s/%s-%s", directory, config->cluster_name,
-			 client + strlen(TCP_PREFIX));
-	return n > 0 && (size_t)n <= strlen("ipc://") + CONFIG_SOCKET_PATH_MAX;
 }

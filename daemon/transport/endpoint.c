@@ -189,24 +189,6 @@ static int check_path_free(const char *path)
 	return r == -ECONNREFUSED || r == -ENOENT ? 0 : r;
 }
 
-int endpoint_check_directory(const char *endpoint)
-{
-	char path[ENDPOINT_TEXT_SIZE];
-	struct stat st;
-
-	raft_assert(endpoint_check(endpoint) == 0 && has_prefix(endpoint, IPC));
-	(void)snprintf(path, sizeof(path), "%s", endpoint + strlen(IPC));
-	strrchr(path, '/')[1] = '\0';
-	if (stat(path, &st) < 0)
-		return -errno;
-	return (st.st_mode & (S_IWGRP | S_IWOTH)) == 0 ? 0 : -EPERM;
-}
-
-bool endpoint_is_served(const char *endpoint)
-{
-	return endpoint_check_directory(endpoint) == 0 && try_path(endpoint + strlen(IPC)) == 0;
-}
-
 /* Binds a socket to the address and closes it again. A port that was only bound is free at once. */
 static int try_address(const struct addrinfo *found)
 {

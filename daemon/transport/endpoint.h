@@ -41,12 +41,6 @@ int endpoint_resolve(const char *endpoint, struct endpoint_addresses *ret);
  * address is this machine's; -EADDRINUSE: the port, or the path, is served by another process; -EEXIST: the path is no socket. */
 int endpoint_resolve_local(const char *endpoint, struct endpoint_addresses *ret);
 
-/* For an ipc endpoint that nobody else may take the place of: 0; -EPERM when others than the owner of its directory can make files there;
- * -ENOENT without a directory. */
-int endpoint_check_directory(const char *endpoint);
-/* A process listens at the ipc endpoint and lets this one connect, and the above is 0. */
-bool endpoint_is_served(const char *endpoint);
-
 /* All of them are loopback addresses, which other machines cannot reach. */
 bool endpoint_is_loopback(const struct endpoint_addresses *addresses);
 
