@@ -34,10 +34,10 @@
 #define HEARD_SLOTS 8192u
 
 struct stranger {
-	int fd;		 /* libzmq's, which may close it at any time; another part of the process may then get its number */
+	int fd; /* libzmq's, which may close it at any time; another part of the process may then get its number */
 	uint64_t cookie; /* the kernel's number of the socket, which is never used again */
 	int64_t since_ms;
-	uint64_t bytes;
+	bool is_large;			/* it has sent more than a handshake */
 	bool unwanted;			/* to be closed */
 	char address[KEY_ADDRESS_SIZE]; /* "": not known */
 };
@@ -269,6 +269,7 @@ static uint64_t bytes_received(int fd)
 	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_bytes_received : 0;
 }
 
+/* Closes all that have sent more than a handshake, not only the largest: libzmq would go on reading the others, and accept slowly meanwhile. */
 static void limit_bytes(struct strangers *strangers)
 {
 	uint64_t sum = 0;
@@ -276,18 +277,17 @@ static void limit_bytes(struct strangers *strangers)
 	for (unsigned k = 0; k < strangers->n; k++) {
 		struct stranger *stranger = &strangers->list[k];
 		uint64_t bytes = stranger->unwanted ? 0 : bytes_received(stranger->fd);
-		stranger->bytes = bytes > HANDSHAKE_BYTES ? bytes : 0;
-		sum += stranger->bytes;
+		stranger->is_large = bytes > HANDSHAKE_BYTES;
+		sum += stranger->is_large ? bytes : 0;
 	}
-	while (sum > FRAMES_MAX * strangers->options.frame_size_max) {
-		struct stranger *largest = &strangers->list[0];
-		for (unsigned k = 1; k < strangers->n; k++)
-			if (strangers->list[k].bytes > largest->bytes)
-				largest = &strangers->list[k];
-		sum -= largest->bytes;
-		largest->bytes = 0;
-		largest->unwanted = true;
-		report(strangers, largest, STRANGER_LARGE);
+	if (sum <= FRAMES_MAX * strangers->options.frame_size_max)
+		return;
+	for (unsigned k = 0; k < strangers->n; k++) {
+		struct stranger *stranger = &strangers->list[k];
+		if (stranger->is_large) {
+			stranger->unwanted = true;
+			report(strangers, stranger, STRANGER_LARGE);
+		}
 	}
 }
 

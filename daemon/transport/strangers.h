@@ -20,7 +20,7 @@ struct zmq_context;
 enum stranger_end {
 	STRANGER_OTHER_MECHANISM, /* only one of the two ends uses keys */
 	STRANGER_OTHER_CLUSTER,	  /* it expects another cluster key */
-	STRANGER_LARGE,		  /* it had sent the most when all together had sent too much */
+	STRANGER_LARGE,		  /* it has sent more than a handshake, and all strangers together too much */
 	STRANGER_CROWD,		  /* it was the oldest of too many */
 };
 
@@ -31,8 +31,9 @@ struct stranger_report {
 };
 
 struct strangers_options {
-	uint64_t frame_size_max;  /* of the socket */
-	unsigned descriptors_max; /* a connection whose descriptor has this number or a higher one is refused; 0: none is */
+	uint64_t frame_size_max; /* of the socket */
+	unsigned
+		descriptors_max; /* a connection whose descriptor has this number or a higher one is refused; 0: none is */
 };
 
 /* router: libzmq's socket, not bound yet. 0 or negative errno. */

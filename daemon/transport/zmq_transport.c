@@ -362,7 +362,8 @@ static bool transport_peer_stats(struct transport *base, uint64_t id, struct tra
 static int fail(char *ret_message, int r, const char *what, const char *endpoint)
 {
 	raft_assert(r < 0);
-	(void)snprintf(ret_message, TRANSPORT_MESSAGE_SIZE, "cannot %s %.100s: %s", what, endpoint, endpoint_explain(r));
+	(void)snprintf(ret_message, TRANSPORT_MESSAGE_SIZE, "cannot %s %.100s: %s", what, endpoint,
+		       endpoint_explain(r));
 	return r;
 }
 
@@ -477,7 +478,9 @@ static void transport_connect_now(struct transport *base, uint64_t id)
 	if (peer == NULL)
 		return;
 	zmq_socket_connect_now(peer->dealer);
-	note_link_ready(transport, peer_bit(transport, peer)); /* it looked for events, and the descriptor does not repeat itself */
+	note_link_ready(
+		transport,
+		peer_bit(transport, peer)); /* it looked for events, and the descriptor does not repeat itself */
 }
 
 static const struct transport_ops zmq_transport_ops = {
@@ -533,7 +536,7 @@ static int open_all(struct zmq_transport *transport, const struct transport_opti
 }
 
 int transport_open(const struct transport_options *options, const struct transport_peer *peers, unsigned n_peers,
-		       struct transport **ret_transport, char *ret_message)
+		   struct transport **ret_transport, char *ret_message)
 {
 	raft_assert((options->listen == NULL) == (options->use == TRANSPORT_CLIENT) && (peers != NULL || n_peers == 0));
 	raft_assert(ret_transport != NULL && ret_message != NULL);

@@ -80,6 +80,8 @@ def check_large_handshakes(env, cluster, greeting):
                 send_what_fits(connection, greeting + b"\x06" + struct.pack(">Q", COMMAND_SIZE))
             for _ in range(COMMAND_SIZE // 2 // len(piece)):
                 connections = [connection for connection in connections if send_what_fits(connection, piece)]
+            # It waits in the kernel's queue behind the strangers, and raftctl allows half a second for a connection.
+            wait_for(lambda: cluster.raftctl("status").returncode == 0, 20, "a new client to get in")
             assert_serves(cluster)
     growth = process_field(member.pid, "VmHWM") - rss
     assert growth < 64 * MIB, f"{growth} bytes"
