@@ -12,6 +12,7 @@
 #include "bridge/monitor.h"
 #include "bridge/reload.h"
 #include "bridge/remember.h"
+#include "bridge/usage.h"
 #include "bridge/front/lease_file.h"
 #include "bridge/front/sockets.h"
 #include "daemon/base/assert.h"
@@ -49,6 +50,7 @@ struct bridge {
 	struct engine *engine;
 	struct clients *clients;
 	struct monitor *monitor; /* NULL: no metrics are served */
+	struct usage usage;
 	struct event *timer;
 	uint64_t timer_ms; /* when it fires; UINT64_MAX: it is not set */
 	struct event *signals[2];
@@ -172,8 +174,11 @@ static void on_note(void *arg, const struct engine_note *note)
 
 static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
-	const struct bridge *bridge = arg;
-	monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
+	struct bridge *bridge = arg;
+	if (id == USAGE_QUESTION_ID)
+		usage_take_reply(&bridge->usage, member, answer, bridge->now_ms);
+	else
+		monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
 }
 
 static void on_leased(void *arg, uint64_t lease)
@@ -396,6 +401,8 @@ static void set_timer(struct bridge *bridge, uint64_t due)
 		due = bridge->hurry_ms;
 	if (monitor_due_ms(bridge->monitor) < due)
 		due = monitor_due_ms(bridge->monitor);
+	if (bridge->usage.due_ms < due)
+		due = bridge->usage.due_ms;
 	/* One that fires early does no harm, and most deadlines only move away. */
 	if (due >= bridge->timer_ms)
 		return;
@@ -442,6 +449,7 @@ static bool bridge_turn(struct bridge *bridge)
 	show_leader(bridge);
 	watch_file(bridge);
 	monitor_turn(bridge->monitor, bridge->now_ms);
+	usage_turn(&bridge->usage, bridge->clients, bridge->engine, bridge->now_ms);
 	uint64_t due_ms = engine_due_ms(bridge->engine, bridge->now_ms);
 	set_timer(bridge, due_ms);
 	bridge->has_frames = wires_pending(bridge->wires);

@@ -42,6 +42,7 @@ enum family {
 	CONNECTIONS,
 	CONNECTIONS_MAX,
 	SOCKET_CONNECTIONS,
+	SOCKET_REQUESTS,
 	PROTOCOL_CONNECTIONS,
 	ACCEPTED,
 	SHED,
@@ -91,6 +92,8 @@ static const struct metrics_family families[N_FAMILIES] = {
 			     "Limit of raftkv_bridge_connections. Further connections are refused."},
 	[SOCKET_CONNECTIONS] = {"raftkv_bridge_socket_connections", METRICS_GAUGE,
 				"Connections of clients to each socket that raft.conf has a section for."},
+	[SOCKET_REQUESTS] = {"raftkv_bridge_socket_requests_total", METRICS_COUNTER,
+			     "Requests for the cluster at each socket that raft.conf has a section for."},
 	[ACCEPTED] = {"raftkv_bridge_accepted_connections_total", METRICS_COUNTER, "Connections accepted."},
 	[PROTOCOL_CONNECTIONS] = {"raftkv_bridge_protocol_connections", METRICS_GAUGE,
 				  "Connections that speak Redis's protocol, and all others."},
@@ -193,9 +196,17 @@ static void render_members(const struct monitor *monitor, struct metrics_text *t
 	}
 }
 
-static void render_socket(void *text, const char *name, uint32_t connections)
+static void render_sockets(const struct clients *clients, struct metrics_text *text)
 {
-	labelled(text, "socket", name, connections);
+	struct kv_applications applications;
+	uint64_t requests[KV_APPLICATIONS_MAX];
+	clients_list_applications(clients, &applications, requests);
+	metrics_family(text, &families[SOCKET_CONNECTIONS]);
+	for (unsigned k = 0; k < applications.n; k++)
+		labelled(text, "socket", applications.rows[k].name, applications.rows[k].connections);
+	metrics_family(text, &families[SOCKET_REQUESTS]);
+	for (unsigned k = 0; k < applications.n; k++)
+		labelled(text, "socket", applications.rows[k].name, requests[k]);
 }
 
 static void render_redis(const struct clients_stats *clients, struct metrics_text *text)
@@ -221,8 +232,7 @@ static void render_requests(const struct monitor *monitor, struct metrics_text *
 
 	single(text, CONNECTIONS, clients.connections);
 	single(text, CONNECTIONS_MAX, clients.connections_max);
-	metrics_family(text, &families[SOCKET_CONNECTIONS]);
-	clients_visit_sockets(monitor->sources.clients, render_socket, text);
+	render_sockets(monitor->sources.clients, text);
 	single(text, ACCEPTED, clients.accepted);
 	single(text, SHED, clients.shed);
 	render_redis(&clients, text);

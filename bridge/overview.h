@@ -19,11 +19,12 @@ struct overview {
 	uint64_t deadline_ms; /* of the round that is under way; 0: none is */
 	struct overview_member {
 		uint64_t id; /* 0: none */
-		bool owes_status, owes_story;
+		bool owes_status, owes_story, owes_applications;
 		bool told;
 		struct kv_member_status status;
 		uint64_t newest; /* event known */
 	} all[RAFT_MEMBERS_MAX];
+	struct kv_applications applications; /* as the leader knows them */
 	struct kv_story story; /* of all members, and what this bridge has seen itself */
 };
 

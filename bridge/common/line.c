@@ -303,6 +303,8 @@ const char *line_error_name(enum line_error error)
 		return "disk_full";
 	case LINE_E_STORE_FULL:
 		return "store_full";
+	case LINE_E_QUOTA:
+		return "quota";
 	case LINE_E_INTERNAL:
 		return "internal";
 	case LINE_E_DENIED:

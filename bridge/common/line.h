@@ -110,6 +110,7 @@ enum line_error {
 	LINE_E_BUSY,
 	LINE_E_DISK_FULL,
 	LINE_E_STORE_FULL,
+	LINE_E_QUOTA,
 	LINE_E_INTERNAL,
 	LINE_E_DENIED,
 	LINE_E_COMPACTED, /* changes are missing */

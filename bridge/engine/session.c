@@ -234,9 +234,14 @@ void session_answer_problem(struct session *session, struct request *request, en
 
 void session_answer_store_full(struct session *session, struct request *request)
 {
-	session_answer_problem(session, request, LINE_E_STORE_FULL,
-			       "the store has reached its memory limit; nothing was written. Delete keys, or raise "
-			       "store_max in raft.conf");
+	if (request->over_quota)
+		session_answer_problem(session, request, LINE_E_QUOTA,
+				       "the write does not fit the quota of this application; nothing was written. Delete "
+				       "keys, or raise max in its [socket] section of raft.conf");
+	else
+		session_answer_problem(session, request, LINE_E_STORE_FULL,
+				       "the store has reached its memory limit; nothing was written. Delete keys, or "
+				       "raise store_max in raft.conf");
 }
 
 /* Why the leader could not do what was asked; the text lives as long as the session. */

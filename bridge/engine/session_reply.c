@@ -117,8 +117,8 @@ static void take_store_full(struct session *session, struct request *request, ui
 		session_probe_write(session, request);
 	else if (!write->voided)
 		session_fail_write(session, request, CAUSE_STORE_FULL);
-	if (current)
-		session_hold_writes(session, now_ms);
+	if (current) /* without a pause: the writes behind it may be those of another application */
+		session_restart_writes(session, now_ms);
 }
 
 /* Its client is told at once, and reads that wait for it go on. Others of the same frame may be refused yet, so it ends with them, after the
@@ -254,6 +254,7 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 		break;
 	case KV_ANSWER_DISK_FULL:
 		if (answer->number == KV_FULL_STORE) {
+			request->over_quota = answer->size > 0;
 			take_store_full(session, request, epoch, now_ms);
 			break;
 		}

@@ -10,6 +10,7 @@
 
 #include "bridge/engine/engine.h"
 #include "bridge/resp/resp.h"
+#include "kv/applications.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -44,9 +45,10 @@ struct clients_stats {
 	struct resp_stats redis;
 };
 struct clients_stats clients_get_stats(const struct clients *clients);
-/* Of the sockets that have a section in raft.conf. */
-void clients_visit_sockets(const struct clients *clients,
-			   void (*visit)(void *arg, const char *name, uint32_t connections), void *arg);
+/* Names, prefixes and connections of the sockets that have a section in raft.conf, always in the same order, and their requests since the
+ * start. */
+void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
+			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
 /* Connections that had to wait go on. Before the engine's turn. */
 void clients_resume(struct clients *clients, uint64_t now_ms);

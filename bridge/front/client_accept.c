@@ -182,28 +182,22 @@ bool listeners_start(struct clients *clients)
 	return true;
 }
 
-/* A socket unit with several ListenStream= has one section. */
-static uint32_t count_section(const struct clients *clients, const char *name, unsigned *ret_first)
+/* A socket unit with several ListenStream= has several listeners for one section. */
+void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
+			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
 {
-	uint32_t n = 0;
-	for (unsigned k = clients->options.sockets->n; k-- > 0;) {
-		if (strcmp(clients->listeners[k].place->space.name, name) != 0)
-			continue;
-		n += clients->listeners[k].n;
-		*ret_first = k;
-	}
-	return n;
-}
-
-void clients_visit_sockets(const struct clients *clients,
-			   void (*visit)(void *arg, const char *name, uint32_t connections), void *arg)
-{
+	ret_applications->n = 0;
+	memset(ret_requests, 0, KV_APPLICATIONS_MAX * sizeof *ret_requests);
 	for (unsigned k = 0; k < clients->options.sockets->n; k++) {
-		const char *name = clients->listeners[k].place->space.name;
-		unsigned first = k;
-		uint32_t n = count_section(clients, name, &first);
-		if (name[0] != '\0' && first == k)
-			visit(arg, name, n);
+		const struct listener *listener = &clients->listeners[k];
+		const struct key_space *space = &listener->place->space;
+		const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
+		struct kv_application *row =
+			space->name[0] != '\0' ? kv_applications_add(ret_applications, space->name, prefix) : NULL;
+		if (row == NULL)
+			continue;
+		row->connections += listener->n;
+		ret_requests[row - ret_applications->rows] += listener->requests;
 	}
 }
 

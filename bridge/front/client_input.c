@@ -60,6 +60,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 		case CODEC_EMPTY:
 			break;
 		case CODEC_CALL:
+			client->clients->listeners[client->listener].requests++;
 			take_call(client, &input.call, now_ms);
 			break;
 		case CODEC_ANSWERED:

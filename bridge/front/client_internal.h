@@ -38,6 +38,7 @@ struct listener {
 	struct clients *clients;
 	const struct socket_place *place;
 	uint32_t n; /* connections */
+	uint64_t requests; /* since the start; not those that the bridge answers by itself */
 };
 
 /* Most connections are idle most of the time: what each costs counts. */

@@ -46,6 +46,9 @@ static void write_problem(const struct answer *answer, struct resp_writer *write
 	case LINE_E_STORE_FULL:
 		put_problem(answer, writer, "OOM", "the store has reached its memory limit; nothing was written");
 		break;
+	case LINE_E_QUOTA:
+		put_problem(answer, writer, "QUOTA", answer->problem->text);
+		break;
 	case LINE_E_DENIED:
 		put_problem(answer, writer, "NOPERM", answer->problem->text);
 		break;

@@ -142,8 +142,7 @@ static void write_state(struct json *json, const struct page_state *state)
 	write_number(json, "seen_by", state->member);
 	write_led_by(json, state, time_ms);
 	page_write_members(json, state->cluster, state->members, state->n_members);
-	if (state->applications != NULL)
-		page_write_applications(json, state->applications);
+	page_write_applications(json, state->applications);
 	write_problems(json, state);
 	json_begin_array(json, "events");
 	for (uint32_t k = state->story->count; k > 0; k--) {

@@ -14,7 +14,7 @@ struct page_state {
 	const char *cluster;
 	const struct page_member *members;
 	unsigned n_members;
-	const struct kv_applications *applications; /* NULL: not known */
+	const struct kv_applications *applications;
 	const struct kv_story *story;
 	uint64_t now_ms; /* by the clock of the story */
 };

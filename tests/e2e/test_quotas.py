@@ -1,10 +1,14 @@
 """Quotas of applications (max in [socket NAME]), and what operators see of each application."""
 
+import json
+
 from cluster import Cluster, wait_for, words_ok
 from kvclient import Connection, join
+from scrape import Metrics, exchange
 
 QUOTA = 256 * 1024
 VALUE = b"v" * 1000
+PLACES = {"raft": {"metrics_listen": "{dir}/%i.metrics"}, "bridge": {"metrics_listen": "{dir}/bridge.metrics"}}
 SOCKETS = {
     "shop": {"prefix": "shop/", "max": "256KiB", "path": "{dir}/shop.sock"},
     "mail": {"prefix": "mail/", "path": "{dir}/mail.sock"},
@@ -30,7 +34,7 @@ def test_a_quota_holds_on_whichever_member_leads(env):
             assert used["keys"] == written and QUOTA - 2 * len(VALUE) < used["bytes"] <= used["max_bytes"] == QUOTA, used
             assert {answer[0] for answer in fill(mail, b"a")} == {b"OK"}
             refused = cluster.raftctl("put", "shop/other", "v" * 2000)
-            assert refused.returncode == 4 and b"quota of [socket shop]" in refused.stderr, refused
+            assert refused.returncode == 4 and b"does not fit the quota" in refused.stderr, refused
             words_ok(shop.ask("put", b"a0", VALUE))
             for k in range(3):
                 words_ok(shop.ask("delete", b"a%d" % k))
@@ -46,3 +50,51 @@ def test_a_quota_holds_on_whichever_member_leads(env):
             cluster.members[leader].start()
             fill(shop, b"b")
             assert 2 * QUOTA - 2 * len(VALUE) < by_name(cluster.status())["shop"]["bytes"] <= 2 * QUOTA
+
+
+def redis(path, *commands):
+    """The replies to inline commands of Redis."""
+    with Connection(path) as client:
+        client.send(b"".join(command + b"\r\n" for command in commands))
+        return [client.receive_line().strip() for _ in commands]
+
+
+def test_a_quota_has_an_error_of_its_own(env):
+    """For lines and for Redis clients, also where a short command would make a large value."""
+    with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
+        assert {answer for answer in fill(shop, b"a") if answer[0] != b"OK"} == {(b"ERR", b"quota")}
+        growing = [b"SET new " + 2 * VALUE, b"SETRANGE a0 500000 x", b"APPEND a0 " + 2 * VALUE]
+        *refused, deleted = redis(f"{cluster.dir}/shop.sock", *growing, b"DEL a1 a2")
+        assert all(reply.startswith(b"-QUOTA ") for reply in refused) and deleted == b":2", (refused, deleted)
+        assert redis(f"{cluster.dir}/shop.sock", b"COPY a0 new") == [b":1"]
+
+
+def test_operators_see_what_each_application_uses(env):
+    """Memory, connections and requests of all hosts: in raftctl status, on the pages, and in the metrics."""
+    with Cluster(env, n_members=3, sockets=SOCKETS, **PLACES) as cluster:
+        cluster.sockets = {"mail": {"prefix": "mail/", "path": "{dir}/mail2.sock"}, "jobs": {"prefix": "jobs/", "path": "{dir}/jobs.sock"}}
+        cluster.settings["bridge"].pop("metrics_listen")
+        cluster.add_bridge("other")
+        clients = [Connection(f"{cluster.dir}/{name}.sock") for name in ("shop", "mail", "mail2", "jobs")]
+        fill(clients[0], b"a")
+
+        def seen(document):
+            for client in clients[1:]:
+                for _ in range(10):
+                    words_ok(client.ask("put", b"k", b"v"))
+            rows = by_name(document)
+            found = {name: (row["keys"] > 0, row["connections"]) for name, row in rows.items()}
+            return found == {"shop": (True, 1), "mail": (True, 2), "jobs": (True, 1)} and rows["mail"]["requests_per_second"] > 0
+
+        wait_for(lambda: seen(cluster.status()), 20, "raftctl status to show all applications")
+        for page in ("1", "2", "bridge"):
+            wait_for(lambda page=page: seen(json.loads(exchange(f"{cluster.dir}/{page}.metrics", "/state.json")[2])), 20, f"the page of {page}")
+        line = next(line for line in cluster.raftctl("status").stdout.decode().splitlines() if line.startswith("shop "))
+        assert line.split()[4:7] == ["256.0", "KiB", "1"], line
+        member = Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics")
+        assert 0 < member.value("raftkv_application_bytes", socket="shop") <= member.value("raftkv_application_limit_bytes", socket="shop") == QUOTA
+        assert member.value("raftkv_application_refused_total", socket="shop") > 0
+        assert Metrics(f"{cluster.dir}/bridge.metrics").value("raftkv_bridge_socket_requests_total", socket="shop") == 1000
+        for client in clients:
+            client.close()
+        wait_for(lambda: not any(row["connections"] for row in cluster.status()["applications"]), 20, "the connections to be gone")

@@ -60,7 +60,9 @@ static char buffer[METRICS_TEXT_MAX];
 
 static const char *write_page(const struct page_member *members, unsigned n, size_t capacity)
 {
+	static const struct kv_applications none;
 	struct page_state page = {
+		.applications = &none,
 		.cluster = "shop", .members = members, .n_members = n, .story = &story, .now_ms = 1000};
 	struct metrics_text text = metrics_text(buffer, capacity);
 	page_write(&page, &text);

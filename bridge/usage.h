@@ -1,0 +1,25 @@
+/*
+ * Tells all members how many connections and requests each application has on this host. They add the hosts up for operators.
+ * Nothing runs while the bridge has no socket of an application, and nothing is sent while no application is connected.
+ */
+#ifndef RAFT_KV_BRIDGE_USAGE_H
+#define RAFT_KV_BRIDGE_USAGE_H
+
+#include "bridge/engine/engine.h"
+#include "bridge/front/client.h"
+#include "kv/applications.h"
+
+#define USAGE_QUESTION_ID 0U /* for engine_ask */
+
+/* Zero-initialise. */
+struct usage {
+	uint64_t due_ms;
+	uint64_t counted_ms;
+	uint64_t requests[KV_APPLICATIONS_MAX];	  /* of each application, at counted_ms */
+	uint64_t skip_until_ms[RAFT_MEMBERS_MAX]; /* the member is too old for reports, and may be upgraded later */
+};
+
+void usage_turn(struct usage *usage, const struct clients *clients, struct engine *engine, uint64_t now_ms);
+void usage_take_reply(struct usage *usage, unsigned member, const struct kv_answer_body *answer, uint64_t now_ms);
+
+#endif
