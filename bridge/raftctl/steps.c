@@ -195,7 +195,7 @@ static int clear(struct ctl_writer *writer, struct transaction *transaction, uin
 	while (result.more) {
 		int code = write_steps(writer, transaction);
 		if (code != CTL_OK && *ret_count > 0)
-			return ctl_fail(code,
+			return ctl_fail((enum ctl_exit)code,
 					"%llu keys were deleted before that. Run the command again for the others",
 					(unsigned long long)*ret_count);
 		if (code != CTL_OK)

@@ -54,7 +54,7 @@ struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operati
 		resp->overflow = true;
 		step = &nowhere;
 	}
-	*step = (struct kv_step){.operation = operation, .key = key->data, .key_size = (uint16_t)key->size};
+	*step = (struct kv_step){.operation = (uint8_t)operation, .key = key->data, .key_size = (uint16_t)key->size};
 	return step;
 }
 
