@@ -1,4 +1,4 @@
-/* See line.h: splitting a line into words and what they ask for. Requests with options are in line_options.c, writing words in line_write.c. */
+/* See line.h: splitting a line into words, and checking them. Requests are in line_commands.c, writing words in line_write.c. */
 #include "bridge/common/line_internal.h"
 
 #include "daemon/base/assert.h"
@@ -207,82 +207,7 @@ bool line_read_u64(const struct line_word *word, uint64_t *ret)
 	return true;
 }
 
-/* Requests --------------------------------------------------------------------------------------------- */
-
-static const struct {
-	const char *name;
-	unsigned n_words_min;
-	unsigned n_words_max;
-	const char *usage;
-} commands[] = {
-	[LINE_PUT] = {"put", 3, 5,
-		      "write: put KEY VALUE (a word with spaces in double quotes), or put -t TTL KEY VALUE"},
-	[LINE_GET] = {"get", 2, 3, "write: get KEY, or get -s KEY for a read that may be stale"},
-	[LINE_DELETE] = {"delete", 2, 3, "write: delete KEY, or delete -p PREFIX for all keys that begin with it"},
-	[LINE_CAS] = {"cas", 4, 4, "write: cas KEY REVISION VALUE (revision 0: the key must not exist)"},
-	[LINE_SCAN] = {"scan", 2, 0, "write: scan [-s] [-k] [-a LAST] PREFIX [LIMIT]; \"\" as PREFIX means all keys"},
-	[LINE_RANGE] = {"range", 3, 0,
-			"write: range [-s] [-k] [-a LAST] FROM TO [LIMIT]; \"\" as TO means up to the last key"},
-	[LINE_COUNT] = {"count", 2, 0, "write: count [-s] PREFIX; \"\" means all keys"},
-	[LINE_EXPIRE] = {"expire", 3, 0,
-			 "write: expire KEY TTL, or expire KEY never; a TTL is 30 (seconds), 500ms, 10m, 2h or 7d"},
-	[LINE_TTL] = {"ttl", 2, 0, "write: ttl KEY"},
-	[LINE_WATCH] = {"watch", 2, 0, "write: watch [-i] PREFIX [AFTER]; \"\" as PREFIX means all keys"},
-	[LINE_TXN] =
-		{"txn", 2, 0,
-		 "write: txn STEP..., each step is one of: if KEY REVISION, equal KEY VALUE, get KEY, delete KEY, put "
-		 "[-t TTL] KEY VALUE"},
-	[LINE_HOLD] = {"hold", 3, 0, "write: hold [-w TIME] KEY VALUE"},
-	[LINE_RELEASE] = {"release", 2, 0, "write: release KEY"},
-	[LINE_HELP] = {"help", 1, 1, "write: help"},
-	[LINE_STATUS] = {"status", 1, 1, "write: status"},
-	[LINE_PING] = {"ping", 1, 1, "write: ping"},
-	[LINE_QUIT] = {"quit", 1, 1, "write: quit"},
-};
-#define N_COMMANDS (sizeof commands / sizeof commands[0])
-
-const char *line_usage(enum line_command command)
-{
-	return commands[command].usage;
-}
-
-const char *line_help(void)
-{
-	return "# put KEY VALUE           -> OK REVISION\n"
-	       "# get KEY                 -> VALUE REVISION VALUE | NOT_FOUND\n"
-	       "# get -s KEY              the same from one member's copy: may be old, works without a majority\n"
-	       "# delete KEY              -> OK REVISION | NOT_FOUND\n"
-	       "# cas KEY REVISION VALUE  -> OK REVISION | MISMATCH REVISION; revision 0: the key must not exist\n"
-	       "# put -t TTL KEY VALUE    the key is deleted after this time: 30 (seconds), 500ms, 10m, 2h, 7d\n"
-	       "# expire KEY TTL          -> OK REVISION | NOT_FOUND; expire KEY never: the key stays\n"
-	       "# ttl KEY                 -> TTL REVISION MILLISECONDS | TTL REVISION never | NOT_FOUND\n"
-	       "# scan PREFIX [LIMIT]     -> a line KEY REVISION KEY VALUE for each, then OK AT | MORE AT LAST; \"\": "
-	       "all keys\n"
-	       "# scan -a LAST PREFIX     the keys after LAST; -k: without values; -s: may be old\n"
-	       "# range FROM TO [LIMIT]   the same for FROM <= key < TO\n"
-	       "# count PREFIX            -> COUNT AT N; AT: the revision of the store\n"
-	       "# delete -p PREFIX        -> COUNT AT N; deletes all keys that begin with PREFIX\n"
-	       "# txn STEP...             -> KEY lines of get, then OK REVISION | MISMATCH REVISION KEY; all steps or "
-	       "none\n"
-	       "#                         steps: if KEY REVISION, equal KEY VALUE; then get KEY, put KEY VALUE, delete "
-	       "KEY\n"
-	       "# hold KEY VALUE          -> OK REVISION | HELD REVISION VALUE; the key exists until the connection "
-	       "ends\n"
-	       "# hold -w TIME KEY VALUE  the same, and waits for the key, for this time at most\n"
-	       "# release KEY             -> OK REVISION | NOT_FOUND | HELD REVISION VALUE\n"
-	       "# watch PREFIX [AFTER]    -> lines PUT REVISION KEY VALUE | DELETE REVISION KEY | EXPIRE REVISION KEY "
-	       "| AT "
-	       "REVISION,\n"
-	       "#                         until the next request; AFTER: only changes after this revision; -i: present "
-	       "keys first\n"
-	       "# status                  one line for each member, then OK\n"
-	       "# help                    these lines\n"
-	       "# ping                    -> PONG\n"
-	       "# quit                    -> BYE\n"
-	       "# words with spaces stand \"in double quotes\", with \\\" \\\\ \\n \\r \\t \\xHH\n"
-	       "# errors: ERR CODE TEXT. After ERR unknown, read the key before you write it again\n"
-	       "OK\n";
-}
+/* Mistakes --------------------------------------------------------------------------------------------- */
 
 const char *line_error_name(enum line_error error)
 {
@@ -351,78 +276,6 @@ int line_check_value(const struct line_word *value, struct line_problem *ret_pro
 	return LINE_REQUEST_OK;
 }
 
-static int parse_get(const struct line *line, struct line_request *request, struct line_problem *ret_problem)
-{
-	request->key = line->words[line->n_words - 1];
-	request->stale = line->n_words == 3;
-	if (request->stale && !line_word_is(&line->words[1], "-s"))
-		return line_refuse(LINE_E_BAD_REQUEST, commands[LINE_GET].usage, ret_problem);
-	return line_check_key(&request->key, ret_problem);
-}
-
-static int parse_write(const struct line *line, struct line_request *request, struct line_problem *ret_problem)
-{
-	unsigned n_options = line->n_words - commands[request->command].n_words_min;
-	bool is_put = request->command == LINE_PUT;
-	/* put -t TTL KEY VALUE, delete -p PREFIX */
-	if (n_options > 0) {
-		if (n_options != (is_put ? 2 : 1) || !line_word_is(&line->words[1], is_put ? "-t" : "-p"))
-			return line_refuse(LINE_E_BAD_REQUEST, commands[request->command].usage, ret_problem);
-		request->prefix = !is_put;
-		if (is_put &&
-		    line_read_ttl(&line->words[2], &request->deadline, &request->time, ret_problem) != LINE_REQUEST_OK)
-			return LINE_REQUEST_BAD;
-	}
-	request->key = line->words[1 + n_options];
-	if (request->prefix)
-		return request->key.size == 0 ? LINE_REQUEST_OK : line_check_key(&request->key, ret_problem);
-	if (request->command == LINE_CAS && !line_read_u64(&line->words[2], &request->expected))
-		return line_refuse(
-			LINE_E_BAD_REQUEST,
-			"the revision is not a number from 0 to 2^64-1; it is the number that get and put answer with",
-			ret_problem);
-	if (request->command != LINE_DELETE)
-		request->value = line->words[line->n_words - 1];
-	int r = line_check_key(&request->key, ret_problem);
-	return r != LINE_REQUEST_OK ? r : line_check_value(&request->value, ret_problem);
-}
-
-static int parse_arguments(const struct line *line, enum line_command command, struct line_request *ret_request,
-			   struct line_problem *ret_problem)
-{
-	struct line_request request = {.command = command};
-	int r = LINE_REQUEST_OK;
-	if (line->n_words < commands[command].n_words_min || line->n_words > commands[command].n_words_max)
-		return line_refuse(LINE_E_BAD_REQUEST, commands[command].usage, ret_problem);
-	switch (command) {
-	case LINE_GET:
-		r = parse_get(line, &request, ret_problem);
-		break;
-	case LINE_PUT:
-	case LINE_DELETE:
-	case LINE_CAS:
-		r = parse_write(line, &request, ret_problem);
-		break;
-	case LINE_SCAN:
-	case LINE_RANGE:
-	case LINE_COUNT:
-	case LINE_EXPIRE:
-	case LINE_TTL:
-	case LINE_TXN:
-	case LINE_HOLD:
-	case LINE_RELEASE:
-	case LINE_WATCH:
-	case LINE_HELP:
-	case LINE_STATUS:
-	case LINE_PING:
-	case LINE_QUIT:
-		break;
-	}
-	if (r == LINE_REQUEST_OK)
-		*ret_request = request;
-	return r;
-}
-
 bool line_is_typographic(const uint8_t *text, size_t len)
 {
 	static const char *const marks[] = {"\xc2\xa0", "\xe2\x80\x9c", "\xe2\x80\x9d", "\xe2\x80\x9e", "\xe2\x80\xaf"};
@@ -430,35 +283,4 @@ bool line_is_typographic(const uint8_t *text, size_t len)
 		if (memmem(text, len < TYPOGRAPHIC_MAX ? len : TYPOGRAPHIC_MAX, marks[k], strlen(marks[k])) != NULL)
 			return true;
 	return false;
-}
-
-static int parse_line(uint8_t *text, size_t len, struct line_request *ret_request, struct line_problem *ret_problem)
-{
-	struct line line;
-	enum line_command command;
-	size_t at;
-	if (line_has_options(text, len, &command, &at))
-		return line_parse_options(text, len, at, command, ret_request, ret_problem);
-	int r = line_split(text, len, &line);
-	if (r != LINE_OK)
-		return line_refuse(LINE_E_BAD_REQUEST, line_result_text(r), ret_problem);
-	if (line.n_words == 0)
-		return LINE_REQUEST_EMPTY;
-	for (size_t k = 0; k < N_COMMANDS; k++)
-		if (commands[k].n_words_max > 0 && line_word_is(&line.words[0], commands[k].name))
-			return parse_arguments(&line, (enum line_command)k, ret_request, ret_problem);
-	return line_refuse(LINE_E_UNKNOWN_COMMAND,
-			   "the first word is not a command (all are in lower case); try 'help'", ret_problem);
-}
-
-int line_parse(uint8_t *text, size_t len, struct line_request *ret_request, struct line_problem *ret_problem)
-{
-	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) { /* the mark that some editors put before a file */
-		text += 3;
-		len -= 3;
-	}
-	int r = parse_line(text, len, ret_request, ret_problem);
-	if (r == LINE_REQUEST_BAD)
-		ret_problem->typographic = ret_problem->error != LINE_E_TOO_BIG && line_is_typographic(text, len);
-	return r;
 }

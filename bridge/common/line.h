@@ -55,23 +55,9 @@ int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_
 	__attribute__((warn_unused_result));
 
 enum line_command {
-	LINE_PUT,
-	LINE_GET,
-	LINE_DELETE,
-	LINE_CAS,
-	LINE_SCAN,
-	LINE_RANGE,
-	LINE_COUNT,
-	LINE_EXPIRE,
-	LINE_TTL,
-	LINE_TXN,
-	LINE_HOLD,
-	LINE_RELEASE,
-	LINE_WATCH,
-	LINE_HELP,
-	LINE_STATUS,
-	LINE_PING,
-	LINE_QUIT,
+#define COMMAND(id, ...) LINE_##id,
+#include "bridge/common/line_commands.def"
+#undef COMMAND
 };
 
 struct line_request {

@@ -1,5 +1,5 @@
 /*
- * What line.c (words, requests of one key), line_options.c (requests with options) and line_steps.c share. Nobody else includes this.
+ * What line.c (words), line_commands.c (requests) and line_steps.c share. Nobody else includes this.
  */
 #ifndef RAFT_KV_LINE_INTERNAL_H
 #define RAFT_KV_LINE_INTERNAL_H
@@ -24,10 +24,5 @@ struct line_reader {
 int line_reader_next(struct line_reader *reader, struct line_word *ret_word);
 /* The same where a word must follow; usage: what is said if there is none. */
 int line_reader_need(struct line_reader *reader, const char *usage, struct line_word *ret_word);
-
-/* The request that the line begins with, if its words are read one by one; *ret_at is behind its name. False: it is another one. */
-bool line_has_options(const uint8_t *text, size_t len, enum line_command *ret_command, size_t *ret_at);
-int line_parse_options(uint8_t *text, size_t len, size_t at, enum line_command command,
-		       struct line_request *ret_request, struct line_problem *ret_problem);
 
 #endif

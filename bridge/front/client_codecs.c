@@ -53,6 +53,7 @@ bool codecs_start(struct clients *clients)
 	if (clients->resp == NULL)
 		return false;
 	line_protocol_init(&clients->line);
+	clients->line.is_redis_name = resp_is_command;
 	first_codec_init(&clients->first, &clients->line.codec, resp_codec(clients->resp));
 	return true;
 }

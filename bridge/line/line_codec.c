@@ -26,78 +26,155 @@ void line_codec_fini(struct line_codec *codec)
 
 /* Requests ----------------------------------------------------------------------------------------------- */
 
-static bool refuse(enum line_error error, const char *text, struct line_problem *ret_problem)
-{
-	*ret_problem = (struct line_problem){.error = error, .text = text};
-	return false;
-}
+/* What a function of line_commands.def works on. They return false when they have set `problem`. */
+struct making {
+	struct line_codec *codec;
+	struct line_request *line;
+	struct request_call *call;
+	struct line_problem *problem;
+};
 
-static bool reserve_steps(struct line_codec *codec, size_t n)
+static bool add_step(const struct making *making, const struct kv_step *step)
 {
-	if (n <= codec->capacity)
-		return true;
-	size_t capacity = n < 16 ? 16 : 2 * n;
-	struct kv_step *steps = reallocarray(codec->steps, capacity, sizeof *steps);
-	if (steps == NULL)
-		return false;
-	codec->steps = steps;
-	codec->capacity = capacity;
+	struct line_codec *codec = making->codec;
+	struct request_call *call = making->call;
+	if (call->n_steps == codec->capacity) {
+		size_t capacity = 2 * codec->capacity + 16;
+		struct kv_step *steps = reallocarray(codec->steps, capacity, sizeof *steps);
+		if (steps == NULL) {
+			*making->problem = (struct line_problem){
+				.error = LINE_E_BUSY,
+				.text = "the bridge is short of memory; nothing was written, try again"};
+			return false;
+		}
+		codec->steps = steps;
+		codec->capacity = capacity;
+	}
+	codec->steps[call->n_steps++] = *step;
+	call->steps = codec->steps;
+	call->operation = KV_TRANSACTION;
+	call->type = KV_REQUEST_READ;
+	if (step->operation != KV_STEP_GET && step->operation != KV_STEP_CHECK)
+		call->kind = REQUEST_WRITE;
 	return true;
 }
 
-/* The steps of a txn. */
-static bool read_steps(struct line_codec *codec, struct line_request *line, struct request_call *call,
-		       struct line_problem *ret_problem)
+/* A transaction of one step, with the key, the value and the deadline of the line. */
+static bool make_step(const struct making *making, struct kv_step step, enum form form)
+{
+	const struct line_request *line = making->line;
+	step.key = line->key.data;
+	step.key_size = (uint16_t)line->key.size;
+	step.argument = line->value.data;
+	step.argument_size = (uint32_t)line->value.size;
+	step.deadline = line->deadline;
+	step.time = line->deadline != KV_DEADLINE_NONE ? line->time : 0;
+	making->call->form = (uint8_t)form;
+	return add_step(making, &step);
+}
+
+/* A request with the key and the value of the line. */
+static bool make_plain(const struct making *making, enum request_kind kind, uint8_t operation)
+{
+	*making->call = (struct request_call){.kind = kind,
+					      .operation = operation,
+					      .expected = making->line->expected,
+					      .key = making->line->key,
+					      .value = making->line->value};
+	return true;
+}
+
+static bool make_text(const struct making *making, const char *text)
+{
+	*making->call = (struct request_call){.kind = REQUEST_LOCAL, .value = {(const uint8_t *)text, strlen(text)}};
+	return true;
+}
+
+static bool call_put(const struct making *making)
+{
+	return making->line->deadline == KV_DEADLINE_NONE
+		       ? make_plain(making, REQUEST_WRITE, KV_PUT)
+		       : make_step(making, (struct kv_step){.operation = KV_STEP_PUT}, FORM_WRITE);
+}
+
+static bool call_get(const struct making *making)
+{
+	*making->call = (struct request_call){.kind = making->line->stale ? REQUEST_STALE : REQUEST_READ,
+					      .type = KV_REQUEST_GET,
+					      .key = making->line->key};
+	return true;
+}
+
+static bool call_delete(const struct making *making)
+{
+	if (!making->line->prefix)
+		return make_plain(making, REQUEST_WRITE, KV_DELETE);
+	making->call->repeats = true;
+	return make_step(making, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX},
+			 FORM_DELETED);
+}
+
+static bool call_cas(const struct making *making)
+{
+	return make_plain(making, REQUEST_WRITE, KV_CAS);
+}
+
+static bool call_expire(const struct making *making)
+{
+	return make_step(making, (struct kv_step){.operation = KV_STEP_EXPIRE}, FORM_WRITE);
+}
+
+static bool call_ttl(const struct making *making)
+{
+	return make_step(making, (struct kv_step){.operation = KV_STEP_GET}, FORM_TTL);
+}
+
+static bool call_txn(const struct making *making)
 {
 	struct kv_step step;
 	int r;
-	call->kind = REQUEST_READ;
-	while ((r = line_next_step(line, &step, ret_problem)) == LINE_REQUEST_OK) {
-		if (!reserve_steps(codec, call->n_steps + 1))
-			return refuse(LINE_E_BUSY, "the bridge is short of memory; nothing was written, try again",
-				      ret_problem);
-		if (step.operation == KV_STEP_PUT || step.operation == KV_STEP_DELETE)
-			call->kind = REQUEST_WRITE;
-		codec->steps[call->n_steps++] = step;
-	}
-	call->steps = codec->steps;
-	call->form = FORM_STEPS;
+	making->call->form = FORM_STEPS;
+	while ((r = line_next_step(making->line, &step, making->problem)) == LINE_REQUEST_OK)
+		if (!add_step(making, &step))
+			return false;
 	return r == LINE_REQUEST_EMPTY;
 }
 
-/* Requests that are one step of a transaction. */
-static bool read_step(struct line_codec *codec, const struct line_request *line, struct request_call *call,
-		      struct line_problem *ret_problem)
+static bool call_hold(const struct making *making)
 {
-	if (!reserve_steps(codec, 1))
-		return refuse(LINE_E_BUSY, "the bridge is short of memory; nothing was written, try again",
-			      ret_problem);
-	struct kv_step *step = &codec->steps[0];
-	*step = (struct kv_step){.key = line->key.data,
-				 .key_size = (uint16_t)line->key.size,
-				 .deadline = line->deadline,
-				 .time = line->deadline != KV_DEADLINE_NONE ? line->time : 0};
-	call->kind = REQUEST_WRITE;
-	call->form = FORM_WRITE;
-	if (line->command == LINE_PUT) {
-		step->operation = KV_STEP_PUT;
-		step->argument = line->value.data;
-		step->argument_size = (uint32_t)line->value.size;
-	} else if (line->command == LINE_EXPIRE) {
-		step->operation = KV_STEP_EXPIRE;
-	} else if (line->command == LINE_DELETE) {
-		step->operation = KV_STEP_CLEAR;
-		step->first = KV_REMOVED_KEYS_MAX;
-		call->repeats = true;
-		call->form = FORM_DELETED;
-	} else {
-		step->operation = KV_STEP_GET;
-		call->kind = REQUEST_READ;
-		call->form = FORM_TTL;
-	}
-	call->steps = step;
-	call->n_steps = 1;
+	return make_plain(making, REQUEST_HOLD, making->line->command == LINE_HOLD ? KV_PUT : KV_DELETE);
+}
+
+static bool call_watch(const struct making *making)
+{
+	const struct line_request *line = making->line;
+	making->codec->range = (struct kv_range){.from = line->key.data, .from_size = line->key.size};
+	*making->call = (struct request_call){.kind = REQUEST_WATCH,
+					      .type = (line->list ? WATCH_CALL_LIST : 0) |
+						      (line->has_after ? WATCH_CALL_AFTER : 0),
+					      .expected = line->after,
+					      .range = &making->codec->range};
 	return true;
+}
+
+static bool call_status(const struct making *making)
+{
+	return make_plain(making, REQUEST_STATUS, 0);
+}
+
+static bool call_help(const struct making *making)
+{
+	return make_text(making, line_help());
+}
+
+static bool call_ping(const struct making *making)
+{
+	return make_text(making, "PONG\n");
+}
+
+static bool call_quit(const struct making *making)
+{
+	return make_text(making, "BYE\n");
 }
 
 static bool is_before(const struct line_word *a, const struct line_word *b)
@@ -107,8 +184,11 @@ static bool is_before(const struct line_word *a, const struct line_word *b)
 	return order != 0 ? order < 0 : a->size < b->size;
 }
 
-static void read_range(struct line_codec *codec, const struct line_request *line, struct request_call *call)
+static bool call_range(const struct making *making)
 {
+	struct line_codec *codec = making->codec;
+	const struct line_request *line = making->line;
+	struct request_call *call = making->call;
 	struct kv_range *range = &codec->range;
 	*range = (struct kv_range){
 		.limit = line->limit, .from = line->key.data, .from_size = line->key.size, .end = codec->bounds[0]};
@@ -133,68 +213,19 @@ static void read_range(struct line_codec *codec, const struct line_request *line
 	call->type = KV_REQUEST_RANGE;
 	call->form = line->command == LINE_COUNT ? FORM_COUNT : line->keys_only ? FORM_KEYS : FORM_PAGE;
 	call->range = range;
+	return true;
 }
 
 bool line_codec_read(struct line_codec *codec, struct line_request *line, struct request_call *ret_call,
 		     struct line_problem *ret_problem)
 {
-	bool done = true;
-	*ret_call = (struct request_call){.kind = REQUEST_WRITE, .key = line->key, .value = line->value};
-	switch (line->command) {
-	case LINE_GET:
-		ret_call->kind = line->stale ? REQUEST_STALE : REQUEST_READ;
-		ret_call->type = KV_REQUEST_GET;
-		return true;
-	case LINE_CAS:
-		ret_call->operation = KV_CAS;
-		ret_call->expected = line->expected;
-		return true;
-	case LINE_PUT:
-	case LINE_DELETE:
-		ret_call->operation = line->command == LINE_PUT ? KV_PUT : KV_DELETE;
-		if (line->deadline == KV_DEADLINE_NONE && !line->prefix)
-			return true;
-		break;
-	case LINE_HOLD:
-	case LINE_RELEASE:
-		ret_call->kind = REQUEST_HOLD;
-		ret_call->operation = line->command == LINE_HOLD ? KV_PUT : KV_DELETE;
-		ret_call->expected = line->time;
-		return true;
-	case LINE_STATUS:
-		ret_call->kind = REQUEST_STATUS;
-		return true;
-	case LINE_SCAN:
-	case LINE_RANGE:
-	case LINE_COUNT:
-	case LINE_EXPIRE:
-	case LINE_TTL:
-	case LINE_TXN:
-		break;
-	case LINE_WATCH:
-		ret_call->kind = REQUEST_WATCH;
-		ret_call->type = (line->list ? WATCH_CALL_LIST : 0) | (line->has_after ? WATCH_CALL_AFTER : 0);
-		ret_call->expected = line->after;
-		codec->range = (struct kv_range){.from = line->key.data, .from_size = line->key.size};
-		ret_call->range = &codec->range;
-		ret_call->key = ret_call->value = (struct line_word){0};
-		return true;
-	case LINE_HELP:
-	case LINE_PING:
-	case LINE_QUIT:
-		ret_call->kind = REQUEST_LOCAL;
-		return true;
-	}
-	ret_call->key = ret_call->value = (struct line_word){0};
-	ret_call->operation = KV_TRANSACTION;
-	ret_call->type = KV_REQUEST_READ;
-	if (line->command == LINE_TXN)
-		done = read_steps(codec, line, ret_call, ret_problem);
-	else if (line->command <= LINE_CAS || line->command == LINE_EXPIRE || line->command == LINE_TTL)
-		done = read_step(codec, line, ret_call, ret_problem);
-	else
-		read_range(codec, line, ret_call);
-	return done;
+	static bool (*const calls[])(const struct making *making) = {
+#define COMMAND(id, name, level, parse, call, usage, help) call,
+#include "bridge/common/line_commands.def"
+#undef COMMAND
+	};
+	*ret_call = (struct request_call){.kind = REQUEST_READ};
+	return calls[line->command](&(struct making){codec, line, ret_call, ret_problem});
 }
 
 /* Answers ------------------------------------------------------------------------------------------------ */

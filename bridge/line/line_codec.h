@@ -1,7 +1,5 @@
 /*
- * The line protocol on a connection: from a parsed line to a request, and from an answer to lines. Pure. A codec for another
- * protocol has the same functions; nothing else in the bridge knows how a connection speaks, but for client_input.c, which finds the
- * ends of lines, and client_output.c, which writes the short answers itself.
+ * From a parsed line to a request, and from an answer with data to lines. Pure.
  */
 #ifndef RAFT_KV_BRIDGE_LINE_CODEC_H
 #define RAFT_KV_BRIDGE_LINE_CODEC_H
@@ -18,7 +16,7 @@ struct line_codec {
 };
 
 void line_codec_fini(struct line_codec *codec);
-/* The call is valid until the next one. False: *ret_problem says why not. */
+/* The call is valid until the next one. A REQUEST_LOCAL has its answer in `value`. False: *ret_problem says why not. */
 bool line_codec_read(struct line_codec *codec, struct line_request *line, struct request_call *ret_call,
 		     struct line_problem *ret_problem) __attribute__((warn_unused_result));
 

@@ -1,7 +1,6 @@
 /* See line_protocol.h. raft-kv(7) has the lines. */
 #include "bridge/line/line_protocol.h"
 
-#include "bridge/resp/resp.h"
 #include "daemon/base/assert.h"
 
 #include <stdio.h>
@@ -20,15 +19,8 @@ static const char redis_text[] =
 
 /* Requests ----------------------------------------------------------------------------------------------- */
 
-static int answer(struct codec_input *input, const char *text)
-{
-	input->answer = text;
-	input->answer_size = strlen(text);
-	return CODEC_ANSWERED;
-}
-
 /* "set a b", or "SET a b" on a connection that began with a line. */
-static bool is_redis_command(const uint8_t *text, size_t len)
+static bool is_redis_command(const struct line_protocol *protocol, const uint8_t *text, size_t len)
 {
 	uint8_t word[16];
 	size_t at = 0, size = 0;
@@ -40,43 +32,26 @@ static bool is_redis_command(const uint8_t *text, size_t len)
 		uint8_t c = text[at + size];
 		word[size] = c >= 'a' && c <= 'z' ? (uint8_t)(c - ('a' - 'A')) : c;
 	}
-	return resp_is_command(word, size, false);
+	return protocol->is_redis_name != NULL && protocol->is_redis_name(word, size, false);
 }
 
 static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, struct codec_input *ret_input)
 {
 	struct line_request line;
 	int r = line_parse(text, len, &line, &ret_input->problem);
-	if (r == LINE_REQUEST_BAD && ret_input->problem.error == LINE_E_UNKNOWN_COMMAND && is_redis_command(text, len))
+	if (r == LINE_REQUEST_BAD && ret_input->problem.error == LINE_E_UNKNOWN_COMMAND &&
+	    is_redis_command(protocol, text, len))
 		ret_input->problem.text = redis_text;
 	if (r != LINE_REQUEST_OK)
 		return r == LINE_REQUEST_EMPTY ? CODEC_EMPTY : CODEC_PROBLEM;
-	switch (line.command) {
-	case LINE_HELP:
-		return answer(ret_input, line_help());
-	case LINE_PING:
-		return answer(ret_input, "PONG\n");
-	case LINE_QUIT:
-		ret_input->last = true;
-		return answer(ret_input, "BYE\n");
-	case LINE_PUT:
-	case LINE_GET:
-	case LINE_DELETE:
-	case LINE_CAS:
-	case LINE_SCAN:
-	case LINE_RANGE:
-	case LINE_COUNT:
-	case LINE_EXPIRE:
-	case LINE_TTL:
-	case LINE_TXN:
-	case LINE_HOLD:
-	case LINE_RELEASE:
-	case LINE_WATCH:
-	case LINE_STATUS:
-		break;
-	}
-	return line_codec_read(&protocol->line, &line, &ret_input->call, &ret_input->problem) ? CODEC_CALL
-											      : CODEC_PROBLEM;
+	if (!line_codec_read(&protocol->line, &line, &ret_input->call, &ret_input->problem))
+		return CODEC_PROBLEM;
+	if (ret_input->call.kind != REQUEST_LOCAL)
+		return CODEC_CALL;
+	ret_input->answer = ret_input->call.value.data;
+	ret_input->answer_size = ret_input->call.value.size;
+	ret_input->last = line.command == LINE_QUIT;
+	return CODEC_ANSWERED;
 }
 
 static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input)

@@ -12,6 +12,7 @@
 struct line_protocol {
 	struct codec codec;
 	struct line_codec line;
+	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial); /* for a hint; may be NULL */
 };
 void line_protocol_init(struct line_protocol *protocol);
 void line_protocol_fini(struct line_protocol *protocol);

@@ -155,10 +155,10 @@ def test_replicator_page(_env):
 
 
 def test_protocol_page(_env):
-    """raft-kv(7) has every request that the bridge's help names, and every error that it may answer."""
+    """raft-kv(7) has every command of the bridge's table, and every error that it may answer."""
     text = page("raft-kv.7")
     protocol = text.split(".Ss Requests")[1].split(".Ss Order")[0]
-    requests = set(re.findall(r'"# (?!words )([a-z]+) ', source("bridge/line/*.c", "bridge/common/*.c")))
+    requests = re.findall(r'^COMMAND\([A-Z]+, "([a-z]+)"', source("bridge/common/line_commands.def"), re.M)
     expect_same("requests", re.findall(r"^\.It Ic ([a-z]+)", protocol, re.M), requests)
     answers = source("bridge/common/line.c").split("line_error_name(")[1].split("\n}")[0]
     expect_same("errors", re.findall(r"^\.It Er ([a-z_]+)", protocol, re.M), set(re.findall(r'return "([a-z_]+)"', answers)))

@@ -1,4 +1,4 @@
-/* See line.h: requests that can have options or many words. Their words are read one by one. line_steps.c has the steps of a transaction. */
+/* See line.h: what a line asks for, by line_commands.def. line_steps.c has the steps of a transaction. */
 #include "bridge/common/line_internal.h"
 
 #include "daemon/base/assert.h"
@@ -6,34 +6,6 @@
 #include <string.h>
 
 #define TTL_DAYS_MAX UINT64_C(36500)
-
-bool line_has_options(const uint8_t *text, size_t len, enum line_command *ret_command, size_t *ret_at)
-{
-	static const struct {
-		const char *name;
-		enum line_command command;
-	} rows[] = {{"scan", LINE_SCAN},     {"range", LINE_RANGE},	{"count", LINE_COUNT},
-		    {"expire", LINE_EXPIRE}, {"ttl", LINE_TTL},		{"txn", LINE_TXN},
-		    {"hold", LINE_HOLD},     {"release", LINE_RELEASE}, {"watch", LINE_WATCH}};
-	static const char initials[] = {'s', 'r', 'c', 'e', 't', 'h', 'w'};
-	size_t at = 0;
-	while (at < len && text[at] == ' ')
-		at++;
-	size_t quotes = at < len && text[at] == '"'; /* a program may write them around every word */
-	at += quotes;
-	if (at == len || memchr(initials, text[at], sizeof initials) == NULL)
-		return false;
-	for (size_t k = 0; k < sizeof rows / sizeof rows[0]; k++) {
-		size_t size = strlen(rows[k].name), end = at + size + quotes;
-		if (len < end || memcmp(text + at, rows[k].name, size) != 0 || (quotes > 0 && text[end - 1] != '"') ||
-		    (len > end && text[end] != ' ' && text[end] != '\r'))
-			continue;
-		*ret_command = rows[k].command;
-		*ret_at = end;
-		return true;
-	}
-	return false;
-}
 
 int line_reader_next(struct line_reader *reader, struct line_word *ret_word)
 {
@@ -103,6 +75,100 @@ int line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t 
 	}
 	return line_refuse(LINE_E_BAD_REQUEST, "the time is wrong; write 30 (seconds), 500ms, 10m, 2h or 7d",
 			   ret_problem);
+}
+
+/* Commands with a few words ---------------------------------------------------------------------------- */
+
+/* The rest of the line. words[0] stands for the command. */
+static int read_words(struct line_reader *reader, struct line *ret_line)
+{
+	struct line_word word;
+	int r;
+	ret_line->n_words = 1;
+	while ((r = line_reader_next(reader, &word)) == LINE_REQUEST_OK) {
+		if (ret_line->n_words == LINE_WORDS_MAX)
+			return line_refuse(LINE_E_BAD_REQUEST, line_result_text(LINE_WORDS), reader->problem);
+		ret_line->words[ret_line->n_words++] = word;
+	}
+	return r == LINE_REQUEST_EMPTY ? LINE_REQUEST_OK : r;
+}
+
+/* n arguments, which may follow the option with its own. The number of words tells whether the option is there, so keys may look like one. */
+static int read_arguments(struct line_reader *reader, const struct line_request *request, unsigned n,
+			  const char *option, unsigned option_words, struct line *ret_line)
+{
+	int r = read_words(reader, ret_line);
+	if (r != LINE_REQUEST_OK || ret_line->n_words == 1 + n ||
+	    (option != NULL && ret_line->n_words == 1 + option_words + n && line_word_is(&ret_line->words[1], option)))
+		return r;
+	return line_refuse(LINE_E_BAD_REQUEST, line_usage(request->command), reader->problem);
+}
+
+static int parse_nothing(struct line_reader *reader, struct line_request *request)
+{
+	struct line line;
+	return read_arguments(reader, request, 0, NULL, 0, &line);
+}
+
+static int parse_get(struct line_reader *reader, struct line_request *request)
+{
+	struct line line;
+	if (read_arguments(reader, request, 1, "-s", 1, &line) != LINE_REQUEST_OK)
+		return LINE_REQUEST_BAD;
+	request->stale = line.n_words == 3;
+	request->key = line.words[line.n_words - 1];
+	return line_check_key(&request->key, reader->problem);
+}
+
+static int parse_delete(struct line_reader *reader, struct line_request *request)
+{
+	struct line line;
+	if (read_arguments(reader, request, 1, "-p", 1, &line) != LINE_REQUEST_OK)
+		return LINE_REQUEST_BAD;
+	request->prefix = line.n_words == 3;
+	request->key = line.words[line.n_words - 1];
+	return request->prefix && request->key.size == 0 ? LINE_REQUEST_OK
+							 : line_check_key(&request->key, reader->problem);
+}
+
+static int take_key_and_value(struct line_reader *reader, struct line_request *request, struct line_word key,
+			      struct line_word value)
+{
+	request->key = key;
+	request->value = value;
+	int r = line_check_key(&key, reader->problem);
+	return r != LINE_REQUEST_OK ? r : line_check_value(&value, reader->problem);
+}
+
+static int parse_put(struct line_reader *reader, struct line_request *request)
+{
+	struct line line;
+	if (read_arguments(reader, request, 2, "-t", 2, &line) != LINE_REQUEST_OK ||
+	    (line.n_words == 5 &&
+	     line_read_ttl(&line.words[2], &request->deadline, &request->time, reader->problem) != LINE_REQUEST_OK))
+		return LINE_REQUEST_BAD;
+	return take_key_and_value(reader, request, line.words[line.n_words - 2], line.words[line.n_words - 1]);
+}
+
+static int parse_cas(struct line_reader *reader, struct line_request *request)
+{
+	struct line line;
+	if (read_arguments(reader, request, 3, NULL, 0, &line) != LINE_REQUEST_OK)
+		return LINE_REQUEST_BAD;
+	if (!line_read_u64(&line.words[2], &request->expected))
+		return line_refuse(
+			LINE_E_BAD_REQUEST,
+			"the revision is not a number from 0 to 2^64-1; it is the number that get and put answer with",
+			reader->problem);
+	return take_key_and_value(reader, request, line.words[1], line.words[3]);
+}
+
+/* line_next_step reads the steps. */
+static int parse_txn(struct line_reader *reader, struct line_request *request)
+{
+	request->steps = reader->text + reader->at;
+	request->steps_size = reader->len - reader->at;
+	return LINE_REQUEST_OK;
 }
 
 /* Ranges ------------------------------------------------------------------------------------------------- */
@@ -262,27 +328,66 @@ static int parse_watch(struct line_reader *reader, struct line_request *request)
 	return end(reader, LINE_WATCH);
 }
 
-int line_parse_options(uint8_t *text, size_t len, size_t at, enum line_command command,
-		       struct line_request *ret_request, struct line_problem *ret_problem)
+/* The table ---------------------------------------------------------------------------------------------- */
+
+static const struct {
+	const char *name;
+	size_t name_size;
+	int (*parse)(struct line_reader *reader, struct line_request *request);
+	const char *usage;
+} commands[] = {
+#define COMMAND(id, name, level, parse, call, usage, help) {name, sizeof(name) - 1, parse, usage},
+#include "bridge/common/line_commands.def"
+#undef COMMAND
+};
+
+const char *line_usage(enum line_command command)
 {
-	struct line_request request = {.command = command};
-	int r = LINE_REQUEST_OK;
-	if (len > at && text[len - 1] == '\r')
-		len--;
-	struct line_reader reader = {.text = text, .len = len, .at = at, .problem = ret_problem};
-	if (command == LINE_EXPIRE || command == LINE_TTL) {
-		r = parse_deadline(&reader, &request);
-	} else if (command == LINE_HOLD || command == LINE_RELEASE) {
-		r = parse_hold(&reader, &request);
-	} else if (command == LINE_WATCH) {
-		r = parse_watch(&reader, &request);
-	} else if (command != LINE_TXN) {
-		r = parse_range(&reader, &request);
-	} else {
-		request.steps = text + at;
-		request.steps_size = len - at;
+	return commands[command].usage;
+}
+
+const char *line_help(void)
+{
+	return
+#define COMMAND(id, name, level, parse, call, usage, help) help
+#include "bridge/common/line_commands.def"
+#undef COMMAND
+		"# words with spaces stand \"in double quotes\", with \\\" \\\\ \\n \\r \\t \\xHH\n"
+		"# errors: ERR CODE TEXT. After ERR unknown, read the key before you write it again\n"
+		"OK\n";
+}
+
+static int parse_line(struct line_reader *reader, struct line_request *ret_request)
+{
+	struct line_word name;
+	struct line rest;
+	int r = line_reader_next(reader, &name);
+	if (r != LINE_REQUEST_OK)
+		return r;
+	for (size_t k = 0; k < sizeof commands / sizeof commands[0]; k++) {
+		if (name.size != commands[k].name_size || memcmp(name.data, commands[k].name, name.size) != 0)
+			continue;
+		struct line_request request = {.command = (enum line_command)k};
+		r = commands[k].parse(reader, &request);
+		if (r == LINE_REQUEST_OK)
+			*ret_request = request;
+		return r;
 	}
-	if (r == LINE_REQUEST_OK)
-		*ret_request = request;
+	if (read_words(reader, &rest) != LINE_REQUEST_OK)
+		return LINE_REQUEST_BAD;
+	return line_refuse(LINE_E_UNKNOWN_COMMAND,
+			   "the first word is not a command (all are in lower case); try 'help'", reader->problem);
+}
+
+int line_parse(uint8_t *text, size_t len, struct line_request *ret_request, struct line_problem *ret_problem)
+{
+	struct line_reader reader = {.text = text, .len = len, .problem = ret_problem};
+	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* the mark that some editors put before a file */
+		reader.at = 3;
+	if (len > reader.at && text[len - 1] == '\r')
+		reader.len--;
+	int r = parse_line(&reader, ret_request);
+	if (r == LINE_REQUEST_BAD)
+		ret_problem->typographic = ret_problem->error != LINE_E_TOO_BIG && line_is_typographic(text, len);
 	return r;
 }
