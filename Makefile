@@ -77,7 +77,7 @@ FUZZ       := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT       := $(wildcard tests/unit/test_*.c)
 UNIT_LIB   := $(filter-out $(UNIT),$(wildcard tests/unit/*.c))
 # Unit tests link the pure parts of the bridge and of raftctl.
-BRIDGE_PURE := $(filter-out %/wires.c,$(CLIENTS)) bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c bridge/engine/holds_lease.c \
+BRIDGE_PURE := $(filter-out %/wires.c,$(CLIENTS)) bridge/engine/leader.c bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c bridge/engine/holds_lease.c \
 	$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/raftctl/compare.c bridge/raftctl/rolling.c bridge/raftctl/terminal.c
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
@@ -152,7 +152,7 @@ $(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(OUT)/libengine.a $(OUT)/libclients.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
 # raftctl reads and makes data directories of stopped members, hence the storage and the codec of configurations.
-$(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(OUT)/libclients.a $(OUT)/libstorage.a \
+$(OUT)/raftctl: $(call obj,$(RAFTCTL) $(wildcard bridge/line/*.c)) $(OUT)/libengine.a $(OUT)/libclients.a $(OUT)/libstorage.a \
 		$(OUT)/libreplicator.a $(OUT)/libraft.a $(OUT)/libtransport.a $(OUT)/libkeys.a $(OUT)/libconfig.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@

@@ -95,6 +95,9 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 		watches_reply(engine->watches, member, item, engine->now_ms);
 		break;
 	case ID_OWNER:
+		if (answer.answer == KV_ANSWER_NOT_LEADER || answer.answer == KV_ANSWER_UNKNOWN ||
+		    answer.answer == KV_ANSWER_LOST)
+			members_deny(engine->members, member, engine->now_ms);
 		if (events->replied != NULL)
 			events->replied(events->arg, member, item->id & ID_REST_MASK, &answer);
 		break;
@@ -126,7 +129,7 @@ void engine_turn(struct engine *engine, uint64_t now_ms)
 	streams_turn(engine);
 	stream_holds_turn(engine);
 	watches_turn(engine->watches, now_ms);
-	session_want_leader(engine->session, watches_want_leader(engine->watches));
+	session_want_leader(engine->session, engine->wants_leader || watches_want_leader(engine->watches));
 	session_turn(engine->session, now_ms);
 }
 
@@ -144,14 +147,12 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms)
 {
-	const struct members *members = engine->members;
-	if (member >= members_count(members) || members_id(members, member) == 0)
-		return (struct engine_member){0};
-	return (struct engine_member){.id = members_id(members, member),
-				      .endpoint = members_endpoint(members, member),
-				      .up = members_is_up(members, member),
-				      .silent = members_is_silent(members, member, now_ms),
-				      .leads = members_id(members, member) == members_leader_id(members)};
+	return members_describe(engine->members, member, now_ms);
+}
+
+void engine_want_leader(struct engine *engine)
+{
+	engine->wants_leader = true;
 }
 
 uint64_t engine_leader_id(const struct engine *engine)

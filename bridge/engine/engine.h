@@ -66,7 +66,7 @@ struct stream_events {
 	void (*lost)(void *owner, const struct line_problem *why);
 	/* Bytes of answers that the owner takes now. While it returns 0, reads and watches wait for stream_resume. */
 	size_t (*room)(const void *owner);
-	/* A request that waited was sent, or the engine has room again: stream_takes may be true. */
+	/* A request that waited was sent, or the engine has room again: stream_takes may be true. May be NULL. */
 	void (*ready)(void *owner);
 };
 
@@ -78,6 +78,7 @@ struct engine_options {
 	uint64_t cluster;			/* kv_cluster_id */
 	const struct kv_membership *configured; /* whom to ask first; then the members say who they are */
 	const struct kv_membership *remembered; /* tried in turn with them; may be NULL */
+	bool only_configured; /* for short jobs: no other members, in this order; the leader is looked for only on demand */
 	uint64_t former_lease;			/* 0: none */
 	uint64_t nonce;				/* random */
 	uint32_t timeout_ms;			/* of a request */
@@ -124,12 +125,15 @@ size_t stream_kept_bytes(const struct stream *stream); /* of answers that wait f
 struct engine_member {
 	uint64_t id; /* 0: no member has this number */
 	const char *endpoint;
+	uint64_t connection; /* counts its connections */
 	bool up;
+	bool refused; /* the last connection failed because of keys */
 	bool silent; /* it owes an answer for longer than silence_ms */
 	bool leads;  /* by its own word */
 };
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms);
 uint64_t engine_leader_id(const struct engine *engine); /* 0: none is known */
+void engine_want_leader(struct engine *engine);		/* from now on it is looked for as if a request waited */
 /* Sends one request at once, and does not repeat it. id: below 2^61, for `replied`. False: it was not sent. */
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
 		uint64_t now_ms);

@@ -40,6 +40,7 @@ struct engine {
 	struct holds *holds; /* NULL: nobody has held a key yet */
 	uint64_t now_ms;     /* as the owner said last */
 	bool stopping;
+	bool wants_leader;
 
 	struct stream_list resumed;   /* an answer has come, and their next request may be free to go */
 	struct stream_list starved;   /* they wait for room in the session … */

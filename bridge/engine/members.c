@@ -1,7 +1,7 @@
 /* See members.h. */
 #include "bridge/engine/members.h"
 
-#include "bridge/common/leader.h"
+#include "bridge/engine/leader.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
@@ -30,6 +30,7 @@ struct member {
 	uint64_t sent_ms;	  /* when the first frame since the last receipt was sent; 0: none was */
 	uint64_t follows;	  /* the leader that it named last, 0: none */
 	uint64_t without_data_ms; /* when it said last that it has not received the data; 0: never */
+	uint64_t connection;	  /* counts them */
 	bool up;
 	bool refused; /* the last connection failed because of keys */
 };
@@ -149,9 +150,18 @@ uint64_t members_id(const struct members *members, unsigned member)
 	return look_at_member(members, member)->id;
 }
 
-const char *members_endpoint(const struct members *members, unsigned member)
+struct engine_member members_describe(const struct members *members, unsigned k, uint64_t now_ms)
 {
-	return look_at_member(members, member)->endpoint;
+	if (k >= members->n || members->members[k].id == 0)
+		return (struct engine_member){0};
+	const struct member *member = &members->members[k];
+	return (struct engine_member){.id = member->id,
+				      .endpoint = member->endpoint,
+				      .connection = member->connection,
+				      .up = member->up,
+				      .refused = member->refused,
+				      .silent = members_is_silent(members, k, now_ms),
+				      .leads = members->search.leader == (int)k};
 }
 
 bool members_is_up(const struct members *members, unsigned member)
@@ -180,10 +190,11 @@ void members_link(struct members *members, unsigned k, enum engine_link link, ui
 		return;
 	case ENGINE_LINK_UP:
 		member->up = true;
+		member->connection++;
 		member->refused = false;
 		member->sent_ms = 0;
 		if (members->search.leader == LEADER_NONE)
-			leader_search_hurry(&members->search);
+			leader_search_begin_anew(&members->search);
 		members_log(members, 7, "member-connected", &about, "connected to member %llu",
 			    (unsigned long long)member->id);
 		break;
@@ -481,7 +492,7 @@ static int connect_to(struct members *members, const struct kv_membership *membe
 	}
 	for (uint32_t k = 0; k < membership->count; k++) {
 		const struct kv_member *member = &membership->members[k];
-		if (is_open(members, member->id) || member->client[0] == '\0')
+		if (is_open(members, member->id) || (member->client[0] == '\0' && !members->options->only_configured))
 			continue;
 		int r = open_member(members, member);
 		if (r < 0)
@@ -607,7 +618,7 @@ void members_reply(struct members *members, unsigned member, uint64_t id, const 
 
 bool members_is_confirmed(const struct members *members)
 {
-	return members->confirmed == members->generation;
+	return members->confirmed == members->generation || members->options->only_configured;
 }
 
 uint64_t members_founding(const struct members *members)
@@ -644,7 +655,10 @@ static void ask_membership(struct members *members, int leader, uint64_t now_ms)
 void members_tick(struct members *members, uint64_t now_ms, bool wanted)
 {
 	int leader = members_leader(members, now_ms);
-	ask_membership(members, leader, now_ms);
+	if (members->options->only_configured && !wanted)
+		return;
+	if (!members->options->only_configured)
+		ask_membership(members, leader, now_ms);
 	note_leader(members, leader, now_ms);
 	if (leader != MEMBERS_NONE)
 		return;
@@ -658,10 +672,12 @@ void members_tick(struct members *members, uint64_t now_ms, bool wanted)
 uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wanted)
 {
 	int leader = members_leader(members, now_ms);
+	if (members->options->only_configured && !wanted)
+		return UINT64_MAX;
 	if (leader == MEMBERS_NONE)
 		return leader_search_due_ms(&members->search);
 	uint64_t sent_ms = members->members[leader].sent_ms;
-	uint64_t due_ms = membership_due_ms(members);
+	uint64_t due_ms = members->options->only_configured ? UINT64_MAX : membership_due_ms(members);
 	if (wanted && sent_ms != 0 && sent_ms + members->options->silence_ms < due_ms)
 		due_ms = sent_ms + members->options->silence_ms;
 	return due_ms;
@@ -681,7 +697,7 @@ int members_new(const struct engine_options *options, struct members **ret_membe
 	leader_search_init(&members->search);
 	*ret_members = members;
 	int r = connect_to(members, &members->file, true, 0);
-	return r == -ENOKEY ? 0 : r; /* a reload may bring the keys */
+	return r == -ENOKEY && !options->only_configured ? 0 : r; /* a reload may bring the keys */
 }
 
 struct members *members_free(struct members *members)

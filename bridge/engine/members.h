@@ -25,7 +25,7 @@ struct members *members_free(struct members *members); /* NULL is fine; returns 
 
 unsigned members_count(const struct members *members);		     /* numbers ever given out; some may be free */
 uint64_t members_id(const struct members *members, unsigned member); /* 0: the number is free */
-const char *members_endpoint(const struct members *members, unsigned member);
+struct engine_member members_describe(const struct members *members, unsigned member, uint64_t now_ms);
 bool members_is_up(const struct members *members, unsigned member);
 /* It was sent something a while ago, and nothing has come from it since. */
 bool members_is_silent(const struct members *members, unsigned member, uint64_t now_ms);

@@ -52,7 +52,7 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 	size_t capacity;
 	size_t size = body_size(call, space);
 	size_t key_size = call->key.size > 0 ? space->prefix_size + call->key.size : 0;
-	raft_assert(key_size <= KV_KEY_SIZE_MAX && size <= KV_STEPS_SIZE_MAX && call->timeout_ms <= UINT16_MAX);
+	raft_assert(key_size <= KV_KEY_SIZE_MAX && size <= KV_STEPS_SIZE_MAX);
 	struct request *request =
 		pool_get(pool, sizeof(struct request) + key_size + size + call->notes_size, &capacity);
 	if (request == NULL)
@@ -70,7 +70,7 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 		.value_size = (uint32_t)size,
 		.asked_size = (uint32_t)size,
 		.notes_size = call->notes_size,
-		.timeout_ms = (uint16_t)call->timeout_ms,
+		.timeout_ms = call->timeout_ms,
 		.capacity = (uint32_t)capacity,
 	};
 	if (key_size > 0)

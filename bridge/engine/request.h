@@ -43,7 +43,7 @@ struct request {
 	uint32_t notes_size;	/* of the codec's notes in bytes[], after these */
 	uint32_t capacity;	/* of this object, for the pool */
 	uint32_t expected_size; /* reads: of the answer, by what others were like */
-	uint16_t timeout_ms;	/* as in struct request_call */
+	uint32_t timeout_ms;	/* as in struct request_call */
 	uint16_t key_size;
 	uint16_t slot;	   /* reads: in the session's table */
 	uint8_t kind;	   /* enum request_kind */

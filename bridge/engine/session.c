@@ -281,6 +281,9 @@ static void answer_failure(struct session *session, struct request *request, uin
 			session, request, LINE_E_DISK_FULL,
 			"the leader's disk is full; nothing was written, free space there and try again");
 		return;
+	case KV_ANSWER_REFUSED:
+		session_answer_problem(session, request, LINE_E_DENIED, session->denied);
+		return;
 	case CAUSE_STORE_FULL:
 		session_answer_store_full(session, request);
 		return;

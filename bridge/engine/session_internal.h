@@ -29,6 +29,7 @@ struct session {
 	uint64_t generation_seen; /* of members: what is in flight was sent to that leader */
 	uint64_t founding;	  /* of members: the session belongs to it */
 	char unreachable[2][384]; /* texts of answers to reads and writes while the leader cannot be reached */
+	char denied[384];	  /* why a member has refused the key of this host, in its own words */
 
 	uint64_t id;	      /* of the session in the store, 0: none */
 	uint64_t incarnation; /* of the session in this process: ids from an earlier one do not count */

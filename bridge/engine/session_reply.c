@@ -3,6 +3,8 @@
 
 #include "daemon/base/assert.h"
 
+#include <stdio.h>
+
 #define MUTED_MS 1000u /* each refusal delays all writes, so the next attempt to publish waits this long */
 
 static const char refused_text[] = "the members refused the request as malformed; this is a bug in raft-kv, please "
@@ -274,6 +276,16 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	}
 }
 
+/* The key of this host allows no writes. Without a session, none has a number. */
+static void take_denial(struct session *session, const struct kv_answer_body *answer)
+{
+	struct window_write *write;
+	(void)snprintf(session->denied, sizeof session->denied, "the member refused the request: %.*s",
+		       (int)answer->size, (const char *)answer->data);
+	while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL)
+		session_fail_write(session, request_of_write(write), KV_ANSWER_REFUSED);
+}
+
 static void take_register(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 			  uint64_t now_ms)
 {
@@ -289,7 +301,11 @@ static void take_register(struct session *session, unsigned member, uint64_t id,
 			    (unsigned long long)session->id);
 		return;
 	}
-	if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN)
+	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)
+		session->write_record.refusal = answer->answer; /* the writes that wait fail for this reason */
+	if (answer->answer == KV_ANSWER_REFUSED)
+		take_denial(session, answer);
+	else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN)
 		members_deny(session->members, member, now_ms);
 	else if (answer->answer == KV_ANSWER_BAD_REQUEST && !session->plain)
 		session->plain = true; /* the cluster is of an older level */

@@ -387,7 +387,8 @@ static void go_on(struct stream *stream)
 {
 	enlist(stream, NULL);
 	send_next(stream);
-	stream->engine->options.streams.ready(stream->owner);
+	if (stream->engine->options.streams.ready != NULL)
+		stream->engine->options.streams.ready(stream->owner);
 }
 
 void streams_turn(struct engine *engine)

@@ -1,35 +1,33 @@
 /*
- * One question and its answer; see call.h.
- *
- * Between calls only the link that answered last is kept. A call is a loop over the events of all links. At most one question
- * is in flight. While the leader is unknown, every connected member is asked whether it leads.
+ * See call.h. The engine finds the leader and repeats requests for keys. An operator's question has no number in a session, and this file
+ * asks it again: at most one copy is in flight.
  */
 #include "call.h"
 
 #include "fail.h"
 
+#include "bridge/base/key_space.h"
+#include "bridge/engine/engine.h"
 #include "daemon/base/assert.h"
 
 #include <string.h>
+#include <time.h>
 
 /* Without any connection for this long, no member runs: waiting for the whole timeout would not help. Longer when the links
  * allow more. */
 #define CONNECT_US 1000000u
-/* Between two rounds of "do you lead?" at most, and before a busy leader is asked again. */
-#define PACE_US 20000u
-/* After this long without an answer the member may be stopped, and another one may lead. */
-#define SILENCE_US 1000000u
+#define PACE_US 20000u	    /* before a member that refused is asked again */
+#define SILENCE_US 1000000u /* an answer of the leader may be lost */
 
 struct search {
 	struct ctl_call *call;
-	const struct ctl_question *question; /* NULL: only the leader is looked for */
+	const struct ctl_question *question;
 	bool any;			     /* any member may answer */
 	uint64_t connect_us;		     /* give up at this time unless a link is up */
 	bool connected;			     /* at least one link was up */
 	bool asked;			     /* the question is in flight, to `link` */
 	unsigned link;
 	unsigned first;	   /* any: the link to be asked first */
-	uint64_t asked_us; /* when it was sent */
 	uint64_t next_us;  /* it is not sent earlier than this */
 	bool maybe;	   /* a member may have executed an earlier copy of the question */
 	uint8_t refusal;   /* the newest refusal */
@@ -47,83 +45,44 @@ static void start(struct search *search, struct ctl_call *call, const struct ctl
 	uint64_t patience_us = call->links->connect_us > CONNECT_US ? call->links->connect_us : CONNECT_US;
 	search->connect_us = earlier(ctl_now_us() + patience_us, call->deadline_us);
 	for (unsigned k = 0; k < call->links->n; k++)
-		search->connected = search->connected || call->links->links[k].link.up;
+		search->connected = search->connected || call->links->links[k].up;
 }
 
-/* Sends the question when it is due. A member that is asked and falls silent may have executed it. */
-static void ask(struct search *search, unsigned link)
-{
-	const struct ctl_question *question = search->question;
-	struct ctl_links *links = search->call->links;
-	uint64_t now = ctl_now_us();
-	if (now < search->next_us)
-		return;
-	search->link = link;
-	search->asked_us = now;
-	search->asked = ctl_links_ask(links, link, question->type, question->body, question->size);
-	if (search->asked)
-		return;
-	search->next_us = now + PACE_US;
-	leader_search_deny(&links->leader, link, ctl_now_ms());
-}
-
-static void ask_any(struct search *search)
+/* CTL_NO_LEADER: nobody can be asked now. */
+static int choose_link(const struct search *search)
 {
 	const struct ctl_links *links = search->call->links;
-	for (unsigned k = 0; k < links->n; k++) {
-		unsigned link = (search->first + k) % links->n;
-		if (!links->links[link].link.up)
-			continue;
-		ask(search, link);
-		return;
-	}
+	for (unsigned k = 0; search->any && k < links->n; k++)
+		if (links->links[(search->first + k) % links->n].up)
+			return (int)((search->first + k) % links->n);
+	return search->any ? CTL_NO_LEADER : links->leader;
 }
 
-static void ask_who_leads(struct ctl_links *links)
+/* Sends the question when it is due, and returns when to look again. A member that is asked and falls silent may have executed it. */
+static uint64_t step(struct search *search)
 {
-	if (!leader_search_begin_round(&links->leader, PACE_US / 1000u, ctl_now_ms()))
-		return;
-	for (unsigned k = 0; k < links->n; k++)
-		ctl_links_ask_who_leads(links, k);
-}
-
-/* Sends the requests that are due. */
-static void step(struct search *search)
-{
-	struct ctl_links *links = search->call->links;
-	if (search->asked && !search->any && ctl_now_us() - search->asked_us >= SILENCE_US) {
+	const struct ctl_question *question = search->question;
+	uint64_t now = ctl_now_us(), next = search->connected ? search->call->deadline_us : search->connect_us;
+	int link = choose_link(search);
+	if (search->asked && !search->any && now >= search->next_us) {
 		search->asked = false;
 		search->maybe = true;
-		leader_search_deny(&links->leader, search->link, ctl_now_ms());
 	}
-	if (search->asked)
-		return;
-	if (search->any)
-		ask_any(search);
-	else if (search->question == NULL || links->leader.leader == LEADER_NONE)
-		ask_who_leads(links);
-	else
-		ask(search, (unsigned)links->leader.leader);
-}
-
-static uint64_t next_step_us(const struct search *search)
-{
-	const struct leader_search *leader = &search->call->links->leader;
-	uint64_t next = search->call->deadline_us;
-	if (!search->connected)
-		return earlier(next, search->connect_us);
-	if (search->asked)
-		return search->any ? next : earlier(next, search->asked_us + SILENCE_US);
-	if (!search->any && (search->question == NULL || leader->leader == LEADER_NONE))
-		return earlier(next, leader_search_due_ms(leader) * 1000u);
-	return search->next_us > ctl_now_us() ? earlier(next, search->next_us) : next; /* or a link comes up */
+	if (!search->asked && link != CTL_NO_LEADER && now >= search->next_us) {
+		search->link = (unsigned)link;
+		search->asked = ctl_links_ask(search->call->links, search->link, question->type, question->body,
+					      question->size);
+		/* By then the engine has noticed a leader that is silent. */
+		search->next_us = now + PACE_US + (search->asked ? SILENCE_US : 0);
+	}
+	return search->next_us > now ? earlier(next, search->next_us) : next;
 }
 
 /* The answer to the question. True: it is final. */
 static bool take_answer(struct search *search, const struct kv_answer_body *answer)
 {
-	struct leader_search *leader = &search->call->links->leader;
 	search->asked = false;
+	search->next_us = ctl_now_us() + PACE_US;
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 	case KV_ANSWER_NOT_FOUND:
@@ -132,22 +91,17 @@ static bool take_answer(struct search *search, const struct kv_answer_body *answ
 		return true;
 	case KV_ANSWER_UNKNOWN:
 		search->maybe = true;
-		leader_search_deny(leader, search->link, ctl_now_ms());
 		return false;
-	case KV_ANSWER_NOT_LEADER:
-	case KV_ANSWER_LOST:
-		leader_search_deny(leader, search->link, ctl_now_ms());
-		break;
 	case KV_ANSWER_DISK_FULL:
 		if (answer->number == KV_FULL_STORE && !search->maybe)
 			return true; /* waiting does not help */
 		break;
+	case KV_ANSWER_NOT_LEADER:
+	case KV_ANSWER_LOST:
 	case KV_ANSWER_BUSY:
 	case KV_ANSWER_NOT_READY:
 		break;
 	}
-	if (search->any || leader->leader != LEADER_NONE)
-		search->next_us = ctl_now_us() + PACE_US; /* else the leader must be found first */
 	search->first = search->link + 1;		  /* another member may be able to answer */
 	search->refused = true;
 	search->refusal = answer->answer;
@@ -160,12 +114,13 @@ static bool take_event(struct search *search, const struct ctl_event *event)
 	switch (event->news) {
 	case CTL_NEWS_UP:
 		search->connected = true;
-		if (!search->any)
-			ctl_links_ask_who_leads(search->call->links, event->link);
 		break;
 	case CTL_NEWS_DOWN:
-		search->maybe = search->maybe || (search->asked && event->link == search->link);
-		search->asked = search->asked && event->link != search->link;
+		if (search->asked && event->link == search->link) {
+			search->maybe = true;
+			search->asked = false;
+			search->next_us = 0;
+		}
 		break;
 	case CTL_NEWS_ANSWER:
 		/* A member that was silent for too long may answer when another one is asked. */
@@ -197,9 +152,8 @@ static int report_unreachable(const struct ctl_links *links)
 /* Reports why there was no answer. */
 static int give_up(const struct search *search)
 {
-	bool write = search->question != NULL && search->question->write;
-	bool prepares = search->question != NULL && search->question->prepares;
-	const char *unchanged = (write || prepares) && !search->call->wrote ? " Nothing was changed." : "";
+	bool write = search->question->write;
+	const char *unchanged = write && !search->call->wrote ? " Nothing was changed." : "";
 	const char *refusal = search->refused ? kv_answer_text(search->refusal) : "";
 	const char *before_refusal = search->refused ? ": " : "";
 	if (!search->connected)
@@ -208,7 +162,7 @@ static int give_up(const struct search *search)
 		return ctl_fail(CTL_TIMEOUT, "the member has not received the data of the cluster yet. Try again "
 					     "later, or ask another member");
 	if (search->maybe || search->asked)
-		return ctl_fail(CTL_TIMEOUT, "no answer in time.%s %s", write ? "" : unchanged,
+		return ctl_fail(CTL_TIMEOUT, "no answer in time. %s",
 				write ? "The change may or may not have taken effect: check before you repeat it"
 				      : "Try again, or run 'raftctl status'");
 	if (search->refused && search->refusal == KV_ANSWER_DISK_FULL)
@@ -219,9 +173,9 @@ static int give_up(const struct search *search)
 			unchanged);
 }
 
-static int next_event(struct search *search, struct ctl_event *ret_event)
+static int next_event(struct ctl_links *links, uint64_t until_us, struct ctl_event *ret_event)
 {
-	int r = ctl_links_wait(search->call->links, next_step_us(search), ret_event);
+	int r = ctl_links_wait(links, until_us, ret_event);
 	if (r < 0)
 		return ctl_fail(CTL_FAILED, "cannot use the connections to the members: %s", strerror(-r));
 	return CTL_OK;
@@ -248,8 +202,7 @@ static int run(struct search *search, struct kv_answer_body *ret_answer)
 	raft_assert(search->question != NULL && search->call->links->n > 0);
 	for (;;) {
 		struct ctl_event event;
-		step(search);
-		int code = next_event(search, &event);
+		int code = next_event(search->call->links, step(search), &event);
 		if (code != CTL_OK)
 			return code;
 		if (take_event(search, &event)) {
@@ -267,6 +220,7 @@ int ctl_call_leader(struct ctl_call *call, const struct ctl_question *question, 
 {
 	struct search search;
 	start(&search, call, question);
+	engine_want_leader(call->links->engine);
 	return run(&search, ret_answer);
 }
 
@@ -277,6 +231,35 @@ int ctl_call_any(struct ctl_call *call, const struct ctl_question *question, str
 	search.any = true;
 	search.first = call->link; /* the next page comes from the same member */
 	return run(&search, ret_answer);
+}
+
+int ctl_call_keys(struct ctl_call *call, const struct request_call *request,
+		  void (*take)(void *arg, const struct answer *answer), void *arg)
+{
+	struct ctl_links *links = call->links;
+	struct request_call limited = *request;
+	struct search search;
+	struct ctl_event event;
+	int code = CTL_OK;
+	start(&search, call, NULL);
+	while (code == CTL_OK && !search.connected) {
+		code = search_is_over(&search) ? report_unreachable(links)
+					       : next_event(links, search.connect_us, &event);
+		search.connected = code == CTL_OK && event.news == CTL_NEWS_UP;
+	}
+	if (code != CTL_OK)
+		return code;
+	uint64_t now_ms = ctl_now_ms(), deadline_ms = call->deadline_us / 1000u;
+	limited.timeout_ms = deadline_ms > now_ms ? (uint32_t)(deadline_ms - now_ms) : 1;
+	links->take = take;
+	links->arg = arg;
+	struct stream *stream = stream_new(links->engine, links);
+	if (stream == NULL || !stream_submit(stream, &limited, &key_space_all, now_ms, now_ms))
+		code = ctl_fail(CTL_FAILED, "out of memory");
+	while (code == CTL_OK && links->take != NULL)
+		code = next_event(links, UINT64_MAX, &event);
+	stream_free(stream);
+	return code;
 }
 
 int ctl_call_refused(const struct kv_answer_body *answer)
@@ -296,27 +279,64 @@ int ctl_call_refused_new(void)
 
 int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_id, uint64_t *ret_term)
 {
-	struct ctl_links *links = call->links;
-	struct search search;
-	start(&search, call, NULL);
-	for (;;) {
-		struct ctl_event event;
-		step(&search);
-		int code = next_event(&search, &event);
-		if (code != CTL_OK)
-			return code;
-		(void)take_event(&search, &event); /* no question is under way: none can be answered */
-		int leader = links->leader.leader;
-		uint64_t id = leader == LEADER_NONE ? 0 : links->links[leader].member->id;
-		if (id != 0 && id != not_id) {
-			*ret_id = id;
-			*ret_term = links->leader.term;
-			return CTL_OK;
-		}
-		if (search_is_over(&search) && id != 0)
+	static const struct ctl_question question = {.type = KV_REQUEST_LEADER};
+	const struct timespec pause = {.tv_nsec = PACE_US * 1000L};
+	struct kv_answer_body answer;
+	int code;
+	while ((code = ctl_call_leader(call, &question, &answer)) == CTL_OK) {
+		*ret_id = call->links->links[call->link].member->id;
+		*ret_term = answer.term;
+		if (*ret_id != not_id)
+			break;
+		(void)nanosleep(&pause, NULL);
+		if (ctl_now_us() + PACE_US >= call->deadline_us)
 			return ctl_fail(CTL_TIMEOUT, "no other member became leader in time: member %llu still leads",
 					(unsigned long long)not_id);
-		if (search_is_over(&search))
-			return give_up(&search);
+	}
+	return code;
+}
+
+/* All members ------------------------------------------------------------------------------------------ */
+
+/* How long to wait for the answers that are missing. */
+static uint64_t limit_us(const struct ctl_links *links, const struct ctl_round *round, const bool *answered)
+{
+	uint64_t limit = 0; /* none is missing */
+	for (unsigned k = 0; k < links->n; k++) {
+		if (answered[k] || links->links[k].refused)
+			continue;
+		if (links->links[k].up)
+			return round->answer_us;
+		limit = round->connect_us;
+	}
+	return limit;
+}
+
+int ctl_call_all(struct ctl_links *links, const struct ctl_round *round)
+{
+	bool answered[RAFT_MEMBERS_MAX] = {false};
+	if (round->leader_will_do)
+		engine_want_leader(links->engine); /* a new connection asks that first */
+	for (unsigned k = 0; k < links->n; k++)
+		(void)ctl_links_ask(links, k, round->type, NULL,
+				    0); /* an unconnected member is asked when it comes up */
+	for (;;) {
+		struct ctl_event event;
+		uint64_t until_us = limit_us(links, round, answered);
+		if (ctl_now_us() >= until_us)
+			return 0;
+		int r = ctl_links_wait(links, until_us, &event);
+		if (r < 0)
+			return r;
+		if (event.news == CTL_NEWS_UP)
+			(void)ctl_links_ask(links, event.link, round->type, NULL, 0);
+		if (event.news == CTL_NEWS_ANSWER) {
+			answered[event.link] = true;
+			if (event.answer.answer == KV_ANSWER_OK && round->take(round->arg, event.link, &event.answer))
+				return 0;
+		}
+		int leader = links->leader;
+		if (round->leader_will_do && leader != CTL_NO_LEADER && answered[leader])
+			return 0;
 	}
 }

@@ -7,12 +7,13 @@
 
 #include "links.h"
 
+struct request_call;
+
 struct ctl_question {
 	uint8_t type; /* enum kv_request_type */
 	const uint8_t *body;
 	uint32_t size;
 	bool write; /* executing the question twice may change something twice: give_up then says what is not known */
-	bool prepares; /* a write follows this question: without an answer, surely nothing was changed */
 };
 
 struct ctl_call {
@@ -31,6 +32,11 @@ int ctl_call_leader(struct ctl_call *call, const struct ctl_question *question, 
 /* Like ctl_call_leader, but asks the first link that comes up. */
 int ctl_call_any(struct ctl_call *call, const struct ctl_question *question, struct kv_answer_body *ret_answer)
 	__attribute__((warn_unused_result));
+
+/* A request for keys, through the engine: the engine repeats it safely, and `take` gets its answer, which may be a problem. CTL_OK after
+ * that, or reports that no member can be reached. */
+int ctl_call_keys(struct ctl_call *call, const struct request_call *request,
+		  void (*take)(void *arg, const struct answer *answer), void *arg) __attribute__((warn_unused_result));
 
 /* Reports a final answer that is a refusal, with the member's own words if it has sent any. Returns CTL_FAILED. */
 int ctl_call_refused(const struct kv_answer_body *answer);

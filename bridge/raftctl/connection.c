@@ -121,9 +121,14 @@ static bool fail(struct connection *connection, int error)
 	return false;
 }
 
+bool connection_end(struct connection *connection)
+{
+	return add(connection, "\n", 1);
+}
+
 bool connection_send(struct connection *connection)
 {
-	if (!add(connection, "\n", 1))
+	if (!connection_end(connection))
 		return fail(connection, ENOMEM);
 	for (size_t at = 0; at < connection->len;) {
 		ssize_t n = send(connection->fd, connection->line + at, connection->len - at, MSG_NOSIGNAL);

@@ -27,6 +27,7 @@ void connection_limit(const struct connection *connection, uint64_t ms);
 bool connection_begin(struct connection *connection, const char *text);
 bool connection_add(struct connection *connection, const char *word);
 bool connection_add_bytes(struct connection *connection, const uint8_t *data, size_t size);
+bool connection_end(struct connection *connection); /* in place of sending it: the request is complete in `line` */
 bool connection_send(struct connection *connection);
 /* The answer is one line without its end, and valid until the next call. False: the connection is broken. */
 bool connection_ask(struct connection *connection, char **ret_line);

@@ -124,7 +124,7 @@ static bool discover(struct ctl *ctl, bool first_will_do, bool report)
 		round.connect_us = round.answer_us = ctl_now_us() + links.connect_us;
 		if (ctl_call_all(&links, &round) == 0 && ctl->membership.count > 0) {
 			membership_to_config(&ctl->membership, &ctl->config);
-			if (links.leader.leader == LEADER_NONE)
+			if (links.leader == CTL_NO_LEADER)
 				keep_places(&ctl->config, &file, &search);
 		} else {
 			reported = report && ctl_links_report_refusal(&links);

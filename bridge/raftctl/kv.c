@@ -1,15 +1,44 @@
 /*
- * raftctl get, put, delete, transfer: one question to the leader each. steps.c has the requests that are transactions.
+ * raftctl get, scan, range, count, put, expire, ttl, delete and txn. The words of the command line become a line of the line protocol, and its
+ * answer is printed. An engine in this process answers it. For users who cannot read an access key of this host, the bridge does,
+ * also for status.
  */
 #include "raftctl.h"
 #include "call.h"
+#include "connection.h"
 #include "items.h"
-#include "writer.h"
 
+#include "bridge/line/line_protocol.h"
+
+#include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+struct client {
+	const struct ctl *ctl;
+	struct ctl_links *links; /* NULL: the bridge is asked */
+	struct buffer lines;	 /* of the engine's answer, not read yet */
+	uint64_t revision;	 /* of that answer */
+	struct line_protocol protocol;
+	struct speaker speaker;
+	const char *command;
+	struct ctl_value value;	       /* in place of its argument */
+	uint8_t last[KV_KEY_SIZE_MAX]; /* scan, range: continue after this key */
+	size_t last_size;	       /* 0: from the beginning */
+	struct connection connection;  /* has the request, too */
+	struct ctl_items items;
+	int code; /* the exit status, once there is no next line */
+};
+
+static bool begins(const char *text, const char *word)
+{
+	return strncmp(text, word, strlen(word)) == 0;
+}
+
+/* Arguments and results ----------------------------------------------------------------------------------- */
 
 int ctl_check_key(const char *key)
 {
@@ -19,116 +48,7 @@ int ctl_check_key(const char *key)
 	return ctl_fail(CTL_USAGE, "the key has %zu bytes. 1 to %u are allowed", size, KV_KEY_SIZE_MAX);
 }
 
-/* get ------------------------------------------------------------------------------------------------- */
-
-static int print_json_value(const struct ctl *ctl, const struct kv_answer_body *answer, const char *key)
-{
-	struct ctl_items items;
-	const struct kv_item item = {.key = (const uint8_t *)key,
-				     .key_size = (uint16_t)strlen(key),
-				     .value = answer->data,
-				     .value_size = answer->size,
-				     .revision = answer->number};
-	if (ctl_items_init(&items, ctl) < 0)
-		return CTL_FAILED;
-	ctl_items_print(&items, &item);
-	(void)putchar('\n');
-	ctl_items_fini(&items);
-	return CTL_OK;
-}
-
-int ctl_print_value(const struct ctl *ctl, const struct kv_answer_body *answer, const char *key)
-{
-	if (answer->answer == KV_ANSWER_NOT_FOUND)
-		return ctl_fail(CTL_NEGATIVE, "not found: %s", key);
-	if (answer->answer != KV_ANSWER_OK)
-		return ctl_call_refused(answer);
-	if (ctl->options.json)
-		return print_json_value(ctl, answer, key);
-	(void)fwrite(answer->data, 1, answer->size, stdout); /* main checks stdout once, at the end */
-	if (isatty(STDOUT_FILENO) == 1)
-		(void)putchar('\n'); /* on a terminal the prompt starts on a new line; a script gets the exact bytes */
-	return CTL_OK;
-}
-
-int ctl_get(struct ctl *ctl)
-{
-	const char *key = ctl->arguments[0];
-	int code = ctl_check_key(key);
-	if (code != CTL_OK)
-		return code;
-	if (ctl->options.id != 0 && !ctl->options.stale)
-		return ctl_fail(CTL_USAGE, "get asks the leader. To read the copy of one member, add -s");
-	uint8_t body[KV_GET_BODY_SIZE(KV_KEY_SIZE_MAX)];
-	size_t key_size = strlen(key);
-	kv_get_encode(body, ctl->options.stale ? KV_GET_STALE : 0, (const uint8_t *)key, key_size);
-	struct ctl_question question = {.type = KV_REQUEST_GET, .body = body, .size = KV_GET_BODY_SIZE(key_size)};
-	struct kv_answer_body answer;
-	struct ctl_links links;
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
-	code = CTL_FAILED;
-	if (ctl_open(ctl, ctl->options.id, &links) == 0)
-		code = ctl->options.stale ? ctl_call_any(&call, &question, &answer)
-					  : ctl_call_leader(&call, &question, &answer);
-	if (code == CTL_OK)
-		code = ctl_print_value(ctl, &answer, key);
-	ctl_links_close(&links);
-	return code;
-}
-
-/* put, delete ----------------------------------------------------------------------------------------- */
-
-int ctl_print_revision(const struct ctl *ctl, uint64_t revision)
-{
-	printf(ctl->options.json ? "{\"revision\":%llu}\n" : "OK %llu\n", (unsigned long long)revision);
-	return CTL_OK;
-}
-
-int ctl_print_count(const struct ctl *ctl, uint64_t count)
-{
-	printf(ctl->options.json ? "{\"count\":%llu}\n" : "%llu\n", (unsigned long long)count);
-	return CTL_OK;
-}
-
-static int write_key(struct ctl *ctl, struct kv_command *command)
-{
-	const char *key = ctl->arguments[0];
-	struct ctl_writer writer;
-	struct kv_answer_body answer;
-	int code = ctl_check_key(key);
-	if (code != CTL_OK)
-		return code;
-	if (ctl->options.id != 0)
-		return ctl_fail(CTL_USAGE, "writes go to the leader. Leave out --id");
-	command->key = (const uint8_t *)key;
-	command->key_size = (uint16_t)strlen(key);
-	code = ctl_writer_open(ctl, &writer);
-	if (code == CTL_OK)
-		code = ctl_writer_send(&writer, command, &answer);
-	ctl_writer_close(&writer);
-	if (code != CTL_OK)
-		return code;
-	if (answer.status == KV_NOT_FOUND)
-		return ctl_fail(CTL_NEGATIVE, "not found: %s", key);
-	if (answer.status != KV_OK)
-		return ctl_fail(CTL_FAILED, "the store refused the write: %s", kv_status_name(answer.status));
-	return ctl_print_revision(ctl, answer.number);
-}
-
-int ctl_put(struct ctl *ctl)
-{
-	struct kv_command command = {.operation = KV_PUT};
-	struct ctl_value value;
-	int code = ctl_read_value(ctl, 1, &value);
-	command.value = value.data;
-	command.value_size = value.size;
-	if (code == CTL_OK)
-		code = ctl->options.ttl != NULL ? ctl_put_for(ctl, value.data, value.size) : write_key(ctl, &command);
-	free(value.data);
-	return code;
-}
-
-int ctl_check_delete(const struct ctl *ctl)
+static int check_delete(const struct ctl *ctl)
 {
 	const char *key = ctl->arguments[0];
 	if (!ctl->options.prefix && ctl->options.yes)
@@ -142,74 +62,475 @@ int ctl_check_delete(const struct ctl *ctl)
 	return CTL_OK;
 }
 
-int ctl_delete(struct ctl *ctl)
+static int print_value(const struct ctl *ctl, struct ctl_items *items, const struct kv_item *item)
 {
-	struct kv_command command = {.operation = KV_DELETE};
-	int code = ctl_check_delete(ctl);
-	if (code != CTL_OK)
-		return code;
-	return ctl->options.prefix ? ctl_delete_prefix(ctl) : write_key(ctl, &command);
-}
-
-/* transfer -------------------------------------------------------------------------------------------- */
-
-/* Waits until another member leads. target 0: any member. */
-static int await_successor(struct ctl_call *call, uint64_t old, uint64_t target)
-{
-	uint64_t leader;
-	uint64_t term;
-	int code = ctl_call_find_leader(call, old, &leader, &term);
-	if (code != CTL_OK)
-		return code;
-	if (target != 0 && leader != target)
-		return ctl_fail(CTL_FAILED, "member %llu became the leader, not member %llu",
-				(unsigned long long)leader, (unsigned long long)target);
-	printf("leader %llu, term %llu\n", (unsigned long long)leader, (unsigned long long)term);
+	if (ctl->options.json)
+		ctl_items_print(items, item);
+	else
+		(void)fwrite(item->value, 1, item->value_size, stdout); /* main checks stdout once, at the end */
+	/* On a terminal the prompt starts on a new line; a script gets the exact bytes. */
+	if (ctl->options.json || isatty(STDOUT_FILENO) == 1)
+		(void)putchar('\n');
 	return CTL_OK;
 }
 
-static int transfer_to(struct ctl_call *call, uint64_t target)
+static int print_revision(const struct ctl *ctl, uint64_t revision)
 {
-	uint64_t old;
-	uint64_t term;
-	int code = ctl_call_find_leader(call, 0, &old, &term);
-	if (code != CTL_OK)
-		return code;
-	if (old == target) {
-		printf("leader %llu, term %llu\n", (unsigned long long)old, (unsigned long long)term);
-		return CTL_OK;
-	}
-	uint8_t body[KV_TRANSFER_BODY_SIZE];
-	kv_transfer_encode(body, target);
-	struct ctl_question question = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body};
-	struct kv_answer_body answer;
-	code = ctl_call_leader(call, &question, &answer);
-	if (code != CTL_OK)
-		return code;
-	old = call->links->links[call->link].member->id;
-	if (answer.answer != KV_ANSWER_OK && answer.size > 0)
-		return ctl_call_refused(&answer);
-	if (answer.answer != KV_ANSWER_OK)
-		return ctl_fail(CTL_FAILED,
-				"the leader, member %llu, refused: the other member has no vote, or is not up to date",
-				(unsigned long long)old);
-	return await_successor(call, old, target);
+	printf(ctl->options.json ? "{\"revision\":%llu}\n" : "OK %llu\n", (unsigned long long)revision);
+	return CTL_OK;
 }
 
-int ctl_transfer(struct ctl *ctl)
+static int print_count(const struct ctl *ctl, uint64_t count)
 {
-	uint64_t target = 0;
-	if (ctl->n_arguments == 1 && (!config_parse_u64(ctl->arguments[0], 1, INT64_MAX, &target) ||
-				      config_find_member(&ctl->config, target) == NULL))
-		return ctl_fail(CTL_USAGE, "there is no member %s. See 'raftctl member list'", ctl->arguments[0]);
-	if (ctl->options.id != 0)
-		return ctl_fail(CTL_USAGE, "transfer finds the leader itself. Leave out --id, and name the next "
-					   "leader: raftctl transfer N");
-	struct ctl_links links;
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
-	int code = CTL_FAILED;
-	if (ctl_open(ctl, 0, &links) == 0)
-		code = transfer_to(&call, target);
+	printf(ctl->options.json ? "{\"count\":%llu}\n" : "%llu\n", (unsigned long long)count);
+	return CTL_OK;
+}
+
+static int print_ttl(const struct ctl *ctl, uint64_t revision, const uint64_t *left_ms)
+{
+	if (ctl->options.json) {
+		struct json json = {.file = stdout};
+		json_begin_object(&json, NULL);
+		json_u64(&json, "revision", revision);
+		if (left_ms == NULL)
+			json_null(&json, "ttl_ms");
+		else
+			json_u64(&json, "ttl_ms", *left_ms);
+		json_end_object(&json);
+		(void)putchar('\n');
+	} else if (left_ms == NULL) {
+		puts("never");
+	} else {
+		printf("%llums\n", (unsigned long long)*left_ms); /* as expire takes it */
+	}
+	return CTL_OK;
+}
+
+/* In a shell, 'put a b' in quotes is one argument. */
+static bool is_whole_step(const char *argument)
+{
+	static const char *const begins[] = {"if ", "equal ", "get ", "put ", "delete "};
+	for (size_t k = 0; k < sizeof begins / sizeof begins[0]; k++)
+		if (strncmp(argument, begins[k], strlen(begins[k])) == 0)
+			return true;
+	return false;
+}
+
+static int refuse_steps(const struct ctl *ctl, const char *problem)
+{
+	if (is_whole_step(ctl->arguments[0]))
+		return ctl_fail(CTL_USAGE,
+				"'%.60s' is one argument. Write each word of a step as an argument of its own, for "
+				"example: raftctl txn put KEY 'a value'",
+				ctl->arguments[0]);
+	return ctl_fail(CTL_USAGE, "%s", problem);
+}
+
+/* Who needs the bridge ------------------------------------------------------------------------------------- */
+
+bool ctl_needs_bridge(struct ctl *ctl)
+{
+	static const char *const names[] = {"private/operator.key", "private/bridge.key"};
+	char path[KEY_PATH_SIZE];
+	if (ctl->options.key_path != NULL || ctl_read_access(ctl))
+		return false;
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
+		if (key_path(ctl->options.config_path, names[k], path) != NULL && access(path, R_OK) < 0 &&
+		    errno == EACCES)
+			return true;
+	return false;
+}
+
+/* Asking ---------------------------------------------------------------------------------------------------- */
+
+static bool add_option(struct connection *connection, bool given, const char *option, const char *argument)
+{
+	return !given ||
+	       (connection_add(connection, option) && (argument == NULL || connection_add(connection, argument)));
+}
+
+static bool add_request(struct client *client)
+{
+	const struct ctl_options *options = &client->ctl->options;
+	struct connection *connection = &client->connection;
+	static const char *const take_dashes[] = {"scan", "range", "count", "expire", "ttl"};
+	bool done = connection_begin(connection, client->command) &&
+		    add_option(connection, options->stale, "-s", NULL) &&
+		    add_option(connection, options->keys, "-k", NULL) &&
+		    add_option(connection, options->ttl != NULL, "-t", options->ttl) &&
+		    add_option(connection, options->prefix, "-p", NULL);
+	if (client->last_size > 0)
+		done = done && connection_add(connection, "-a") &&
+		       connection_add_bytes(connection, client->last, client->last_size);
+	for (size_t k = 0; k < sizeof take_dashes / sizeof take_dashes[0]; k++)
+		if (strcmp(client->command, take_dashes[k]) == 0)
+			done = done && connection_add(connection, "--");
+	for (int k = 0; done && k < client->ctl->n_arguments; k++)
+		done = client->value.data != NULL && k == client->value.argument
+			       ? connection_add_bytes(connection, client->value.data, client->value.size)
+			       : connection_add(connection, client->ctl->arguments[k]);
+	return done;
+}
+
+static bool may_write(const char *command)
+{
+	static const char *const names[] = {"put", "expire", "delete", "txn"};
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
+		if (strcmp(command, names[k]) == 0)
+			return true;
+	return false;
+}
+
+/* The answer is an error, or there is none. */
+static int report(const struct client *client, const char *error)
+{
+	static const struct {
+		const char *begin;
+		enum ctl_exit code;
+	} rows[] = {{"ERR bad_request ", CTL_USAGE}, {"ERR too_big ", CTL_USAGE}, {"ERR no_quorum ", CTL_TIMEOUT},
+		    {"ERR unknown ", CTL_TIMEOUT},   {"ERR busy ", CTL_TIMEOUT},  {"ERR ", CTL_FAILED}};
+	if (error != NULL && strcmp(client->command, "txn") == 0 && begins(error, rows[0].begin))
+		return refuse_steps(client->ctl, error + strlen(rows[0].begin));
+	/* The engine's words for a time that has run out are those of the bridge. */
+	if (client->links != NULL && error != NULL && begins(error, "ERR unknown no answer"))
+		return ctl_fail(CTL_TIMEOUT,
+				"no answer in time. The change may or may not have taken effect: check before "
+				"you repeat it");
+	if (client->links != NULL && error != NULL && !begins(error, "ERR unknown ") &&
+	    strstr(error, "request_timeout_ms") != NULL)
+		return ctl_fail(CTL_TIMEOUT, "no %s answered in time.%s Run 'raftctl status'",
+				client->ctl->options.stale ? "member" : "leader",
+				may_write(client->command) ? " Nothing was changed." : "");
+	for (size_t k = 0; error != NULL && k < sizeof rows / sizeof rows[0]; k++)
+		if (begins(error, rows[k].begin))
+			return ctl_fail(rows[k].code, "%s", error + strlen(rows[k].begin));
+	if (error != NULL)
+		return ctl_fail(CTL_FAILED, "the bridge sent an answer that this version of raftctl cannot read");
+	return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.why,
+			may_write(client->command)
+				? ". A change may or may not have taken effect: check before you repeat it"
+				: "");
+}
+
+static char *give_up(struct client *client, int code)
+{
+	client->code = code;
+	return NULL;
+}
+
+static char *read_next(struct client *client)
+{
+	struct buffer *lines = &client->lines;
+	char *line;
+	if (client->links == NULL)
+		return connection_read(&client->connection, &line) ? line : give_up(client, report(client, NULL));
+	char *end = lines->len > 0 ? memchr(lines->bytes + lines->at, '\n', lines->len) : NULL;
+	if (end == NULL)
+		return give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+	line = (char *)lines->bytes + lines->at;
+	*end = '\0';
+	lines->at += (uint32_t)(end + 1 - line);
+	lines->len -= (uint32_t)(end + 1 - line);
+	return line;
+}
+
+/* A request that the bridge has not read, because it stops, is sent again to the next one. */
+static char *ask_bridge(struct client *client)
+{
+	const struct ctl_options *options = &client->ctl->options;
+	uint64_t end_us = ctl_deadline_us(client->ctl);
+	char *line;
+	do {
+		connection_close(&client->connection);
+		if (!connection_open(&client->connection, options->config_path))
+			return give_up(client, ctl_fail(CTL_UNREACHABLE, "%s", client->connection.why));
+		/* Without --timeout the bridge decides how long a request may take. Its answer says whether something was written. */
+		connection_limit(&client->connection,
+				 options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
+		if (!add_request(client))
+			return give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+		if (connection_ask(&client->connection, &line))
+			return line;
+	} while (connection_is_unread(&client->connection) && ctl_now_us() < end_us);
+	return give_up(client, report(client, NULL));
+}
+
+static void take_answer(void *arg, const struct answer *answer)
+{
+	struct client *client = arg;
+	struct output output = {.pool = &client->links->pool, .buffer = &client->lines};
+	client->revision = answer->number;
+	client->protocol.codec.write(&client->speaker, answer, &output);
+}
+
+static char *ask_engine(struct client *client)
+{
+	struct ctl_call call = {.links = client->links, .deadline_us = ctl_deadline_us(client->ctl)};
+	struct connection *request = &client->connection;
+	struct codec_input input = {0};
+	int code = CTL_OK;
+	if (!add_request(client) || !connection_end(request))
+		return give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+	if (client->protocol.codec.read(&client->speaker, (uint8_t *)request->line, request->len, &input) != CODEC_CALL)
+		take_answer(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
+	else if (client->links->engine == NULL && ctl_open(client->ctl, client->ctl->options.id, client->links) != 0)
+		code = CTL_FAILED;
+	else
+		code = ctl_call_keys(&call, &input.call, take_answer, client);
+	return code == CTL_OK ? read_next(client) : give_up(client, code);
+}
+
+/* The first line of the answer. NULL: there is none, or it is an error, and client->code is set. */
+static char *ask(struct client *client)
+{
+	char *line = client->links != NULL ? ask_engine(client) : ask_bridge(client);
+	if (line != NULL && begins(line, "ERR ") && !begins(line, "ERR partial "))
+		return give_up(client, report(client, line));
+	return line;
+}
+
+/* Answers -------------------------------------------------------------------------------------------------- */
+
+/* The words of a line, decoded in place. words[0] is not empty. */
+static bool split(char *text, struct line *ret_line)
+{
+	return line_split((uint8_t *)text, strlen(text), ret_line) == LINE_OK && ret_line->n_words > 0;
+}
+
+static uint64_t number_of(const struct line *line, unsigned k)
+{
+	uint64_t number = 0;
+	return k < line->n_words && line_read_u64(&line->words[k], &number) ? number : 0;
+}
+
+/* Of "KEY REVISION KEY VALUE", or without a value. */
+static struct kv_item item_of(const struct line *line)
+{
+	struct kv_item item = {.revision = number_of(line, 1)};
+	if (line->n_words > 2) {
+		item.key = line->words[2].data;
+		item.key_size = (uint16_t)line->words[2].size;
+	}
+	if (line->n_words > 3) {
+		item.value = line->words[3].data;
+		item.value_size = (uint32_t)line->words[3].size;
+	}
+	return item;
+}
+
+static int print_single(struct client *client, char *text)
+{
+	const struct ctl *ctl = client->ctl;
+	struct line line;
+	bool is_value = begins(text, "VALUE "), is_count = begins(text, "COUNT "), is_ttl = begins(text, "TTL ");
+	if (begins(text, "NOT_FOUND"))
+		return ctl_fail(CTL_NEGATIVE, "not found: %s", ctl->arguments[0]);
+	if (!split(text, &line) || line.n_words < (is_value || is_count || is_ttl ? 3 : 2))
+		return report(client, "");
+	uint64_t revision = number_of(&line, 1), number = number_of(&line, 2);
+	if (is_value) {
+		const struct kv_item item = {.key = (const uint8_t *)ctl->arguments[0],
+					     .key_size = (uint16_t)strlen(ctl->arguments[0]),
+					     .value = line.words[2].data,
+					     .value_size = (uint32_t)line.words[2].size,
+					     .revision = revision};
+		return print_value(ctl, &client->items, &item);
+	}
+	if (is_count)
+		return print_count(ctl, number);
+	if (is_ttl)
+		return print_ttl(ctl, revision, line.words[2].data[0] == 'n' ? NULL : &number); /* never */
+	return print_revision(ctl, revision);
+}
+
+/* The lines of one answer. *ret_more: there are more keys after client->last. */
+static int print_page(struct client *client, char *text, bool *ret_more)
+{
+	struct line line;
+	while (begins(text, "KEY ")) {
+		if (!split(text, &line))
+			return report(client, "");
+		const struct kv_item item = item_of(&line);
+		ctl_items_print(&client->items, &item);
+		text = read_next(client);
+		if (text == NULL)
+			return client->code;
+	}
+	*ret_more = begins(text, "MORE ");
+	if (!*ret_more)
+		return begins(text, "OK ") ? CTL_OK : report(client, text);
+	if (!split(text, &line) || line.n_words != 3 || line.words[2].size > sizeof client->last)
+		return report(client, "");
+	memcpy(client->last, line.words[2].data, line.words[2].size);
+	client->last_size = line.words[2].size;
+	return CTL_OK;
+}
+
+static int print_range(struct client *client)
+{
+	bool more = false;
+	char *text = ask(client);
+	if (client->links != NULL && client->links->engine == NULL)
+		return client->code; /* nobody was asked */
+	ctl_items_begin(&client->items);
+	int code = text != NULL ? print_page(client, text, &more) : client->code;
+	while (code == CTL_OK && more) {
+		text = ask(client);
+		code = text != NULL ? print_page(client, text, &more) : client->code;
+	}
+	return ctl_items_end(&client->items, code);
+}
+
+/* A line for each member, as the bridge writes it. */
+static int print_status(struct client *client)
+{
+	bool has_leader = false, has_answer = false;
+	char *text = ask(client);
+	for (; text != NULL && begins(text, "member "); text = read_next(client)) {
+		has_leader |= strstr(text, " leader term ") != NULL;
+		has_answer |= strstr(text, " term ") != NULL;
+		puts(text);
+	}
+	if (text == NULL)
+		return client->code;
+	return has_leader ? CTL_OK : has_answer ? CTL_NEGATIVE : CTL_UNREACHABLE;
+}
+
+/* txn ------------------------------------------------------------------------------------------------------- */
+
+/* "ERR partial step 65, 66: not executed …" */
+static int print_left_out(struct client *client, const char *text)
+{
+	const char *at = text + strcspn(text, "0123456789");
+	if (client->items.as_json) {
+		json_begin_array(&client->items.json, "left_out");
+		while (*at >= '0' && *at <= '9') {
+			char *end;
+			json_u64(&client->items.json, NULL, strtoull(at, &end, 10));
+			at = end + strspn(end, ", ");
+		}
+		json_end_array(&client->items.json);
+	}
+	return ctl_fail(CTL_FAILED, "%s", text + strlen("ERR partial "));
+}
+
+/* The last line. keys: the elements of the JSON array before it. */
+static int print_end(struct client *client, char *text, const char *keys, size_t keys_size)
+{
+	struct ctl_items *items = &client->items;
+	struct line line;
+	bool done = begins(text, "OK "), refused = begins(text, "MISMATCH ");
+	uint64_t revision = done ? strtoull(text + 3, NULL, 10) : client->revision;
+	int code = CTL_OK;
+	if (!done && !refused && !begins(text, "ERR partial "))
+		return report(client, text);
+	if (items->as_json) {
+		json_begin_object(&items->json, NULL);
+		json_bool(&items->json, "done", done);
+	}
+	if (items->as_json && !refused && (done || client->links != NULL)) /* "ERR partial" has no revision */
+		json_u64(&items->json, "revision", revision);
+	if (items->as_json && !refused) {
+		json_begin_array(&items->json, "keys");
+		(void)fwrite(keys, 1, keys_size, stdout);
+		json_end_array(&items->json);
+	}
+	if (refused) {
+		code = CTL_NEGATIVE;
+		if (!split(text, &line))
+			return report(client, "");
+		const struct kv_item item = item_of(&line);
+		ctl_items_print_mismatch(items, &item);
+	} else if (!done) {
+		code = print_left_out(client, text);
+	} else if (!items->as_json) {
+		printf("OK %" PRIu64 "\n", revision);
+	}
+	if (items->as_json) {
+		json_end_object(&items->json);
+		(void)putchar('\n');
+	}
+	return code;
+}
+
+/* In the JSON document the keys come after the revision, which is in the last line: they are written to memory first. */
+static int print_transaction(struct client *client)
+{
+	struct ctl_items *items = &client->items;
+	char *keys = NULL;
+	size_t keys_size = 0;
+	FILE *memory = open_memstream(&keys, &keys_size);
+	if (memory == NULL)
+		return ctl_fail(CTL_FAILED, "out of memory");
+	items->json.file = memory;
+	char *text = ask(client);
+	while (text != NULL && begins(text, "KEY ")) {
+		struct line line;
+		if (!split(text, &line))
+			break; /* print_end reports it */
+		const struct kv_item item = item_of(&line);
+		ctl_items_print_read(items, &item, line.n_words > 3);
+		text = read_next(client);
+	}
+	if (fclose(memory) != 0 && text != NULL)
+		text = give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+	items->json = (struct json){.file = stdout};
+	int code = text != NULL ? print_end(client, text, keys, keys_size) : client->code;
+	free(keys);
+	return code;
+}
+
+/* ----------------------------------------------------------------------------------------------------------- */
+
+static int run(struct client *client)
+{
+	if (strcmp(client->command, "status") == 0)
+		return print_status(client);
+	if (strcmp(client->command, "txn") == 0)
+		return print_transaction(client);
+	if (strcmp(client->command, "scan") == 0 || strcmp(client->command, "range") == 0)
+		return print_range(client);
+	char *text = ask(client);
+	return text != NULL ? print_single(client, text) : client->code;
+}
+
+static int check_id(const struct ctl *ctl)
+{
+	if (ctl->options.id != 0 && ctl->asks_bridge)
+		return ctl_fail(CTL_USAGE, "--id asks a member, and this user cannot read an access key of this host. "
+					   "Leave out --id to ask the bridge at its socket, or run raftctl as root");
+	if (ctl->options.id != 0 && !ctl->options.stale)
+		return ctl_fail(CTL_USAGE,
+				"this asks the leader. Leave out --id, or add -s to read the copy of one member");
+	return CTL_OK;
+}
+
+int ctl_kv(struct ctl *ctl)
+{
+	struct ctl_links links = {0};
+	struct client client = {.ctl = ctl,
+				.links = ctl->asks_bridge ? NULL : &links,
+				.command = ctl->command,
+				.connection = {.fd = -1}};
+	int code = check_id(ctl);
+	line_protocol_init(&client.protocol);
+	client.speaker = (struct speaker){.codec = &client.protocol.codec, .space = &key_space_all};
+	if (code == CTL_OK && strcmp(client.command, "delete") == 0)
+		code = check_delete(ctl);
+	else if (code == CTL_OK && strcmp(client.command, "put") == 0)
+		code = ctl_read_value(ctl, 1, &client.value);
+	else if (code == CTL_OK && strcmp(client.command, "txn") == 0)
+		code = ctl_read_step_value(ctl, &client.value);
+	if (code == CTL_OK)
+		code = ctl_items_init(&client.items, ctl) == 0 ? CTL_OK : CTL_FAILED;
+	if (code == CTL_OK) {
+		code = run(&client);
+		ctl_items_fini(&client.items);
+	}
+	buffer_release(&links.pool, &client.lines);
 	ctl_links_close(&links);
+	line_protocol_fini(&client.protocol);
+	connection_close(&client.connection);
+	free(client.value.data);
 	return code;
 }

@@ -3,19 +3,20 @@
 
 #include "fail.h"
 
+#include "bridge/common/membership.h"
+#include "bridge/common/wires.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
+#include <sys/random.h>
 #include <time.h>
-
-#define LEADER_ID 0u /* of all questions who leads; the others count from 1 */
 
 /* Connecting takes three round trips, and an answer one more. */
 #define CONNECT_LOCAL_US 500000u
 #define CONNECT_REMOTE_US 2000000u
+#define SILENCE_MS 1000u /* after this long without an answer the member may be stopped, and another one may lead */
 
 uint64_t ctl_now_us(void)
 {
@@ -40,54 +41,95 @@ static bool is_local(const char *endpoint)
 	return false;
 }
 
-static int open_link(struct ctl_links *links, const struct config *config, const struct config_member *member)
+/* What the engine tells -------------------------------------------------------------------------------- */
+
+static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
-	raft_assert(links->n < RAFT_MEMBERS_MAX);
-	struct ctl_link *to = &links->links[links->n];
-	*to = (struct ctl_link){.member = member};
-	int r = link_open(&to->link, links->context, kv_cluster_id(config->cluster_name), member->client,
-			  config_is_keyed(config, member->client));
-	if (r == -ENOKEY) {
-		(void)ctl_fail(CTL_FAILED, "%s", links->access->why);
+	struct ctl_links *links = arg;
+	struct ctl_link *from = &links->links[member];
+	struct output output = {.pool = &links->pool, .buffer = &from->data};
+	if (id != from->asked_id)
+		return; /* to a question that was forgotten */
+	from->data.len = 0;
+	output_add(&output, answer->data, answer->size);
+	from->answer = *answer;
+	from->answer.data = answer->size > 0 ? from->data.bytes : (const uint8_t *)"";
+	from->answered = !output.failed; /* else as if it was lost */
+	from->asked_id = 0;
+}
+
+static void on_note(void *arg, const struct engine_note *note)
+{
+	(void)arg;
+	if (strcmp(note->event, "bad-reply-frame") == 0 || note->level <= 3)
+		(void)ctl_fail(CTL_FAILED, "%s", note->text);
+}
+
+static void on_answered(void *owner, const struct answer *answer)
+{
+	struct ctl_links *links = owner;
+	links->take(links->arg, answer);
+	links->take = NULL;
+}
+
+static size_t get_room(const void *owner)
+{
+	(void)owner;
+	return SIZE_MAX;
+}
+
+/* Life ------------------------------------------------------------------------------------------------- */
+
+static int start_engine(struct ctl_links *links, const struct config *config, const struct kv_membership *members)
+{
+	struct engine_options options = {.events = {.note = on_note, .replied = on_replied, .arg = links},
+					 .streams = {.answered = on_answered, .room = get_room},
+					 .pool = &links->pool,
+					 .cluster = kv_cluster_id(config->cluster_name),
+					 .configured = members,
+					 .only_configured = true,
+					 .timeout_ms = UINT32_MAX, /* each request has its own */
+					 .silence_ms = SILENCE_MS};
+	if (getrandom(&options.nonce, sizeof options.nonce, 0) != (ssize_t)sizeof options.nonce)
+		return -errno;
+	int r = wires_new(&(struct wires_options){.config = config, .access = links->access}, &links->wires);
+	if (r < 0)
 		return r;
-	}
-	if (r < 0) {
-		(void)ctl_fail(CTL_FAILED, "cannot open a connection to member %llu at %s: %s",
-			       (unsigned long long)member->id, member->client, strerror(-r));
-		return r;
-	}
-	links->n++;
-	if (!is_local(member->client))
-		links->connect_us = CONNECT_REMOTE_US;
-	return 0;
+	options.links = wires_links(links->wires);
+	return engine_new(&options, &links->engine);
 }
 
 int ctl_links_open(const struct access *access, const struct config *config, uint64_t id, struct ctl_links *ret_links)
 {
-	*ret_links = (struct ctl_links){.access = access, .next_id = LEADER_ID + 1, .connect_us = CONNECT_LOCAL_US};
-	leader_search_init(&ret_links->leader);
-	int r = zmq_context_new(&ret_links->context);
-	if (r < 0) {
-		(void)ctl_fail(CTL_FAILED, "cannot start ZeroMQ: %s", strerror(-r));
-		return r;
-	}
-	zmq_context_set_keys(ret_links->context, &access->keys);
+	struct ctl_links *links = ret_links;
+	struct kv_membership members;
+	*links = (struct ctl_links){.access = access, .connect_us = CONNECT_LOCAL_US, .leader = CTL_NO_LEADER};
+	membership_from_config(config, &members);
 	for (unsigned k = 0; k < config->n_members; k++) {
 		if (id != 0 && config->members[k].id != id)
 			continue;
-		r = open_link(ret_links, config, &config->members[k]);
-		if (r < 0)
-			return r;
+		members.members[links->n] = members.members[k];
+		links->links[links->n++].member = &config->members[k];
+		if (!is_local(config->members[k].client))
+			links->connect_us = CONNECT_REMOTE_US;
 	}
-	raft_assert(ret_links->n > 0);
-	return 0;
+	raft_assert(links->n > 0);
+	members.count = links->n;
+	int r = start_engine(links, config, &members);
+	if (r == -ENOKEY)
+		(void)ctl_fail(CTL_FAILED, "%s", access->why);
+	else if (r < 0)
+		(void)ctl_fail(CTL_FAILED, "cannot open the connections to the members: %s", strerror(-r));
+	return r;
 }
 
 void ctl_links_close(struct ctl_links *links)
 {
+	engine_free(links->engine);
+	wires_free(links->wires);
 	for (unsigned k = 0; k < links->n; k++)
-		link_close(&links->links[k].link);
-	zmq_context_free(links->context);
+		buffer_release(&links->pool, &links->links[k].data);
+	pool_fini(&links->pool);
 	*links = (struct ctl_links){0};
 }
 
@@ -100,148 +142,80 @@ bool ctl_links_report_refusal(const struct ctl_links *links)
 			continue;
 		(void)ctl_fail(CTL_UNREACHABLE, "member %llu at %s refuses the connection: %s",
 			       (unsigned long long)link->member->id, link->member->client,
-			       access_explain(links->access, (enum transport_refusal)link->refusal, text));
+			       access_explain(links->access, link->refusal, text));
 		return true;
 	}
 	return false;
 }
+
+/* Asking and waiting ----------------------------------------------------------------------------------- */
 
 bool ctl_links_ask(struct ctl_links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size)
 {
 	raft_assert(k < links->n);
 	struct ctl_link *to = &links->links[k];
-	to->asked_id = 0;
-	if (!to->link.up)
-		return false;
-	uint64_t id = links->next_id++;
-	uint8_t *room = link_add(&to->link, id, type, size);
-	if (room == NULL)
-		return false;
-	if (size > 0)
-		memcpy(room, body, size);
-	if (link_send(&to->link) < 0)
-		return false;
-	to->asked_id = id;
-	return true;
+	bool sent = to->up && engine_ask(links->engine, k, ++links->next_id, type, body, size, ctl_now_ms());
+	to->asked_id = sent ? links->next_id : 0;
+	to->answered = false;
+	return sent;
 }
 
-void ctl_links_ask_who_leads(struct ctl_links *links, unsigned k)
+/* An answer counts even if the member has died since, so it comes before the end of the connection. */
+static enum ctl_news look(struct ctl_links *links, unsigned k, uint64_t now_ms)
 {
-	raft_assert(k < links->n);
-	struct link *link = &links->links[k].link;
-	if (!link->up || !leader_search_may_ask(&links->leader, k, ctl_now_ms()) ||
-	    link_add(link, LEADER_ID, KV_REQUEST_LEADER, 0) == NULL)
-		return;
-	bool sent = link_send(link) == 0;
-	leader_search_note_question(&links->leader, k, sent, ctl_now_ms());
-}
-
-/* Takes the next reply of the current frame that counts. True: *ret_event holds it. */
-static bool take_reply(struct ctl_links *links, unsigned k, struct ctl_event *ret_event)
-{
-	struct ctl_link *from = &links->links[k];
-	struct kv_frame_item item;
-	while (kv_frame_next(&from->replies, &item)) {
-		if (item.id != LEADER_ID && item.id != from->asked_id)
-			continue; /* to a question that was forgotten */
-		if (!kv_reply_decode(item.body, item.size, &ret_event->answer))
-			continue; /* the deadline ends the wait */
-		ret_event->news = item.id == LEADER_ID ? CTL_NEWS_LEADER : CTL_NEWS_ANSWER;
-		if (ret_event->news == CTL_NEWS_ANSWER)
-			from->asked_id = 0;
-		else if (from->link.up)
-			leader_search_take(&links->leader, k, &ret_event->answer, ctl_now_ms());
-		return true;
+	struct ctl_link *link = &links->links[k];
+	const struct engine_member member = engine_get_member(links->engine, k, now_ms);
+	if (member.leads && !member.silent ? links->leader != (int)k : links->leader == (int)k) {
+		links->leader = links->leader == (int)k ? CTL_NO_LEADER : (int)k;
+		return CTL_NEWS_LEADER;
 	}
-	return false;
+	if (link->answered) {
+		link->answered = false;
+		return CTL_NEWS_ANSWER;
+	}
+	if (link->up ? !member.up || member.connection != link->connection : member.up) {
+		link->up = !link->up;
+		link->refused = false;
+		link->connection = member.connection;
+		link->asked_id = 0;
+		return link->up ? CTL_NEWS_UP : CTL_NEWS_DOWN;
+	}
+	if (!member.refused || link->refused)
+		return CTL_NEWS_NONE;
+	link->refused = true;
+	link->refusal = wires_refusal(links->wires, k);
+	return CTL_NEWS_REFUSED;
 }
 
-/* Takes frames until one holds a reply. 1: *ret_event holds it, 0: there is none, or negative errno. */
-static int take_frames(struct ctl_links *links, unsigned k, struct ctl_event *ret_event)
+/* Until something has arrived, the engine is due, or the deadline passes. 0 or negative errno. */
+static int sleep_until(struct ctl_links *links, uint64_t deadline_us)
 {
-	struct ctl_link *from = &links->links[k];
-	struct link_frame frame;
-	for (;;) {
-		if (take_reply(links, k, ret_event))
-			return 1;
-		int r = link_receive(&from->link, &frame);
-		if (r <= 0)
-			return r;
-		if (frame.result == KV_FRAME_OK)
-			from->replies = frame.replies;
-		else
-			(void)ctl_fail(CTL_FAILED, "raftctl %s does not understand the answer of member %llu at %s: %s",
-				       RAFT_KV_VERSION, (unsigned long long)from->member->id, from->member->client,
-				       kv_frame_result_name(frame.result));
-	}
-}
-
-/* Looks at link k without waiting. 1: *ret_event, 0: nothing, negative errno. */
-static int look(struct ctl_links *links, unsigned k, struct ctl_event *ret_event)
-{
-	struct ctl_link *from = &links->links[k];
-	*ret_event = (struct ctl_event){.link = k};
-	int r = take_frames(links, k, ret_event);
-	if (r != 0)
-		return r;
-	switch (link_event(&from->link)) {
-	case ZMQ_LINK_UP:
-		from->refused = false;
-		ret_event->news = CTL_NEWS_UP;
-		return 1;
-	case ZMQ_LINK_DOWN:
-		from->asked_id = 0;
-		leader_search_forget(&links->leader, k, ctl_now_ms());
-		ret_event->news = CTL_NEWS_DOWN;
-		return 1;
-	case ZMQ_LINK_REFUSED:
-		from->refused = true;
-		from->refusal = zmq_socket_refusal(from->link.socket);
-		ret_event->news = CTL_NEWS_REFUSED;
-		return 1;
-	case ZMQ_LINK_UNKNOWN_HOST:
-	case ZMQ_LINK_NONE:
-		break;
-	}
-	return 0;
-}
-
-/* Sleeps until a descriptor is ready or the deadline passes. 0 or negative errno. */
-static int sleep_until(const struct ctl_links *links, uint64_t deadline_us)
-{
-	struct pollfd fds[2 * RAFT_MEMBERS_MAX];
-	nfds_t n = 0;
-	for (unsigned k = 0; k < links->n; k++) {
-		fds[n++] = (struct pollfd){.fd = zmq_socket_fd(links->links[k].link.socket), .events = POLLIN};
-		fds[n++] = (struct pollfd){.fd = zmq_socket_monitor_fd(links->links[k].link.socket), .events = POLLIN};
-	}
-	uint64_t now = ctl_now_us();
-	uint64_t left = deadline_us > now ? deadline_us - now : 0;
-	struct timespec timeout = {.tv_sec = (time_t)(left / 1000000u), .tv_nsec = (long)(left % 1000000u * 1000u)};
-	if (ppoll(fds, n, &timeout, NULL) < 0 && errno != EINTR)
-		return -errno;
-	return 0;
+	struct pollfd fd = {.fd = wires_fd(links->wires), .events = POLLIN};
+	uint64_t now_us = ctl_now_us(), due_ms = engine_due_ms(links->engine, now_us / 1000u);
+	uint64_t until_us = due_ms < deadline_us / 1000u ? due_ms * 1000u : deadline_us;
+	uint64_t left = until_us > now_us && !wires_pending(links->wires) ? until_us - now_us : 0;
+	const struct timespec timeout = {.tv_sec = (time_t)(left / 1000000u),
+					 .tv_nsec = (long)(left % 1000000u * 1000u)};
+	return ppoll(&fd, 1, &timeout, NULL) < 0 && errno != EINTR ? -errno : 0;
 }
 
 int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_event *ret_event)
 {
-	for (;;) {
-		bool pending = false;
+	bool awaits_stream = links->take != NULL;
+	int r = 0;
+	while (r == 0) {
+		uint64_t now_ms = ctl_now_ms();
+		wires_receive(links->wires, links->engine, now_ms);
+		engine_turn(links->engine, now_ms);
 		for (unsigned k = 0; k < links->n; k++) {
-			int r = look(links, k, ret_event);
-			if (r != 0)
-				return r < 0 ? r : 0;
+			*ret_event = (struct ctl_event){
+				.news = look(links, k, now_ms), .link = k, .answer = links->links[k].answer};
+			if (ret_event->news != CTL_NEWS_NONE)
+				return 0;
 		}
-		for (unsigned k = 0; k < links->n; k++)
-			pending = pending || zmq_socket_pending(links->links[k].link.socket);
-		if (pending)
-			continue; /* looking at one socket may have brought news to another */
-		if (ctl_now_us() >= deadline_us)
+		if (ctl_now_us() >= deadline_us || (awaits_stream && links->take == NULL))
 			break;
-		int r = sleep_until(links, deadline_us);
-		if (r < 0)
-			return r;
+		r = sleep_until(links, deadline_us);
 	}
-	*ret_event = (struct ctl_event){.news = CTL_NEWS_NONE};
-	return 0;
+	return r;
 }

@@ -1,38 +1,51 @@
 /*
- * Links to the members of a configuration, to ask them questions and to wait for the answers. Each link has one question at a time:
- * only the answer to the newest one counts. Beside them, members can be asked who leads. Knows nothing of what the questions mean.
- *
- * Waiting is done with poll(2) on ZeroMQ's edge-triggered descriptors, after asking each socket whether something is there.
+ * An engine with connections to the members of a configuration, and a loop that waits for it. Each link has one question at a time: only the
+ * answer to the newest one counts. Knows nothing of what the questions mean.
  */
 #ifndef RAFTCTL_LINKS_H
 #define RAFTCTL_LINKS_H
 
+#include "bridge/base/buffer.h"
 #include "bridge/common/access.h"
-#include "bridge/common/leader.h"
-#include "bridge/common/link.h"
 #include "daemon/config/config.h"
+#include "kv/request.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
+#define CTL_NO_LEADER (-1)
+
+struct answer;
+
 struct ctl_link {
 	const struct config_member *member;
-	struct link link;
-	uint64_t asked_id;		/* of the question without an answer, 0: none */
-	struct kv_frame_reader replies; /* of the last frame received; left == 0: all taken */
+	bool up;
 	bool refused;			/* the last connection failed because of keys … */
-	enum zmq_refusal refusal;	/* … for this reason */
+	enum transport_refusal refusal; /* … for this reason */
+
+	/* Private. */
+	uint64_t connection;	      /* as in struct engine_member */
+	uint64_t asked_id;	      /* of the question without an answer, 0: none */
+	bool answered;		      /* `answer` is news */
+	struct kv_answer_body answer; /* its data are in `data` */
+	struct buffer data;
 };
 
+/* It must not move while it is open. */
 struct ctl_links {
-	struct zmq_context *context;
+	struct engine *engine;
+	struct wires *wires;
+	struct pool pool;
 	const struct access *access;
 	uint64_t next_id;
-	uint64_t connect_us;	     /* how long a member may take to be connected before it counts as unreachable */
-	struct leader_search leader; /* what the members said last: see ctl_links_ask_who_leads */
+	uint64_t connect_us; /* how long a member may take to be connected before it counts as unreachable */
+	int leader;	     /* the link whose member says that it leads; looked for only after engine_want_leader */
 	unsigned n;
 	struct ctl_link links[RAFT_MEMBERS_MAX];
+	/* Gets the answer to the request of a stream whose owner is these links, and is NULL from then on. */
+	void (*take)(void *arg, const struct answer *answer);
+	void *arg;
 };
 
 /* Connects to all members of the configuration, or only to `id` if that is not 0, with these keys. Prints why it could not. Returns 0 or
@@ -49,13 +62,10 @@ bool ctl_links_report_refusal(const struct ctl_links *links);
  * nothing was sent. */
 bool ctl_links_ask(struct ctl_links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size);
 
-/* Asks the member of link k whether it leads, unless it owes several answers. The answer changes links->leader. */
-void ctl_links_ask_who_leads(struct ctl_links *links, unsigned k);
-
 enum ctl_news {
-	CTL_NEWS_NONE,	 /* the deadline has passed */
+	CTL_NEWS_NONE,	 /* the deadline has passed, or `take` was called */
 	CTL_NEWS_ANSWER, /* to the question of this link. `answer` is valid until the next ctl_links_wait */
-	CTL_NEWS_LEADER, /* the member said whether it leads */
+	CTL_NEWS_LEADER, /* links->leader has changed */
 	CTL_NEWS_UP,
 	CTL_NEWS_REFUSED, /* the member does not accept the connection: see refusal of its link */
 	CTL_NEWS_DOWN,	  /* the question of this link may or may not have arrived; it is forgotten */
@@ -75,6 +85,6 @@ int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_eve
 #define CTL_ARE_THEY_RUNNING "Are they running, and does the packet filter there let this host through?"
 
 uint64_t ctl_now_us(void); /* monotonic */
-uint64_t ctl_now_ms(void); /* the same clock, for links->leader */
+uint64_t ctl_now_ms(void); /* the same clock, for the engine */
 
 #endif

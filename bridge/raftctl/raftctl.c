@@ -96,16 +96,16 @@ static const struct ctl_command commands[] = {
 	{"get", "[-s] [--json] KEY",
 	 "print the value of a key. -s: from the copy of one member (--id, or the first that answers);\n"
 	 "                 the value may be old",
-	 OPTION_STALE | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_get},
+	 OPTION_STALE | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"scan", "[-k] [-s] [--revisions] [--json] PREFIX",
 	 "print the keys that begin with the prefix, with their values. '' means all keys. -k: without\n"
 	 "                 values. -s: from the copy of one member; the values may be old",
-	 OPTION_KEYS | OPTION_STALE | OPTION_REVISIONS | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_scan},
+	 OPTION_KEYS | OPTION_STALE | OPTION_REVISIONS | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"range", "[-k] [-s] [--revisions] [--json] FROM TO",
 	 "the same for FROM <= key < TO. '' as TO: up to the last key",
-	 OPTION_KEYS | OPTION_STALE | OPTION_REVISIONS | OPTION_JSON, 2, 2, TAKES_KEY | OR_BRIDGE, ctl_range},
+	 OPTION_KEYS | OPTION_STALE | OPTION_REVISIONS | OPTION_JSON, 2, 2, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"count", "[-s] [--json] PREFIX", "print how many keys begin with the prefix. -s: as for scan",
-	 OPTION_STALE | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_count},
+	 OPTION_STALE | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"watch", "[-i] [--count N] [--json] PREFIX [AFTER]",
 	 "print changes of the keys that begin with the prefix, from now on or after a revision. -i: print\n"
 	 "                 the present keys first. Ends after N changes, or with Ctrl-C",
@@ -113,19 +113,19 @@ static const struct ctl_command commands[] = {
 	{"put", "[-t TTL] [--json] KEY VALUE",
 	 "store a value. If VALUE is '-', it is read from stdin. -t: the key is deleted after this time:\n"
 	 "                 30 (seconds), 500ms, 10m, 2h, 7d",
-	 OPTION_TTL | OPTION_JSON, 2, 2, TAKES_KEY | OR_BRIDGE, ctl_put},
+	 OPTION_TTL | OPTION_JSON, 2, 2, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"expire", "[--json] KEY TTL", "delete the key after this time. 'never': remove its deadline", OPTION_JSON, 2,
-	 2, TAKES_KEY | OR_BRIDGE, ctl_expire},
+	 2, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"ttl", "[--json] KEY", "print how much time a key has left, or 'never'", OPTION_JSON, 1, 1,
-	 TAKES_KEY | OR_BRIDGE, ctl_ttl},
+	 TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"delete", "[--json] KEY | -p [--yes] [--json] PREFIX",
 	 "remove a key. -p: remove all keys that begin with the prefix, and print how many. An empty\n"
 	 "                 prefix needs --yes",
-	 OPTION_PREFIX | OPTION_YES | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_delete},
+	 OPTION_PREFIX | OPTION_YES | OPTION_JSON, 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"txn", "[--json] STEP…",
 	 "execute all steps at one moment, or none. First checks: if KEY REVISION, equal KEY VALUE. Then\n"
 	 "                 get KEY, put [-t TTL] KEY VALUE, delete KEY. One VALUE can be '-', as for put",
-	 OPTION_JSON, 1, INT_MAX, TAKES_KEY | OR_BRIDGE, ctl_txn},
+	 OPTION_JSON, 1, INT_MAX, TAKES_KEY | OR_BRIDGE, ctl_kv},
 	{"lock", "[--value V] [--wait TIME] [--keep-running] KEY [-- COMMAND…]",
 	 "run the command while this host holds the key, and end with its exit status. Without a command:\n"
 	 "                 hold the key until a signal comes. --wait: give up after this time, 0: at once. --value:\n"
@@ -560,8 +560,10 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, unsig
 				ctl->options.config_path);
 	if ((command->flags & ASKS_BRIDGE) != 0)
 		return command->run(ctl);
-	if ((command->flags & OR_BRIDGE) != 0 && ctl_needs_bridge(ctl))
-		return check_output(ctl_ask_bridge(ctl, command->name));
+	ctl->command = command->name;
+	ctl->asks_bridge = (command->flags & OR_BRIDGE) != 0 && ctl_needs_bridge(ctl);
+	if (ctl->asks_bridge)
+		return check_output(command->run(ctl));
 	ctl->known = ctl->config;
 	if (ctl->options.data != NULL)
 		(void)ctl_read_access(ctl); /* for those commands that look whether a member runs */

@@ -1,8 +1,8 @@
 /*
  * The options and the commands of raftctl.
  *
- * raftctl.c reads the command line, with a table of all commands. links.c talks to the members. call.c asks one of them, or the leader,
- * until a deadline; call_all.c asks all. Each command has a file of its own. raftctl has no event loop: it asks, prints and ends.
+ * raftctl.c reads the command line, with a table of all commands. links.c talks to the members. call.c asks one of them, the leader or
+ * all, until a deadline. Each command has a file of its own. raftctl has no event loop: it asks, prints and ends.
  */
 #ifndef RAFTCTL_H
 #define RAFTCTL_H
@@ -61,6 +61,8 @@ struct ctl {
 	struct config config;		 /* its members are the cluster's, if one could be asked */
 	struct config known;		 /* after ctl_discover: the same, then the members that only the file names */
 	struct kv_membership membership; /* count 0: no member has answered */
+	const char *command;
+	bool asks_bridge;		 /* for keys, in place of the members */
 	int n_arguments;		 /* the words after the command and its options */
 	char **arguments;
 };
@@ -80,17 +82,9 @@ uint64_t ctl_deadline_us(const struct ctl *ctl);
 int ctl_status(struct ctl *ctl);
 int ctl_health(struct ctl *ctl);
 int ctl_watch(struct ctl *ctl);
-int ctl_get(struct ctl *ctl);
-int ctl_scan(struct ctl *ctl);
-int ctl_range(struct ctl *ctl);
-int ctl_count(struct ctl *ctl);
-int ctl_expire(struct ctl *ctl);
-int ctl_ttl(struct ctl *ctl);
-int ctl_txn(struct ctl *ctl);
+int ctl_kv(struct ctl *ctl); /* get, put, and the other commands for keys */
 int ctl_lock(struct ctl *ctl);
 int ctl_changes(struct ctl *ctl); /* watch */
-int ctl_put(struct ctl *ctl);
-int ctl_delete(struct ctl *ctl);
 int ctl_transfer(struct ctl *ctl);
 int ctl_time(struct ctl *ctl);
 int ctl_dump(struct ctl *ctl);
@@ -110,22 +104,11 @@ int ctl_init_keys(struct ctl *ctl); /* init --keys */
 int ctl_init_add(struct ctl *ctl);  /* init --add */
 int ctl_key(struct ctl *ctl);
 
-/* put -t and delete -p */
-int ctl_put_for(struct ctl *ctl, const uint8_t *value, uint32_t size);
-int ctl_delete_prefix(struct ctl *ctl);
-
-/* Reports what is wrong with the steps of txn: `problem`, or that the first step is one argument. Returns CTL_USAGE. */
-int ctl_refuse_steps(const struct ctl *ctl, const char *problem);
-
 /* The members want an access key, and this user cannot read those of this host. */
 bool ctl_needs_bridge(struct ctl *ctl);
-/* The command for such a user, who may be allowed to use the socket of the bridge. */
-int ctl_ask_bridge(struct ctl *ctl, const char *command);
 
 /* CTL_OK, or reports that it is too long, or empty. */
 int ctl_check_key(const char *key);
-/* The same for the key or prefix of delete. */
-int ctl_check_delete(const struct ctl *ctl);
 /* The bytes of an argument that is a value; "-": standard input. */
 struct ctl_value {
 	int argument;  /* its number */
@@ -136,13 +119,6 @@ struct ctl_value {
 int ctl_read_value(const struct ctl *ctl, int argument, struct ctl_value *ret_value);
 /* The same for the value in the steps of txn that is "-", if there is one. */
 int ctl_read_step_value(const struct ctl *ctl, struct ctl_value *ret_value);
-
-/* Results, in words or as JSON. They return CTL_OK; ctl_print_value also reports an answer without a value. */
-int ctl_print_value(const struct ctl *ctl, const struct kv_answer_body *answer, const char *key);
-int ctl_print_revision(const struct ctl *ctl, uint64_t revision);
-int ctl_print_count(const struct ctl *ctl, uint64_t count);
-int ctl_print_ttl(const struct ctl *ctl, uint64_t revision,
-		  const uint64_t *left_ms); /* NULL: the key has no deadline */
 
 /* Another member that runs and has data, before member `id` becomes the first of a new cluster. */
 struct ctl_neighbour {

@@ -181,7 +181,7 @@ static void ask_all(struct watch *watch)
 	uint64_t now_us = ctl_now_us();
 	for (unsigned k = 0; k < watch->links.n; k++) {
 		struct watched *member = &watch->members[k];
-		if (!watch->links.links[k].link.up)
+		if (!watch->links.links[k].up)
 			continue;
 		if (!watch->began && (member->told || member->asked_story))
 			continue;

@@ -1,5 +1,5 @@
 /* Looking for the leader: whom to ask, when, and whose claim counts. */
-#include "bridge/common/leader.h"
+#include "bridge/engine/leader.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* See leader.h. */
-#include "bridge/common/leader.h"
+#include "bridge/engine/leader.h"
 
 #include "daemon/base/assert.h"
 
@@ -23,6 +23,12 @@ uint64_t leader_search_due_ms(const struct leader_search *search)
 void leader_search_hurry(struct leader_search *search)
 {
 	search->pace_ms = PACE_MS_MIN;
+}
+
+void leader_search_begin_anew(struct leader_search *search)
+{
+	leader_search_hurry(search);
+	search->round_ms = 0;
 }
 
 bool leader_search_begin_round(struct leader_search *search, uint64_t pace_max_ms, uint64_t now_ms)

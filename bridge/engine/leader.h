@@ -1,14 +1,14 @@
 /*
  * Looks for the leader among the members: whom to ask KV_REQUEST_LEADER, when, and whose claim to believe. Only a member that says so
- * itself is taken for the leader. raft-bridge and raftctl both use it. Pure: the owner sends the questions and passes the answers on.
+ * itself is taken for the leader. members.c sends the questions and passes the answers on.
  *
- * Members are numbered by their owner, below RAFT_MEMBERS_MAX. A leader stays known until it is denied or a claim of a higher term
+ * Members are numbered below RAFT_MEMBERS_MAX. A leader stays known until it is denied or a claim of a higher term
  * replaces it.
  */
-#ifndef RAFT_KV_COMMON_LEADER_H
-#define RAFT_KV_COMMON_LEADER_H
+#ifndef RAFT_KV_BRIDGE_LEADER_H
+#define RAFT_KV_BRIDGE_LEADER_H
 
-#include "daemon/config/config.h"
+#include "daemon/base/entry.h"
 #include "kv/request.h"
 
 #include <stdbool.h>
@@ -35,6 +35,7 @@ bool leader_search_begin_round(struct leader_search *search, uint64_t pace_max_m
 	__attribute__((warn_unused_result));
 uint64_t leader_search_due_ms(const struct leader_search *search); /* when the next round is due */
 void leader_search_hurry(struct leader_search *search);		   /* the next round comes soon after the last one */
+void leader_search_begin_anew(struct leader_search *search);	   /* the next round comes at once */
 
 /* False: the member has not answered the last questions. Its queue must not fill with more of them. */
 bool leader_search_may_ask(const struct leader_search *search, unsigned member, uint64_t now_ms);
