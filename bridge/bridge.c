@@ -352,6 +352,7 @@ static int bridge_start(struct bridge *bridge, const char *socket_path)
 					  .engine = bridge->engine,
 					  .sockets = &bridge->sockets,
 					  .connections_max = connections_max,
+					  .turn_work = CLIENTS_TURN_WORK,
 					  .random = random[1]};
 	r = clients_new(&clients, &bridge->clients);
 	if (r < 0)

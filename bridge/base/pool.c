@@ -1,9 +1,8 @@
 /* See pool.h. */
 #include "bridge/base/pool.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
-
-#include <stdlib.h>
 
 #if defined(__SANITIZE_ADDRESS__)
 #define KEEP_NOTHING 1
@@ -38,7 +37,7 @@ void *pool_get(struct pool *pool, size_t size, size_t *ret_capacity)
 		raft_assert(class->bytes >= capacity);
 		class->bytes -= capacity;
 	} else {
-		memory = malloc(capacity);
+		memory = memory_get(capacity);
 	}
 	if (memory == NULL)
 		return NULL;
@@ -55,7 +54,7 @@ void pool_put(struct pool *pool, void *memory, size_t capacity)
 	raft_assert(pool->used_bytes >= capacity);
 	pool->used_bytes -= capacity;
 	if (KEEP_NOTHING || k == POOL_CLASSES || pool->classes[k].bytes + capacity > POOL_CLASS_BYTES_MAX) {
-		free(memory);
+		memory_free(memory);
 		return;
 	}
 	raft_assert(capacity == (size_t)POOL_SIZE_MIN << k);
@@ -71,7 +70,7 @@ void pool_fini(struct pool *pool)
 		while (pool->classes[k].items != NULL) {
 			struct pool_item *item = pool->classes[k].items;
 			pool->classes[k].items = item->next;
-			free(item);
+			memory_free(item);
 		}
 	}
 	*pool = (struct pool){0};

@@ -1,8 +1,9 @@
 /* See engine.h: the parts of the engine, and the order in which they have their turn. */
 #include "bridge/engine/internal.h"
 
+#include "bridge/base/memory.h"
+
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 static void on_answered(void *arg, struct request *request, const uint8_t *data, uint32_t size)
@@ -22,7 +23,7 @@ static void on_replaced(void *arg)
 
 int engine_new(const struct engine_options *options, struct engine **ret_engine)
 {
-	struct engine *engine = calloc(1, sizeof *engine);
+	struct engine *engine = memory_zero(1, sizeof *engine);
 	if (engine == NULL)
 		return -ENOMEM;
 	engine->options = *options;
@@ -56,7 +57,7 @@ struct engine *engine_free(struct engine *engine)
 	watches_free(engine->watches);
 	session_free(engine->session);
 	members_free(engine->members);
-	free(engine);
+	memory_free(engine);
 	return NULL;
 }
 

@@ -1,12 +1,11 @@
 /* See holds.h: keys, and the clients that hold them or wait for them. */
 #include "bridge/engine/holds_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 #include "kv/bytes.h"
 #include "kv/command.h"
-
-#include <stdlib.h>
 
 /* NOLINTBEGIN(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 
@@ -25,11 +24,11 @@ static struct held_key *find_key(struct holds *holds, const uint8_t *bytes, size
 
 static struct held_key *make_key(struct holds *holds, const uint8_t *bytes, size_t size)
 {
-	struct held_key *key = calloc(1, sizeof *key + size);
+	struct held_key *key = memory_zero(1, sizeof *key + size);
 	if (key != NULL)
 		key->watch = holds->options.events.watch(holds->options.events.arg, bytes, size);
 	if (key == NULL || key->watch == NULL) {
-		free(key);
+		memory_free(key);
 		return NULL;
 	}
 	TAILQ_INIT(&key->waiting);
@@ -58,7 +57,7 @@ static void free_key(struct holds *holds, struct held_key *key)
 	TAILQ_REMOVE(&holds->buckets[hash_bytes(key->bytes, key->size) % HOLDS_BUCKETS], key, bucket);
 	TAILQ_REMOVE(&holds->keys, key, all);
 	holds->bytes -= key->size;
-	free(key);
+	memory_free(key);
 }
 
 /* Clients ---------------------------------------------------------------------------------------------- */
@@ -67,7 +66,7 @@ static void free_hold(struct holds *holds, struct hold *hold)
 {
 	deadlines_clear(&holds->deadlines, &hold->deadline);
 	holds->bytes -= hold->value_size;
-	free(hold);
+	memory_free(hold);
 }
 
 static void stop_waiting(struct holds *holds, struct hold *hold)
@@ -423,11 +422,11 @@ struct hold *hold_new(struct holds *holds, const struct hold_wish *wish, uint64_
 	raft_assert(wish->key_size > 0 && wish->key_size <= KV_KEY_SIZE_MAX);
 	if (holds->stats.held + holds->stats.waiting >= HOLDS_MAX || holds->bytes + bytes > HOLDS_BYTES_MAX)
 		return NULL;
-	struct hold *hold = calloc(1, sizeof *hold + wish->value_size);
+	struct hold *hold = memory_zero(1, sizeof *hold + wish->value_size);
 	if (hold != NULL && key == NULL)
 		key = make_key(holds, wish->key, wish->key_size);
 	if (hold == NULL || key == NULL) {
-		free(hold);
+		memory_free(hold);
 		return NULL;
 	}
 	hold->owner = wish->owner;
@@ -605,7 +604,7 @@ uint64_t holds_due_ms(const struct holds *holds)
 
 struct holds *holds_new(const struct holds_options *options)
 {
-	struct holds *holds = calloc(1, sizeof *holds);
+	struct holds *holds = memory_zero(1, sizeof *holds);
 	if (holds == NULL)
 		return NULL;
 	holds->options = *options;
@@ -630,9 +629,9 @@ struct holds *holds_free(struct holds *holds)
 			    TAILQ_EMPTY(&key->lookers));
 		holds->options.events.unwatch(holds->options.events.arg, key->watch);
 		TAILQ_REMOVE(&holds->keys, key, all);
-		free(key);
+		memory_free(key);
 	}
-	free(holds);
+	memory_free(holds);
 	return NULL;
 }
 

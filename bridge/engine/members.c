@@ -1,13 +1,13 @@
 /* See members.h. */
 #include "bridge/engine/members.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/engine/leader.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define PACE_MS_MAX 50u	       /* between two rounds of questions, when somebody waits for a leader */
@@ -687,7 +687,7 @@ uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wan
 
 int members_new(const struct engine_options *options, struct members **ret_members)
 {
-	struct members *members = calloc(1, sizeof *members);
+	struct members *members = memory_zero(1, sizeof *members);
 	if (members == NULL)
 		return -ENOMEM;
 	members->options = options;
@@ -705,6 +705,6 @@ struct members *members_free(struct members *members)
 	for (unsigned k = 0; members != NULL && k < members->n; k++)
 		if (members->members[k].id != 0)
 			close_member(members, k, 0);
-	free(members);
+	memory_free(members);
 	return NULL;
 }

@@ -1,10 +1,10 @@
 /* See reads.h. */
 #include "bridge/engine/reads.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 #define TABLE_CAPACITY_MIN 256u
 
@@ -12,8 +12,8 @@ _Static_assert(READS_MAX <= 65536, "a slot number has 16 bits");
 
 void reads_fini(struct read_table *table)
 {
-	free(table->slots);
-	free(table->free);
+	memory_free(table->slots);
+	memory_free(table->free);
 	*table = (struct read_table){0};
 }
 
@@ -28,11 +28,11 @@ static int grow(struct read_table *table)
 	uint32_t capacity = table->capacity == 0 ? TABLE_CAPACITY_MIN : table->capacity * 2;
 	if (capacity > READS_MAX)
 		return -EBUSY;
-	struct request **slots = realloc(table->slots, capacity * sizeof(struct request *));
+	struct request **slots = memory_resize(table->slots, capacity, sizeof(struct request *));
 	if (slots == NULL)
 		return -ENOMEM;
 	table->slots = slots;
-	uint16_t *numbers = realloc(table->free, capacity * sizeof(uint16_t));
+	uint16_t *numbers = memory_resize(table->free, capacity, sizeof(uint16_t));
 	if (numbers == NULL)
 		return -ENOMEM;
 	table->free = numbers;

@@ -1,11 +1,11 @@
 /* See session.h: requests in, deadlines, and what happens at the end of a loop turn. */
 #include "bridge/engine/session_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 /* Writes in flight that return stored values. Four bridges with so many of the largest fill what the members keep of them. */
 #define RETURNING_MIN 16u
@@ -15,7 +15,7 @@
 
 struct session *session_new(const struct session_options *options)
 {
-	struct session *session = calloc(1, sizeof *session);
+	struct session *session = memory_zero(1, sizeof *session);
 	if (session == NULL)
 		return NULL;
 	raft_assert(options->pool != NULL && options->timeout_ms > 0);
@@ -62,7 +62,7 @@ struct session *session_free(struct session *session)
 		drop(session, request);
 	window_fini(&session->window);
 	reads_fini(&session->table);
-	free(session);
+	memory_free(session);
 	return NULL;
 }
 

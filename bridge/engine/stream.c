@@ -463,6 +463,14 @@ bool stream_awaits_key(const struct stream *stream)
 	return stream->head != NULL && stream->head->kind == REQUEST_HOLD;
 }
 
+size_t stream_request_bytes(const struct stream *stream)
+{
+	size_t bytes = 0;
+	for (const struct request *request = stream->head; request != NULL; request = request->next)
+		bytes += request->capacity;
+	return bytes;
+}
+
 size_t stream_kept_bytes(const struct stream *stream)
 {
 	return stream->kept_bytes;

@@ -1,10 +1,10 @@
 /* The keys that streams hold. holds.h has the rules; this file ties them to streams, to the session and to watches. */
 #include "bridge/engine/internal.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "kv/bytes.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define MEND_MS 1000u /* from one attempt to watch again to the next */
@@ -121,7 +121,7 @@ static void open_watch(struct key_watch *watch)
 
 static void *on_watch(void *arg, const uint8_t *key, size_t key_size)
 {
-	struct key_watch *watch = calloc(1, sizeof *watch + key_size);
+	struct key_watch *watch = memory_zero(1, sizeof *watch + key_size);
 	if (watch == NULL)
 		return NULL;
 	watch->engine = arg;
@@ -139,7 +139,7 @@ static void on_unwatch(void *arg, void *key_watch)
 		(void)watch_close(engine->watches, watch->watch);
 	else
 		TAILQ_REMOVE(&watch->engine->broken_watches, watch, broken);
-	free(watch);
+	memory_free(watch);
 }
 
 /* What was missed meanwhile is found by looking at the keys. */

@@ -1,9 +1,9 @@
 /* See watch.h: subscribers, and what they are told. */
 #include "bridge/engine/watch_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 const struct line_problem watch_unknown_request = {
@@ -75,7 +75,7 @@ void watch_go_on(struct watches *watches, struct watch *watch, uint64_t now_ms)
 
 struct watches *watches_new(struct members *members, uint64_t timeout_ms)
 {
-	struct watches *watches = calloc(1, sizeof *watches);
+	struct watches *watches = memory_zero(1, sizeof *watches);
 	if (watches == NULL)
 		return NULL;
 	watches->members = members;
@@ -93,14 +93,14 @@ struct watches *watches_free(struct watches *watches)
 		return NULL;
 	raft_assert(watches->stats.watches == 0);
 	watch_index_fini(&watches->index);
-	free(watches);
+	memory_free(watches);
 	return NULL;
 }
 
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms)
 {
 	struct watch_stream *stream = &watches->stream;
-	struct watch *watch = watches->stats.watches < WATCHES_MAX ? calloc(1, sizeof *watch) : NULL;
+	struct watch *watch = watches->stats.watches < WATCHES_MAX ? memory_zero(1, sizeof *watch) : NULL;
 	if (watch == NULL)
 		return NULL;
 	watch->events = wish->events;
@@ -111,11 +111,11 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 	watch->opened_ms = now_ms;
 	watch->serial = stream->serial + 1;
 	if (wish->list)
-		watch->listing = calloc(1, sizeof *watch->listing);
+		watch->listing = memory_zero(1, sizeof *watch->listing);
 	if ((wish->list && watch->listing == NULL) ||
 	    !watch_index_add(&watches->index, watch, wish->prefix, wish->prefix_size)) {
-		free(watch->listing);
-		free(watch);
+		memory_free(watch->listing);
+		memory_free(watch);
 		return NULL;
 	}
 	stream->uncovered |= !watch_cover_has(&stream->cover, wish->prefix, wish->prefix_size);
@@ -162,8 +162,8 @@ uint64_t watch_close(struct watches *watches, struct watch *watch)
 	watch_index_remove(&watches->index, watch);
 	raft_assert(watches->stats.watches > 0);
 	watches->stats.watches--;
-	free(watch->listing);
-	free(watch);
+	memory_free(watch->listing);
+	memory_free(watch);
 	return at;
 }
 

@@ -6,10 +6,10 @@
  */
 #include "bridge/engine/watch_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "kv/range.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define ANSWER_MS 1000u /* a request that is not answered by then is sent again */
@@ -185,7 +185,7 @@ static void finish_changes(struct watches *watches, struct watch *watch, uint64_
 		watch_enlist(watches, watch, WATCH_LISTING);
 		return;
 	}
-	free(watch->listing);
+	memory_free(watch->listing);
 	watch->listing = NULL;
 	watch_go_on(watches, watch, now_ms);
 }

@@ -1,10 +1,10 @@
 /* See watch_internal.h: who wants a key, and what the leader is asked for. */
 #include "bridge/engine/watch_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 static struct watch_group **bucket_of(const struct watch_index *index, const uint8_t *prefix, size_t size)
@@ -26,7 +26,7 @@ static bool grow(struct watch_index *index)
 	if (index->n_groups < index->n_buckets)
 		return true;
 	grown.n_buckets = index->n_buckets == 0 ? 16 : 2 * index->n_buckets;
-	grown.buckets = calloc(grown.n_buckets, sizeof(void *));
+	grown.buckets = memory_zero(grown.n_buckets, sizeof(void *));
 	if (grown.buckets == NULL)
 		return index->n_buckets > 0;
 	for (size_t k = 0; k < index->n_buckets; k++) {
@@ -38,7 +38,7 @@ static bool grow(struct watch_index *index)
 			*bucket = group;
 		}
 	}
-	free(index->buckets);
+	memory_free(index->buckets);
 	index->buckets = grown.buckets;
 	index->n_buckets = grown.n_buckets;
 	return true;
@@ -54,7 +54,7 @@ static void list_sizes(struct watch_index *index)
 
 static struct watch_group *add_group(struct watch_index *index, const uint8_t *prefix, size_t size)
 {
-	struct watch_group *group = grow(index) ? malloc(sizeof *group + size) : NULL;
+	struct watch_group *group = grow(index) ? memory_get(sizeof *group + size) : NULL;
 	if (group == NULL)
 		return NULL;
 	struct watch_group **bucket = bucket_of(index, prefix, size);
@@ -97,13 +97,13 @@ void watch_index_remove(struct watch_index *index, struct watch *watch)
 	index->n_groups--;
 	if (--index->of_size[group->size] == 0)
 		list_sizes(index);
-	free(group);
+	memory_free(group);
 }
 
 void watch_index_fini(struct watch_index *index)
 {
 	raft_assert(index->n_groups == 0);
-	free(index->buckets);
+	memory_free(index->buckets);
 }
 
 /* The cover -------------------------------------------------------------------------------------------- */

@@ -1,10 +1,10 @@
 /* See window.h. */
 #include "bridge/engine/window.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 #define RING_CAPACITY_MIN 256u
 
@@ -26,12 +26,12 @@ static int ring_reserve(struct window_ring *ring)
 	if (ring_count(ring) < ring->capacity)
 		return 0;
 	uint64_t capacity = ring->capacity == 0 ? RING_CAPACITY_MIN : ring->capacity * 2;
-	struct window_write **slots = malloc(capacity * sizeof(struct window_write *));
+	struct window_write **slots = memory_get(capacity * sizeof(struct window_write *));
 	if (slots == NULL)
 		return -ENOMEM;
 	for (uint64_t position = ring->head; position < ring->tail; position++)
 		slots[position & (capacity - 1)] = *ring_slot(ring, position);
-	free(ring->slots);
+	memory_free(ring->slots);
 	ring->slots = slots;
 	ring->capacity = capacity;
 	return 0;
@@ -56,7 +56,7 @@ void window_init(struct window *window)
 
 void window_fini(struct window *window)
 {
-	free(window->numbered.slots);
+	memory_free(window->numbered.slots);
 	*window = (struct window){0};
 }
 

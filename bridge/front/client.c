@@ -1,10 +1,10 @@
 /* See client.h: watching and ending connections. */
 #include "bridge/front/client_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 /* Lists ------------------------------------------------------------------------------------------------ */
 
@@ -55,7 +55,7 @@ bool client_is_finished(const struct client *client)
 	return client->quitting || (client->eof && client->in.len == 0);
 }
 
-static void client_free(struct client *client)
+void client_free(struct client *client)
 {
 	struct clients *clients = client->clients;
 	client_kill(client);
@@ -76,17 +76,17 @@ static void client_free(struct client *client)
 	buffer_release(clients->options.pool, &client->in);
 	buffer_release(clients->options.pool, &client->out);
 	client_socket_close(client);
-	free(client);
+	memory_free(client);
 }
 
 bool client_new(struct listener *listener, int fd)
 {
 	struct clients *clients = listener->clients;
-	struct client *client = calloc(1, sizeof *client);
+	struct client *client = memory_zero(1, sizeof *client);
 	if (client != NULL)
 		client->stream = stream_new(clients->options.engine, client);
 	if (client == NULL || client->stream == NULL) {
-		free(client);
+		memory_free(client);
 		return false;
 	}
 	client->clients = clients;
@@ -109,7 +109,7 @@ bool client_new(struct listener *listener, int fd)
 
 int clients_new(const struct clients_options *options, struct clients **ret_clients)
 {
-	struct clients *clients = calloc(1, sizeof *clients);
+	struct clients *clients = memory_zero(1, sizeof *clients);
 	if (clients == NULL)
 		return -ENOMEM;
 	raft_assert(options->connections_max > 0 && options->sockets->n > 0);
@@ -117,11 +117,11 @@ int clients_new(const struct clients_options *options, struct clients **ret_clie
 	TAILQ_INIT(&clients->all);
 	TAILQ_INIT(&clients->ready);
 	STAILQ_INIT(&clients->dirty);
-	clients->shared = malloc(SHARED_SIZE);
+	clients->shared = memory_get(SHARED_SIZE);
 	if (clients->shared == NULL || !codecs_start(clients) || !listeners_start(clients)) {
 		codecs_stop(clients);
-		free(clients->shared);
-		free(clients);
+		memory_free(clients->shared);
+		memory_free(clients);
 		return -ENOMEM;
 	}
 	*ret_clients = clients;
@@ -137,10 +137,10 @@ struct clients *clients_free(struct clients *clients)
 		client_free(TAILQ_FIRST(&clients->all));
 	raft_assert(clients->n == 0 && clients->input_bytes == 0 && clients->output_bytes == 0);
 	listeners_stop(clients);
-	free(clients->listeners);
+	memory_free(clients->listeners);
 	codecs_stop(clients);
-	free(clients->shared);
-	free(clients);
+	memory_free(clients->shared);
+	memory_free(clients);
 	return NULL;
 }
 
@@ -171,13 +171,17 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct client *client;
-	/* Those that become ready by this are left for the next turn: none can keep the others waiting. */
+	/* Those that become ready by this are left for the next turn: none can keep the others waiting. Connections that have waited get a
+	 * budget of their own, or new input would always use it up before them. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
-	while ((client = TAILQ_FIRST(&ready)) != NULL) {
+	clients->work = 0;
+	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.turn_work) {
 		TAILQ_REMOVE(&ready, client, ready);
 		client->is_ready = false;
 		client_continue(client, now_ms);
 	}
+	TAILQ_CONCAT(&ready, &clients->ready, ready);
+	TAILQ_CONCAT(&clients->ready, &ready, ready);
 	client_notify_turn(clients, now_ms);
 }
 
@@ -196,7 +200,8 @@ void clients_flush(struct clients *clients)
 		STAILQ_REMOVE(&clients->dirty, client, client, dirty);
 		client->is_dirty = false;
 	}
-	clients->leaving_bytes = 0;
+	clients->leaving_bytes = clients->work = 0;
+	clients_limit_memory(clients);
 	clients_let_run_ahead(clients);
 }
 

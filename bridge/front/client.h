@@ -20,6 +20,9 @@ struct clients;
 struct config;
 struct sockets;
 
+/* A request costs 1, and 1 more for each 4 KiB. One that the codec calls long costs a quarter of this. */
+#define CLIENTS_TURN_WORK 16384u
+
 struct clients_options {
 	struct event_base *base;
 	struct pool *pool;
@@ -27,6 +30,7 @@ struct clients_options {
 	const struct config *config;
 	struct sockets *sockets; /* at least one; not closed by clients_free */
 	uint32_t connections_max;
+	uint32_t turn_work; /* then the requests of further connections wait for the next turn */
 	uint64_t random;
 };
 

@@ -1,13 +1,13 @@
 /* See client.h: accepting connections. */
 #include "bridge/front/client_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"
 
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -156,12 +156,12 @@ bool listeners_start(struct clients *clients)
 {
 	const struct sockets *sockets = clients->options.sockets;
 	struct event_base *base = clients->options.base;
-	clients->listeners = calloc(sockets->n, sizeof *clients->listeners);
+	clients->listeners = memory_zero(sockets->n, sizeof *clients->listeners);
 	if (clients->listeners == NULL)
 		return false;
 	if (event_assign(&clients->accept_again, base, -1, EV_TIMEOUT, on_accept_again, clients) < 0 ||
 	    event_assign(&clients->open_again, base, -1, EV_TIMEOUT, on_open_again, clients) < 0) {
-		free(clients->listeners);
+		memory_free(clients->listeners);
 		return false;
 	}
 	for (unsigned k = 0; k < sockets->n; k++) {
@@ -176,7 +176,7 @@ bool listeners_start(struct clients *clients)
 			continue;
 		while (k-- > 0)
 			event_del(&clients->listeners[k].event);
-		free(clients->listeners);
+		memory_free(clients->listeners);
 		return false;
 	}
 	return true;

@@ -37,9 +37,11 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
  * have their turn in between. */
 static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_t now_ms)
 {
+	struct clients *clients = client->clients;
 	struct codec_input input;
 	size_t at = 0;
-	client->partial = input.pauses = false;
+	client->partial = false;
+	input.pauses = clients->work >= clients->options.turn_work;
 	while (at < len && at < SHARED_SIZE && !client->partial && !input.pauses && !is_blocked(client)) {
 		if (stream_watches(client->stream) && client->speaker.codec->ends_with_watch) {
 			stream_end_watch(client->stream);
@@ -51,6 +53,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 		int r = client->speaker.codec->read(&client->speaker, bytes + at, len - at, &input);
 		raft_assert(input.taken <= len - at);
 		at += input.taken;
+		clients->work += 1 + (uint32_t)(input.taken / 4096) + (input.pauses ? CLIENTS_TURN_WORK / 4 : 0);
 		if (stream_watches(client->stream) && r != CODEC_MORE && r != CODEC_EMPTY)
 			stream_end_watch(client->stream);
 		switch ((enum codec_result)r) {

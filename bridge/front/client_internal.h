@@ -29,6 +29,7 @@
 #define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* of all connections: see client_memory.c */
 #define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)  /* from here on, each may have little unread */
 #define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)	    /* of what it did not ask for */
+#define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* of memory_used */
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
 #define WATCH_GONE EV_ET /* nothing is read or written, but the end of the connection ends its holds and its watch */
 
@@ -86,6 +87,7 @@ struct clients {
 	uint64_t accepted;
 	uint64_t started_ms;
 	bool stopping;
+	uint32_t work; /* spent of options.turn_work */
 	size_t input_bytes;
 	bool holds_back; /* some clients may not run ahead any more: see clients_let_run_ahead */
 	size_t output_bytes;
@@ -133,6 +135,7 @@ void client_mark_dirty(struct client *client);
 void client_watch(struct client *client, short what);
 /* Its connection is broken, or memory for its answers is short. Freed at the end of the turn. */
 void client_kill(struct client *client);
+void client_free(struct client *client);
 bool client_is_finished(const struct client *client);
 
 /* client_input.c */
@@ -162,6 +165,8 @@ static inline void client_count_output(struct client *client, size_t before)
 	if (client->out.capacity != before)
 		client_count_growth(client, before);
 }
+/* While all memory is above its limit, the connections that take the most are freed. Not while one of them is in use. */
+void clients_limit_memory(struct clients *clients);
 void client_shed_slow(struct client *client); /* it has too many messages */
 
 

@@ -1,9 +1,11 @@
 /*
- * See client_internal.h: the memory that all connections take together, with unread answers and messages, subscriptions and watched keys.
- * Where it reaches its limit, the connections that take the most end.
+ * See client_internal.h: two limits for what all connections take together. One is for answers, messages, subscriptions and watched keys,
+ * and holds at every moment. The other is for all memory (base/memory.h), and is restored after each turn. At either, the connections that
+ * take the most end.
  */
 #include "bridge/front/client_internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/service/service.h"
 
 #define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* what is left after that */
@@ -70,6 +72,34 @@ void client_count_growth(struct client *client, size_t before)
 	clients->output_bytes += client->out.capacity - before;
 	if (sum_of(clients) > OUTPUT_BYTES_MAX)
 		shed_largest(clients);
+}
+
+static size_t all_of(const struct client *client)
+{
+	return size_of(client) + client->in.capacity + stream_request_bytes(client->stream);
+}
+
+/* In rounds, as shed_largest. The threshold halves, so small connections end last. */
+void clients_limit_memory(struct clients *clients)
+{
+	const size_t target = MEMORY_MAX - MEMORY_MAX / 8;
+	uint64_t before = clients->shed;
+	if (memory_used() <= MEMORY_MAX)
+		return;
+	for (size_t threshold = MEMORY_MAX; threshold > 0 && memory_used() > target; threshold /= 2) {
+		struct client *next, *client = TAILQ_FIRST(&clients->all);
+		for (; client != NULL && memory_used() > target; client = next) {
+			next = TAILQ_NEXT(client, all);
+			if (all_of(client) < threshold)
+				continue;
+			client_free(client);
+			clients->shed++;
+		}
+	}
+	service_log_lasting(
+		4, "clients-memory", NULL,
+		"closed %llu connections: all together had %zu MiB of requests and answers, and these the most",
+		(unsigned long long)(clients->shed - before), MEMORY_MAX / 1024 / 1024);
 }
 
 void client_shed_slow(struct client *client)

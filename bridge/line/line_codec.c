@@ -1,11 +1,11 @@
 /* See line_codec.h. raft-kv(7) has the lines. */
 #include "bridge/line/line_codec.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
 #include "kv/request.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 enum form {
@@ -20,7 +20,7 @@ enum form {
 
 void line_codec_fini(struct line_codec *codec)
 {
-	free(codec->steps);
+	memory_free(codec->steps);
 	*codec = (struct line_codec){0};
 }
 
@@ -40,7 +40,7 @@ static bool add_step(const struct making *making, const struct kv_step *step)
 	struct request_call *call = making->call;
 	if (call->n_steps == codec->capacity) {
 		size_t capacity = 2 * codec->capacity + 16;
-		struct kv_step *steps = reallocarray(codec->steps, capacity, sizeof *steps);
+		struct kv_step *steps = memory_resize(codec->steps, capacity, sizeof *steps);
 		if (steps == NULL) {
 			*making->problem = (struct line_problem){
 				.error = LINE_E_BUSY,

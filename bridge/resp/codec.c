@@ -4,12 +4,12 @@
  */
 #include "bridge/resp/internal.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
 #include "kv/request.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define SHOWN_WORDS_MAX 128u /* bytes of a request's words in an error, as in Redis */
@@ -24,7 +24,7 @@ static struct kv_step *new_step(struct resp *resp)
 {
 	if (resp->n_steps == resp->steps_capacity) {
 		size_t capacity = resp->steps_capacity == 0 ? 16 : 2 * resp->steps_capacity;
-		struct kv_step *steps = reallocarray(resp->steps, capacity, sizeof *steps);
+		struct kv_step *steps = memory_resize(resp->steps, capacity, sizeof *steps);
 		if (steps == NULL)
 			return NULL;
 		resp->steps = steps;
@@ -75,7 +75,7 @@ struct resp_scratch {
 
 uint8_t *resp_scratch(struct resp_call *call, size_t size)
 {
-	struct resp_scratch *scratch = malloc(sizeof *scratch + size);
+	struct resp_scratch *scratch = memory_get(sizeof *scratch + size);
 	if (scratch == NULL) {
 		call->problem = no_memory_text;
 		call->resp->overflow = true;
@@ -93,7 +93,7 @@ static void free_parts(struct resp *resp)
 	while (resp->scratch != NULL) {
 		struct resp_scratch *scratch = resp->scratch;
 		resp->scratch = scratch->next;
-		free(scratch);
+		memory_free(scratch);
 	}
 }
 
@@ -417,7 +417,7 @@ static struct resp_client *client_of(struct speaker *speaker)
 	struct resp_client *client = speaker->state;
 	if (client != NULL)
 		return client;
-	client = calloc(1, sizeof *client);
+	client = memory_zero(1, sizeof *client);
 	if (client == NULL)
 		return NULL;
 	client->speaker = speaker;
@@ -603,17 +603,17 @@ static void end(struct speaker *speaker)
 	resp_forget_queue(resp, client);
 	resp_forget_watched(client);
 	for (unsigned k = 0; k < sizeof client->names / sizeof client->names[0]; k++)
-		free(client->names[k]);
+		memory_free(client->names[k]);
 	raft_assert(client->kept_size == 0);
 	TAILQ_REMOVE(&resp->clients, client, entry);
 	resp->stats.connections--;
-	free(client);
+	memory_free(client);
 	speaker->state = NULL;
 }
 
 struct resp *resp_new(const struct resp_options *options)
 {
-	struct resp *resp = calloc(1, sizeof *resp);
+	struct resp *resp = memory_zero(1, sizeof *resp);
 	if (resp == NULL)
 		return NULL;
 	resp->options = *options;
@@ -646,8 +646,8 @@ struct resp *resp_free(struct resp *resp)
 	buffer_release(resp->options.pool, &resp->line);
 	resp_words_fini(&resp->words);
 	resp_words_fini(&resp->queued);
-	free(resp->steps);
-	free(resp);
+	memory_free(resp->steps);
+	memory_free(resp);
 	return NULL;
 }
 

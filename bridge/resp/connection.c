@@ -1,11 +1,11 @@
 /* Commands on the connection itself: HELLO, AUTH, CLIENT, SELECT, PING and their like. */
 #include "bridge/resp/internal.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "kv/number.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define DESCRIPTION_SIZE_MAX 1024u
@@ -23,7 +23,7 @@ static bool is_name(const struct line_word *word)
 static void set_name(struct resp_client *client, enum resp_name kind, const struct line_word *word)
 {
 	size_t size = word->size < RESP_NAME_MAX ? word->size : RESP_NAME_MAX;
-	free(client->names[kind]);
+	memory_free(client->names[kind]);
 	client->names[kind] = size > 0 ? strndup((const char *)word->data, size) : NULL;
 }
 

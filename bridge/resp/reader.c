@@ -1,10 +1,10 @@
 /* See protocol.h: requests from bytes. The errors are those of Redis 7.0. */
 #include "bridge/resp/protocol.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "kv/number.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define WORDS_CAPACITY_MIN 16u
@@ -21,7 +21,7 @@ static const char stranger_string_text[] = "ERR Protocol error: unauthenticated 
 
 void resp_words_fini(struct resp_words *words)
 {
-	free(words->words);
+	memory_free(words->words);
 	*words = (struct resp_words){0};
 }
 
@@ -29,7 +29,7 @@ bool resp_words_add(struct resp_words *words, const uint8_t *data, size_t size)
 {
 	if (words->n == words->capacity) {
 		uint32_t capacity = words->capacity < WORDS_CAPACITY_MIN ? WORDS_CAPACITY_MIN : 2 * words->capacity;
-		struct line_word *bigger = reallocarray(words->words, capacity, sizeof *bigger);
+		struct line_word *bigger = memory_resize(words->words, capacity, sizeof *bigger);
 		if (bigger == NULL)
 			return false;
 		words->words = bigger;

@@ -4,11 +4,11 @@
  */
 #include "bridge/resp/internal.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
 #include "kv/number.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define SCAN_COUNT 10u /* keys of a page, unless COUNT says otherwise */
@@ -20,13 +20,13 @@
 /* 0: no memory. */
 static uint64_t add_cursor(struct resp *resp, const struct key_space *space, const uint8_t *key, size_t key_size)
 {
-	uint8_t *copy = malloc(key_size + 1);
+	uint8_t *copy = memory_get(key_size + 1);
 	if (copy == NULL)
 		return 0;
 	memcpy(copy, key, key_size);
 	resp->last_cursor++;
 	struct resp_cursor *cursor = &resp->cursors[resp->last_cursor % RESP_CURSORS];
-	free(cursor->key);
+	memory_free(cursor->key);
 	*cursor = (struct resp_cursor){
 		.number = resp->last_cursor, .space = space, .key = copy, .key_size = (uint16_t)key_size};
 	return cursor->number;
@@ -42,7 +42,7 @@ static const struct resp_cursor *find_cursor(const struct resp_call *call, uint6
 void resp_free_cursors(struct resp *resp)
 {
 	for (size_t k = 0; k < RESP_CURSORS; k++)
-		free(resp->cursors[k].key);
+		memory_free(resp->cursors[k].key);
 }
 
 /* Requests ------------------------------------------------------------------------------------------------- */

@@ -6,9 +6,9 @@
  */
 #include "bridge/resp/internal.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define SUBSCRIPTIONS_MAX 10000u /* of one connection */
@@ -57,7 +57,7 @@ static void drop(struct resp *resp, struct resp_subscription *subscription)
 	client->n_patterns -= subscription->topic->is_pattern;
 	resp_keep(resp, client, -(int64_t)size_of(subscription));
 	resp_topic_leave(&resp->topics, subscription);
-	free(subscription);
+	memory_free(subscription);
 }
 
 void resp_forget_subscriptions(struct resp *resp, struct resp_client *client)
@@ -113,11 +113,11 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	}
 	if (is_pattern && !resp_check_pattern(call, name))
 		return false;
-	struct resp_subscription *subscription = calloc(1, sizeof *subscription);
+	struct resp_subscription *subscription = memory_zero(1, sizeof *subscription);
 	struct resp_topic *topic =
 		subscription != NULL ? resp_topic_get(&resp->topics, client->speaker->space, name, is_pattern) : NULL;
 	if (topic == NULL) {
-		free(subscription);
+		memory_free(subscription);
 		resp_put_error(&call->reply, "OVERLOADED the clients of this host have too many subscriptions; they "
 					     "can have 16384 different patterns");
 		return false;

@@ -1,10 +1,10 @@
 /* See topics.h. */
 #include "bridge/resp/internal.h"
 
+#include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define BUCKETS_MIN 16u
@@ -27,7 +27,7 @@ static struct resp_audience *get_audience(struct resp_topics *topics, const stru
 	struct resp_audience *audience = resp_audience_find(topics, space);
 	if (audience != NULL)
 		return audience;
-	audience = calloc(1, sizeof *audience);
+	audience = memory_zero(1, sizeof *audience);
 	if (audience == NULL)
 		return NULL;
 	audience->space = space;
@@ -40,7 +40,7 @@ static void end_if_empty(struct resp_audience *audience)
 	if (audience->n_topics > 0)
 		return;
 	LIST_REMOVE(audience, entry);
-	free(audience);
+	memory_free(audience);
 }
 
 /* Topics --------------------------------------------------------------------------------------------------- */
@@ -69,7 +69,7 @@ static bool grow(struct resp_topics *topics)
 	if (topics->n_topics < topics->n_buckets)
 		return true;
 	grown.n_buckets = topics->n_buckets == 0 ? BUCKETS_MIN : 2 * topics->n_buckets;
-	grown.buckets = calloc(grown.n_buckets, sizeof(void *));
+	grown.buckets = memory_zero(grown.n_buckets, sizeof(void *));
 	if (grown.buckets == NULL)
 		return topics->n_buckets > 0;
 	for (size_t k = 0; k < topics->n_buckets; k++) {
@@ -81,7 +81,7 @@ static bool grow(struct resp_topics *topics)
 			*bucket = topic;
 		}
 	}
-	free(topics->buckets);
+	memory_free(topics->buckets);
 	topics->buckets = grown.buckets;
 	topics->n_buckets = grown.n_buckets;
 	return true;
@@ -141,7 +141,7 @@ static void add_pattern(struct resp_topics *topics, struct resp_topic *topic)
 static bool has_room_for_pattern(struct resp_topics *topics)
 {
 	if (topics->starts == NULL)
-		topics->starts = calloc(RESP_START_BUCKETS, sizeof *topics->starts);
+		topics->starts = memory_zero(RESP_START_BUCKETS, sizeof *topics->starts);
 	return topics->starts != NULL && topics->n_patterns < RESP_PATTERNS_MAX;
 }
 
@@ -153,7 +153,7 @@ struct resp_topic *resp_topic_get(struct resp_topics *topics, const struct key_s
 	if (topic != NULL || audience == NULL)
 		return topic;
 	if ((!is_pattern || has_room_for_pattern(topics)) && grow(topics))
-		topic = malloc(sizeof *topic + name->size);
+		topic = memory_get(sizeof *topic + name->size);
 	if (topic == NULL) {
 		end_if_empty(audience);
 		return NULL;
@@ -192,7 +192,7 @@ static void end(struct resp_topics *topics, struct resp_topic *topic)
 	topics->n_topics--;
 	audience->n_topics--;
 	end_if_empty(audience);
-	free(topic);
+	memory_free(topic);
 }
 
 /* Subscriptions -------------------------------------------------------------------------------------------- */
@@ -215,6 +215,6 @@ void resp_topic_leave(struct resp_topics *topics, struct resp_subscription *subs
 void resp_topics_fini(struct resp_topics *topics)
 {
 	raft_assert(topics->n_topics == 0 && LIST_EMPTY(&topics->audiences));
-	free(topics->starts);
-	free(topics->buckets);
+	memory_free(topics->starts);
+	memory_free(topics->buckets);
 }

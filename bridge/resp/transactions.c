@@ -4,10 +4,10 @@
  */
 #include "bridge/resp/internal.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define QUEUE_SIZE_MAX (2u * 1024u * 1024u)    /* of one connection; a transaction has at most 1 MiB */
@@ -104,7 +104,7 @@ static void free_watched(struct resp_watched **first)
 	while (*first != NULL) {
 		struct resp_watched *key = *first;
 		*first = key->next;
-		free(key);
+		memory_free(key);
 	}
 }
 
@@ -333,7 +333,7 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer)
 		key_space_strip(client->speaker->space, &bytes, &key_size);
 		if (is_watched(client, bytes, key_size))
 			continue;
-		struct resp_watched *key = malloc(sizeof *key + key_size);
+		struct resp_watched *key = memory_get(sizeof *key + key_size);
 		if (key == NULL) {
 			client->watch_lost = true;
 			return;

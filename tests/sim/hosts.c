@@ -1,6 +1,7 @@
 /* See hosts.h: the loop of a bridge, what it asks of the system, and its faults. */
 #include "hosts_internal.h"
 
+#include "bridge/base/memory.h"
 #include "bridge/clock.h"
 #include "bridge/front/client_internal.h"
 #include "daemon/base/assert.h"
@@ -49,7 +50,7 @@ void service_log_lasting(int level, const char *event, const struct service_fiel
 
 bool listeners_start(struct clients *clients)
 {
-	clients->listeners = malloc(sizeof *clients->listeners);
+	clients->listeners = memory_get(sizeof *clients->listeners);
 	raft_assert(clients->listeners != NULL);
 	*clients->listeners = (struct listener){.clients = clients, .place = &clients->options.sockets->places[0]};
 	return true;
@@ -227,6 +228,7 @@ static void start(struct host *host)
 							  .engine = host->engine,
 							  .config = &sim->hosts->config,
 							  .sockets = &sim->hosts->sockets,
+							  .turn_work = host_below(host, 2) == 0 ? CLIENTS_TURN_WORK : 1,
 							  .connections_max = HOST_SOCKETS},
 				&host->clients);
 	raft_assert(r == 0);
@@ -413,6 +415,8 @@ void sim_hosts_free(struct sim *sim)
 		}
 	}
 	pool_fini(&hosts->pool);
+	if (memory_used() != 0)
+		sim_fail(sim, "the account of the bridges has %zu bytes after their end", memory_used());
 	free(hosts->values);
 	free(hosts->effects);
 	free(hosts->page);

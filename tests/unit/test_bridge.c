@@ -427,6 +427,45 @@ static void clients_that_were_held_back_go_on(void **state)
 	close(redis);
 }
 
+/* Each connection has one large write that waits for the hold before it. Answers take no memory here. */
+static void requests_that_wait_are_in_the_account_of_memory(void **state)
+{
+	enum { CLIENTS = 900 };
+	struct fixture *f = *state;
+	int fds[CLIENTS];
+	unsigned closed = 0;
+	char *text = malloc(KV_VALUE_SIZE_MAX + 64), byte;
+	assert_non_null(text);
+	size_t size = (size_t)sprintf(text, "hold -w 1h lock me\nput a ");
+	memset(text + size, 'x', KV_VALUE_SIZE_MAX);
+	size += KV_VALUE_SIZE_MAX;
+	text[size++] = '\n';
+	int small = fixture_connect(f);
+	fixture_say(f, small, "put lock other\n");
+	fixture_expect_start(f, small, "OK ");
+	for (unsigned k = 0; k < CLIENTS; k++) {
+		fds[k] = fixture_connect(f);
+		for (size_t at = 0; at < size;) {
+			fixture_await(f, fds[k], POLLOUT);
+			ssize_t n = send(fds[k], text + at, size - at, MSG_NOSIGNAL);
+			if (n < 0 && errno != EAGAIN)
+				break; /* it was closed */
+			at += n > 0 ? (size_t)n : 0;
+		}
+	}
+	fixture_say(f, small, "ping\n");
+	fixture_expect(f, small, "PONG");
+	fixture_expect_rss(f, 820 << 20);
+	for (unsigned k = 0; k < CLIENTS; k++) {
+		errno = 0;
+		closed += recv(fds[k], &byte, 1, MSG_DONTWAIT) == 0 || errno == ECONNRESET;
+		close(fds[k]);
+	}
+	assert_in_range(closed, CLIENTS - 768, CLIENTS - 600);
+	close(small);
+	free(text);
+}
+
 static void a_million_unread_answers_take_no_memory(void **state)
 {
 	struct fixture *f = *state;
