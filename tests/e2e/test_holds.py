@@ -168,6 +168,23 @@ def test_a_client_is_told_before_others_can_get_its_key(env):
             words_ok(other.ask("hold", "-w", "30s", b"k", b"other"))
 
 
+@slow
+def test_a_loss_is_told_before_any_answer(env):
+    """The answer to a get arrives while the bridge is paused, and the key is lost meanwhile: the client hears of the loss, and gets no value."""
+    with Hosts(env) as hosts, hosts.here() as client, hosts.here() as neighbour, hosts.there() as other:
+        words_ok(client.ask("hold", b"k", b"v"))
+        leader = hosts.cluster.members[hosts.cluster.wait_leader()]
+        leader.pause()
+        client.send(b"get k\n")
+        for _ in range(2):  # the bridge has had a turn since
+            assert neighbour.ask("ping") == [b"PONG"]
+        hosts.cluster.bridge.pause()
+        leader.resume()
+        words_ok(other.ask("hold", "-w", "30s", b"k", b"other"))
+        hosts.cluster.bridge.resume()
+        words_error(client.receive(), "lost")
+
+
 def test_a_client_is_told_at_once_when_its_key_is_changed(env):
     """Whoever puts or deletes a key takes it from the client that holds it."""
     with Hosts(env) as hosts, hosts.there() as other:

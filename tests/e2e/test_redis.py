@@ -6,7 +6,7 @@ import re
 import socket
 import subprocess
 
-from cluster import Cluster, free_ports, wait_for
+from cluster import Cluster, free_ports, slow, wait_for
 from redis_server import RedisServer  # before the judge: it sets its path
 from judge import Judge, report
 from notifications import NotificationsJudge
@@ -138,6 +138,22 @@ def test_locks_end_with_tcp_connections(env):
                     assert other.ask("RAFT.HOLD", "mine", "other").content[0].content == b"0"
                 assert other.ask("RAFT.HOLD", "mine", "other", "WAIT", "3600000").content[0].content == b"1"
                 assert other.ask("RAFT.RELEASE", "mine").content[0].content == b"1"
+
+
+@slow
+def test_a_key_that_was_given_back_leaves_no_time_limit(env):
+    """A TCP client that holds a key is cut off when it reads nothing for 30 s. One that has released its key is not."""
+    port = free_ports(1)[0]
+    with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, Connection(cluster.socket) as other:
+        other.ask("SET", "page", "x" * 900000)
+        with Connection(("127.0.0.1", port)) as former, Connection(("127.0.0.1", port)) as holder:
+            former.ask("RAFT.HOLD", "first", "me")
+            former.ask("RAFT.RELEASE", "first")
+            former.send(encode([b"GET", b"page"]) * 12)
+            holder.ask("RAFT.HOLD", "second", "me")
+            holder.send(encode([b"GET", b"page"]) * 12)
+            wait_for(lambda: other.ask("EXISTS", "second").content == b"0", 90, "the holder to be cut off")
+            assert [len(former.receive().content) for _ in range(12)] == [900000] * 12
 
 
 def test_a_watch_ends_with_its_connection(env):

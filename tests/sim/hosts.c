@@ -17,8 +17,8 @@
 #define STEP_US 40000u /* from one step of the programs to the next, and up to as much again */
 #define LINE_MAX_SIZE 9000u
 #define TURNS_MAX 10000u /* without any time passing */
-/* A connection has 1 MiB of answers in a buffer of at most twice that size, and about as much waiting for its turn. */
-#define MEMORY_MAX (HOST_PROGRAMS * 5u * 1024u * 1024u)
+#define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* one more answer or page of changes may follow the limit */
+#define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)   /* a buffer is up to twice as large as its content */
 
 static struct host *current; /* whose bridge is being run */
 
@@ -275,6 +275,8 @@ static bool poll_socket(struct host_socket *socket)
 	struct client *client = socket->client;
 	if (client == NULL || client->dead)
 		return false;
+	if (client->out.len > OUTPUT_MAX)
+		sim_fail(current->sim, "a bridge keeps %u bytes of answers for one program", client->out.len);
 	bool readable = (client->watched & EV_READ) != 0 && (socket->requests.len > 0 || !socket->open);
 	bool writable = (client->watched & EV_WRITE) != 0 && (socket->answers.len < socket->capacity || !socket->open);
 	if (client->watched == WATCH_GONE && !socket->open)
@@ -298,7 +300,7 @@ static bool turn(struct host *host)
 	engine_turn(host->engine, now_ms);
 	again |= clients_pending(host->clients);
 	clients_flush(host->clients);
-	if (host->pool.used_bytes > MEMORY_MAX)
+	if (host->pool.used_bytes > POOL_MAX)
 		sim_fail(host->sim, "host %u takes %zu bytes for its programs", host->number, host->pool.used_bytes);
 	for (unsigned k = 0; k < HOST_PROGRAMS; k++)
 		host_program_read(host, k);

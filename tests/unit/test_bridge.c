@@ -671,6 +671,7 @@ int main(void)
 		PATIENT_TEST(a_client_that_loads_much_need_not_read_meanwhile),
 		PATIENT_TEST(what_follows_a_quit_is_read_and_dropped),
 		PATIENT_TEST(clients_that_were_held_back_go_on),
+		PATIENT_TEST(requests_that_wait_are_in_the_account_of_memory),
 		PATIENT_TEST(a_million_unread_answers_take_no_memory),
 		PATIENT_TEST(an_idle_connection_costs_little),
 		cmocka_unit_test_setup_teardown(one_connection_too_many_is_told_so, start_with_few_connections,
