@@ -315,12 +315,13 @@ static void print_table(const struct survey *survey, const struct kv_application
 
 int ctl_status(struct ctl *ctl)
 {
-	if (ctl_needs_bridge(ctl))
+	ctl->asks_bridge = ctl_needs_bridge(ctl);
+	if (ctl->asks_bridge)
 		return ctl->options.json
 			       ? ctl_fail(CTL_FAILED,
 					  "status --json needs an access key of this host. Run it as root, or "
 					  "leave out --json to ask the bridge")
-			       : ctl_ask_bridge(ctl, "status");
+			       : ctl_kv(ctl);
 	struct survey survey;
 	struct kv_applications applications;
 	int r = survey_take(ctl, &survey);

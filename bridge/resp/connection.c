@@ -24,7 +24,9 @@ static void set_name(struct resp_client *client, enum resp_name kind, const stru
 {
 	size_t size = word->size < RESP_NAME_MAX ? word->size : RESP_NAME_MAX;
 	memory_free(client->names[kind]);
-	client->names[kind] = size > 0 ? strndup((const char *)word->data, size) : NULL;
+	client->names[kind] = size > 0 ? memory_zero(size + 1, 1) : NULL;
+	if (client->names[kind] != NULL)
+		memcpy(client->names[kind], word->data, size);
 }
 
 static const char *name_of(const struct resp_client *client, enum resp_name kind)
