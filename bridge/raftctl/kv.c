@@ -19,9 +19,9 @@
 
 struct client {
 	const struct ctl *ctl;
-	struct ctl_links *links; /* NULL: the bridge is asked */
-	struct buffer lines;	 /* of the engine's answer, not read yet */
-	uint64_t revision;	 /* of that answer */
+	struct ctl_links *links;    /* NULL: the bridge is asked */
+	struct buffer lines;	    /* of the engine's answer, not read yet */
+	uint64_t revision, deleted; /* of that answer */
 	struct line_protocol protocol;
 	struct speaker speaker;
 	const char *command;
@@ -191,6 +191,11 @@ static int report(const struct client *client, const char *error)
 		    {"ERR unknown ", CTL_TIMEOUT},   {"ERR busy ", CTL_TIMEOUT},  {"ERR ", CTL_FAILED}};
 	if (error != NULL && strcmp(client->command, "txn") == 0 && begins(error, rows[0].begin))
 		return refuse_steps(client->ctl, error + strlen(rows[0].begin));
+	if (client->deleted > 0)
+		return ctl_fail(CTL_TIMEOUT,
+				"the request failed. %" PRIu64
+				" keys were deleted before that. Run the command again for the others",
+				client->deleted);
 	/* The engine's words for a time that has run out are those of the bridge. */
 	if (client->links != NULL && error != NULL && begins(error, "ERR unknown no answer"))
 		return ctl_fail(CTL_TIMEOUT,
@@ -260,6 +265,7 @@ static void take_answer(void *arg, const struct answer *answer)
 	struct client *client = arg;
 	struct output output = {.pool = &client->links->pool, .buffer = &client->lines};
 	client->revision = answer->number;
+	client->deleted = answer->total;
 	client->protocol.codec.write(&client->speaker, answer, &output);
 }
 
