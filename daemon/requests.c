@@ -74,7 +74,8 @@ static uint64_t expect_size(struct server *server, struct client *client, const 
 	else if (++client->unseen < SERVER_UNSEEN_MAX)
 		return 0;
 	client->unseen = 0;
-	uint64_t size = kv_store_answer_size(server->store, command);
+	uint64_t size = kv_store_answer_size(server->store, command) +
+			kv_store_rewritten_size(server->store, command) / SERVER_REWRITTEN_PER_RETURNED;
 	if (size > SERVER_RETURNING_SMALL)
 		client->looks = SERVER_LOOKS;
 	return size;

@@ -45,6 +45,8 @@
 /* Bytes of values that a client's writes in flight return. More would wait in this process and take its time from heartbeats, and at last
  * answers would be lost. The client is told KV_ANSWER_BUSY and sends the rest again. */
 #define SERVER_RETURNING_MAX (16u * 1024u * 1024u)
+/* So many bytes that such writes rewrite count as one that they return. The writes and reads of all clients wait while they are applied. */
+#define SERVER_REWRITTEN_PER_RETURNED 4u
 #define SERVER_RETURNING_SMALL 4096u /* a client that reads slowly gets no larger ones */
 #define SERVER_UNSEEN_MAX 16u	     /* of so many writes that return values, one is looked at … */
 #define SERVER_LOOKS 1000u	     /* … and after a large one, so many more */

@@ -121,6 +121,8 @@ uint64_t kv_store_kept_memory(const struct kv_store *store);
 
 /* How many bytes of values the answer to the command would have now, or a few more. */
 uint64_t kv_store_answer_size(const struct kv_store *store, const struct kv_command *command);
+/* How many bytes of values that are not in the command it would copy or hash now, as APPEND does. What it removes does not count. */
+uint64_t kv_store_rewritten_size(const struct kv_store *store, const struct kv_command *command);
 
 /* The feature level that members need for this state, as it is now: RAFT_LEVEL_MIN or above. */
 unsigned kv_store_level(const struct kv_store *store);

@@ -104,6 +104,16 @@ def test_turns_keep_their_shares_of_work(env):
         assert SHARE <= most <= 6 * SHARE
 
 
+def test_rewrites_of_large_values_are_taken_some_at_a_time(env):
+    """Short writes that each copy a large value do not pile up in the log before the requests of other hosts, and all take effect."""
+    with Cluster(env, n_members=1, raft={**METRICS, "store_max": "64GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+        wait_level(cluster)
+        assert redis(client, [("SETRANGE", "large", 999_999, "x")]) == [b":1000000"]
+        busy = metric(cluster, 1, "raftkv_proposals_total", outcome="busy")
+        assert redis(client, [("APPEND", "large", "x")] * 1000) == [b":%d" % (1_000_001 + k) for k in range(1000)]
+        assert metric(cluster, 1, "raftkv_proposals_total", outcome="busy") > busy, "the leader took all of them at once"
+
+
 def test_client_that_reads_no_answers_cannot_fill_a_member(env):
     """Reads of a client that takes no answers wait in the member's account. Beyond its part they are refused, and other clients are served."""
     xxh3 = zmtp.load_xxh3()
