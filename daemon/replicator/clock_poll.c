@@ -27,7 +27,8 @@ struct tally {
 	bool has_majority;
 	bool is_clear;	    /* no further answer would change much */
 	bool counts_file;   /* the cluster has fewer voters than the configuration file has members */
-	bool has_old_voter; /* one that cannot answer */
+	unsigned n_old;	    /* members whose version cannot answer */
+	bool needs_old;	    /* the others are no majority */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster's time that another member knows; 0: none does */
 };
@@ -69,7 +70,7 @@ static bool read_member(const struct replica *replica, uint64_t id, struct tally
 	*ret_wall_ms = replica->wall_ms;
 	if (peer == NULL)
 		return id == replica->options.raft.id;
-	tally->has_old_voter |= peer->level != 0 && peer->level < RAFT_LEVEL_MAJORITY_TIME;
+	tally->n_old += peer->level != 0 && peer->level < RAFT_LEVEL_MAJORITY_TIME;
 	if (!is_fresh(replica, peer->reading.asked_us) || peer->reading.asked_us < replica->poll->began_us)
 		return false;
 	*ret_wall_ms = replica_running_ms(replica, peer->reading.wall);
@@ -85,7 +86,7 @@ static struct tally count_clocks(const struct replica *replica)
 	const struct raft_config *config = members_of(replica);
 	unsigned n_file = replica->options.founders.n_members, n_counted = 0, n_heard = 0;
 	struct tally tally = {.counts_file = count_voters(replica) < n_file};
-	uint64_t times[RAFT_MEMBERS_MAX], wall_ms;
+	uint64_t times[RAFT_MEMBERS_MAX] = {0}, wall_ms;
 
 	for (unsigned k = 0; k < config->n_members; k++) {
 		if (!tally.counts_file && config->members[k].role != RAFT_MEMBER_VOTER)
@@ -95,6 +96,7 @@ static struct tally count_clocks(const struct replica *replica)
 			insert_sorted(times, n_heard++, wall_ms);
 	}
 	unsigned majority = (n_counted > n_file ? n_counted : n_file) / 2 + 1;
+	tally.needs_old = n_counted - tally.n_old < majority;
 	if (n_heard < majority)
 		return tally;
 	tally.has_majority = true;
@@ -234,8 +236,10 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
 	uint64_t time_ms = tally->earliest_ms;
 
+	/* One member's count does not take the time past the clocks, unless they are earlier than the log and so were never set. */
 	if (waits && tally->known_ms != 0)
-		time_ms = tally->known_ms;
+		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
+											   : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
 		time_ms = own_ms; /* the clocks were set meanwhile: those decades have not passed */
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
@@ -252,7 +256,7 @@ static void find_time(struct replica *replica, const struct tally *tally)
 		start_time(replica, tally);
 	else if (tally->has_majority)
 		return;
-	else if (tally->has_old_voter && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+	else if (tally->n_old > 0 && (tally->needs_old || has_waited) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->wall_ms > own_ms ? replica->wall_ms : own_ms);
 	else if (tally->counts_file && has_waited && replica->clock->state == REPLICA_TIME_UNKNOWN)
 		replica_clock_start(replica, REPLICA_TIME_PROVISIONAL, own_ms);

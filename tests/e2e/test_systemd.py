@@ -366,6 +366,32 @@ def test_a_failed_backup_is_repeated_and_can_be_started_by_hand(_env):
 
 
 @shows_journal
+def test_members_wait_for_the_clock_but_not_for_ever(_env):
+    """While time-sync.target waits for a time server, a member does not start. After a minute it does."""
+    machine = healthy()
+    unit = machine.path("/run/systemd/system/no-time-server.service")
+    unit.write_text(
+        "[Unit]\nWants=time-sync.target\nBefore=time-sync.target\n[Service]\nType=oneshot\nExecStart=/bin/sleep infinity\n",
+        encoding="ascii",
+    )
+    machine.systemctl("daemon-reload")
+    machine.systemctl("stop", "raft@1", "raft-clock", "time-sync.target")
+    machine.systemctl("start", "--no-block", "no-time-server")
+    machine.systemctl("start", "--no-block", "raft@1")
+    group = "/sys/fs/cgroup/system.slice/raft-clock.service/cgroup.procs"
+    names = f"for pid in $(cat {group}); do cat /proc/$pid/comm; done"
+    wait_for(lambda: "sleep" in machine.run("sh", "-c", names, check=False).stdout, 30, "raft-clock to wait", interval=0.1)
+    assert machine.show("raft@1", "ActiveState") == "inactive"
+    wait_for(lambda: machine.show("raft@1", "ActiveState") == "active", 90, "the member to start", interval=1)
+    assert machine.show("time-sync.target", "ActiveState") == "inactive"
+    machine.systemctl("stop", "no-time-server")
+    machine.systemctl("reset-failed", "no-time-server", check=False)
+    unit.unlink()
+    machine.systemctl("daemon-reload")
+    wait_healthy(machine)
+
+
+@shows_journal
 def test_a_killed_leader_is_replaced_and_comes_back(env):
     """systemctl kill -s KILL of the leader: another one leads; systemd starts the old one again; it catches up."""
     machine = healthy()

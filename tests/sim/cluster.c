@@ -512,6 +512,7 @@ void sim_members_new(struct sim *sim)
 		sim->members[k].level = sim_level_at_first(&sim->plan, k);
 		sim->members[k].disk_files = sim_platter_new(sim, k);
 	}
+	sim_clock_set_wall(sim, 0, (int64_t)sim->plan.founder_ahead_ms);
 	for (unsigned k = 0; k < sim->plan.members; k++)
 		sim_member_start(sim, k);
 }

@@ -374,20 +374,27 @@ int sim_fault_suspend(struct sim *sim, const struct sim_fault *fault)
 	return 1;
 }
 
-/* By hours, whatever the clocks show. Often the leader is gone a moment later, and the entry with it. */
+/* By hours, whatever the clocks show. Often the leader is gone a moment later. Or the others get only its heartbeats until then, and it
+ * does not hear that they lack the entry. */
 int sim_fault_step_time(struct sim *sim, const struct sim_fault *fault)
 {
 	unsigned leader = sim_fault_leader(sim);
 	struct replicator_status status;
 	int64_t step_ms = either_way(fault, sim_fault_span(fault->c, DAY_MS / 24, DAY_MS));
+	uint64_t bit = (uint64_t)1 << leader, life_us = sim_fault_span(fault->a, 1, 40 * MILLISECOND);
 	if (leader == sim_members(sim) || !sim_member_listens(sim, leader))
 		return 0;
 	replica_get_status(sim->members[leader].replica, &status);
-	if (status.time_ms <= DAY_MS ||
-	    sim_member_step_time(sim, leader, step_ms, step_ms < 0 || fault->a % 2 == 0) != 0)
+	if (status.time_ms <= DAY_MS || status.level < RAFT_LEVEL_MAJORITY_TIME)
 		return 0;
-	if (fault->a % 3 != 0)
-		later(sim, sim_fault_span(fault->a, 1, 40 * MILLISECOND), LATER_KILL, leader, 0);
+	if (fault->a % 3 == 1) {
+		life_us = 3 * sim->plan.heartbeat_us;
+		sim_fault_cut(sim, sim_fault_between(sim, bit, ~bit, 0), 0,
+			      sim->plan.delay_min_us + sim->plan.delay_spread_us + 1);
+		sim_fault_cut(sim, sim_fault_between(sim, bit, ~bit, 1), 0, life_us);
+	}
+	if (sim_member_step_time(sim, leader, step_ms, step_ms < 0 || fault->a % 2 == 0) == 0 && fault->a % 3 != 0)
+		later(sim, life_us, LATER_KILL, leader, 0);
 	return 1;
 }
 

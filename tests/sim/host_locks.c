@@ -165,7 +165,8 @@ static bool clocks_are_right(const struct sim *sim)
 	const uint64_t *faults = sim->counts.faults;
 	return faults[SIM_FAULT_drift] + faults[SIM_FAULT_leap] + faults[SIM_FAULT_wall_jump] == 0 &&
 	       faults[SIM_FAULT_wall_decades] + faults[SIM_FAULT_wall_of_all] + faults[SIM_FAULT_dead_battery] == 0 &&
-	       faults[SIM_FAULT_suspend] + sim->counts.time_steps == 0 && sim->plan.lease_drift_ppm == 0;
+	       faults[SIM_FAULT_suspend] + sim->counts.time_steps + sim->plan.founder_ahead_ms == 0 &&
+	       sim->plan.lease_drift_ppm == 0;
 }
 
 /* The program still believes that it has the key, and its host runs. */

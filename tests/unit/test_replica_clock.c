@@ -224,6 +224,34 @@ static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(v
 	cluster_free(cluster);
 }
 
+/* The monotonic clock of the second has leapt, as after a sleep with a wrong hardware clock. */
+static void the_time_that_one_member_knows_does_not_pass_the_clocks(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	kill_all(cluster);
+	cluster->distance_ms = 5;
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	assert_int_equal(cluster_start(cluster, 2), 0);
+	for (unsigned ms = 0; ms < 5000; ms++) {
+		cluster_run_ms(cluster, 1);
+		unsigned leader = cluster_leader(cluster);
+		if (leader != 0 && cluster_status(cluster, leader).time_ms != 0)
+			break;
+		for (struct frame *frame = leader != 0 ? cluster_node(cluster, leader)->inbox : NULL; frame != NULL;
+		     frame = frame->next) {
+			struct wire_message answer;
+			if (wire_decode(frame->bytes, frame->len, NULL, 0, &answer) != WIRE_OK ||
+			    answer.type != WIRE_CLOCK_ANSWER)
+				continue;
+			answer.clock_answer.time_ms = cluster_right_ms(cluster) + HOUR_MS;
+			wire_encode(&answer, frame->bytes);
+		}
+	}
+	expect_ahead(cluster, 0);
+	cluster_free(cluster);
+}
+
 static void decades_since_1970_have_not_passed(void **state)
 {
 	(void)state;
@@ -345,6 +373,7 @@ int main(void)
 		cmocka_unit_test(two_wrong_clocks_of_the_three_that_run_are_no_majority_of_five),
 		cmocka_unit_test(a_leader_without_the_time_takes_no_commands),
 		cmocka_unit_test(a_restarted_leader_goes_on_with_the_time_that_another_member_knows),
+		cmocka_unit_test(the_time_that_one_member_knows_does_not_pass_the_clocks),
 		cmocka_unit_test(decades_since_1970_have_not_passed),
 		cmocka_unit_test(the_time_follows_a_majority_by_a_thousandth),
 		cmocka_unit_test(a_step_back_is_not_undone_by_the_next_leader),

@@ -271,6 +271,32 @@ static void test_timeout_now_and_hello_have_their_documented_bytes(void **state)
 
 /* Round trips ------------------------------------------------------------------------------------------ */
 
+/* Each of the body's numbers is its offset plus one, but for the flags. */
+static void test_clock_frames_have_their_documented_fields(void **state)
+{
+	(void)state;
+	static const uint8_t question_body[24] = {[0] = 1, [8] = 9, [16] = 1};
+	static const uint8_t answer_body[32] = {[0] = 1, [8] = 9, [16] = 17, [24] = 25};
+	struct wire_message question = header(WIRE_CLOCK_QUESTION), answer = header(WIRE_CLOCK_ANSWER), got;
+	question.clock_question.number = answer.clock_answer.number = 1;
+	question.clock_question.majority_ms = answer.clock_answer.wall_ms = 9;
+	question.clock_question.provisional = true;
+	answer.clock_answer.time_ms = 17;
+	answer.clock_answer.log_ms = 25;
+	struct bytes frame = encode(&question);
+	assert_memory_equal(frame.at + frame.len - sizeof question_body, question_body, sizeof question_body);
+	assert_int_equal(wire_decode(frame.at, frame.len, NULL, 0, &got), WIRE_OK);
+	assert_true(got.type == 13 && got.clock_question.number == 1 && got.clock_question.majority_ms == 9 &&
+		    got.clock_question.provisional);
+	free(frame.at);
+	frame = encode(&answer);
+	assert_memory_equal(frame.at + frame.len - sizeof answer_body, answer_body, sizeof answer_body);
+	assert_int_equal(wire_decode(frame.at, frame.len, NULL, 0, &got), WIRE_OK);
+	assert_int_equal(got.type, 14);
+	assert_memory_equal(&got.clock_answer, &answer.clock_answer, sizeof got.clock_answer);
+	free(frame.at);
+}
+
 static void test_append_may_tell_the_time(void **state)
 {
 	(void)state;
@@ -708,6 +734,7 @@ int main(void)
 		cmocka_unit_test(test_vote_request_has_its_documented_bytes),
 		cmocka_unit_test(test_vote_reply_has_its_documented_bytes),
 		cmocka_unit_test(test_appends_have_their_documented_bytes),
+		cmocka_unit_test(test_clock_frames_have_their_documented_fields),
 		cmocka_unit_test(test_append_may_tell_the_time),
 		cmocka_unit_test(test_append_may_be_calm),
 		cmocka_unit_test(test_append_reply_has_its_documented_bytes),
