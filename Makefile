@@ -77,7 +77,7 @@ FUZZ       := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT       := $(wildcard tests/unit/test_*.c)
 UNIT_LIB   := $(filter-out $(UNIT),$(wildcard tests/unit/*.c))
 # Unit tests link the pure parts of the bridge and of raftctl.
-BRIDGE_PURE := $(filter-out %/wires.c,$(CLIENTS)) bridge/engine/leader.c bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c bridge/engine/holds_lease.c \
+BRIDGE_PURE := $(filter-out %/wires.c,$(CLIENTS)) bridge/engine/leader.c bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c \
 	$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/raftctl/compare.c bridge/raftctl/rolling.c bridge/raftctl/terminal.c
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))

@@ -1,11 +1,75 @@
-/* See holds.h: keys, and the clients that hold them or wait for them. */
-#include "bridge/engine/holds_internal.h"
+/* See holds.h: keys, the clients that hold them or wait for them, and their lease. */
+#include "bridge/engine/holds.h"
 
 #include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 #include "kv/bytes.h"
 #include "kv/command.h"
+
+#define HOLDS_LEASE_MS 10000u
+#define HOLDS_RENEW_MS 3000u /* from one renewal to the next */
+/* After the last renewal that was acknowledged was handed over. The two seconds up to the end of the lease are for clocks that run
+ * differently, and for an outage, which counts as one second however short it was. */
+#define HOLDS_LOST_MS 8000u
+#define HOLDS_FORMER_MAX 4u
+#define HOLDS_LEASE_WRITES_MAX 8u
+#define HOLDS_BUCKETS 4096u
+#define HOLDS_AGAIN_MS 5u /* after a write for which there was no room */
+
+enum holds_write_kind {
+	WRITE_OPEN,
+	WRITE_RENEW,
+	WRITE_END,
+	WRITE_TAKE,   /* puts a key that is not there */
+	WRITE_RETAKE, /* puts a key again that this host had, or that the client holds */
+	WRITE_DROP,   /* removes a key of the lease */
+	WRITE_LOOK,   /* changes nothing: whose is the key? */
+};
+
+struct held_key {
+	TAILQ_ENTRY(held_key) bucket;
+	TAILQ_ENTRY(held_key) all;
+	TAILQ_ENTRY(held_key) dirty; /* if is_dirty */
+	bool is_dirty;
+	TAILQ_HEAD(, hold) waiting; /* in the order of their requests */
+	TAILQ_HEAD(, hold) lookers;
+	struct hold *holder;
+	void *watch;
+	struct hold *taker;    /* whose put is under way, among those that wait; NULL: it has left */
+	struct hold *releaser; /* waits for the end of a WRITE_DROP */
+	struct holds_write write;
+	uint64_t
+		retake; /* this host had the key at this revision, and the first that waits wants it with the same value; 0: no */
+	uint64_t changed; /* index of the newest change by somebody else … */
+	bool gone;	  /* … which removed it */
+	bool foreign;	  /* it is somebody else's as far as is known */
+	bool drop;	  /* it may be there without a holder */
+	uint64_t lease;	  /* that it is on, if `drop` */
+	bool look;	  /* whether it is still the one that is held */
+	uint16_t size;
+	uint8_t bytes[];
+};
+
+struct holds {
+	struct holds_options options;
+	TAILQ_HEAD(, held_key) buckets[HOLDS_BUCKETS];
+	TAILQ_HEAD(, held_key) keys;
+	TAILQ_HEAD(, held_key) dirty; /* to be looked at in the next turn */
+	struct deadlines deadlines;
+	struct holds_stats stats;
+	size_t bytes;
+	bool stopping;
+	uint64_t now_ms; /* of the last turn */
+
+	uint64_t lease;	     /* 0: none */
+	uint64_t renewed_ms; /* its last renewal that was acknowledged was handed over then */
+	uint64_t next_ms;    /* when to renew it, or to open one */
+	bool opening;
+	uint64_t former[HOLDS_FORMER_MAX]; /* leases that this host had, the newest first; 0: none */
+	bool renews_former;
+	struct holds_write writes[HOLDS_LEASE_WRITES_MAX]; /* of leases */
+};
 
 /* NOLINTBEGIN(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 
@@ -149,7 +213,8 @@ static void judge(struct holds *holds, struct held_key *key)
 	key->drop = !key->gone; /* what changes a value leaves the key on the lease */
 }
 
-void holds_lose_all(struct holds *holds, const struct line_problem *why)
+/* Everybody who holds a key has lost it; what waits needs another lease. */
+static void holds_lose_all(struct holds *holds, const struct line_problem *why)
 {
 	struct held_key *key;
 	TAILQ_FOREACH(key, &holds->keys, all)
@@ -161,7 +226,8 @@ void holds_lose_all(struct holds *holds, const struct line_problem *why)
 	}
 }
 
-void holds_refuse_all(struct holds *holds, const struct line_problem *problem)
+/* The same problem for everybody who waits. */
+static void holds_refuse_all(struct holds *holds, const struct line_problem *problem)
 {
 	struct held_key *key;
 	TAILQ_FOREACH(key, &holds->keys, all)
@@ -174,11 +240,160 @@ void holds_refuse_all(struct holds *holds, const struct line_problem *problem)
 	}
 }
 
-void holds_try_all(struct holds *holds)
+static void holds_try_all(struct holds *holds)
 {
 	struct held_key *key;
 	TAILQ_FOREACH(key, &holds->keys, all)
 	mark(holds, key);
+}
+
+/* The lease -------------------------------------------------------------------------------------------- */
+
+/* Writes of leases ------------------------------------------------------------------------------------- */
+
+/* False: there is no room for it. */
+static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uint64_t lease, uint32_t lasts_ms,
+			    uint64_t now_ms)
+{
+	struct holds_write *write = holds->writes;
+	while (write < holds->writes + HOLDS_LEASE_WRITES_MAX && write->busy)
+		write++;
+	if (write == holds->writes + HOLDS_LEASE_WRITES_MAX)
+		return false;
+	*write = (struct holds_write){.operation = KV_LEASE,
+				      .lease = lease,
+				      .lasts_ms = lasts_ms,
+				      .handed_ms = now_ms,
+				      .kind = (uint8_t)kind};
+	write->busy = holds->options.events.write(holds->options.events.arg, write);
+	return write->busy;
+}
+
+static void remember(struct holds *holds, uint64_t lease)
+{
+	holds->options.events.remember(holds->options.events.arg, lease);
+}
+
+/* The lease: Life -------------------------------------------------------------------------------------- */
+
+static bool holds_lease_is_former(const struct holds *holds, uint64_t lease)
+{
+	for (unsigned k = 0; k < HOLDS_FORMER_MAX; k++)
+		if (lease != 0 && holds->former[k] == lease)
+			return true;
+	return false;
+}
+
+/* The lease ends `lasts_ms` after the members hear of this. */
+static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
+{
+	for (unsigned k = HOLDS_FORMER_MAX - 1; k > 0; k--)
+		holds->former[k] = holds->former[k - 1];
+	holds->former[0] = holds->lease;
+	/* If there is no room for this, the lease ends by itself: nobody renews it. */
+	(void)hand_over_lease(holds, WRITE_END, holds->lease, lasts_ms, now_ms);
+	holds->lease = 0;
+	holds->next_ms = now_ms;
+}
+
+/* It ends, or has ended: the store has forgotten it, or it was not renewed in time. */
+static void holds_lease_lose(struct holds *holds, const struct line_problem *why, uint64_t now_ms)
+{
+	raft_assert(holds->lease != 0);
+	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS, now_ms); /* clients need time to stop their work */
+	holds_lose_all(holds, why);
+}
+
+/* Clients that held keys when the bridge before ended get the time of a whole lease to come back. */
+static void renew_former(struct holds *holds, uint64_t now_ms)
+{
+	holds->renews_former = !hand_over_lease(holds, WRITE_RENEW, holds->former[0], HOLDS_LEASE_MS, now_ms);
+}
+
+static void renew(struct holds *holds, uint64_t now_ms)
+{
+	if (TAILQ_EMPTY(&holds->keys)) {
+		leave_lease(holds, 0, now_ms);
+		remember(holds, 0);
+		return;
+	}
+	(void)hand_over_lease(holds, WRITE_RENEW, holds->lease, HOLDS_LEASE_MS, now_ms);
+	holds->next_ms = now_ms + HOLDS_RENEW_MS;
+}
+
+static void holds_lease_turn(struct holds *holds, uint64_t now_ms)
+{
+	static const struct line_problem late = {
+		.error = LINE_E_LOST,
+		.text = "the members have not confirmed for 8 s that the key is still held; another "
+			"client may get it"};
+	if (holds->lease != 0 && now_ms >= holds->renewed_ms + HOLDS_LOST_MS)
+		holds_lease_lose(holds, &late, now_ms);
+	if (holds->renews_former)
+		renew_former(holds, now_ms);
+	if (now_ms < holds->next_ms)
+		return;
+	if (holds->lease != 0)
+		renew(holds, now_ms);
+	else if (!TAILQ_EMPTY(&holds->keys) && !holds->opening && !holds->stopping)
+		holds->opening = hand_over_lease(holds, WRITE_OPEN, 0, HOLDS_LEASE_MS, now_ms);
+}
+
+static uint64_t holds_lease_due_ms(const struct holds *holds)
+{
+	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
+	if (holds->lease == 0) /* there was no room to open one, if one is necessary */
+		return holds->opening || holds->stopping || TAILQ_EMPTY(&holds->keys) ? UINT64_MAX
+										      : holds->now_ms + HOLDS_AGAIN_MS;
+	return lost_ms < holds->next_ms ? lost_ms : holds->next_ms;
+}
+
+/* The lease: Outcomes ---------------------------------------------------------------------------------- */
+
+static void take_opened(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome,
+			uint64_t now_ms)
+{
+	static const struct line_problem too_many = {
+		.error = LINE_E_BUSY,
+		.text = "clients of too many hosts hold keys; the key is not held, try again later"};
+	holds->opening = false;
+	if (outcome->fate == HOLDS_REFUSED || (outcome->fate == HOLDS_DONE && outcome->number == 0)) {
+		holds_refuse_all(holds, outcome->fate == HOLDS_REFUSED ? &outcome->problem : &too_many);
+		return;
+	}
+	if (outcome->fate == HOLDS_DONE) {
+		holds->lease = outcome->number;
+		holds->renewed_ms = write->handed_ms;
+		holds->next_ms = write->handed_ms + HOLDS_RENEW_MS;
+		remember(holds, holds->lease);
+	}
+	holds_lease_turn(holds, now_ms);
+	holds_try_all(holds);
+}
+
+static void take_renewed(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome,
+			 uint64_t now_ms)
+{
+	static const struct line_problem ended = {
+		.error = LINE_E_LOST,
+		.text = "the members have not heard of this host for 10 s; another client may have the key"};
+	if (write->lease != holds->lease || outcome->fate != HOLDS_DONE)
+		return;
+	if (outcome->number == 0)
+		holds_lease_lose(holds, &ended, now_ms);
+	else if (write->handed_ms > holds->renewed_ms)
+		holds->renewed_ms = write->handed_ms;
+}
+
+static void holds_lease_written(struct holds *holds, struct holds_write *write, const struct holds_outcome *outcome,
+				uint64_t now_ms)
+{
+	raft_assert(write->busy);
+	write->busy = false;
+	if (write->kind == WRITE_OPEN)
+		take_opened(holds, write, outcome, now_ms);
+	else if (write->kind == WRITE_RENEW)
+		take_renewed(holds, write, outcome, now_ms);
 }
 
 /* Writes ----------------------------------------------------------------------------------------------- */

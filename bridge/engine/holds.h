@@ -10,7 +10,7 @@
  * had, if nobody else got it: the new bridge knows the lease of the one before.
  *
  * Pure: no I/O and no clock. Times are of a clock that goes on while the machine sleeps. The simulator runs this file, too. Reading order:
- * proceed() decides what a key needs next, take_outcome() what an answer means, holds_lease.c has the lease.
+ * proceed() decides what a key needs next, holds_written() what an answer means, holds_lease_turn() renews the lease.
  */
 #ifndef RAFT_KV_BRIDGE_HOLDS_H
 #define RAFT_KV_BRIDGE_HOLDS_H

@@ -1,11 +1,65 @@
-/* See session.h: requests in, deadlines, and what happens at the end of a loop turn. */
-#include "bridge/engine/session_internal.h"
+/* See session.h. In the order of a request: it is submitted and answered; deadlines; repetition; replies of members; sending; the turn. */
+#include "bridge/engine/session.h"
 
 #include "bridge/base/memory.h"
+#include "bridge/engine/deadlines.h"
+#include "bridge/engine/reads.h"
+#include "bridge/engine/status.h"
+#include "bridge/engine/window.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/entry.h"
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
+
+#define HOLD_MS_MIN 5u /* after a rejection that says "try again" */
+#define HOLD_MS_MAX 50u
+#define RESEND_MS_MIN 1000u /* without any progress, answers must have been lost */
+#define RESEND_MS_MAX 8000u
+#define CAUSE_STORE_FULL KV_ANSWERS /* KV_ANSWER_DISK_FULL, but it is the store that is full */
+
+enum session_loss {
+	SESSION_KNOWN,	 /* by the members, as far as this process knows */
+	SESSION_EXPIRED, /* the members have forgotten it */
+	SESSION_BROKEN,	 /* the members' idea of it is not one that this process ever had */
+	SESSION_FOREIGN, /* the cluster was founded, restored or recovered since */
+};
+
+struct session {
+	struct session_options options;
+	struct members *members;
+	uint64_t generation_seen; /* of members: what is in flight was sent to that leader */
+	uint64_t founding;	  /* of members: the session belongs to it */
+	char unreachable[2][384]; /* texts of answers to reads and writes while the leader cannot be reached */
+	char denied[384];	  /* why a member has refused the key of this host, in its own words */
+
+	uint64_t id;	      /* of the session in the store, 0: none */
+	uint64_t incarnation; /* of the session in this process: ids from an earlier one do not count */
+	uint64_t nonce;
+	bool plain;		/* the members take no nonce yet: the session is registered without */
+	uint64_t registered_ms; /* when KV_REGISTER was sent and is unanswered, 0: it is not */
+	uint8_t lost;		/* enum session_loss; if it is, nothing is sent until the last answer is in */
+
+	struct window window;
+	uint64_t write_progress_ms;
+	uint64_t write_hold_until_ms;
+	uint64_t muted_until_ms; /* the cluster has refused a message: until then, new writes carry none */
+	uint64_t write_pace_ms;
+	uint64_t write_resend_ms;
+	struct record write_record;
+	uint32_t n_returning;	 /* unanswered writes that return stored values */
+	uint32_t returned_bytes; /* of such an answer, as the large ones of late; 0: none came yet */
+	uint64_t send_again_ms;	 /* a frame could not be handed over; 0: none */
+
+	bool others_wait;	    /* for a leader, besides the session's requests */
+	struct deadlines deadlines; /* of all requests that wait for an answer */
+	struct read_table table;
+	struct read_queue reads;
+	struct read_queue stale;
+	struct status status;
+	struct session_counters counters;
+};
 
 /* Writes in flight that return stored values. Four bridges with so many of the largest fill what the members keep of them. */
 #define RETURNING_MIN 16u
@@ -124,7 +178,8 @@ static void submit_write(struct session *session, struct request *request, uint6
 	session->counters.writes++;
 }
 
-void session_repeat(struct session *session, struct request *request, uint64_t now_ms)
+/* A step of a request that repeats is done: the next one is submitted as a write of its own. */
+static void session_repeat(struct session *session, struct request *request, uint64_t now_ms)
 {
 	raft_assert(request->repeats && request->in_session && request->answer == ANSWER_NONE);
 	deadlines_clear(&session->deadlines, &request->deadline);
@@ -184,14 +239,16 @@ void session_leave(struct session *session, struct request *request)
 	request_release(session->options.pool, request);
 }
 
-void session_end(struct session *session, struct request *request)
+/* The session is through with a request that has been answered: frees it unless its connection still holds it. */
+static void session_end(struct session *session, struct request *request)
 {
 	raft_assert(request->in_session);
 	request->in_session = false;
 	request_release(session->options.pool, request);
 }
 
-void session_begin_end_of_read(struct session *session, struct read_queue *queue, struct request *request)
+/* Takes a read out of its queue, but keeps it alive until session_end. */
+static void session_begin_end_of_read(struct session *session, struct read_queue *queue, struct request *request)
 {
 	reads_remove(&session->table, queue, request);
 	request->in_session = true;
@@ -206,7 +263,8 @@ static void note_returned(struct session *session, uint32_t size)
 	session->returned_bytes = size >= faded ? size + 1 : faded;
 }
 
-void session_answer(struct session *session, struct request *request, const uint8_t *data, uint32_t size)
+/* Hands the answer to the request's client, if there still is one. */
+static void session_answer(struct session *session, struct request *request, const uint8_t *data, uint32_t size)
 {
 	raft_assert(request->answer != ANSWER_NONE);
 	deadlines_clear(&session->deadlines, &request->deadline);
@@ -218,7 +276,8 @@ void session_answer(struct session *session, struct request *request, const uint
 	session->options.answered(session->options.arg, request, data, size);
 }
 
-void session_answer_problem(struct session *session, struct request *request, enum line_error error, const char *text)
+static void session_answer_problem(struct session *session, struct request *request, enum line_error error,
+				   const char *text)
 {
 	if (request->answer != ANSWER_NONE)
 		return; /* it was answered at its deadline */
@@ -232,12 +291,13 @@ void session_answer_problem(struct session *session, struct request *request, en
 	session_answer(session, request, NULL, 0);
 }
 
-void session_answer_store_full(struct session *session, struct request *request)
+static void session_answer_store_full(struct session *session, struct request *request)
 {
 	if (request->over_quota)
-		session_answer_problem(session, request, LINE_E_QUOTA,
-				       "the write does not fit the quota of this application; nothing was written. Delete "
-				       "keys, or raise max in its [socket] section of raft.conf");
+		session_answer_problem(
+			session, request, LINE_E_QUOTA,
+			"the write does not fit the quota of this application; nothing was written. Delete "
+			"keys, or raise max in its [socket] section of raft.conf");
 	else
 		session_answer_problem(session, request, LINE_E_STORE_FULL,
 				       "the store has reached its memory limit; nothing was written. Delete keys, or "
@@ -311,13 +371,16 @@ static void make_nothing(struct request *request)
 	request->value_size = 0;
 }
 
-void session_probe_write(struct session *session, struct request *request)
+/* The write is refused, and an earlier copy of it may have been applied. A command that does nothing takes its place: the answer
+ * to that is the answer to the earlier copy, if there was one. */
+static void session_probe_write(struct session *session, struct request *request)
 {
 	make_nothing(request);
 	window_shrink(&session->window, &request->write, KV_COMMAND_HEADER_SIZE);
 }
 
-void session_void(struct session *session, struct request *request)
+/* Its command becomes one that does nothing. */
+static void session_void(struct session *session, struct request *request)
 {
 	raft_assert(request->write.copies == 0);
 	make_nothing(request);
@@ -340,7 +403,9 @@ static uint8_t note_failure(const struct session *session, struct record *record
 	return record->refusal == 0 && others_work ? KV_ANSWER_BUSY : record->refusal;
 }
 
-void session_fail_write(struct session *session, struct request *request, uint8_t cause)
+/* The write's time is over, or it will not be accepted: answers its client by what is known of its copies. cause: enum kv_answer or
+ * CAUSE_STORE_FULL, 0: none is known. */
+static void session_fail_write(struct session *session, struct request *request, uint8_t cause)
 {
 	switch (window_expire(&session->window, &request->write)) {
 	case WINDOW_FAILED:
@@ -369,7 +434,8 @@ static bool has_more_time(struct session *session, struct request *request, cons
 	return true;
 }
 
-uint64_t session_next_answer_ms(const struct session *session, uint64_t now_ms)
+/* When there can be an answer to what is sent next: a write whose time ends earlier is not sent again. */
+static uint64_t session_next_answer_ms(const struct session *session, uint64_t now_ms)
 {
 	return now_ms < session->write_hold_until_ms ? session->write_hold_until_ms + session->write_pace_ms : now_ms;
 }
@@ -428,14 +494,15 @@ static void finish_status(struct session *session, uint64_t now_ms)
 
 /* Sending again ---------------------------------------------------------------------------------------- */
 
-void session_restart_writes(struct session *session, uint64_t now_ms)
+static void session_restart_writes(struct session *session, uint64_t now_ms)
 {
 	window_restart(&session->window);
 	session->write_progress_ms = now_ms;
 	session->counters.restarts++;
 }
 
-void session_hold_writes(struct session *session, uint64_t now_ms)
+/* All writes are to be sent again, after a while. */
+static void session_hold_writes(struct session *session, uint64_t now_ms)
 {
 	session_restart_writes(session, now_ms);
 	session->write_hold_until_ms = now_ms + session->write_pace_ms;
@@ -561,6 +628,612 @@ static void check_stale_progress(struct session *session, uint64_t now_ms)
 		double_up(&queue->resend_ms);
 		restart_reads(queue, now_ms);
 	}
+}
+
+/* Replies. README.md, "Writes", says why each is treated as it is -------------------------------------- */
+
+#define MUTED_MS 1000u /* each refusal delays all writes, so the next attempt to publish waits this long */
+
+static const char refused_text[] = "the members refused the request as malformed; this is a bug in raft-kv, please "
+				   "report it";
+
+static const char unknown_request_text[] = "not all members know this request, or feature_level_max holds it back; "
+					   "nothing was written. See 'raftctl status'";
+
+static const char taken_before_text[] =
+	"a member refused the write, but an earlier leader may have taken it: read the key before "
+	"you write it again";
+
+/* A cluster refuses requests that some of its members do not know yet. */
+static void answer_refused(struct session *session, struct request *request)
+{
+	bool is_new =
+		request->kind == REQUEST_WRITE ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET;
+	session_answer_problem(session, request, is_new ? LINE_E_UNKNOWN_COMMAND : LINE_E_INTERNAL,
+			       is_new ? unknown_request_text : refused_text);
+}
+
+/* Replies to writes ------------------------------------------------------------------------------------ */
+
+/* What a transaction answers with. True: it goes on with a further step. */
+static bool finish_transaction(struct session *session, struct request *request, const struct kv_answer_body *answer,
+			       uint64_t now_ms)
+{
+	struct kv_results results;
+	struct kv_result result;
+	if (answer->status == KV_RESULTS_GONE || !kv_results_decode(answer->data, answer->size, &results)) {
+		session_answer_problem(session, request, LINE_E_UNKNOWN,
+				       "the transaction was executed, but the members no longer know its results; read "
+				       "its keys");
+		return false;
+	}
+	if (request->repeats && answer->status == KV_DONE && kv_results_next(&results, &result)) {
+		request->total += (uint64_t)result.number;
+		if (result.more && request->stream != NULL && request->operation == KV_TRANSACTION) {
+			session_repeat(session, request, now_ms);
+			return true;
+		}
+	}
+	request->number = answer->number;
+	request->answer = answer->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED;
+	session_answer(session, request, answer->data, answer->size);
+	return false;
+}
+
+static void finish_write(struct session *session, struct request *request, const struct kv_answer_body *answer,
+			 uint64_t now_ms)
+{
+	/* Answers come in order: those to later writes say nothing of one that was lost. */
+	if (request->write.sequence == window_acknowledged(&session->window)) {
+		session->write_progress_ms = now_ms;
+		session->write_resend_ms = RESEND_MS_MIN;
+	}
+	session->write_record = (struct record){.worked_ms = now_ms};
+	window_done(&session->window, &request->write);
+	session->write_pace_ms = HOLD_MS_MIN;
+	if (request->answer == ANSWER_NONE && answer->status >= KV_DONE) {
+		if (finish_transaction(session, request, answer, now_ms))
+			return;
+	} else if (request->answer == ANSWER_NONE && request->operation == KV_NOTHING && answer->number == 0) {
+		session_answer_store_full(session, request); /* and no earlier copy was applied */
+	} else if (request->answer == ANSWER_NONE) {
+		request->number = answer->number;
+		request->answer = answer->status == KV_OK	   ? ANSWER_OK
+				  : answer->status == KV_NOT_FOUND ? ANSWER_NOT_FOUND
+								   : ANSWER_MISMATCH;
+		session_answer(session, request, NULL, 0);
+	}
+	session_end(session, request);
+}
+
+/* The copy is in no log, or had no effect. Returns true if that is a cause to send again. */
+static bool reject_write(struct session *session, struct request *request, uint64_t epoch, uint8_t cause)
+{
+	bool current = window_reject(&session->window, &request->write, epoch, cause);
+	session->write_record.refusal = cause;
+	/* Its client was told that it may be applied; now it surely is not, and shall not be a surprise later. */
+	if (request->write.abandoned && !request->write.voided && request->write.copies == 0)
+		session_void(session, request);
+	return current;
+}
+
+/* The write will never be accepted: its place is filled with a command that does nothing. A transaction that publishes is first tried
+ * without its messages, which clusters below KV_COMMAND_LEVEL_MESSAGE refuse. */
+static void refuse_write(struct session *session, struct request *request, uint64_t epoch, uint64_t now_ms)
+{
+	bool current = reject_write(session, request, epoch, KV_ANSWER_BAD_REQUEST);
+	if (request->write.copies > 0) {
+		session_answer_problem(session, request, LINE_E_UNKNOWN, taken_before_text);
+		request->write.abandoned = true;
+		session_probe_write(session, request); /* or it would be refused for ever, and all writes after it */
+	} else if (request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
+		session->muted_until_ms = now_ms + MUTED_MS;
+	} else {
+		answer_refused(session, request);
+		if (!request->write.voided)
+			session_void(session, request);
+	}
+	if (current)
+		session_hold_writes(session, now_ms);
+}
+
+/* The leader takes no write that adds to the store. Its client is told at once: deletes wait after it. */
+static void take_store_full(struct session *session, struct request *request, uint64_t epoch, uint64_t now_ms)
+{
+	bool current = reject_write(session, request, epoch, CAUSE_STORE_FULL);
+	struct window_write *write = &request->write;
+	if (write->copies > 0)
+		session_probe_write(session, request);
+	else if (!write->voided)
+		session_fail_write(session, request, CAUSE_STORE_FULL);
+	if (current) /* without a pause: the writes behind it may be those of another application */
+		session_restart_writes(session, now_ms);
+}
+
+/* Its client is told at once, and reads that wait for it go on. Others of the same frame may be refused yet, so it ends with them, after the
+ * frame. */
+static void end_write_early(struct session *session, struct request *request, uint64_t now_ms)
+{
+	if (request->write.copies > 0 || !request->deadline.set)
+		return;
+	deadlines_clear(&session->deadlines, &request->deadline);
+	deadlines_set(&session->deadlines, &request->deadline, now_ms);
+}
+
+/* A copy that is sent shortly before the deadline has no answer by then, and the client would be told that the write may have been applied. */
+static void end_last_try(struct session *session, struct request *request, uint64_t now_ms)
+{
+	/* The leader returns the values of those before it first: it has more time while these are answered. */
+	request->aged |= request->returns && request->write.copies == 0;
+	if (request->deadline.ms <= session_next_answer_ms(session, now_ms))
+		end_write_early(session, request, now_ms);
+}
+
+/* The leader has no room now. */
+static void take_no_room(struct session *session, struct request *request, uint64_t epoch, uint8_t cause,
+			 uint64_t now_ms)
+{
+	if (reject_write(session, request, epoch, cause))
+		session_hold_writes(session, now_ms);
+	if (cause == KV_ANSWER_DISK_FULL && session->write_record.failed)
+		end_write_early(session, request, now_ms);
+	else
+		end_last_try(session, request, now_ms);
+}
+
+/* One before it was rejected, or did not reach the log: all are sent again. */
+static void take_out_of_order(struct session *session, struct request *request, uint64_t epoch, uint64_t expected,
+			      uint64_t now_ms)
+{
+	const struct window *window = &session->window;
+	if (!reject_write(session, request, epoch, KV_ANSWER_BUSY)) {
+		end_last_try(session, request, now_ms);
+		return;
+	}
+	if (expected < window_acknowledged(window) || expected > request->write.sequence) {
+		/* The members' idea of the session is not one that this process ever had. */
+		members_log(session->members, 3, "session-broken", NULL,
+			    "session %llu: the members expect write %llu, but the first unanswered one is %llu; "
+			    "registering another session",
+			    (unsigned long long)session->id, (unsigned long long)expected,
+			    (unsigned long long)window_acknowledged(window));
+		session->lost = SESSION_BROKEN;
+		return;
+	}
+	session_hold_writes(session, now_ms);
+	end_last_try(session, request, now_ms);
+}
+
+/* This process has no answer to it, so another client does: in a cluster that was founded again, another bridge got this session. */
+static void take_acknowledged(struct session *session, struct request *request, uint64_t epoch)
+{
+	if (session->lost == SESSION_KNOWN)
+		members_log(
+			session->members, 3, "session-broken", NULL,
+			"another client uses session %llu and has acknowledged write %llu; registering another session",
+			(unsigned long long)session->id, (unsigned long long)request->write.sequence);
+	(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* lost whatever the epoch */
+	session->lost = SESSION_BROKEN;
+}
+
+static void take_applied(struct session *session, struct request *request, uint64_t epoch,
+			 const struct kv_answer_body *answer, uint64_t now_ms)
+{
+	switch ((enum kv_status)answer->status) {
+	case KV_OK:
+	case KV_NOT_FOUND:
+	case KV_CAS_MISMATCH:
+	case KV_DONE:
+	case KV_CHECK_FAILED:
+	case KV_RESULTS_GONE:
+		finish_write(session, request, answer, now_ms);
+		return;
+	case KV_NO_SESSION:
+		(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* lost whatever the epoch */
+		if (session->lost == SESSION_KNOWN)
+			session->lost = SESSION_EXPIRED;
+		return;
+	case KV_OUT_OF_ORDER:
+		take_out_of_order(session, request, epoch, answer->number, now_ms);
+		return;
+	case KV_WINDOW_FULL:
+		take_no_room(session, request, epoch, KV_ANSWER_BUSY, now_ms);
+		return;
+	case KV_ALREADY_ACKNOWLEDGED:
+		take_acknowledged(session, request, epoch);
+		return;
+	case KV_BAD_COMMAND:
+		refuse_write(session, request, epoch, now_ms);
+		return;
+	}
+	/* No status that there is: a broken member. The write's fate cannot be found out any more. */
+	members_log(session->members, 3, "broken-answer", &(struct engine_note){.lasting = true},
+		    "a member answered write %llu with the unknown status %u",
+		    (unsigned long long)request->write.sequence, answer->status);
+	session_answer_problem(session, request, LINE_E_UNKNOWN,
+			       "a member sent an answer that makes no sense; read the key before you "
+			       "write it again");
+	finish_write(session, request, answer, now_ms);
+}
+
+static void take_write(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		       uint64_t now_ms)
+{
+	struct window *window = &session->window;
+	struct window_write *write = window_find(window, id & ((UINT64_C(1) << 44) - 1));
+	if (((id >> 56) & 31) != (session->incarnation & 31) || write == NULL)
+		return; /* of an earlier session, or answered before */
+	struct request *request = request_of_write(write);
+	/* An older epoch is as good as any other older one. */
+	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
+	switch ((enum kv_answer)answer->answer) {
+	case KV_ANSWER_OK:
+		/* Only one member's answers come in order: another one may have answered a read before this write was applied. */
+		if (session->reads.n_in_flight > 0 && member != session->reads.member)
+			reads_restart(&session->reads);
+		take_applied(session, request, epoch, answer, now_ms);
+		break;
+	case KV_ANSWER_NOT_LEADER:
+		if (reject_write(session, request, epoch, KV_ANSWER_NOT_LEADER))
+			members_deny(session->members, member, now_ms);
+		break;
+	case KV_ANSWER_UNKNOWN:
+		if (window_doubt(window, write, epoch))
+			members_deny(session->members, member, now_ms);
+		break;
+	case KV_ANSWER_DISK_FULL:
+		if (answer->number == KV_FULL_STORE) {
+			request->over_quota = answer->size > 0;
+			take_store_full(session, request, epoch, now_ms);
+			break;
+		}
+		take_no_room(session, request, epoch, answer->answer, now_ms);
+		break;
+	case KV_ANSWER_BUSY:
+	case KV_ANSWER_NOT_READY:
+		take_no_room(session, request, epoch, answer->answer, now_ms);
+		break;
+	case KV_ANSWER_BAD_REQUEST:
+		refuse_write(session, request, epoch, now_ms);
+		break;
+	case KV_ANSWER_NOT_FOUND:
+	case KV_ANSWER_LOST:
+	case KV_ANSWER_REFUSED:
+		break; /* not answers to a write */
+	}
+}
+
+/* The key of this host allows no writes. Without a session, none has a number. */
+static void take_denial(struct session *session, const struct kv_answer_body *answer)
+{
+	struct window_write *write;
+	(void)snprintf(session->denied, sizeof session->denied, "the member refused the request: %.*s",
+		       (int)answer->size, (const char *)answer->data);
+	while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL)
+		session_fail_write(session, request_of_write(write), KV_ANSWER_REFUSED);
+}
+
+static void take_register(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+			  uint64_t now_ms)
+{
+	if ((id & ID_REST_MASK) != (session->incarnation & ID_REST_MASK) || session->id != 0)
+		return;
+	session->registered_ms = 0;
+	if (answer->answer == KV_ANSWER_OK && answer->status == KV_OK && answer->number != 0) {
+		session->id = answer->number;
+		session->counters.sessions++;
+		session->write_pace_ms = HOLD_MS_MIN;
+		session->write_resend_ms = RESEND_MS_MIN;
+		members_log(session->members, 6, "session-registered", NULL, "registered session %llu",
+			    (unsigned long long)session->id);
+		return;
+	}
+	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)
+		session->write_record.refusal = answer->answer; /* the writes that wait fail for this reason */
+	if (answer->answer == KV_ANSWER_REFUSED)
+		take_denial(session, answer);
+	else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN)
+		members_deny(session->members, member, now_ms);
+	else if (answer->answer == KV_ANSWER_BAD_REQUEST && !session->plain)
+		session->plain = true; /* the cluster is of an older level */
+	else
+		session_hold_writes(session, now_ms);
+}
+
+/* Replies to reads ------------------------------------------------------------------------------------- */
+
+/* ANSWER_NONE: the answer makes no sense. */
+static enum answer_kind read_answer(const struct request *request, const struct kv_answer_body *answer)
+{
+	struct kv_results results;
+	struct kv_range_page page;
+	if (answer->answer == KV_ANSWER_NOT_FOUND)
+		return ANSWER_NOT_FOUND;
+	if (request->type == KV_REQUEST_GET)
+		return answer->size <= KV_VALUE_SIZE_MAX ? ANSWER_VALUE : ANSWER_NONE;
+	if (request->type == KV_REQUEST_RANGE)
+		return kv_range_page_decode(answer->data, answer->size, &page) ? ANSWER_PAGE : ANSWER_NONE;
+	if (!kv_results_decode(answer->data, answer->size, &results))
+		return ANSWER_NONE;
+	return answer->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED;
+}
+
+static void finish_read(struct session *session, struct read_queue *queue, struct request *request,
+			const struct kv_answer_body *answer, uint64_t now_ms)
+{
+	enum answer_kind kind = read_answer(request, answer);
+	if (kind == ANSWER_NONE)
+		return;			/* as if lost */
+	if (request == queue->oldest) { /* as for writes */
+		queue->progress_ms = now_ms;
+		queue->resend_ms = RESEND_MS_MIN;
+	}
+	session_begin_end_of_read(session, queue, request);
+	queue->pace_ms = HOLD_MS_MIN;
+	queue->record = (struct record){.worked_ms = now_ms};
+	request->number = answer->number;
+	request->answer = (uint8_t)kind;
+	session_answer(session, request, answer->data, answer->size);
+	session_end(session, request);
+}
+
+static void hold_read(struct read_queue *queue, struct request *request, uint8_t cause, uint64_t now_ms)
+{
+	request->cause = queue->record.refusal = cause;
+	reads_again(queue, request);
+	if (queue->hold_until_ms > now_ms)
+		return; /* others of the same frame were rejected too */
+	queue->hold_until_ms = now_ms + queue->pace_ms;
+	queue->pace_ms = queue->pace_ms * 2 < HOLD_MS_MAX ? queue->pace_ms * 2 : HOLD_MS_MAX;
+}
+
+static void take_read(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		      uint64_t now_ms)
+{
+	struct request *request = reads_find(&session->table, id);
+	if (request == NULL || request->member != member)
+		return; /* sent again since, or its client is gone */
+	struct read_queue *queue = request->kind == REQUEST_READ ? &session->reads : &session->stale;
+	switch ((enum kv_answer)answer->answer) {
+	case KV_ANSWER_OK:
+	case KV_ANSWER_NOT_FOUND:
+		finish_read(session, queue, request, answer, now_ms);
+		break;
+	case KV_ANSWER_NOT_LEADER:
+	case KV_ANSWER_LOST:
+	case KV_ANSWER_UNKNOWN:
+		if (request->kind == REQUEST_STALE) {
+			hold_read(queue, request, answer->answer, now_ms);
+			break;
+		}
+		request->cause = queue->record.refusal = answer->answer;
+		reads_again(queue, request);
+		members_deny(session->members, member, now_ms);
+		break;
+	case KV_ANSWER_BUSY:
+	case KV_ANSWER_NOT_READY:
+	case KV_ANSWER_DISK_FULL:
+		if (request->kind == REQUEST_STALE && answer->answer == KV_ANSWER_NOT_READY)
+			members_note_without_data(session->members, member, now_ms);
+		hold_read(queue, request, answer->answer, now_ms);
+		break;
+	case KV_ANSWER_BAD_REQUEST:
+	case KV_ANSWER_REFUSED:
+		session_begin_end_of_read(session, queue, request);
+		answer_refused(session, request);
+		session_end(session, request);
+		break;
+	}
+}
+
+void session_reply(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms)
+{
+	if (answer->size > KV_RESULTS_SIZE_MAX && request_id_type(id) == ID_READ)
+		return;
+	switch (request_id_type(id)) {
+	case ID_REGISTER:
+		take_register(session, member, id, answer, now_ms);
+		break;
+	case ID_WRITE:
+		take_write(session, member, id, answer, now_ms);
+		break;
+	case ID_READ:
+		take_read(session, member, id, answer, now_ms);
+		break;
+	case ID_STATUS:
+		status_take(&session->status, member, id & ID_REST_MASK, answer);
+		break;
+	default:
+		break; /* an id that was never given out */
+	}
+}
+
+/* Sending: as few frames as possible ------------------------------------------------------------------- */
+
+#define SEND_AGAIN_MS 2u
+
+/* What one frame holds of the session's, to take it back when the frame cannot be sent. */
+struct batch {
+	unsigned member;
+	struct read_queue *queue;
+	uint64_t first_write; /* sequence, 0: none */
+	uint64_t end_write;
+	uint64_t counter; /* of the read table before */
+	struct request *first_read;
+	bool registers;
+	bool full;
+};
+
+/* That the commands of the session carry. */
+static uint64_t nonce_of(const struct session *session)
+{
+	return RAFT_LEVEL_MAX < KV_COMMAND_LEVEL_NONCE || session->plain ? 0 : session->nonce;
+}
+
+static void add_register(struct session *session, struct batch *batch, uint64_t now_ms)
+{
+	struct kv_command command = {.operation = KV_REGISTER, .expected = session->nonce, .nonce = nonce_of(session)};
+	if (session->registered_ms != 0)
+		return;
+	uint8_t *body = members_add(session->members, batch->member, request_id(ID_REGISTER, session->incarnation),
+				    KV_REQUEST_COMMAND, (uint32_t)kv_command_size(&command));
+	if (body == NULL) {
+		batch->full = true;
+		return;
+	}
+	kv_command_encode(&command, body);
+	session->registered_ms = now_ms;
+	batch->registers = true;
+}
+
+static uint64_t write_id(const struct session *session, uint64_t sequence)
+{
+	raft_assert(sequence < UINT64_C(1) << 44);
+	return request_id(ID_WRITE,
+			  (session->incarnation & 31) << 56 | (session->window.epoch & 0xfff) << 44 | sequence);
+}
+
+static bool add_write(struct session *session, const struct batch *batch, const struct request *request)
+{
+	struct kv_command command = {
+		.operation = request->operation,
+		.session = session->id,
+		.sequence = request->write.sequence,
+		.acknowledged = window_acknowledged(&session->window),
+		.expected = request->expected,
+		.nonce = nonce_of(session),
+		.key = request->bytes,
+		.key_size = request->key_size,
+		.value = request->bytes + request->key_size,
+		.value_size = request->value_size,
+	};
+	raft_assert(kv_command_size(&command) == request->write.size);
+	uint8_t *body = members_add(session->members, batch->member, write_id(session, request->write.sequence),
+				    KV_REQUEST_COMMAND, request->write.size);
+	if (body != NULL)
+		kv_command_encode(&command, body);
+	return body != NULL;
+}
+
+static void add_writes(struct session *session, struct batch *batch, uint64_t now_ms)
+{
+	struct window_write *write;
+	if (window_is_empty(&session->window) || session->lost != SESSION_KNOWN ||
+	    !members_is_confirmed(session->members) || now_ms < session->write_hold_until_ms)
+		return;
+	if (session->id == 0) {
+		add_register(session, batch, now_ms);
+		return;
+	}
+	while (!batch->full && (write = window_take(&session->window)) != NULL) {
+		if (!add_write(session, batch, request_of_write(write))) {
+			window_untake(&session->window, write->sequence);
+			batch->full = true;
+			break;
+		}
+		if (batch->first_write == 0)
+			batch->first_write = write->sequence;
+		batch->end_write = write->sequence + 1;
+	}
+}
+
+static uint32_t read_size(const struct request *request)
+{
+	if (request->type == KV_REQUEST_RANGE)
+		return request->asked_size;
+	return request->type == KV_REQUEST_READ ? KV_READ_BODY_SIZE(request->asked_size)
+						: KV_GET_BODY_SIZE(request->key_size);
+}
+
+static void encode_read(const struct session *session, const struct request *request, uint8_t *body)
+{
+	uint8_t flags = 0;
+	if (request->kind == REQUEST_STALE)
+		flags = KV_GET_STALE;
+	else if (request->follows_write && members_orders_reads(session->members))
+		flags = KV_GET_ORDERED;
+	if (request->type == KV_REQUEST_RANGE) {
+		memcpy(body, request->bytes, request->asked_size);
+		body[0] |= flags; /* it begins with its flags */
+	} else if (request->type == KV_REQUEST_READ) {
+		kv_read_encode(body, flags, request->bytes, request->asked_size);
+	} else {
+		kv_get_encode(body, flags, request->bytes, request->key_size);
+	}
+}
+
+static void add_reads(struct session *session, struct batch *batch, uint64_t now_ms)
+{
+	struct request *request;
+	if (now_ms < batch->queue->hold_until_ms)
+		return;
+	while (!batch->full && (request = reads_take(batch->queue)) != NULL) {
+		uint64_t id = request_id(ID_READ, (session->table.counter + 1) << 16 | request->slot);
+		uint8_t *body = members_add(session->members, batch->member, id, request->type, read_size(request));
+		if (body == NULL) {
+			batch->queue->cursor = request;
+			batch->full = true;
+			break;
+		}
+		encode_read(session, request, body);
+		if (batch->queue->n_in_flight == 0)
+			batch->queue->progress_ms = now_ms;
+		reads_sent(&session->table, batch->queue, request, batch->member);
+		raft_assert(request->id == id);
+		if (batch->first_read == NULL)
+			batch->first_read = request;
+	}
+}
+
+static bool send_batch(struct session *session, struct batch *batch, uint64_t now_ms)
+{
+	if (batch->first_write == 0 && batch->first_read == NULL && !batch->registers) {
+		if (batch->full)
+			session->send_again_ms = now_ms + SEND_AGAIN_MS; /* no memory */
+		return false;
+	}
+	if (members_send(session->members, batch->member, now_ms) < 0) {
+		if (batch->first_write != 0)
+			window_untake(&session->window, batch->first_write);
+		if (batch->first_read != NULL)
+			reads_unsent(batch->queue, batch->first_read, batch->counter);
+		if (batch->registers)
+			session->registered_ms = 0;
+		session->send_again_ms = now_ms + SEND_AGAIN_MS;
+		return false;
+	}
+	if (batch->registers || (batch->first_write != 0 && session->window.n_in_flight == 0))
+		session->write_progress_ms = now_ms;
+	if (batch->first_write != 0)
+		window_sent(&session->window, batch->first_write, batch->end_write);
+	session->counters.frames++;
+	return true;
+}
+
+static void send_to(struct session *session, int member, struct read_queue *queue, uint64_t now_ms)
+{
+	struct batch batch;
+	if (member == MEMBERS_NONE)
+		return;
+	do {
+		batch = (struct batch){.member = (unsigned)member, .queue = queue, .counter = session->table.counter};
+		if (queue == &session->reads)
+			add_writes(session, &batch, now_ms);
+		add_reads(session, &batch, now_ms);
+	} while (send_batch(session, &batch, now_ms) && batch.full);
+}
+
+static void session_send(struct session *session, uint64_t now_ms)
+{
+	if (now_ms < session->send_again_ms)
+		return;
+	session->send_again_ms = 0;
+	/* A leader that was found in this turn is followed in the next, once what was in flight is set back. */
+	if (session->generation_seen == members_generation(session->members))
+		send_to(session, members_leader(session->members, now_ms), &session->reads, now_ms);
+	if (session->stale.cursor != NULL)
+		send_to(session, members_any(session->members, now_ms), &session->stale, now_ms);
 }
 
 /* Turns ------------------------------------------------------------------------------------------------ */

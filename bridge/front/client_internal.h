@@ -26,7 +26,7 @@
 #define INPUT_BYTES_AHEAD (INPUT_BYTES_MAX / 4 * 3) /* from here on, no client may run ahead */
 #define CLIENT_AHEAD_MAX (32u * 1024u * 1024u)	    /* requests of one Redis client that does not read yet */
 #define INPUT_KEPT_MAX (1024u * 1024u)		    /* a larger buffer is not kept for a small rest */
-#define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* of all connections: see client_memory.c */
+#define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* of all connections */
 #define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)  /* from here on, each may have little unread */
 #define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)	    /* of what it did not ask for */
 #define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* of memory_used */
@@ -135,40 +135,10 @@ void client_mark_dirty(struct client *client);
 void client_watch(struct client *client, short what);
 /* Its connection is broken, or memory for its answers is short. Freed at the end of the turn. */
 void client_kill(struct client *client);
-void client_free(struct client *client);
 bool client_is_finished(const struct client *client);
-
-/* client_input.c */
 void client_readable(struct client *client);
-bool client_may_run_ahead(const struct client *client); /* its requests are still read */
-/* Those that were held back, or whose answers had little room, go on when there is memory again. In each turn */
-void clients_let_run_ahead(struct clients *clients);
-/* Goes on with what waits: requests in its stream, then those in its buffer. */
-void client_continue(struct client *client, uint64_t now_ms);
-
-/* client_output.c */
-/* Answered by the bridge itself, in its turn. */
-void client_answer(struct client *client, const void *data, size_t size);
-void client_answer_problem(struct client *client, const struct line_problem *problem);
 /* Something that no request asked for, between two answers. Ends the connection if it does not read. */
 void client_push(struct client *client, const void *data, size_t size);
-/* For a call that the codec has made: it writes the problem in the form of the call. */
-void client_refuse(struct client *client, const struct request_call *call, const struct line_problem *problem);
-size_t client_output_max(const struct client *client);
-/* Writes as much as the socket takes. */
-void client_write(struct client *client);
-
-/* client_memory.c: the output has grown, and had this capacity before. Connections may end by it, this one as well. */
-void client_count_growth(struct client *client, size_t before);
-static inline void client_count_output(struct client *client, size_t before)
-{
-	if (client->out.capacity != before)
-		client_count_growth(client, before);
-}
-/* While all memory is above its limit, the connections that take the most are freed. Not while one of them is in use. */
-void clients_limit_memory(struct clients *clients);
-void client_shed_slow(struct client *client); /* it has too many messages */
-
 
 static inline bool client_is_remote(const struct client *client) /* by TCP */
 {
