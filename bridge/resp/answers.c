@@ -85,8 +85,7 @@ void resp_put_too_many_values(struct resp_writer *writer)
 	resp_put_error(writer, "LIMIT the values have more than 1 MiB together; ask for fewer keys in one request");
 }
 
-/* True: the step failed, and that is written. Missing keys and conditions that do not hold are for the caller. */
-static bool write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result)
+bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result)
 {
 	switch ((enum kv_step_status)result->status) {
 	case KV_STEP_OK:
@@ -119,8 +118,7 @@ static void write_value(struct resp_writer *writer, const struct kv_result *resu
 		resp_put_null(writer);
 }
 
-/* How long the key still lives, or when it ends. */
-static int64_t time_of(uint8_t form, const struct kv_result *result, uint64_t time_ms)
+int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time_ms)
 {
 	bool left = form == FORM_TTL || form == FORM_PTTL;
 	if (result->status == KV_STEP_NOT_FOUND)
@@ -170,7 +168,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_PTTL:
 	case FORM_TIME:
 	case FORM_PTIME:
-		resp_put_integer(writer, time_of(form, result, time_ms));
+		resp_put_integer(writer, resp_time_of(form, result, time_ms));
 		break;
 	case FORM_TYPE:
 		resp_put_simple(writer, done ? "string" : "none");
@@ -217,6 +215,33 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_FLAG_OR_MISSING:
 		resp_put_integer(writer, done ? 1 : result->revision == 0 ? -1 : 0);
 		break;
+	case FORM_OK_OR_ZERO:
+		if (done)
+			resp_put_simple(writer, "OK");
+		else
+			resp_put_integer(writer, 0);
+		break;
+	case FORM_SIGN:
+		resp_put_integer(writer, done ? 1 : -1);
+		break;
+	case FORM_OWN_TAKEN:
+	case FORM_OWN_RELEASED:
+	case FORM_OWN_TTL:
+		if (result->status == KV_STEP_MISMATCH)
+			resp_put_error(writer, "ERR ERROR");
+		else if (form == FORM_OWN_TAKEN || !done)
+			resp_put_simple(writer, "OK");
+		else
+			resp_put_integer(writer, form == FORM_OWN_TTL ? resp_time_of(FORM_TTL, result, time_ms) : 1);
+		break;
+	case FORM_FREQUENCY:
+		if (done)
+			resp_put_error(writer, "ERR An LFU maxmemory policy is not selected, access frequency not "
+					       "tracked. Please note that when switching between policies at runtime "
+					       "LRU and LFU data will take some time to adjust.");
+		else
+			resp_put_null(writer);
+		break;
 	case FORM_DIGEST:
 		if (done) {
 			char text[17];
@@ -258,7 +283,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_VALUE_PTTL:
 		resp_put_array(writer, 2);
 		write_value(writer, result);
-		resp_put_integer(writer, time_of(FORM_PTTL, result, time_ms));
+		resp_put_integer(writer, resp_time_of(FORM_PTTL, result, time_ms));
 		break;
 	case FORM_ARGUMENT_REFUSED:
 		if (result->status == KV_STEP_MISMATCH)
@@ -278,6 +303,9 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_SUBSCRIBE:
 	case FORM_PSUBSCRIBE:
 	case FORM_NOTED:
+	case FORM_LIMITER:
+	case FORM_CLEARED:
+	case FORM_HELD:
 	case FORM_SCAN:
 	case FORM_KEYS:
 	case FORM_RANDOM:
@@ -306,7 +334,7 @@ static void write_shortest_ttl(struct resp_writer *writer, struct kv_results *re
 	int64_t shortest = 0;
 	bool all = true;
 	for (uint32_t k = 0; k < n && kv_results_next(results, &result); k++) {
-		int64_t ttl = time_of(FORM_PTTL, &result, results->time_ms);
+		int64_t ttl = resp_time_of(FORM_PTTL, &result, results->time_ms);
 		all &= result.status == KV_STEP_OK;
 		if (ttl > 0 && (shortest == 0 || ttl < shortest))
 			shortest = ttl;
@@ -351,8 +379,6 @@ static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t
 {
 	struct kv_result result;
 	int64_t count = 0;
-	if (write_left_out(writer, form, results, n))
-		return;
 	if (form == FORM_ENCODING) {
 		write_encoding(writer, results);
 		return;
@@ -366,7 +392,7 @@ static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t
 	for (uint32_t k = 0; k < n && kv_results_next(results, &result); k++) {
 		count += result.status == KV_STEP_OK;
 		bool each = form == FORM_VALUES || k + 1 == n;
-		if (form == FORM_COUNT || !each || write_failure(writer, form, &result))
+		if (form == FORM_COUNT || !each || resp_write_failure(writer, form, &result))
 			continue;
 		count_value(resp, form, result.has_value);
 		write_result(writer, form, &result, results->time_ms);
@@ -389,6 +415,10 @@ static void write_failed_check(const struct speaker *speaker, uint8_t form, cons
 {
 	if (form == FORM_RAFT_TXN)
 		resp_write_raft_mismatch(speaker, check, result, writer);
+	else if (form == FORM_HELD || (form == FORM_EXEC && check->condition == KV_IF_REVISION))
+		resp_put_error(
+			writer,
+			"LOST the lock does not have this token any more; nothing was written, take the lock again");
 	else if (form == FORM_EXEC)
 		resp_put_null_array(writer);
 	else if (form == FORM_SET || form == FORM_SHORTEST_TTL || form == FORM_NOTED)
@@ -402,18 +432,30 @@ static void write_command(struct speaker *speaker, const struct answer *answer, 
 			  struct resp_writer *writer)
 {
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
+	uint32_t n = count_results(results);
+	struct kv_result result = {0};
 	int64_t number;
 	if (form == FORM_RAFT_TXN) {
 		resp_write_raft_txn(speaker, answer, results, writer);
 	} else if (form == FORM_WATCH) {
 		resp_take_watched(speaker->state, answer);
 		resp_put_simple(writer, "OK");
+	} else if (write_left_out(writer, form, &results, n)) {
+		return;
+	} else if (form == FORM_HELD) {
+		resp_put_simple(writer, "OK");
 	} else if (form == FORM_NOTED) {
 		memcpy(&number, answer->notes, sizeof number);
-		if (!write_left_out(writer, form, &results, count_results(results)))
-			resp_put_integer(writer, number);
+		resp_put_integer(writer, number);
+	} else if (form == FORM_CLEARED) {
+		resp_put_integer(writer, (int64_t)answer->total);
+	} else if (form == FORM_LIMITER) {
+		resp_write_limiter(answer, results, writer);
+	} else if (form == FORM_SCAN || form == FORM_KEYS || form == FORM_RANDOM || form == FORM_DBSIZE) {
+		(void)kv_results_next(&results, &result);
+		resp_write_listed(speaker, answer, &result, writer);
 	} else {
-		write_results(speaker->codec->arg, writer, form, &results, count_results(results));
+		write_results(speaker->codec->arg, writer, form, &results, n);
 	}
 }
 

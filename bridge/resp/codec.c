@@ -58,6 +58,14 @@ struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operati
 	return step;
 }
 
+struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
+				 const struct line_word *prefix)
+{
+	struct kv_step *step = resp_step(call, operation, prefix->size > 0 ? prefix : &resp_message_key);
+	step->key_size = (uint16_t)prefix->size;
+	return step;
+}
+
 void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value)
 {
 	if (value->size > KV_VALUE_SIZE_MAX) {
@@ -226,7 +234,10 @@ void resp_run(struct resp_call *call)
 	call->problem = NULL;
 	call->has_range = call->stale = false;
 	call->form = FORM_OK;
-	call->command->run(call);
+	if ((call->command->flags & RESP_SHORT) != 0 && call->n > RESP_SHORT_WORDS_MAX)
+		call->problem = "LIMIT this command has at most 1000 words; use several requests";
+	else
+		call->command->run(call);
 	if (call->problem == NULL && !call->in_exec && !fits(resp)) /* EXEC counts the steps of its commands */
 		call->problem = "LIMIT the request has more than 1 MiB; nothing was written, use several requests";
 	/* A mistake was found after some of the steps were made. */

@@ -1,6 +1,8 @@
 /* The table of commands (commands.def), how one is found, and what COMMAND says of it. */
 #include "bridge/resp/internal.h"
 
+#include "kv/number.h"
+
 #include <string.h>
 
 #define COMMAND(name, run, arity, flags, first_key, last_key, key_step)                                                \
@@ -67,7 +69,7 @@ static const struct {
 	{" memory|doctor memory|malloc-stats memory|purge memory|stats ", "INFO shows how much memory the data take"},
 	{" object|refcount ", "raft-kv does not count references; MEMORY USAGE shows the size of a key"},
 	{" pubsub|shardchannels pubsub|shardnumsub ", "use PUBSUB CHANNELS and PUBSUB NUMSUB"},
-	{" script|debug script|kill ", "there is no Lua; see 'scripts' in raft-redis(7)"},
+	{" script|debug script|kill ", "there is no Lua; see SCRIPTS in raft-redis(7)"},
 };
 #define N_REFUSED (sizeof refused / sizeof refused[0])
 
@@ -98,6 +100,7 @@ static const struct {
 	{"write", RESP_WRITE, ""},
 };
 #define N_CATEGORIES (sizeof categories / sizeof categories[0])
+#define COMMAND_EFFORT 2000u /* for describing one command, about in nanoseconds */
 #define NAME_SIZE_MAX 32u
 #define WHOLE_NAME_SIZE_MAX (2u * NAME_SIZE_MAX + 1u)
 
@@ -301,6 +304,7 @@ static size_t count_commands(void)
 
 void resp_command_all(struct resp_call *call)
 {
+	resp_spend(call, N_COMMANDS * COMMAND_EFFORT);
 	resp_put_array(&call->reply, count_commands());
 	for (size_t k = 0; k < N_COMMANDS; k++)
 		if (!is_part(&resp_commands[k]))
@@ -318,6 +322,7 @@ void resp_command_info(struct resp_call *call)
 		resp_command_all(call);
 		return;
 	}
+	resp_spend(call, (uint64_t)call->n * COMMAND_EFFORT);
 	resp_put_array(&call->reply, call->n - 2);
 	for (uint32_t k = 2; k < call->n; k++) {
 		const struct resp_command *command = resp_command_find(&call->words[k], NULL);
@@ -373,6 +378,7 @@ void resp_command_list(struct resp_call *call)
 	size_t n = 0;
 	if (call->n > 2 && !check_filter(call))
 		return;
+	resp_spend(call, N_COMMANDS * COMMAND_EFFORT);
 	for (size_t k = 0; k < N_COMMANDS; k++)
 		n += is_shown(&resp_commands[k], filter);
 	resp_put_array(&call->reply, n);
@@ -381,21 +387,41 @@ void resp_command_list(struct resp_call *call)
 			resp_put_text(&call->reply, resp_commands[k].name);
 }
 
+/* For commands whose word `at` says how many keys follow it, each with `step` words. */
+static void write_counted_keys(struct resp_call *call, const struct line_word *words, uint32_t n, uint32_t at,
+			       uint32_t step)
+{
+	int64_t n_keys;
+	if (!kv_integer_parse(words[at].data, words[at].size, &n_keys) || n_keys < 0 || n_keys > (n - at - 1) / step)
+		n_keys = 0;
+	resp_put_array(&call->reply, (size_t)n_keys);
+	for (uint32_t k = at + 1; n_keys-- > 0; k += step)
+		resp_put_string(&call->reply, words[k].data, words[k].size);
+}
+
 void resp_command_getkeys(struct resp_call *call)
 {
 	const struct line_word *words = call->words + 2;
 	uint32_t n = call->n - 2;
 	const struct resp_command *command = resp_command_find(&words[0], NULL);
+	if (command != NULL && (command->flags & RESP_CONTAINER) != 0)
+		command = resp_command_find(&words[0], &words[1]);
 	if (command == NULL) {
 		resp_put_error(&call->reply, "ERR Invalid command specified");
 		return;
 	}
-	if (command->first_key == 0) {
+	bool is_script = command->run == resp_eval || command->run == resp_evalsha,
+	     counts = is_script || command->run == resp_msetex;
+	if (command->first_key == 0 && !counts) {
 		resp_put_error(&call->reply, "ERR The command has no key arguments");
 		return;
 	}
 	if (!resp_has_arity(command, n)) {
 		resp_put_error(&call->reply, "ERR Invalid number of arguments specified for command");
+		return;
+	}
+	if (counts) {
+		write_counted_keys(call, words, n, is_script ? 2 : 1, is_script ? 1 : 2);
 		return;
 	}
 	uint32_t first = (uint32_t)command->first_key, step = (uint32_t)command->key_step;

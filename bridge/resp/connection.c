@@ -6,6 +6,7 @@
 #include "kv/number.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DESCRIPTION_SIZE_MAX 1024u
@@ -225,11 +226,16 @@ void resp_client_info(struct resp_call *call)
 	resp_put_verbatim(&call->reply, text, describe(call, call->client, text));
 }
 
-/* TYPE and ID of CLIENT LIST. False: the reply is written. */
-static bool check_filter(struct resp_call *call)
+static int compare_ids(const void *a, const void *b)
+{
+	int64_t left = *(const int64_t *)a, right = *(const int64_t *)b;
+	return (left > right) - (left < right);
+}
+
+/* TYPE and ID of CLIENT LIST. The ids are returned in ascending order. False: the reply is written. */
+static bool check_filter(struct resp_call *call, int64_t ret_ids[RESP_SHORT_WORDS_MAX])
 {
 	const struct line_word *words = call->words;
-	int64_t id;
 	if (call->n == 4 && resp_is(&words[2], "type")) {
 		if (resp_is(&words[3], "normal") || resp_is(&words[3], "pubsub") || resp_is(&words[3], "master") ||
 		    resp_is(&words[3], "replica") || resp_is(&words[3], "slave"))
@@ -240,10 +246,11 @@ static bool check_filter(struct resp_call *call)
 	}
 	if (call->n > 3 && resp_is(&words[2], "id")) {
 		for (uint32_t k = 3; k < call->n; k++)
-			if (!kv_integer_parse(words[k].data, words[k].size, &id) || id < 1) {
+			if (!kv_integer_parse(words[k].data, words[k].size, &ret_ids[k - 3]) || ret_ids[k - 3] < 1) {
 				resp_put_error(&call->reply, "ERR Invalid client ID");
 				return false;
 			}
+		qsort(ret_ids, call->n - 3, sizeof *ret_ids, compare_ids);
 		return true;
 	}
 	if (call->n > 2)
@@ -251,16 +258,14 @@ static bool check_filter(struct resp_call *call)
 	return call->n == 2;
 }
 
-static bool is_listed(const struct resp_call *call, const struct resp_client *client)
+static bool is_listed(const struct resp_call *call, const int64_t *ids, const struct resp_client *client)
 {
-	int64_t id = 0;
+	int64_t id = (int64_t)client->id;
 	if (call->n == 2)
 		return true;
 	if (resp_is(&call->words[2], "type"))
 		return resp_is(&call->words[3], client->n_subscriptions > 0 ? "pubsub" : "normal");
-	for (uint32_t k = 3; k < call->n && (uint64_t)id != client->id; k++)
-		(void)kv_integer_parse(call->words[k].data, call->words[k].size, &id);
-	return (uint64_t)id == client->id;
+	return bsearch(&id, ids, call->n - 3, sizeof *ids, compare_ids) != NULL;
 }
 
 /* The connections of the same socket: nobody sees who uses another one. */
@@ -270,14 +275,16 @@ void resp_client_list(struct resp_call *call)
 	struct output output = {.pool = call->resp->options.pool, .buffer = &list};
 	const struct resp_client *client;
 	char text[DESCRIPTION_SIZE_MAX];
-	if (!check_filter(call))
+	int64_t ids[RESP_SHORT_WORDS_MAX];
+	if (!check_filter(call, ids))
 		return;
 	TAILQ_FOREACH(client, &call->resp->clients, entry)
 	{
-		if (client->speaker->space == call->client->speaker->space && is_listed(call, client))
+		if (client->speaker->space == call->client->speaker->space && is_listed(call, ids, client))
 			output_add(&output, text, describe(call, client, text));
 	}
-	resp_put_verbatim(&call->reply, list.bytes + list.at, list.len);
+	resp_spend(call, 100 * call->resp->stats.connections + 10 * (uint64_t)list.len);
+	resp_put_verbatim(&call->reply, list.bytes, list.len);
 	buffer_release(call->resp->options.pool, &list);
 }
 

@@ -17,6 +17,7 @@
 #define RESP_KEPT_BUFFER_MAX (64u * 1024u) /* a larger one is given back after the request */
 #define RESP_NO_DATABASE                                                                                               \
 	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
+#define RESP_SHORT_WORDS_MAX 1000u
 #define RESP_CHANNEL_SIZE_MAX 4096u
 #define RESP_NAME_MAX 64u /* of what CLIENT SETNAME and SETINFO keep */
 
@@ -49,13 +50,22 @@ enum resp_form {
 	FORM_VALUE_PTTL,       /* the value or null, and the time in milliseconds */
 	FORM_ARGUMENT_REFUSED, /* null, or an error if the condition holds: the script's argument is not possible */
 	FORM_FLAG_OR_MISSING,  /* 1, 0, or -1: there is no such key */
-	FORM_SHORTEST_TTL,     /* in milliseconds, or null: a check failed */
-	FORM_DIGEST,	       /* of the value */
-	FORM_PRESENT,	       /* 0, or an error if there is no such key */
-	FORM_MEMORY,	       /* of MEMORY USAGE */
-	FORM_NOTED,	       /* the int64_t in the notes, or null: a check failed */
-	FORM_RAFT_GET,	       /* revision and value, or null */
-	FORM_RAFT_CAS,	       /* whether it was done, and the revision */
+	FORM_OK_OR_ZERO,
+	FORM_SIGN,	   /* 1, or -1: the condition did not hold */
+	FORM_OWN_TAKEN,	   /* +OK. These three have an error if the condition did not hold */
+	FORM_OWN_RELEASED, /* 1, or +OK: there is no such key */
+	FORM_OWN_TTL,	   /* in seconds */
+	FORM_LIMITER,	   /* the notes say how: script_counters.c */
+	FORM_CLEARED,	   /* how many keys a request that repeats has deleted */
+	FORM_HELD,	   /* +OK, or an error: the check failed */
+	FORM_SHORTEST_TTL, /* in milliseconds, or null: a check failed */
+	FORM_DIGEST,	   /* of the value */
+	FORM_PRESENT,	   /* 0, or null: there is no such key */
+	FORM_FREQUENCY,	   /* an error, or null: there is no such key */
+	FORM_MEMORY,	   /* of MEMORY USAGE */
+	FORM_NOTED,	   /* the int64_t in the notes, or null: a check failed */
+	FORM_RAFT_GET,	   /* revision and value, or null */
+	FORM_RAFT_CAS,	   /* whether it was done, and the revision */
 	FORM_RAFT_TXN,
 	FORM_RAFT_SCAN,
 	FORM_HOLD,
@@ -86,6 +96,7 @@ enum resp_flag {
 	RESP_CONTAINER = 128, /* the second word is part of the name */
 	RESP_ADMIN = 256,
 	RESP_PUBSUB = 512,
+	RESP_SHORT = 1024, /* each word takes long, so it may have RESP_SHORT_WORDS_MAX at most */
 };
 
 struct resp_call;
@@ -135,6 +146,7 @@ struct resp_client {
 	uint32_t watches; /* not answered yet */
 	uint32_t n_watched;
 	uint32_t n_queued;	/* commands since MULTI */
+	bool has_held;		/* one of them is RAFT.HELD */
 	struct buffer queue;	/* these */
 	struct resp_watched *watched;
 	const struct resp_command *last_command; /* NULL: none yet */
@@ -235,6 +247,9 @@ struct resp_call {
 
 /* A step with this key. Valid until the next one. The result is written by call->form. */
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
+/* The same with a prefix of keys, which may be empty. */
+struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
+				 const struct line_word *prefix);
 void resp_check_key(struct resp_call *call, const struct line_word *key); /* that there can be such a key */
 void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value);
 /* Bytes that steps may point to, until the next request is read. NULL: no memory, and the call has its problem. */
@@ -305,6 +320,7 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel,
 void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer);
 
 /* raft.c */
+void resp_add_held_check(struct resp_call *call, const struct line_word *words); /* the words of a RAFT.HELD */
 void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
 			  struct resp_writer *writer);
 void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
@@ -324,14 +340,25 @@ void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revisi
 bool resp_glob(const uint8_t *pattern, size_t pattern_size, const uint8_t *text, size_t size, bool any_case);
 #define RESP_PART_TOKENS_MAX 64u /* of a pattern, between two stars: characters, question marks, sets */
 bool resp_glob_is_too_long(const uint8_t *pattern, size_t size); /* it has more, and cannot be used */
+/* Whether exactly the texts with some prefix match. That prefix is then in `buf`. */
+bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size);
 /* What every text that matches begins with. */
 size_t resp_glob_prefix(const uint8_t *pattern, size_t size, uint8_t *buf, size_t max);
+
+/* keys.c: deletes all keys with the prefix. The empty prefix needs redis_flush. */
+void resp_clear(struct resp_call *call, const struct line_word *prefix, enum resp_form form);
+
+/* script_counters.c */
+void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer);
 
 /* scan.c */
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern); /* false: the reply is written */
 bool resp_is_before(const struct line_word *a, const struct line_word *b);	  /* in bytewise order */
 void resp_write_page(struct resp *resp, const struct speaker *speaker, const struct answer *answer,
 		     struct resp_writer *writer);
+/* The same for the result of a KV_STEP_KEYS. */
+void resp_write_listed(const struct speaker *speaker, const struct answer *answer, const struct kv_result *result,
+		       struct resp_writer *writer);
 void resp_free_cursors(struct resp *resp);
 
 /* server.c */
@@ -345,6 +372,10 @@ void resp_write_server(struct resp *resp, const struct answer *answer, const str
 		       struct resp_writer *writer);
 
 /* answers.c */
+/* True: the step failed, and that is written. Missing keys and conditions that do not hold are for the caller. */
+bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result);
+/* How long the key of a KV_STEP_GET still lives, or when it ends, as the form says. */
+int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time_ms);
 void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output);
 
 /* The functions of the table. */

@@ -184,27 +184,31 @@ void resp_copy(struct resp_call *call)
 	call->form = FORM_FLAG;
 }
 
-/* FLUSHALL, FLUSHDB: as many steps as it takes, a thousand keys each. */
-void resp_flush(struct resp_call *call)
+/* As many transactions as it takes, a thousand keys each. */
+void resp_clear(struct resp_call *call, const struct line_word *prefix, enum resp_form form)
 {
-	if (call->n > 2 || (call->n == 2 && !resp_is(&call->words[1], "async") && !resp_is(&call->words[1], "sync"))) {
-		resp_syntax_error(call);
-		return;
-	}
 	const struct speaker *speaker = call->client->speaker;
-	if (!speaker->may_flush) {
+	if (prefix->size == 0 && !speaker->may_flush) {
 		const char *name = speaker->space->name;
 		resp_put_error(&call->reply,
 			       "NOPERM '%s' is switched off; redis_flush = yes in section [%s%s] of "
 			       "/etc/raft/raft.conf allows it",
-			       call->command->name, name[0] != '\0' ? "socket " : "bridge", name);
+			       form == FORM_OK ? call->command->name : "flushdb",
+			       name[0] != '\0' ? "socket " : "bridge", name);
 		return;
 	}
-	struct kv_step *step = resp_step(call, KV_STEP_CLEAR, &(struct line_word){(const uint8_t *)"*", 1});
-	step->key_size = 0; /* the beginning of every key */
-	step->first = KV_REMOVED_KEYS_MAX;
+	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
 	call->repeats = true;
-	call->form = FORM_OK;
+	call->form = (uint8_t)form;
+}
+
+/* FLUSHALL, FLUSHDB */
+void resp_flush(struct resp_call *call)
+{
+	if (call->n > 2 || (call->n == 2 && !resp_is(&call->words[1], "async") && !resp_is(&call->words[1], "sync")))
+		resp_syntax_error(call);
+	else
+		resp_clear(call, &(struct line_word){.size = 0}, FORM_OK);
 }
 
 /* What Redis tells of the memory of a key ------------------------------------------------------------------ */
@@ -216,8 +220,14 @@ void resp_object_encoding(struct resp_call *call)
 	call->form = FORM_ENCODING;
 }
 
-/* FREQ, IDLETIME: nothing is counted, since nothing is evicted. */
-void resp_object_present(struct resp_call *call)
+/* Uses of keys are not recorded, since nothing is evicted. */
+void resp_object_freq(struct resp_call *call)
+{
+	(void)resp_step(call, KV_STEP_GET, &call->words[2]);
+	call->form = FORM_FREQUENCY;
+}
+
+void resp_object_idletime(struct resp_call *call)
 {
 	(void)resp_step(call, KV_STEP_GET, &call->words[2]);
 	call->form = FORM_PRESENT;

@@ -2,7 +2,7 @@
  * RAFT.*: what the line protocol has and Redis has not. Revisions are those of raft-kv(7): a key has the number of the entry that wrote it.
  * Answers with two outcomes are arrays that begin with 1, or 0 if nothing was done.
  */
-#include "bridge/resp/internal.h"
+#include "bridge/resp/options.h"
 
 #include "bridge/base/key_space.h"
 #include "kv/changes.h"
@@ -27,7 +27,20 @@ void resp_raft_get(struct resp_call *call)
 	call->form = FORM_RAFT_GET;
 }
 
-/* RAFT.CAS key revision value */
+/* The deadline of a put from word `k` on: EX, PX, EXAT or PXAT and a time, or KEEPTTL. Returns how many words it has. -1: the reply is
+ * written. */
+static int read_deadline(struct resp_call *call, struct kv_step *step, uint32_t k)
+{
+	enum resp_time unit = k + 1 < call->n ? resp_time_option(&call->words[k]) : RESP_TIME_NONE;
+	if (unit != RESP_TIME_NONE)
+		return resp_set_time(call, step, unit, &call->words[k + 1]) ? 2 : -1;
+	if (k == call->n || !resp_is(&call->words[k], "keepttl"))
+		return 0;
+	step->deadline = KV_DEADLINE_KEEP;
+	return 1;
+}
+
+/* RAFT.CAS key revision value [deadline] */
 void resp_raft_cas(struct resp_call *call)
 {
 	uint64_t revision;
@@ -37,6 +50,9 @@ void resp_raft_cas(struct resp_call *call)
 	step->condition = KV_IF_REVISION;
 	step->revision = revision;
 	resp_set_value(call, step, &call->words[3]);
+	int n = read_deadline(call, step, 4);
+	if (n >= 0 && call->n != 4 + (uint32_t)n)
+		resp_syntax_error(call);
 	call->form = FORM_RAFT_CAS;
 }
 
@@ -58,8 +74,10 @@ static uint32_t read_step(struct resp_call *call, uint32_t k)
 		return 3;
 	}
 	if (resp_is(words, "put") && left >= 3) {
-		resp_set_value(call, resp_step(call, KV_STEP_PUT, &words[1]), &words[2]);
-		return 3;
+		struct kv_step *step = resp_step(call, KV_STEP_PUT, &words[1]);
+		resp_set_value(call, step, &words[2]);
+		int n = read_deadline(call, step, k + 3);
+		return n >= 0 ? 3 + (uint32_t)n : 0;
 	}
 	if (resp_is(words, "delete") && left >= 2) {
 		(void)resp_step(call, KV_STEP_DELETE, &words[1]);
@@ -69,8 +87,9 @@ static uint32_t read_step(struct resp_call *call, uint32_t k)
 		resp_step(call, KV_STEP_GET, &words[1])->flags = KV_STEP_VALUE;
 		return 2;
 	}
-	resp_put_error(&call->reply,
-		       "ERR the steps are IF key revision, EQUAL key value, PUT key value, DELETE key, GET key");
+	resp_put_error(
+		&call->reply,
+		"ERR the steps are IF key revision, EQUAL key value, PUT key value [EX seconds], DELETE key, GET key");
 	return 0;
 }
 
@@ -172,6 +191,27 @@ void resp_raft_hold(struct resp_call *call)
 	call->holds = KV_PUT;
 	call->wait_ms = (uint64_t)wait_ms;
 	call->form = FORM_HOLD;
+}
+
+void resp_add_held_check(struct resp_call *call, const struct line_word *words)
+{
+	int64_t token = 0;
+	if (!kv_integer_parse(words[2].data, words[2].size, &token) || token <= 0)
+		call->problem = "ERR the token is the number that RAFT.HOLD has replied; nothing was written";
+	struct kv_step *step = resp_step(call, KV_STEP_CHECK, &words[1]);
+	step->condition = KV_IF_REVISION;
+	step->revision = (uint64_t)token;
+	call->fresh = true;
+}
+
+/* RAFT.HELD key token. In a transaction EXEC has made the check, which guards all commands. */
+void resp_raft_held(struct resp_call *call)
+{
+	if (call->in_exec)
+		resp_put_simple(&call->reply, "OK");
+	else
+		resp_add_held_check(call, call->words);
+	call->form = FORM_HELD;
 }
 
 void resp_raft_release(struct resp_call *call)

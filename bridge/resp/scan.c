@@ -7,6 +7,7 @@
 #include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
+#include "kv/bytes.h"
 #include "kv/number.h"
 
 #include <string.h>
@@ -70,6 +71,25 @@ static struct kv_range *set_pattern(struct resp_call *call, const struct line_wo
 	return range;
 }
 
+/* In a transaction the range is a step. `prefix`: of its keys. */
+static void finish_range(struct resp_call *call, struct line_word prefix, enum resp_form form)
+{
+	const struct kv_range *range = &call->resp->range;
+	call->form = (uint8_t)form;
+	uint8_t *copy =
+		call->in_exec ? resp_scratch(call, prefix.size) : NULL; /* the next command has its own prefix */
+	if (copy == NULL)
+		return;
+	kv_put_bytes(copy, prefix.data, prefix.size);
+	struct kv_step *step = resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){copy, prefix.size});
+	if ((range->flags & KV_RANGE_COUNT) != 0)
+		return;
+	step->flags = KV_STEP_VALUE;
+	step->first = range->limit > 0 ? range->limit : INT64_MAX;
+	if ((range->flags & KV_RANGE_AFTER) != 0)
+		resp_set_value(call, step, &(struct line_word){range->from, range->from_size});
+}
+
 struct scan_options {
 	struct line_word pattern;
 	int64_t count;
@@ -131,20 +151,20 @@ void resp_scan(struct resp_call *call)
 		return;
 	}
 	struct kv_range *range = set_pattern(call, &options.pattern);
+	const struct line_word prefix = {range->from, range->from_size};
 	range->limit = options.count < SCAN_COUNT_MAX ? (uint32_t)options.count : SCAN_COUNT_MAX;
-	if (cursor != NULL && !resp_is_before(&(struct line_word){cursor->key, cursor->key_size},
-					      &(struct line_word){range->from, range->from_size})) {
+	if (cursor != NULL && !resp_is_before(&(struct line_word){cursor->key, cursor->key_size}, &prefix)) {
 		range->from = cursor->key;
 		range->from_size = cursor->key_size;
 		range->flags |= KV_RANGE_AFTER;
 	}
-	call->form = FORM_SCAN;
+	finish_range(call, prefix, FORM_SCAN);
 }
 
 void resp_keys(struct resp_call *call)
 {
-	(void)set_pattern(call, &call->words[1]);
-	call->form = FORM_KEYS;
+	const struct kv_range *range = set_pattern(call, &call->words[1]);
+	finish_range(call, (struct line_word){range->from, range->from_size}, FORM_KEYS);
 }
 
 void resp_randomkey(struct resp_call *call)
@@ -152,33 +172,57 @@ void resp_randomkey(struct resp_call *call)
 	struct kv_range *range = resp_range(call, NULL, 0);
 	range->flags = KV_RANGE_KEYS;
 	range->limit = RANDOM_KEYS;
-	call->form = FORM_RANDOM;
+	finish_range(call, (struct line_word){.size = 0}, FORM_RANDOM);
 }
 
 void resp_dbsize(struct resp_call *call)
 {
 	resp_range(call, NULL, 0)->flags = KV_RANGE_COUNT;
-	call->form = FORM_DBSIZE;
+	finish_range(call, (struct line_word){.size = 0}, FORM_DBSIZE);
 }
 
 /* Answers -------------------------------------------------------------------------------------------------- */
 
-/* The keys of the page that match the pattern, as an array. */
-static void write_keys(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
-		       struct resp_writer *writer)
+/* The keys of a page, or of the result of a KV_STEP_KEYS. */
+struct keys {
+	const struct key_space *space;
+	struct kv_range_page page;
+	bool is_result; /* the items of the page are the result's value */
+};
+
+/* Without the prefix of the socket. False: there are no more. */
+static bool next_key(struct keys *keys, struct line_word *ret_key)
+{
+	struct kv_range_page *page = &keys->page;
+	struct kv_item item;
+	if (keys->is_result) {
+		size_t size =
+			page->items_size >= sizeof(uint16_t) ? sizeof(uint16_t) + kv_take_u16(page->items) : SIZE_MAX;
+		if (size > page->items_size)
+			return false;
+		item = (struct kv_item){.key = page->items + sizeof(uint16_t), .key_size = kv_take_u16(page->items)};
+		page->items += size;
+		page->items_size -= size;
+	} else if (!kv_range_item_decode(page, &item)) {
+		return false;
+	}
+	*ret_key = (struct line_word){item.key, item.key_size};
+	key_space_strip(keys->space, &ret_key->data, &ret_key->size);
+	return true;
+}
+
+/* The keys that match the pattern in the notes, as an array. */
+static void write_matching(const struct answer *answer, struct keys keys, struct resp_writer *writer)
 {
 	struct buffer list = {0};
 	struct output output = {.pool = writer->output->pool, .buffer = &list};
-	struct resp_writer keys = {.output = &output, .version = writer->version};
-	struct kv_item item;
+	struct resp_writer names = {.output = &output, .version = writer->version};
+	struct line_word key;
 	size_t n = 0;
-	while (kv_range_item_decode(&page, &item)) {
-		const uint8_t *key = item.key;
-		size_t size = item.key_size;
-		key_space_strip(speaker->space, &key, &size);
-		if (!resp_glob(answer->notes, answer->notes_size, key, size, false))
+	while (next_key(&keys, &key)) {
+		if (!resp_glob(answer->notes, answer->notes_size, key.data, key.size, false))
 			continue;
-		resp_put_string(&keys, key, size);
+		resp_put_string(&names, key.data, key.size);
 		n++;
 	}
 	writer->output->failed |= output.failed;
@@ -188,69 +232,76 @@ static void write_keys(const struct speaker *speaker, const struct answer *answe
 	buffer_release(output.pool, &list);
 }
 
-static void write_scan(struct resp *resp, const struct speaker *speaker, const struct answer *answer,
-		       const struct kv_range_page *page, struct resp_writer *writer)
+static void write_scan(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
 {
-	struct kv_range_page rest = *page;
+	struct keys rest = keys;
 	struct line_word last = {0};
-	struct kv_item item;
 	uint8_t text[KV_INTEGER_TEXT_MAX];
 	uint64_t cursor = 0;
-	while (page->more && kv_range_item_decode(&rest, &item))
-		last = (struct line_word){item.key, item.key_size};
-	if (last.size > 0) {
-		key_space_strip(speaker->space, &last.data, &last.size);
-		cursor = add_cursor(resp, speaker->space, last.data, last.size);
+	while (keys.page.more && next_key(&rest, &last))
+		;
+	if (last.data != NULL) {
+		cursor = add_cursor(resp, keys.space, last.data, last.size);
 		writer->output->failed |= cursor == 0;
 	}
 	resp_put_array(writer, 2);
 	resp_put_string(writer, text, kv_integer_write((int64_t)cursor, text));
-	write_keys(speaker, answer, *page, writer);
+	write_matching(answer, keys, writer);
 }
 
-static void write_random(struct resp *resp, const struct speaker *speaker, struct kv_range_page *page,
-			 struct resp_writer *writer)
+static void write_random(const struct resp *resp, struct keys keys, struct resp_writer *writer)
 {
-	struct kv_item item = {0};
-	uint64_t k = page->count > 0 ? resp->options.time_us() % page->count : 0;
-	while (kv_range_item_decode(page, &item) && k-- > 0)
+	struct line_word key = {0};
+	uint64_t k = keys.page.count > 0 ? resp->options.time_us() % keys.page.count : 0;
+	while (next_key(&keys, &key) && k-- > 0)
 		;
-	if (item.key == NULL) {
+	if (key.data != NULL)
+		resp_put_string(writer, key.data, key.size);
+	else
 		resp_put_null(writer);
-		return;
+}
+
+static void write_keys(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
+{
+	switch (answer->form & (uint8_t)~RESP_FORM_3) {
+	case FORM_SCAN:
+		write_scan(resp, answer, keys, writer);
+		break;
+	case FORM_KEYS:
+		if (keys.page.more)
+			resp_put_error(writer, "LIMIT there are too many keys for KEYS; use SCAN");
+		else
+			write_matching(answer, keys, writer);
+		break;
+	case FORM_RANDOM:
+		write_random(resp, keys, writer);
+		break;
+	default:
+		resp_put_integer(writer, (int64_t)keys.page.count);
 	}
-	const uint8_t *key = item.key;
-	size_t size = item.key_size;
-	key_space_strip(speaker->space, &key, &size);
-	resp_put_string(writer, key, size);
+}
+
+void resp_write_listed(const struct speaker *speaker, const struct answer *answer, const struct kv_result *result,
+		       struct resp_writer *writer)
+{
+	const struct kv_range_page page = {.count = (uint64_t)result->number,
+					   .more = result->more,
+					   .items = result->value,
+					   .items_size = result->value_size};
+	write_keys(speaker->codec->arg, answer, (struct keys){speaker->space, page, true}, writer);
 }
 
 void resp_write_page(struct resp *resp, const struct speaker *speaker, const struct answer *answer,
 		     struct resp_writer *writer)
 {
+	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_range_page page;
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page);
 	raft_assert(valid); /* the session has looked */
-	switch (answer->form & (uint8_t)~RESP_FORM_3) {
-	case FORM_SCAN:
-		write_scan(resp, speaker, answer, &page, writer);
-		break;
-	case FORM_KEYS:
-		if (page.more)
-			resp_put_error(writer, "LIMIT there are too many keys for KEYS; use SCAN");
-		else
-			write_keys(speaker, answer, page, writer);
-		break;
-	case FORM_RANDOM:
-		write_random(resp, speaker, &page, writer);
-		break;
-	case FORM_RAFT_SCAN:
+	if (form == FORM_RAFT_SCAN)
 		resp_write_raft_page(speaker, answer, page, writer);
-		break;
-	case FORM_INFO:
+	else if (form == FORM_INFO)
 		resp_write_server(resp, answer, &(struct resp_store){.has_keys = true, .keys = page.count}, writer);
-		break;
-	default:
-		resp_put_integer(writer, (int64_t)page.count);
-	}
+	else
+		write_keys(resp, answer, (struct keys){speaker->space, page, false}, writer);
 }

@@ -1,50 +1,15 @@
 /*
- * EVAL, EVALSHA, SCRIPT. There is no Lua here. The scripts of common libraries for locks and caches are known, each by a digest of its text
- * without comments, blanks and the case of letters: versions of a library differ in these. Each is a transaction, most compare tokens.
+ * EVAL, EVALSHA, SCRIPT. There is no Lua here. The scripts of common libraries are known, each by a digest of its text
+ * without comments, blanks and the case of letters: versions of a library differ in these. Each becomes one transaction.
  */
-#include "bridge/resp/options.h"
+#include "bridge/resp/scripts.h"
 
 #include "bridge/resp/sha1.h"
-#include "kv/number.h"
 
 #include <endian.h>
 #include <string.h>
 
 #define SCRIPT_SIZE_MAX 4096u
-
-enum script {
-	SCRIPT_NONE,
-	SCRIPT_TAKE,		   /* SET key token NX PX time */
-	SCRIPT_TAKE_ALL,	   /* the same for several keys, all or none: how many */
-	SCRIPT_TAKE_AGAIN,	   /* the same, also if the value begins with the token */
-	SCRIPT_EXTEND,		   /* if the value is the token: another time, in milliseconds */
-	SCRIPT_EXTEND_SECONDS,	   /* in seconds */
-	SCRIPT_EXTEND_BY,	   /* so much more time */
-	SCRIPT_EXTEND_OR_TAKE,	   /* or if there is no such key */
-	SCRIPT_EXTEND_EACH,	   /* each key whose value is the token: how many */
-	SCRIPT_RENEW_ALL,	   /* if all values are the token: another time for all, how many */
-	SCRIPT_RELEASE,		   /* if the value is the token: DEL */
-	SCRIPT_RELEASE_OR_MISSING, /* the same, and -1 if there is no such key */
-	SCRIPT_RELEASE_EACH,	   /* each key whose value is the token: how many */
-	SCRIPT_RELEASE_ALL,	   /* all keys if all values are the token: OK or null */
-	SCRIPT_SHORTEST_TTL,	   /* if all values are the token */
-	SCRIPT_TAKE_SECONDS,	   /* SETEX if there is no such key */
-	SCRIPT_TAKE_OR_EXTEND, /* SET key token PX time, if the value is the token, or with "yes" if there is no such key */
-	SCRIPT_SHOW,	       /* the value and its time */
-	SCRIPT_COUNT,	       /* INCRBY */
-	SCRIPT_COUNT_PRESENT, /* the same, if there is such a key */
-	/* @sesamecare-oss/redlock has the number of a database before the token. Its scripts use the present one if there is no other. */
-	SCRIPT_SELECT_TAKE_ALL,
-	SCRIPT_SELECT_RENEW_ALL,
-	SCRIPT_SELECT_RELEASE_EACH,
-	/* Symfony has a time and then the token as arguments. Its locks are sorted sets for Redis. */
-	SCRIPT_SYMFONY_TIME, /* whether scripts may ask for the time */
-	SCRIPT_SYMFONY_TAKE,
-	SCRIPT_SYMFONY_EXTEND,
-	SCRIPT_SYMFONY_TEST,
-	SCRIPT_SYMFONY_RELEASE,
-	N_SCRIPTS,
-};
 
 /* The first eight bytes of the SHA-1 of a text that `simplify` has made. */
 static const struct {
@@ -101,43 +66,51 @@ static const struct {
 	{0x1fe5fcf5c8aa27c6, SCRIPT_SYMFONY_EXTEND},
 	{0xaa42813f8b17044f, SCRIPT_SYMFONY_TEST},
 	{0x6cb7533d6c65078b, SCRIPT_SYMFONY_TEST},
-	{0xc40b57deeb3e452c, SCRIPT_SYMFONY_RELEASE},
-};
-
-/* What a script is as steps. */
-static const struct plan {
-	uint8_t operation, condition, form;
-	uint8_t n_arguments; /* the token is the first, a time the last */
-	bool several;	     /* all keys; otherwise only the first */
-	bool all;	     /* if the condition holds for all */
-	uint8_t n_skipped;   /* arguments before the token */
-} plans[N_SCRIPTS] = {
-	[SCRIPT_TAKE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
-	[SCRIPT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
-	[SCRIPT_TAKE_AGAIN] = {KV_STEP_PUT, KV_IF_BEGINS | KV_OR_ABSENT, FORM_SET, 3, true, true, 0},
-	[SCRIPT_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_SECONDS] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_BY] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_OR_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_EACH] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_COUNT, 2, true, false, 0},
-	[SCRIPT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, 0},
-	[SCRIPT_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_FLAG, 1, false, false, 0},
-	[SCRIPT_RELEASE_OR_MISSING] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_FLAG_OR_MISSING, 1, false, false, 0},
-	[SCRIPT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, 0},
-	[SCRIPT_RELEASE_ALL] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_SET, 1, true, true, 0},
-	[SCRIPT_SHORTEST_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_SHORTEST_TTL, 1, true, true, 0},
-	[SCRIPT_TAKE_SECONDS] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
-	[SCRIPT_TAKE_OR_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_SET, 2, false, false, 0},
-	[SCRIPT_SHOW] = {KV_STEP_GET, KV_IF_ANY, FORM_VALUE_PTTL, 0, false, false, 0},
-	[SCRIPT_COUNT] = {KV_STEP_ADD, KV_IF_ANY, FORM_COUNTER, 1, false, false, 0},
-	[SCRIPT_COUNT_PRESENT] = {KV_STEP_ADD, KV_IF_PRESENT, FORM_COUNTER, 1, false, false, 0},
-	[SCRIPT_SELECT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, .n_skipped = 1},
-	[SCRIPT_SELECT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, .n_skipped = 1},
-	[SCRIPT_SELECT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, .n_skipped = 1},
-	[SCRIPT_SYMFONY_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, .n_skipped = 1},
-	[SCRIPT_SYMFONY_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_TRUE, 2, .n_skipped = 1},
-	[SCRIPT_SYMFONY_TEST] = {KV_STEP_GET, KV_IF_EQUAL, FORM_TRUE, 1, .n_skipped = 1},
-	[SCRIPT_SYMFONY_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_TRUE, 1, false, false, 0},
+	{0xc40b57deeb3e452c, SCRIPT_RELEASE_TRUE},
+	/* warlock */
+	{0x328387cb2acd12de, SCRIPT_RELEASE},
+	{0x26297b8b97505105, SCRIPT_WARLOCK_TOUCH},
+	/* Spring Integration: RedisLockRegistry */
+	{0xa7ad552197e9f20f, SCRIPT_TAKE_TRUE},
+	{0x3387f32275b828f6, SCRIPT_EXTEND_TRUE},
+	{0x6f8380057160e342, SCRIPT_RELEASE_TRUE},
+	{0x395b585e352f2515, SCRIPT_RELEASE_TRUE},
+	{0xdad66a336a1b002f, SCRIPT_RELEASE_AND_PUBLISH},
+	{0x26f06985ea9b5ec2, SCRIPT_RELEASE_AND_PUBLISH},
+	/* RedLock.net */
+	{0x787de25de14ae66c, SCRIPT_REDLOCK_NET_EXTEND},
+	/* aioredlock */
+	{0xa97d9efb57782c76, SCRIPT_AIO_TAKE},
+	{0x4f8d7abd41f5a7ba, SCRIPT_AIO_RELEASE},
+	{0x762b9ddbde5b597b, SCRIPT_AIO_TTL},
+	/* Nextcloud */
+	{0x065f88e210e054a3, SCRIPT_DECREMENT_PRESENT},
+	{0x5a061b07d15afe18, SCRIPT_SWAP},
+	{0xab28151cd88bbb7b, SCRIPT_DELETE_OTHER},
+	{0xd9ddadf952da4f91, SCRIPT_EXTEND_SECONDS},
+	/* limits, which Flask-Limiter uses */
+	{0xdcf9061a46c0dbb5, SCRIPT_LIMITS_INCREMENT},
+	{0x07fb666ba80ab17d, SCRIPT_LIMITS_ADD},
+	{0xa92965d77a122492, SCRIPT_CLEAR_KEY},
+	/* rate-limit-redis, the store of express-rate-limit */
+	{0x4c9aed8d2081e388, SCRIPT_EXPRESS_3},
+	{0xd3eda45632c280d3, SCRIPT_EXPRESS_4},
+	{0x288a92ea1b80d92d, SCRIPT_EXPRESS_6},
+	{0xae3bf9d7136eb5c5, SCRIPT_SHOW},
+	/* rate-limiter-flexible */
+	{0x305c180e123daf7b, SCRIPT_FLEXIBLE},
+	/* @fastify/rate-limit */
+	{0xed0babb36430cfbc, SCRIPT_FASTIFY_9},
+	{0xac727bb8bb97bb3a, SCRIPT_FASTIFY_10},
+	{0x058e450f916785af, SCRIPT_FASTIFY_10_2},
+	{0xe849463acf8871e8, SCRIPT_FASTIFY_10_3},
+	{0x47dd43729a66b7ca, SCRIPT_FASTIFY_READ},
+	{0x6680eac34f9bf61f, SCRIPT_FASTIFY_REFUND},
+	/* the Redis storage of the NestJS throttler */
+	{0x3ba32f087df4f9e3, SCRIPT_NEST_COUNT},
+	{0x664da7333313c8a2, SCRIPT_NEST_BLOCK},
+	/* Redis Object Cache of WordPress, without its pattern */
+	{0xadba30c87d45490c, SCRIPT_CLEAR_QUOTED},
 };
 
 /* Recognising ---------------------------------------------------------------------------------------------- */
@@ -160,13 +133,28 @@ static size_t simplify(const uint8_t *text, size_t size, uint8_t *buf)
 	return n;
 }
 
+/* The pattern of a SCAN that stands in the text, between its quotes. Without one, the empty end of the text. */
+static struct line_word find_pattern(const struct line_word *text)
+{
+	static const char before[] = "'MATCH', '";
+	const uint8_t *end = text->data + text->size,
+		      *begin = memmem(text->data, text->size, before, sizeof before - 1);
+	if (begin != NULL)
+		begin += sizeof before - 1;
+	const uint8_t *quote = begin != NULL ? memchr(begin, '\'', (size_t)(end - begin)) : NULL;
+	return quote != NULL ? (struct line_word){begin, (size_t)(quote - begin)} : (struct line_word){end, 0};
+}
+
 static enum script recognise(const struct line_word *text)
 {
 	uint8_t simple[SCRIPT_SIZE_MAX], digest[SHA1_SIZE];
 	uint64_t begin;
 	if (text->size > SCRIPT_SIZE_MAX)
 		return SCRIPT_NONE;
-	sha1(simple, simplify(text->data, text->size, simple), digest);
+	const struct line_word pattern = find_pattern(text);
+	size_t head = (size_t)(pattern.data - text->data), size = simplify(text->data, head, simple);
+	size += simplify(pattern.data + pattern.size, text->size - head - pattern.size, simple + size);
+	sha1(simple, size, digest);
 	memcpy(&begin, digest, sizeof begin);
 	for (size_t k = 0; k < sizeof known / sizeof known[0]; k++)
 		if (known[k].digest == be64toh(begin))
@@ -201,13 +189,15 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 	if (script == SCRIPT_NONE) {
 		resp_put_error(
 			&call->reply,
-			"UNSUPPORTED only scripts of common libraries are known, see raft-redis(7); use MULTI, or SET "
-			"and DELEX with IFEQ");
+			"UNSUPPORTED only scripts of common libraries are known; use WATCH and MULTI, or SET and DELEX "
+			"with IFEQ, as SCRIPTS in raft-redis(7) shows");
 		return script;
 	}
 	sha1(text->data, text->size, digest);
 	write_hex(digest, ret_name);
-	if (find_seen(resp, &(struct line_word){(const uint8_t *)ret_name, strlen(ret_name)}) == SCRIPT_NONE) {
+	/* The name of a script does not tell the pattern in its text. Clients send the text again after NOSCRIPT. */
+	if (script != SCRIPT_CLEAR_QUOTED &&
+	    find_seen(resp, &(struct line_word){(const uint8_t *)ret_name, strlen(ret_name)}) == SCRIPT_NONE) {
 		struct resp_script *seen = &resp->scripts[resp->n_scripts++ % RESP_SCRIPTS];
 		seen->script = (uint8_t)script;
 		memcpy(seen->name, ret_name, sizeof seen->name);
@@ -216,141 +206,6 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 }
 
 /* Running -------------------------------------------------------------------------------------------------- */
-
-static void set_condition(struct kv_step *step, uint8_t condition, const struct line_word *arguments)
-{
-	uint8_t kind = condition & (uint8_t)~KV_OR_ABSENT;
-	int64_t size;
-	step->condition = condition;
-	if (kind != KV_IF_EQUAL && kind != KV_IF_BEGINS)
-		return;
-	step->wanted = arguments[0].data;
-	step->wanted_size = (uint32_t)arguments[0].size;
-	/* The token is the first part of the value; its size is the second argument. */
-	if (kind == KV_IF_BEGINS && kv_integer_parse(arguments[1].data, arguments[1].size, &size) && size >= 0 &&
-	    (uint64_t)size < arguments[0].size)
-		step->wanted_size = (uint32_t)size;
-}
-
-static void set_time(struct kv_step *step, enum script script, int64_t time)
-{
-	step->deadline = script == SCRIPT_EXTEND_BY ? KV_DEADLINE_LATER : KV_DEADLINE_AFTER;
-	step->time = (uint64_t)time;
-	if (time <= 0) { /* the key ends at once */
-		step->deadline = KV_DEADLINE_AT;
-		step->time = 0;
-	}
-	if (script == SCRIPT_EXTEND_BY)
-		step->flags = KV_STEP_IF_DEADLINE;
-}
-
-/* A script looks at its time, or its number, only if its condition holds. */
-static void refuse_argument(struct resp_call *call, const struct line_word *key, uint8_t condition,
-			    const struct line_word *token, enum resp_form form)
-{
-	set_condition(resp_step(call, KV_STEP_GET, key), condition, token);
-	call->form = (uint8_t)form;
-}
-
-static void run_count(struct resp_call *call, const struct plan *plan, const struct line_word *key,
-		      const struct line_word *argument)
-{
-	int64_t number;
-	if (!kv_integer_parse(argument->data, argument->size, &number)) {
-		refuse_argument(call, key, plan->condition, argument, FORM_ARGUMENT_REFUSED);
-		return;
-	}
-	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
-	step->first = number;
-	step->condition = plan->condition;
-	call->form = plan->form;
-}
-
-/* SET or SETEX after a condition of its own. */
-static void run_take(struct resp_call *call, enum script script, const struct line_word *key,
-		     const struct line_word *arguments, uint32_t n_arguments)
-{
-	const struct plan *plan = &plans[script];
-	enum resp_time unit = script == SCRIPT_TAKE_SECONDS ? RESP_EX : RESP_PX;
-	uint8_t condition = plan->condition;
-	int64_t time;
-	if (script == SCRIPT_TAKE_OR_EXTEND && n_arguments > 2 && arguments[2].size == 3 &&
-	    memcmp(arguments[2].data, "yes", 3) == 0)
-		condition |= KV_OR_ABSENT;
-	if (!kv_integer_parse(arguments[1].data, arguments[1].size, &time) || !resp_time_is_valid(call, unit, time)) {
-		refuse_argument(call, key, condition, arguments, FORM_ARGUMENT_REFUSED);
-		return;
-	}
-	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
-	set_condition(step, condition, arguments);
-	resp_set_value(call, step, &arguments[0]);
-	set_time(step, script, unit == RESP_EX ? 1000 * time : time);
-	call->form = plan->form;
-}
-
-static void run_script(struct resp_call *call, enum script script, const struct line_word *keys, uint32_t n_keys,
-		       const struct line_word *arguments, uint32_t n_arguments)
-{
-	const struct plan *plan = &plans[script];
-	bool timed = plan->operation == KV_STEP_PUT || plan->operation == KV_STEP_EXPIRE;
-	int64_t time = 0;
-	if (n_keys == 0 || n_arguments < (uint32_t)plan->n_skipped + plan->n_arguments) {
-		resp_put_error(&call->reply, "ERR the script needs more keys or arguments");
-		return;
-	}
-	arguments += plan->n_skipped;
-	n_arguments -= plan->n_skipped;
-	if (plan->operation == KV_STEP_ADD) {
-		run_count(call, plan, &keys[0], &arguments[0]);
-		return;
-	}
-	if (script == SCRIPT_TAKE_SECONDS || script == SCRIPT_TAKE_OR_EXTEND) {
-		run_take(call, script, &keys[0], arguments, n_arguments);
-		return;
-	}
-	const struct line_word *time_word = &arguments[plan->n_arguments - 1];
-	bool extends = plan->operation == KV_STEP_EXPIRE && plan->form == FORM_FLAG;
-	if (extends && !kv_integer_parse(time_word->data, time_word->size, &time)) {
-		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_NO_TIME);
-		return;
-	}
-	if (timed && !resp_integer(call, time_word, &time))
-		return;
-	if (script == SCRIPT_EXTEND_SECONDS && __builtin_mul_overflow(time, 1000, &time))
-		time = INT64_MAX;
-	if (extends && time > 0 && !resp_time_is_valid(call, RESP_PX, time)) {
-		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_REFUSED);
-		return;
-	}
-	if (timed && (time > 0 || plan->operation == KV_STEP_PUT) && !resp_time_is_valid(call, RESP_PX, time)) {
-		resp_put_error(&call->reply, "ERR invalid expire time in script");
-		return;
-	}
-	uint32_t n = plan->several ? n_keys : 1;
-	bool checks = plan->all && n > 1;
-	if (checks && call->in_exec) {
-		resp_put_error(&call->reply,
-			       "UNSUPPORTED a script on several keys is not possible between MULTI and EXEC");
-		return;
-	}
-	for (uint32_t k = 0; checks && k < n; k++)
-		set_condition(resp_step(call, KV_STEP_CHECK, &keys[k]), plan->condition, arguments);
-	for (uint32_t k = 0; k < n; k++) {
-		struct kv_step *step = resp_step(call, plan->operation, &keys[k]);
-		if (!checks)
-			set_condition(step, plan->condition, arguments);
-		if (plan->operation == KV_STEP_PUT)
-			resp_set_value(call, step, &arguments[0]);
-		if (timed)
-			set_time(step, script, time);
-		if (script == SCRIPT_SHOW)
-			step->flags = KV_STEP_VALUE;
-		/* redis-py's third argument: the time replaces the old one. */
-		if (script == SCRIPT_EXTEND_BY && n_arguments > 2 && !resp_is(&arguments[2], "0"))
-			step->deadline = KV_DEADLINE_AFTER;
-	}
-	call->form = plan->form;
-}
 
 /* How many keys there are. False: that cannot be, and the reply is written. */
 static bool read_n_keys(struct resp_call *call, uint32_t *ret_n)
@@ -368,13 +223,38 @@ static bool read_n_keys(struct resp_call *call, uint32_t *ret_n)
 	return false;
 }
 
+/* The store deletes by prefix, a thousand keys in each transaction. */
+static void clear(struct resp_call *call, const struct line_word *pattern)
+{
+	struct line_word prefix = {.data = call->resp->range_from};
+	if (!resp_glob_is_prefix(pattern, call->resp->range_from, &prefix.size))
+		resp_put_error(&call->reply,
+			       "UNSUPPORTED this script deletes only by a pattern of the form prefix*; use SCAN "
+			       "and DEL, or see WordPress in raft-redis(7)");
+	else if (call->in_exec)
+		resp_put_error(&call->reply, "UNSUPPORTED this script is not possible between MULTI and EXEC");
+	else
+		resp_clear(call, &prefix, FORM_CLEARED);
+}
+
 static void evaluate(struct resp_call *call, enum script script, uint32_t n_keys)
 {
-	const struct line_word *keys = call->words + 3;
-	if (script == SCRIPT_SYMFONY_TIME)
-		resp_put_integer(&call->reply, 1);
-	else
-		run_script(call, script, keys, n_keys, keys + n_keys, call->n - 3 - n_keys);
+	const struct script_words words = {.keys = call->words + 3,
+					   .n_keys = n_keys,
+					   .arguments = call->words + 3 + n_keys,
+					   .n_arguments = call->n - 3 - n_keys};
+	if (script == SCRIPT_CLEAR_QUOTED) {
+		const struct line_word pattern = find_pattern(&call->words[1]);
+		clear(call, &pattern);
+	} else if (script == SCRIPT_CLEAR_KEY && n_keys == 0) {
+		resp_put_error(&call->reply, SCRIPT_TOO_FEW_WORDS);
+	} else if (script == SCRIPT_CLEAR_KEY) {
+		clear(call, words.keys);
+	} else if (script >= SCRIPT_FIRST_COUNTER) {
+		resp_run_counter_script(call, script, &words);
+	} else {
+		resp_run_lock_script(call, script, &words);
+	}
 }
 
 void resp_eval(struct resp_call *call)

@@ -214,6 +214,7 @@ void resp_config_get(struct resp_call *call)
 		wanted |= (uint32_t)matches << j;
 		asks |= matches && settings[j][1] == NULL;
 	}
+	resp_spend(call, (uint64_t)call->n * N_SETTINGS * 200);
 	if (!asks || !shows_all(call) || call->in_exec) {
 		write_settings(&call->reply, wanted, &(struct resp_store){0});
 		return;
@@ -234,6 +235,10 @@ void resp_config_set(struct resp_call *call)
 
 void resp_config_resetstat(struct resp_call *call)
 {
+	if (!call->client->speaker->space->may_write) {
+		resp_put_error(&call->reply, "NOPERM this socket is read-only; the statistics stay");
+		return;
+	}
 	call->resp->n_commands = call->resp->n_hits = call->resp->n_misses = 0;
 	resp_put_simple(&call->reply, "OK");
 }

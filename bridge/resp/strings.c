@@ -78,7 +78,7 @@ static bool read_set_options(const struct resp_call *call, uint32_t first, struc
 				return false;
 			options->condition = condition;
 			if (condition != KV_IF_ABSENT && condition != KV_IF_PRESENT) {
-				if (++k == call->n)
+				if (options->wanted != NULL || ++k == call->n)
 					return false;
 				options->wanted = &call->words[k];
 			}

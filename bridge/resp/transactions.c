@@ -1,6 +1,6 @@
 /*
  * MULTI, EXEC, DISCARD, WATCH, UNWATCH. Between MULTI and EXEC the words of the commands are kept. EXEC makes one transaction of them: first
- * a check for each watched key, then the steps of all commands. The notes of the request say which results belong to which command.
+ * a check for each RAFT.HELD and each watched key, then the steps of all commands. The notes of the request say which results belong to which command.
  */
 #include "bridge/resp/internal.h"
 
@@ -21,7 +21,7 @@ void resp_forget_queue(struct resp *resp, struct resp_client *client)
 {
 	resp->queued_bytes -= client->queue.capacity;
 	buffer_release(resp->options.pool, &client->queue);
-	client->in_multi = client->abort = false;
+	client->in_multi = client->abort = client->has_held = false;
 	client->n_queued = 0;
 }
 
@@ -62,6 +62,7 @@ void resp_enqueue(struct resp_call *call)
 		return;
 	}
 	client->n_queued++;
+	client->has_held |= call->command->run == resp_raft_held;
 	resp_put_simple(&call->reply, "QUEUED");
 }
 
@@ -110,8 +111,16 @@ static void free_watched(struct resp_watched **first)
 
 /* EXEC ----------------------------------------------------------------------------------------------------- */
 
+/* Locks come first: a lost one is an error, which programs do not repeat as they do after a changed key. */
 static void add_checks(struct resp_call *call)
 {
+	struct resp *resp = call->resp;
+	for (size_t at = 0; call->client->has_held && at < call->client->queue.len && !resp->overflow;) {
+		if (!take_words(resp, call->client, &at))
+			resp->overflow = true;
+		else if (resp_is(&resp->queued.words[0], "raft.held"))
+			resp_add_held_check(call, resp->queued.words);
+	}
 	for (const struct resp_watched *key = call->client->watched; key != NULL; key = key->next) {
 		struct kv_step *step = resp_step(call, KV_STEP_CHECK, &(struct line_word){key->key, key->key_size});
 		step->condition = KV_IF_UNCHANGED;

@@ -318,3 +318,14 @@ def test_applications_hear_only_of_their_own_keys(env):
             assert [heard(listener), heard(listener)] == [b"__keyspace@0__:other", b"__keyspace@0__:app/k"]
         # The reader's own socket hears its message, and the main one does not.
         assert [one.ask("PUBLISH", "__keyspace@0__:x", "y").content for one in publishers] == [b"2", b"1", b"1"]
+
+
+def test_client_list_shows_addresses_and_idle_time(env):
+    """A TCP connection has the addresses of its two ends, and its idle time grows while it sends nothing."""
+    port = free_ports(1)[0]
+    with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}):
+        with Connection(("127.0.0.1", port)) as quiet, Connection(("127.0.0.1", port)) as asker:
+            number, own = quiet.ask("CLIENT", "ID").number(), quiet.socket.getsockname()[1]
+            assert f" addr=127.0.0.1:{own} laddr=127.0.0.1:{port} ".encode() in asker.ask("CLIENT", "LIST", "ID", 99, number, 50).content
+            wait_for(lambda: b" idle=0 " not in asker.ask("CLIENT", "LIST", "ID", number).content, 10, "the idle time to grow", interval=0.1)
+            assert b" idle=0 " in quiet.ask("CLIENT", "INFO").content

@@ -1,5 +1,7 @@
 """Clients of Redis against the bridge, with the settings that they have by themselves. tests/redis/clients has their programs."""
 
+import fcntl
+import filecmp
 import os
 import pathlib
 import shutil
@@ -85,11 +87,14 @@ def npm_clients(build):
     lock = CLIENTS / "package-lock.json"
     installed = folder / "installed.json"
     folder.mkdir(exist_ok=True)
-    for file in [CLIENTS / "package.json", lock, *CLIENTS.glob("*.js")]:
-        shutil.copy(file, folder)
-    if not installed.exists() or installed.read_bytes() != lock.read_bytes():
-        run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], timeout=180, cwd=folder)
-        shutil.copy(lock, installed)
+    with open(folder / "installing", "wb") as guard:
+        fcntl.flock(guard, fcntl.LOCK_EX)  # tests run side by side
+        for file in [CLIENTS / "package.json", lock, *CLIENTS.glob("*.js")]:
+            if not (folder / file.name).exists() or not filecmp.cmp(file, folder / file.name, shallow=False):
+                shutil.copy(file, folder)
+        if not installed.exists() or installed.read_bytes() != lock.read_bytes():
+            run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], timeout=180, cwd=folder)
+            shutil.copy(lock, installed)
     return folder
 
 
@@ -115,4 +120,15 @@ def test_other_languages(env):
     run([os.environ.get("CC", "cc"), "-Wall", "-Wextra", "-Werror", "-o", program, CLIENTS / "client.c", "-lhiredis"])
     commands = {"hiredis": [program], "phpredis": ["php", CLIENTS / "client.php"], "redis-rb": ["ruby", CLIENTS / "client.rb"]}
     commands |= {name: ["node", folder / f"{name}.js"] for name in ("node-redis", "ioredis", "connect-redis")}
+    check_faults(env, commands)
+
+
+@slow
+def test_rate_limiters(env):
+    """The rate limiters of Flask, Express, Fastify and NestJS, rate-limiter-flexible and warlock: limits hold, and no count is lost or doubled."""
+    folder = npm_clients(env.bin)
+    names = ("rate-limit-redis", "rate-limit-redis-4.3", "rate-limit-redis-4.0", "fastify", "fastify-rate-limit-10", "flexible", "nest")
+    commands = {name: ["node", folder / "limiters.js"] for name in names} | {"warlock": ["node", folder / "warlock.js"]}
+    if pathlib.Path("/usr/lib/python3/dist-packages").exists():  # only Debian has the package
+        commands["flask"] = [PYTHON, CLIENTS / "limiter.py"]
     check_faults(env, commands)

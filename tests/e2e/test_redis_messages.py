@@ -1,6 +1,7 @@
 """PUBLISH and subscriptions of Redis clients. Each bridge stands for a host."""
 
 import contextlib
+import select
 import selectors
 
 from cluster import Cluster, slow, wait_for
@@ -74,9 +75,8 @@ def test_a_transaction_publishes_without_its_client(env):
         cluster.members[1].pause()
         with Connection(cluster.socket) as client:
             client.send(pipeline("MULTI", "SET key 1", "PUBLISH news written", "EXEC"))
-            assert client.receive() == b"+OK\r\n"
-            client.send(pipeline("PING"))  # its reply finds the connection closed
-        other.ask("PING")
+            assert select.select([client.socket], [], [], 10)[0]  # closing with unread replies resets the connection
+        wait_for(lambda: other.ask("CLIENT", "LIST").content.count(b"\n") == 2, 10, "the bridge to drop the connection")
         cluster.members[1].resume()
         assert words(listener) == [b"message", b"news", b"written"] and other.ask("GET", "key").content == b"1"
 

@@ -75,6 +75,11 @@ static void answer(struct resp_world *world, struct request *request, enum answe
 
 static void answer_results(struct resp_world *world, struct request *request, const struct kv_reply *reply)
 {
+	struct kv_results results;
+	struct kv_result result;
+	if (request->repeats && kv_results_decode(reply->results, reply->results_size, &results) &&
+	    kv_results_next(&results, &result))
+		request->total = (uint64_t)result.number;
 	raft_assert(reply->status == KV_DONE || reply->status == KV_CHECK_FAILED);
 	answer(world, request, reply->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED, reply->results,
 	       reply->results_size);

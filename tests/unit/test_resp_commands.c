@@ -1,7 +1,7 @@
 /* Redis's commands: what a client sends, and every byte of what it gets. A store answers at once. redis-server 7.0 gives the same replies. */
 #include "resp_world.h"
 
-#include "bridge/resp/protocol.h"
+#include "bridge/resp/scripts.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -783,6 +783,174 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written, use several\r\n");
 }
 
+/* The texts of scripts belong to their libraries. So the script gets a name, as if it had been loaded. */
+static void expect_script(struct resp_world *world, enum script script, const char *words, const char *reply)
+{
+	char request[128];
+	world->resp->scripts[0] = (struct resp_script){(uint8_t)script, "0123456789012345678901234567890123456789"};
+	(void)snprintf(request, sizeof request, "EVALSHA %s %s\r\n", world->resp->scripts[0].name, words);
+	expect(world, request, reply);
+}
+
+static void limiters_count_within_a_window(void **state)
+{
+	expect_script(*state, SCRIPT_LIMITS_ADD, "1 a 60 2", ":2\r\n");
+	expect(*state, "EXPIRE a 9\r\n", ":1\r\n");
+	expect_script(*state, SCRIPT_LIMITS_ADD, "1 a 60 2", ":4\r\n");
+	expect(*state, "TTL a\r\n", ":9\r\n");
+	expect_script(*state, SCRIPT_LIMITS_INCREMENT, "1 b 60", ":1\r\n");
+	expect(*state, "TTL b\r\n", ":60\r\n");
+	expect_script(*state, SCRIPT_EXPRESS_3, "1 a 0 500", "*2\r\n:5\r\n:9000\r\n");
+	expect_script(*state, SCRIPT_EXPRESS_3, "1 a 1 500", "*2\r\n:6\r\n:500\r\n");
+	expect(*state, "DECR c\r\n", ":-1\r\n");
+	expect_script(*state, SCRIPT_EXPRESS_6, "1 c 500", "*2\r\n:1\r\n:500\r\n");
+	expect_script(*state, SCRIPT_EXPRESS_4, "1 c 0 900", "*2\r\n:2\r\n:500\r\n");
+	expect_script(*state, SCRIPT_FLEXIBLE, "1 d 3 2", "*2\r\n:3\r\n:2000\r\n");
+	expect_script(*state, SCRIPT_NEST_COUNT, "1 d 700", "*2\r\n:4\r\n:2000\r\n");
+	expect(*state, "SET e x\r\n", "+OK\r\n");
+	expect_script(*state, SCRIPT_FLEXIBLE, "1 e 3 2", "-ERR value is not an integer or out of range\r\n");
+	expect_script(*state, SCRIPT_FLEXIBLE, "1 f 3 0", "-ERR invalid expire time in script\r\n");
+	expect_script(*state, SCRIPT_FLEXIBLE, "1 f 3", "-ERR the script needs more keys or arguments\r\n");
+}
+
+static void limiters_punish_above_the_limit(void **state)
+{
+	expect_script(*state, SCRIPT_FASTIFY_10_3, "1 a 100 1 false true", "*2\r\n:1\r\n:100\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_10_3, "1 a 100 1 false true", "*2\r\n:2\r\n:100\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_10_3, "1 a 100 1 false true", "*2\r\n:3\r\n:200\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_10_2, "1 a 100 1 false true", "*2\r\n:4\r\n:400\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_10, "1 a 50 5 true", "*2\r\n:5\r\n:400\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_10, "1 a 50 5 true", "*2\r\n:6\r\n:50\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_9, "1 a 70 5 2 false", "*3\r\n:7\r\n:50\r\n$-1\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_9, "1 a 70 5 2 false", "*3\r\n:8\r\n:50\r\n:1\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_REFUND, "1 a 70", "*2\r\n:7\r\n:50\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_READ, "1 a", "*2\r\n:7\r\n:50\r\n");
+	expect_script(*state, SCRIPT_FASTIFY_REFUND, "1 none 70", "*2\r\n:0\r\n:0\r\n");
+	expect_script(*state, SCRIPT_NEST_BLOCK, "2 n b x 100 1 900", "*4\r\n:1\r\n:100\r\n:0\r\n:0\r\n");
+	expect_script(*state, SCRIPT_NEST_BLOCK, "2 n b x 100 1 900", "*4\r\n:2\r\n:100\r\n:1\r\n:900\r\n");
+	expect(*state, "DEL n\r\n", ":1\r\n");
+	expect_script(*state, SCRIPT_NEST_BLOCK, "2 n b x 100 1 500", "*4\r\n:1\r\n:100\r\n:1\r\n:900\r\n");
+}
+
+static void locks_reply_as_their_libraries_expect(void **state)
+{
+	expect_script(*state, SCRIPT_TAKE_TRUE, "1 l me 100", ":1\r\n");
+	expect_script(*state, SCRIPT_TAKE_TRUE, "1 l you 100", "$-1\r\n");
+	expect_script(*state, SCRIPT_EXTEND_TRUE, "1 l me 9000", ":1\r\n");
+	expect_script(*state, SCRIPT_AIO_TTL, "1 l me", ":9\r\n");
+	expect_script(*state, SCRIPT_AIO_TAKE, "1 l you 100", "-ERR ERROR\r\n");
+	expect_script(*state, SCRIPT_AIO_RELEASE, "1 l you", "-ERR ERROR\r\n");
+	expect_script(*state, SCRIPT_REDLOCK_NET_EXTEND, "1 l you 100", ":-1\r\n");
+	expect_script(*state, SCRIPT_WARLOCK_TOUCH, "3 l 100 you", ":0\r\n");
+	expect_script(*state, SCRIPT_WARLOCK_TOUCH, "3 l 100 me", "+OK\r\n");
+	expect_script(*state, SCRIPT_AIO_RELEASE, "1 l me", ":1\r\n");
+	expect_script(*state, SCRIPT_AIO_RELEASE, "1 l me", "+OK\r\n");
+	expect_script(*state, SCRIPT_REDLOCK_NET_EXTEND, "1 l me 100", ":1\r\n");
+	expect(*state, "HELLO 3\r\nSUBSCRIBE c\r\n", NULL);
+	expect_script(*state, SCRIPT_RELEASE_AND_PUBLISH, "1 l you c", "_\r\n");
+	expect_script(*state, SCRIPT_RELEASE_AND_PUBLISH, "1 l me c",
+		      ">3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nl\r\n:1\r\n");
+	expect(*state, "EXISTS l\r\n", ":0\r\n");
+}
+
+static void caches_compare_and_clear(void **state)
+{
+	expect_script(*state, SCRIPT_DECREMENT_PRESENT, "1 a 2", "$3\r\nNEX\r\n");
+	expect(*state, "MSET a 5 g:1 x g:2 x g* x h x\r\n", "+OK\r\n");
+	expect_script(*state, SCRIPT_DECREMENT_PRESENT, "1 a 2", ":3\r\n");
+	expect_script(*state, SCRIPT_SWAP, "1 a 4 7", ":0\r\n");
+	expect_script(*state, SCRIPT_SWAP, "1 a 3 7", ":1\r\n");
+	expect_script(*state, SCRIPT_DELETE_OTHER, "1 a 7", ":0\r\n");
+	expect_script(*state, SCRIPT_DELETE_OTHER, "1 a 8", ":1\r\n");
+	expect_script(*state, SCRIPT_CLEAR_KEY, "1 g[*]*", ":1\r\n");
+	expect_script(*state, SCRIPT_CLEAR_KEY, "1 *:1*",
+		      "-UNSUPPORTED this script deletes only by a pattern of the form prefix*; use SCAN and DEL, or "
+		      "see WordPress in raft-redis(7)\r\n");
+	expect_script(*state, SCRIPT_CLEAR_KEY, "1 g:**", ":2\r\n");
+	((struct resp_world *)*state)->speaker.may_flush = false;
+	expect_script(*state, SCRIPT_CLEAR_KEY, "1 *",
+		      "-NOPERM 'flushdb' is switched off; redis_flush = yes in section [bridge] of /etc/raft/raft.conf "
+		      "allows it\r\n");
+	expect(*state, "KEYS *\r\n", "*1\r\n$1\r\nh\r\n");
+}
+
+static void writes_with_revisions_have_deadlines(void **state)
+{
+	expect(*state,
+	       "RAFT.CAS a 0 x EX 9\r\nTTL a\r\nRAFT.CAS a 1 y KEEPTTL\r\nTTL a\r\nRAFT.CAS a 2 z EX\r\nRAFT.CAS a 2 z "
+	       "PX 0\r\n",
+	       "*2\r\n:1\r\n:1\r\n:9\r\n*2\r\n:1\r\n:2\r\n:9\r\n-ERR syntax error\r\n-ERR invalid expire time in "
+	       "'raft.cas' command\r\n");
+	expect(*state, "RAFT.TXN IF a 2 PUT a EX PX 700 PUT b 1\r\nPTTL a\r\nTTL b\r\n",
+	       "*3\r\n:1\r\n:3\r\n*0\r\n:700\r\n:-1\r\n");
+}
+
+static void a_lost_lock_stops_a_transaction(void **state)
+{
+	expect(*state, "SET lock me\r\nRAFT.HELD lock 1\r\nRAFT.HELD lock 2\r\n",
+	       "+OK\r\n+OK\r\n-LOST the lock does not have this token any more; nothing was written, take the lock "
+	       "again\r\n");
+	expect(*state, "MULTI\r\nINCR n\r\nRAFT.HELD lock 1\r\nEXEC\r\n",
+	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n+OK\r\n");
+	expect(*state, "WATCH lock\r\nDEL lock\r\nMULTI\r\nINCR n\r\nRAFT.HELD lock 1\r\nEXEC\r\n",
+	       "+OK\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n-LOST the lock does not have this token any more; nothing "
+	       "was written, take the lock again\r\n");
+	expect(*state, "MULTI\r\nINCR n\r\nRAFT.HELD lock 0\r\nEXEC\r\nGET n\r\n",
+	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n-ERR the token is the number that RAFT.HOLD has replied; nothing was "
+	       "written\r\n$1\r\n1\r\n");
+}
+
+static void checks_of_one_command_guard_only_that_command(void **state)
+{
+	expect(*state,
+	       "MULTI\r\nSET b 1\r\nMSETNX a 2 b 2 c 2\r\nMSETNX a 3 c 3\r\nRAFT.TXN IF a 1 EQUAL b 2 DELETE "
+	       "a\r\nRAFT.TXN EQUAL b 1 GET a\r\n",
+	       NULL);
+	expect(*state, "EXEC\r\nMGET a b c\r\n",
+	       "*5\r\n+OK\r\n:0\r\n:1\r\n*3\r\n:0\r\n:1\r\n$1\r\nb\r\n*3\r\n:1\r\n:1\r\n*1\r\n*3\r\n$1\r\na\r\n:1\r\n$"
+	       "1\r\n3\r\n*3\r\n$1\r\n3\r\n$1\r\n1\r\n$1\r\n3\r\n");
+}
+
+static void a_transaction_lists_the_keys_of_its_socket(void **state)
+{
+	struct resp_world *world = *state;
+	struct key_space app;
+	key_space_init(&app, "app", (const uint8_t *)"app/", 4, true);
+	expect(*state, "MSET a 1 z 1\r\n", "+OK\r\n");
+	world->speaker.space = &app;
+	expect(*state, "MULTI\r\nRANDOMKEY\r\nMSET a 1 b1 1 b2 1\r\nDBSIZE\r\nKEYS b*\r\nKEYS *1\r\nSCAN 0 COUNT 2\r\n",
+	       NULL);
+	expect(*state, "EXEC\r\n",
+	       "*6\r\n$-1\r\n+OK\r\n:3\r\n*2\r\n$2\r\nb1\r\n$2\r\nb2\r\n*1\r\n$2\r\nb1\r\n*2\r\n$1\r\n1\r\n*2\r\n$"
+	       "1\r\na\r\n$2\r\nb1\r\n");
+	expect(*state, "MULTI\r\nSCAN 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n*2\r\n$1\r\n0\r\n*1\r\n$2\r\nb2\r\n");
+	world->speaker.space = &key_space_all;
+}
+
+static void rare_commands_reply_as_redis_does(void **state)
+{
+	struct key_space reader;
+	key_space_init(&reader, "reader", (const uint8_t *)"", 0, false);
+	expect(*state,
+	       "COMMAND GETKEYS EVAL s 2 a b c\r\nCOMMAND GETKEYS EVAL s 3 a\r\nCOMMAND GETKEYS MEMORY USAGE a\r\n",
+	       "*2\r\n$1\r\na\r\n$1\r\nb\r\n*0\r\n*1\r\n$1\r\na\r\n");
+	expect(*state, "SET a 1 IFEQ 1 IFEQ 2\r\nOBJECT FREQ a\r\nSET a 1\r\n", "-ERR syntax error\r\n$-1\r\n+OK\r\n");
+	assert_non_null(strstr(ask_at(*state, &key_space_all, "OBJECT FREQ a\r\n"), "-ERR An LFU"));
+	assert_non_null(strstr(ask_at(*state, &key_space_all, "SENTINEL MASTERS\r\n"), "needs no Sentinel"));
+	assert_non_null(strstr(ask_at(*state, &reader, "CONFIG RESETSTAT\r\n"), "-NOPERM"));
+}
+
+static void long_lists_of_names_are_refused(void **state)
+{
+	static const char *const commands[] = {"CLIENT LIST ID", "COMMAND INFO get", "CONFIG GET a"};
+	for (size_t k = 0; k < sizeof commands / sizeof commands[0]; k++) {
+		expect(*state, commands[k], "");
+		for (unsigned n = 3; n <= 1000; n++)
+			expect(*state, " 7", "");
+		expect(*state, "\r\n", "-LIMIT this command has at most 1000 words; use several requests\r\n");
+	}
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -827,6 +995,16 @@ int main(void)
 		TEST(subscriptions_are_counted_once),
 		TEST(who_monitors_sees_commands),
 		TEST(others_get_their_turn_after_a_long_publish),
+		TEST(limiters_count_within_a_window),
+		TEST(limiters_punish_above_the_limit),
+		TEST(locks_reply_as_their_libraries_expect),
+		TEST(caches_compare_and_clear),
+		TEST(writes_with_revisions_have_deadlines),
+		TEST(a_lost_lock_stops_a_transaction),
+		TEST(checks_of_one_command_guard_only_that_command),
+		TEST(a_transaction_lists_the_keys_of_its_socket),
+		TEST(rare_commands_reply_as_redis_does),
+		TEST(long_lists_of_names_are_refused),
 		TEST(sockets_with_the_same_keys_hear_each_other),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

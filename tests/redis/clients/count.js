@@ -1,4 +1,6 @@
 // What the programs here have in common: checks, and the counter of README.md.
+import { setTimeout as pause } from "node:timers/promises";
+
 export function same(actual, expected) {
 	const [left, right] = [JSON.stringify(actual), JSON.stringify(expected)];
 	if (left !== right) {
@@ -19,4 +21,21 @@ export async function count(client, name) {
 			console.log(`again at ${last}: ${error.message}`);
 		}
 	}
+}
+
+// The same for a library with a counter of its own: hit() counts and returns the sum, and the pattern finds its key.
+export async function countHits(client, name, pattern, hit) {
+	let last = 0;
+	while (!(await client.exists("stop"))) {
+		await pause(20); // many of these programs run at once, on few cores
+		try {
+			same(await hit(), last + 1);
+			console.log(String(++last));
+		} catch (error) {
+			last = Number(await client.get((await client.keys(pattern))[0]));
+			console.log(`again at ${last}: ${error.message}`);
+		}
+	}
+	await client.copy((await client.keys(pattern))[0], `count/${name}`);
+	process.exit(0);
 }

@@ -1,4 +1,5 @@
 // ioredis: strings, expiry, a pipeline, a transaction, scans; and libraries for locks, which want a client like this one.
+import { once } from "node:events";
 import { Redlock as SesameRedlock } from "@sesamecare-oss/redlock";
 import { Redis } from "ioredis";
 import { Mutex } from "redis-semaphore";
@@ -45,4 +46,25 @@ await client.pexpire(`mutex:${name}`, 5000);
 while ((await client.pttl(`mutex:${name}`)) <= 5000); // the library extends it
 await mutex.release();
 same(await client.exists(`mutex:${name}`), 0);
+
+// Changes with revision and value are ordinary messages.
+const listener = client.duplicate();
+await listener.psubscribe(`__changes__:${name}/config/*`);
+const change = once(listener, "pmessage");
+const [, revision] = await client.call("RAFT.CAS", `${name}/config/a`, 0, "x y", "EX", 100);
+same((await change).slice(1), [`__changes__:${name}/config/a`, `put ${revision} x y`]);
+
+// The library connects again without a word, and the lock is gone. The token tells.
+const holder = client.duplicate();
+const [, token] = await holder.call("RAFT.HOLD", `${name}/config/lock`, "me");
+const guarded = () => holder.multi().call("RAFT.HELD", `${name}/config/lock`, token).incr(`${name}/guarded`).exec();
+same(await guarded(), [[null, "OK"], [null, 1]]);
+const released = new Promise((resolve) => listener.on("pmessage", (_pattern, _channel, text) => text.startsWith("delete") && resolve()));
+holder.disconnect(true);
+await released;
+await guarded().then(
+	() => same("a write without the lock", "LOST"),
+	(error) => same(error.message.split(" ")[0], "LOST"),
+);
+same(await client.get(`${name}/guarded`), "1");
 await count(client, name);

@@ -25,4 +25,8 @@ for (let k = 0; k < 50; k++) await client.set(`${name}/scan/${k}`, "1");
 const found = new Set();
 for await (const keys of client.scanIterator({ MATCH: `${name}/scan/*` })) keys.forEach((key) => found.add(key));
 same(found.size, 50);
+const listener = client.duplicate().on("error", (error) => console.error(String(error)));
+await listener.connect();
+const change = new Promise((resolve) => listener.subscribe(`__changes__:${name}/b`, resolve).then(() => client.set(`${name}/b`, "x y")));
+same(await change, `put ${(await client.sendCommand(["RAFT.GET", `${name}/b`]))[0]} x y`);
 await count(client, name);

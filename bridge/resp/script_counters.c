@@ -1,0 +1,314 @@
+/*
+ * See scripts.h: the scripts of rate limiters. Each adds to a counter, gives it a time to live when its window begins, and reads what is left
+ * of that time. They differ in the order of their arguments, and in how they find out that a window begins.
+ */
+#include "bridge/resp/scripts.h"
+
+#include "kv/number.h"
+
+#include <string.h>
+
+#define LUA_INTEGER_MAX ((INT64_C(1) << 53) - 1)
+
+/* The window begins … */
+enum start {
+	START_NEVER,
+	START_WITHOUT_DEADLINE, /* when the counter has no deadline */
+	START_ANEW,		/* the same, and such a counter begins again at 0 */
+	START_AT_AMOUNT,	/* when the sum is the amount that was added */
+};
+
+enum reply {
+	REPLY_COUNT,	 /* "NEX" if nothing was added */
+	REPLY_COUNT_TTL, /* both in an array; each reply below has more after them */
+	REPLY_BAN,	 /* true if the count is above the limit by more than `ban` */
+	REPLY_BLOCK,	 /* 1 if the second key exists, and its time to live */
+};
+
+/* The numbers say which argument has a thing, from 1. 0: the script has none. */
+static const struct counter {
+	uint8_t start, reply;
+	bool in_seconds;
+	uint8_t window;
+	uint8_t amount;	 /* without: 1 */
+	uint8_t renews;	 /* "1": the window begins again with each count */
+	uint8_t limit;	 /* above it the next four apply */
+	uint8_t extends; /* "true": the window begins again with each count */
+	uint8_t doubles; /* "true": the same, and it is twice as long each time */
+	uint8_t ban;	 /* -1: there is no ban */
+	uint8_t block;	 /* the second key is set for so long */
+} counters[] = {
+	[SCRIPT_DECREMENT_PRESENT] = {.start = START_NEVER, .reply = REPLY_COUNT, .amount = 1},
+	[SCRIPT_LIMITS_INCREMENT] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1},
+	[SCRIPT_LIMITS_ADD] =
+		{.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1, .amount = 2},
+	[SCRIPT_EXPRESS_3] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
+	[SCRIPT_EXPRESS_4] = {.start = START_ANEW, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
+	[SCRIPT_EXPRESS_6] = {.start = START_ANEW, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_FLEXIBLE] = {.start = START_WITHOUT_DEADLINE,
+			     .reply = REPLY_COUNT_TTL,
+			     .in_seconds = true,
+			     .amount = 1,
+			     .window = 2},
+	[SCRIPT_FASTIFY_9] =
+		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_BAN, .window = 1, .limit = 2, .ban = 3, .extends = 4},
+	[SCRIPT_FASTIFY_10] =
+		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3},
+	[SCRIPT_FASTIFY_10_2] = {.start = START_WITHOUT_DEADLINE,
+				 .reply = REPLY_COUNT_TTL,
+				 .window = 1,
+				 .limit = 2,
+				 .extends = 3,
+				 .doubles = 4},
+	[SCRIPT_FASTIFY_10_3] = {.start = START_AT_AMOUNT,
+				 .reply = REPLY_COUNT_TTL,
+				 .window = 1,
+				 .limit = 2,
+				 .extends = 3,
+				 .doubles = 4},
+	[SCRIPT_FASTIFY_READ] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL},
+	[SCRIPT_FASTIFY_REFUND] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_NEST_COUNT] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_NEST_BLOCK] =
+		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_BLOCK, .window = 2, .limit = 3, .block = 4},
+};
+
+/* What the reply needs beside the results. */
+struct counter_note {
+	int64_t reply;	      /* enum reply */
+	int64_t banned_above; /* REPLY_BAN */
+};
+
+/* Arguments ------------------------------------------------------------------------------------------------ */
+
+struct arguments {
+	struct line_word amount_text;
+	int64_t amount, window_ms, limit, ban, block_ms;
+	bool renews, extends, doubles;
+};
+
+static bool has_text(const struct script_words *words, uint8_t place, const char *text)
+{
+	if (place == 0 || place > words->n_arguments)
+		return false;
+	const struct line_word *word = &words->arguments[place - 1];
+	return word->size == strlen(text) && memcmp(word->data, text, word->size) == 0;
+}
+
+/* Leaves the number as it is if the script has no such argument. False: the reply is written. */
+static bool read_number(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t *number)
+{
+	if (place > words->n_arguments) {
+		resp_put_error(&call->reply, SCRIPT_TOO_FEW_WORDS);
+		return false;
+	}
+	return place == 0 || resp_integer(call, &words->arguments[place - 1], number);
+}
+
+static bool read_time(struct resp_call *call, const struct script_words *words, uint8_t place, bool in_seconds,
+		      int64_t *ms)
+{
+	if (!read_number(call, words, place, ms))
+		return false;
+	if (place > 0 && !resp_time_is_valid(call, in_seconds ? RESP_EX : RESP_PX, *ms)) {
+		resp_put_error(&call->reply, "ERR invalid expire time in script");
+		return false;
+	}
+	*ms *= in_seconds ? 1000 : 1;
+	return true;
+}
+
+/* JavaScript says "Infinity" for a limit that is never reached. */
+static bool read_limit(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t *limit)
+{
+	*limit = LUA_INTEGER_MAX;
+	if (!has_text(words, place, "Infinity") && !read_number(call, words, place, limit))
+		return false;
+	if (*limit > LUA_INTEGER_MAX || *limit < -LUA_INTEGER_MAX)
+		*limit = *limit > 0 ? LUA_INTEGER_MAX : -LUA_INTEGER_MAX;
+	return true;
+}
+
+static bool read_arguments(struct resp_call *call, const struct counter *counter, const struct script_words *words,
+			   struct arguments *ret)
+{
+	*ret = (struct arguments){.amount_text = {(const uint8_t *)"1", 1},
+				  .amount = 1,
+				  .renews = has_text(words, counter->renews, "1"),
+				  .extends = has_text(words, counter->extends, "true"),
+				  .doubles = has_text(words, counter->doubles, "true")};
+	if (!read_number(call, words, counter->amount, &ret->amount))
+		return false;
+	if (counter->amount > 0)
+		ret->amount_text = words->arguments[counter->amount - 1];
+	return read_time(call, words, counter->window, counter->in_seconds, &ret->window_ms) &&
+	       read_time(call, words, counter->block, false, &ret->block_ms) &&
+	       read_limit(call, words, counter->limit, &ret->limit) && read_limit(call, words, counter->ban, &ret->ban);
+}
+
+/* Steps ---------------------------------------------------------------------------------------------------- */
+
+static struct kv_step *expire(struct resp_call *call, const struct line_word *key, int64_t ms)
+{
+	struct kv_step *step = resp_step(call, KV_STEP_EXPIRE, key);
+	step->deadline = KV_DEADLINE_AFTER;
+	step->time = (uint64_t)ms;
+	return step;
+}
+
+static void set_above(struct kv_step *step, int64_t limit)
+{
+	step->condition = KV_IF_ABOVE;
+	step->revision = (uint64_t)limit;
+}
+
+/* Moving a deadline by nothing removes a key that has none, or whose deadline has passed. */
+static void remove_unless_running(struct resp_call *call, const struct line_word *key)
+{
+	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;
+}
+
+static void add_count(struct resp_call *call, const struct counter *counter, const struct line_word *key,
+		      const struct arguments *arguments)
+{
+	if (counter->start == START_ANEW)
+		remove_unless_running(call, key);
+	resp_step(call, KV_STEP_ADD, key)->first = arguments->amount;
+	struct kv_step *start = expire(call, key, arguments->window_ms);
+	if (counter->start == START_AT_AMOUNT) {
+		start->condition = KV_IF_EQUAL;
+		start->wanted = arguments->amount_text.data;
+		start->wanted_size = (uint32_t)arguments->amount_text.size;
+	} else if (!arguments->renews) {
+		start->flags = KV_STEP_IF_NO_DEADLINE;
+	}
+}
+
+/* A doubling window has one step for each of its lengths, and the last step whose condition holds decides. */
+static void add_longer_windows(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
+{
+	int64_t limit = arguments->limit, ms = arguments->window_ms;
+	set_above(expire(call, key, ms), limit);
+	while (!arguments->extends && ms < LUA_INTEGER_MAX) {
+		ms = 2 * ms < LUA_INTEGER_MAX ? 2 * ms : LUA_INTEGER_MAX;
+		set_above(expire(call, key, ms), ++limit);
+	}
+}
+
+static void add_block(struct resp_call *call, const struct line_word *keys, const struct arguments *arguments)
+{
+	remove_unless_running(call, &keys[1]);
+	set_above(resp_step(call, KV_STEP_SIZE, &keys[0]), arguments->limit);
+	struct kv_step *step = resp_step(call, KV_STEP_PUT, &keys[1]);
+	resp_set_value(call, step, &(struct line_word){(const uint8_t *)"1", 1});
+	step->flags = KV_STEP_THEN;
+	step->condition = KV_IF_ABSENT;
+	step->deadline = KV_DEADLINE_AFTER;
+	step->time = (uint64_t)arguments->block_ms;
+}
+
+/* Takes one off a counter above 0. */
+static void add_refund(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
+{
+	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
+	step->first = -1;
+	set_above(step, 0);
+	expire(call, key, arguments->window_ms)->flags = KV_STEP_THEN | KV_STEP_IF_NO_DEADLINE;
+}
+
+static void add_decrement(struct resp_call *call, const struct line_word *key, int64_t amount)
+{
+	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
+	step->condition = KV_IF_PRESENT;
+	if (__builtin_sub_overflow(0, amount, &step->first))
+		resp_put_error(&call->reply, "ERR decrement would overflow");
+}
+
+void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words)
+{
+	const struct counter *counter = &counters[script];
+	const struct line_word *keys = words->keys;
+	bool only_reports = script == SCRIPT_FASTIFY_READ || script == SCRIPT_FASTIFY_REFUND;
+	struct arguments arguments;
+	if (words->n_keys < (counter->block > 0 ? 2 : 1)) {
+		resp_put_error(&call->reply, SCRIPT_TOO_FEW_WORDS);
+		return;
+	}
+	if (!read_arguments(call, counter, words, &arguments))
+		return;
+	if (script == SCRIPT_DECREMENT_PRESENT)
+		add_decrement(call, keys, arguments.amount);
+	else if (script == SCRIPT_FASTIFY_REFUND)
+		add_refund(call, keys, &arguments);
+	else if (counter->start != START_NEVER)
+		add_count(call, counter, keys, &arguments);
+	if (arguments.extends || arguments.doubles)
+		add_longer_windows(call, keys, &arguments);
+	if (counter->reply != REPLY_COUNT)
+		resp_step(call, KV_STEP_GET, keys)->flags = only_reports ? KV_STEP_VALUE : 0;
+	if (counter->block > 0) {
+		add_block(call, keys, &arguments);
+		(void)resp_step(call, KV_STEP_GET, &keys[1]);
+	}
+	const struct counter_note note = {counter->reply,
+					  arguments.ban == -1 ? INT64_MAX : arguments.limit + arguments.ban};
+	resp_add_note(call, &note, sizeof note);
+	call->form = FORM_LIMITER;
+}
+
+/* The reply ------------------------------------------------------------------------------------------------ */
+
+struct outcome {
+	struct kv_result sum; /* of the ADD, or the value that a GET has read */
+	int64_t ttls[2];      /* of the keys that were read, as PTTL has them */
+	unsigned n_ttls;
+};
+
+static void take_result(struct outcome *outcome, const struct kv_step *step, const struct kv_result *result,
+			uint64_t time_ms)
+{
+	if (step->operation == KV_STEP_ADD)
+		outcome->sum = *result;
+	if (step->operation != KV_STEP_GET || outcome->n_ttls == 2)
+		return;
+	int64_t *ttl = &outcome->ttls[outcome->n_ttls++];
+	*ttl = resp_time_of(FORM_PTTL, result, time_ms);
+	if ((step->flags & KV_STEP_VALUE) == 0)
+		return;
+	/* A script that only reports has zeros for what is missing. */
+	*ttl = *ttl > 0 ? *ttl : 0;
+	outcome->sum = (struct kv_result){.status = KV_STEP_OK};
+	if (result->has_value && !kv_integer_parse(result->value, result->value_size, &outcome->sum.number))
+		outcome->sum.status = KV_STEP_NO_NUMBER;
+}
+
+void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer)
+{
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	struct outcome outcome = {.n_ttls = 0};
+	struct counter_note note;
+	struct kv_step step;
+	struct kv_result result;
+	memcpy(&note, answer->notes, sizeof note);
+	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result))
+		take_result(&outcome, &step, &result, results.time_ms);
+	if (resp_write_failure(writer, FORM_LIMITER, &outcome.sum))
+		return;
+	if (outcome.sum.status == KV_STEP_MISMATCH) {
+		resp_put_text(writer, "NEX");
+		return;
+	}
+	if (note.reply != REPLY_COUNT)
+		resp_put_array(writer, note.reply == REPLY_COUNT_TTL ? 2 : note.reply == REPLY_BAN ? 3 : 4);
+	resp_put_integer(writer, outcome.sum.number);
+	if (note.reply != REPLY_COUNT)
+		resp_put_integer(writer, outcome.ttls[0]);
+	if (note.reply == REPLY_BAN && outcome.sum.number > note.banned_above)
+		resp_put_integer(writer, 1);
+	else if (note.reply == REPLY_BAN)
+		resp_put_null(writer);
+	if (note.reply == REPLY_BLOCK) {
+		resp_put_integer(writer, outcome.ttls[1] >= 0);
+		resp_put_integer(writer, outcome.ttls[1] >= 0 ? outcome.ttls[1] : 0);
+	}
+}

@@ -1,0 +1,21 @@
+// warlock, with the version of node-redis that it was written for: takes a lock, extends it, counts under it and releases it.
+import { promisify } from "node:util";
+import { Redis } from "ioredis";
+import Warlock from "node-redis-warlock";
+import redis from "redis-3";
+import { countHits, same } from "./count.js";
+
+const [path, name] = process.argv.slice(2);
+const client = new Redis(path);
+const warlock = Warlock(redis.createClient({ path }).on("error", (error) => console.error(String(error))));
+const unlock = promisify(warlock.unlock);
+const lock = (key) => new Promise((resolve, reject) => warlock.lock(key, 10000, (error, release, id) => (error ? reject(error) : resolve(release && id))));
+
+await countHits(client, name, `${name}/n`, async () => {
+	const key = `${name}/${Math.random()}`; // a lock whose reply was lost stays taken
+	const id = await lock(key);
+	same([await lock(key), await warlock.touch(key, "other", 20000), await unlock(key, "other")], [false, 0, 0]);
+	same([await warlock.touch(key, id, 200000), (await client.pttl(`${key}:lock`)) > 10000], ["OK", true]);
+	same([await unlock(key, id), await client.exists(`${key}:lock`)], [1, 0]);
+	return client.incr(`${name}/n`);
+});
