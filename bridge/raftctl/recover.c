@@ -9,6 +9,7 @@
 #include "data.h"
 #include "replace.h"
 
+#include "daemon/base/untagged.h"
 #include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 #include "kv/snapshot_stream.h"
@@ -96,9 +97,10 @@ static int apply_log(struct storage *storage, uint64_t last, struct recovered *r
 			bool is_config = entries[k].type == RAFT_ENTRY_CONFIG;
 			note_time(recovered, entries[k].time_ms,
 				  is_config ? raft_config_level(entries[k].data, entries[k].size) : 0);
-			if (entries[k].type == RAFT_ENTRY_COMMAND)
-				(void)kv_store_apply(recovered->store, recovered->data.index, entries[k].time_ms,
-						     entries[k].data, entries[k].size); /* nobody waits for a reply */
+			struct raft_entry entry = raft_entry_untagged(entries[k]);
+			if (entry.type == RAFT_ENTRY_COMMAND)
+				(void)kv_store_apply(recovered->store, recovered->data.index, entry.time_ms,
+						     entry.data, entry.size); /* nobody waits for a reply */
 		}
 	}
 	return CTL_OK;

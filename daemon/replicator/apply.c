@@ -11,6 +11,7 @@
 #include "submit.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/untagged.h"
 
 /* Entries taken from the log to be applied in one go: bounds the time between two looks at the network. */
 #define APPLY_ENTRIES_MAX 1024u
@@ -24,7 +25,7 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 	if (replica->machine->ahead == NULL || n < 2) /* it helps only with several commands at once */
 		return;
 	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
-		struct raft_entry entry = replica_untagged(entries[k]);
+		struct raft_entry entry = raft_entry_untagged(entries[k]);
 		if (entry.type == RAFT_ENTRY_COMMAND)
 			commands[n_commands++] = (struct replicator_command){entry.data, entry.size};
 	}
@@ -34,7 +35,7 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 
 static void apply_submitted(struct replica *replica, uint64_t index, const struct raft_entry *entry)
 {
-	struct raft_entry command = replica_untagged(*entry);
+	struct raft_entry command = raft_entry_untagged(*entry);
 	if (command.type == RAFT_ENTRY_COMMAND)
 		replica->machine->apply(replica->machine_arg, index, command.time_ms, command.data, command.size,
 					replica_take_submitted_ticket(replica, entry));

@@ -13,17 +13,6 @@ struct replica_applying {
 	uint64_t retry_us;   /* nothing is applied before: the next entry could not be read for want of memory */
 };
 
-/* The entry as programs see it: a submitted command is a command, without its tag. */
-static inline struct raft_entry replica_untagged(struct raft_entry entry)
-{
-	if (entry.type == RAFT_ENTRY_SUBMITTED && entry.size >= RAFT_ENTRY_TAG_SIZE) {
-		entry.type = RAFT_ENTRY_COMMAND;
-		entry.data += RAFT_ENTRY_TAG_SIZE;
-		entry.size -= RAFT_ENTRY_TAG_SIZE;
-	}
-	return entry;
-}
-
 int replica_apply(struct replica *replica) __attribute__((warn_unused_result));
 
 #endif

@@ -68,15 +68,10 @@ int replica_admit(struct replica *replica, struct raft_status *ret_status)
 	return 0;
 }
 
-int replica_append_commands(struct replica *replica, const struct raft_status *status, struct raft_entry *entries,
-			    uint32_t n, uint64_t time_ms)
+int replica_append_commands(struct replica *replica, const struct raft_status *status,
+			    const struct raft_entry *entries, uint32_t n)
 {
 	uint64_t first_index = 0;
-	for (uint32_t k = 0; k < n; k++) {
-		entries[k].term = status->hard_state.term;
-		entries[k].time_ms = time_ms;
-		replica->sizes[k] = entries[k].size;
-	}
 	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
 				   .now_us = replica->now_us,
 				   .propose = {.sizes = replica->sizes, .n_entries = n}};
@@ -107,8 +102,14 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 	for (uint32_t k = 0; k < n; k++) {
 		if (commands[k].size > RAFT_ENTRY_SIZE_MAX)
 			return -EINVAL;
+		replica->sizes[k] = commands[k].size;
 		replica->entries[k] = (struct raft_entry){
-			.type = RAFT_ENTRY_COMMAND, .size = commands[k].size, .data = commands[k].data};
+			.term = status.hard_state.term,
+			.time_ms = time_ms,
+			.type = RAFT_ENTRY_COMMAND,
+			.size = commands[k].size,
+			.data = commands[k].data,
+		};
 	}
 	struct pending_run run = {.first_index = status.last_index + 1,
 				  .n = n,
@@ -117,7 +118,7 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 	r = pending_push(&replica->requests->runs, &run);
 	if (r < 0)
 		return r;
-	r = replica_append_commands(replica, &status, replica->entries, n, time_ms);
+	r = replica_append_commands(replica, &status, replica->entries, n);
 	if (r != 0)
 		replica->requests->runs.count--; /* the one just pushed */
 	return r;

@@ -17,9 +17,10 @@ void replica_requests_start(struct replica *replica);
 void replica_requests_fini(struct replica *replica);
 /* 0: this member leads and takes commands now. Otherwise the result that refuses them. */
 int replica_admit(struct replica *replica, struct raft_status *ret_status) __attribute__((warn_unused_result));
-/* After replica_admit: appends commands, and sets their term and time. Results as replicator_propose. */
-int replica_append_commands(struct replica *replica, const struct raft_status *status, struct raft_entry *entries,
-			    uint32_t n, uint64_t time_ms) __attribute__((warn_unused_result));
+/* After replica_admit: appends commands that have their term and time, and their sizes in replica->sizes.
+ * Results as replicator_propose. */
+int replica_append_commands(struct replica *replica, const struct raft_status *status,
+			    const struct raft_entry *entries, uint32_t n) __attribute__((warn_unused_result));
 /* Has the core confirm the leadership for a read that a member has submitted. Results as replicator_read. */
 int replica_confirm_submitted_read(struct replica *replica) __attribute__((warn_unused_result));
 /* The ticket of the entry, if it was proposed here, else 0. Each ticket is taken once. */

@@ -19,6 +19,7 @@
 #include "submit.h"
 #include "trace.h"
 
+#include "../base/untagged.h"
 #include "../storage/snapshots.h"
 
 #include <errno.h>
@@ -267,7 +268,7 @@ int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_
 	int r = storage_read(replica->storage, first_index, max_entries, bytes_max, ret_entries, ret_n);
 	for (uint32_t k = 0; r == 0 && k < *ret_n; k++)
 		if (ret_entries[k].type == RAFT_ENTRY_SUBMITTED)
-			ret_entries[k] = replica_untagged(ret_entries[k]);
+			ret_entries[k] = raft_entry_untagged(ret_entries[k]);
 	return r > 0 ? -EIO : r;
 }
 

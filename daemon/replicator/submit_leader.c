@@ -89,7 +89,14 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 	if (next - first.number >= wire->submit.n_entries)
 		return 0;
 	uint32_t n_old = (uint32_t)(next - first.number), n = wire->submit.n_entries - n_old;
-	r = replica_append_commands(replica, &status, replica->entries + n_old, n, replica_clock_now_ms(replica));
+	struct raft_entry *entries = replica->entries + n_old;
+	uint64_t time_ms = replica_clock_now_ms(replica);
+	for (uint32_t k = 0; k < n; k++) {
+		entries[k].term = status.hard_state.term;
+		entries[k].time_ms = time_ms;
+		replica->sizes[k] = entries[k].size;
+	}
+	r = replica_append_commands(replica, &status, entries, n);
 	if (r != 0)
 		return r;
 	bool waits_already = is_known && slot->told_index < slot->last_index;

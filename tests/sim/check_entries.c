@@ -7,7 +7,7 @@
 #include "check.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/replicator/apply.h"
+#include "daemon/base/untagged.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -54,7 +54,7 @@ static uint32_t entry_add(struct sim_checks *checks, uint32_t before, const stru
 		.stepped_ahead_ms = stepped_ahead_ms,
 		.hash = hash,
 		.bytes = previous->bytes + entry->size + ENTRY_OVERHEAD,
-		.commands = previous->commands + (replica_untagged(*entry).type == RAFT_ENTRY_COMMAND),
+		.commands = previous->commands + (raft_entry_untagged(*entry).type == RAFT_ENTRY_COMMAND),
 		.before = before,
 		.sibling = checks->by_index[index - checks->floor],
 		.config = config,
@@ -79,7 +79,7 @@ uint32_t sim_entry_note(struct sim *sim, uint32_t before, const struct raft_entr
 {
 	struct sim_checks *checks = sim->checks;
 	uint64_t index = sim_entry(checks, before)->index + 1;
-	struct raft_entry shown = replica_untagged(*entry); /* as it is applied, and as operators see it */
+	struct raft_entry shown = raft_entry_untagged(*entry); /* as it is applied, and as operators see it */
 	uint64_t hash = XXH3_64bits_withSeed(shown.data, shown.size, shown.type);
 	uint32_t number = sim_entry_find(checks, index, entry->term);
 	if (number == 0 || never_was(checks, number, hash, entry->time_ms)) {

@@ -120,6 +120,15 @@ static int submit_read(struct sim *sim, unsigned member)
 	return r;
 }
 
+/* The member's commands reach the leader, and it hears nothing for so long that it may need a snapshot. */
+static void cut_off(struct sim *sim, unsigned member, struct sim_random *random)
+{
+	uint64_t delay_us = sim->plan.delay_min_us + sim->plan.delay_spread_us + 1;
+	uint64_t links = sim_fault_between(sim, (uint64_t)1 << member, ~0u, 0);
+	sim_note(sim, "%u is cut off after its commands have left", member + 1);
+	sim_fault_cut(sim, links, delay_us, 500000 + sim_random_below(random, 4000000));
+}
+
 int sim_fault_submit(struct sim *sim, const struct sim_fault *fault)
 {
 	struct sim_random random = {fault->b};
@@ -130,6 +139,9 @@ int sim_fault_submit(struct sim *sim, const struct sim_fault *fault)
 	bool is_read = sim_random_below(&random, 3) == 0;
 	if (process->n_open[is_read] >= OPEN_MAX)
 		return 0;
+	if (!is_read && process->n_open[0] == 0 && sim_random_below(&random, 30) == 0 &&
+	    get_status(sim, member).role == RAFT_FOLLOWER && get_status(sim, member).level >= RAFT_LEVEL_SUBMIT)
+		cut_off(sim, member, &random);
 	sim_member_go_on(sim, member, is_read ? submit_read(sim, member) : submit_commands(sim, member, &random));
 	return 1;
 }

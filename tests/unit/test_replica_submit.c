@@ -126,7 +126,7 @@ static void a_member_that_is_behind_sends_nothing_yet(void **state)
 }
 
 /* The first command of a run of member 2 reaches the leader. */
-static void arrives(struct replica_cluster *cluster, uint64_t run, uint64_t applied)
+static void arrives(struct replica_cluster *cluster, uint64_t term, uint64_t run, uint64_t applied)
 {
 	const uint64_t tag[2] = {htole64(run), htole64(1)};
 	const struct raft_entry entry = {
@@ -136,7 +136,7 @@ static void arrives(struct replica_cluster *cluster, uint64_t run, uint64_t appl
 					 .from = 2,
 					 .from_incarnation = cluster_status(cluster, 2).incarnation,
 					 .to = 1,
-					 .term = cluster_status(cluster, 1).term,
+					 .term = term,
 					 .submit = {.oldest = 1, .applied = applied, .n_entries = 1, .entries = &entry},
 				 });
 	cluster_run_ms(cluster, 20);
@@ -150,10 +150,53 @@ static void old_frames_of_forgotten_runs_add_nothing(void **state)
 	(void)state;
 	for (unsigned pass = 0; pass < 2; pass++) {
 		for (uint64_t run = 0; run < 40; run++)
-			arrives(cluster, run, first + run);
+			arrives(cluster, cluster_status(cluster, 1).term, run, first + run);
 		cluster_run_ms(cluster, 200);
 		expect_applied(cluster, 40);
 	}
+	cluster_free(cluster);
+}
+
+/* The same member leads again, and has forgotten the runs of its earlier term. */
+static void a_frame_for_an_earlier_term_adds_nothing(void **state)
+{
+	struct replica_cluster *cluster = founded();
+	struct replicator_status before = cluster_status(cluster, 1);
+	(void)state;
+	arrives(cluster, before.term, 7, before.applied);
+	for (unsigned from = 1; from <= 2; from++) {
+		assert_int_equal(replica_transfer(cluster_node(cluster, from)->replica, 3 - from, cluster->now_us), 0);
+		cluster_run_ms(cluster, 1000);
+		assert_int_equal(cluster_leader(cluster), 3 - from);
+	}
+	arrives(cluster, before.term, 7, before.applied);
+	cluster_run_ms(cluster, 200);
+	expect_applied(cluster, 1);
+	cluster_free(cluster);
+}
+
+static void a_command_in_a_snapshot_is_unknown_and_not_repeated(void **state)
+{
+	struct replica_cluster *cluster = founded();
+	struct node *node = cluster_node(cluster, 2);
+	(void)state;
+	replica_set_submit_timeout(node->replica, 0);
+	submit(cluster, 2);
+	cluster_run_ms(cluster, 1);
+	node->cut = true;
+	for (unsigned k = 0; k < 3; k++) {
+		assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+		cluster_run_ms(cluster, 200);
+		assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+		cluster_run_ms(cluster, 200);
+	}
+	uint64_t ticket = submit(cluster, 2); /* it stays here until the snapshot is installed */
+	node->cut = false;
+	cluster_run_ms(cluster, 3000);
+	assert_int_equal(node->n_dropped, 1);
+	assert_int_equal(node->last_dropped, REPLICATOR_E_UNKNOWN);
+	assert_int_equal(node->last_ticket, ticket);
+	expect_applied(cluster, 5);
 	cluster_free(cluster);
 }
 
@@ -267,6 +310,8 @@ int main(void)
 		cmocka_unit_test(only_a_command_that_has_left_is_unknown),
 		cmocka_unit_test(a_member_that_is_behind_sends_nothing_yet),
 		cmocka_unit_test(old_frames_of_forgotten_runs_add_nothing),
+		cmocka_unit_test(a_frame_for_an_earlier_term_adds_nothing),
+		cmocka_unit_test(a_command_in_a_snapshot_is_unknown_and_not_repeated),
 		cmocka_unit_test(requests_wait_for_the_feature_level),
 		cmocka_unit_test(what_waits_is_bounded),
 		cmocka_unit_test(the_log_shows_a_plain_command),
