@@ -57,6 +57,18 @@ bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
 	       check_endpoint(member->peer) == 0;
 }
 
+/* Only systemd can read such a key: raft-kv(7), "Encrypt private keys". */
+static bool has_encrypted_key(const struct ctl *ctl, uint64_t id)
+{
+	char own[64], path[KEY_PATH_SIZE];
+	const char *const names[] = {"private/cluster.key.encrypted", own};
+	(void)snprintf(own, sizeof own, "private/member-%" PRIu64 ".key.encrypted", id);
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
+		if (key_path(ctl->options.config_path, names[k], path) != NULL && access(path, F_OK) == 0)
+			return true;
+	return false;
+}
+
 bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
 	const struct config_member *member = read_section(ctl, id, why);
@@ -74,5 +86,5 @@ bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 		(void)snprintf(why, KEY_WHY_SIZE, "its data are not in %.1000s, which raft.conf names", member->data);
 		return false;
 	}
-	return check_keys(ctl->options.config_path, id, why);
+	return has_encrypted_key(ctl, id) || check_keys(ctl->options.config_path, id, why);
 }

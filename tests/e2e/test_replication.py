@@ -131,6 +131,9 @@ def test_no_member_is_stopped_that_could_not_start_again(env):
             assert health.returncode == NEGATIVE and re.search(rf"\[-]next start: .*{reason}", health.stdout.decode()), health
             assert cluster.member_status()[2]["alarms"] == ["next_start"] and reason in cluster.members[2].log_since_start()
             os.rename(f"{path}.away", path)
+        os.rename(path, f"{path}.encrypted")  # systemd would decrypt it
+        assert systemd.raftctl("restart", "--rolling", "--dry-run").returncode == 0
+        os.rename(f"{path}.encrypted", path)
         config = pathlib.Path(cluster.config)
         text = config.read_text(encoding="ascii")
         for old, new, reason in (("[member 2]", "[member 7]", "no section [member 2]"), ("/data\n", "/other\n", "its data are not in")):
