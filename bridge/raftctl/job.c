@@ -199,8 +199,10 @@ static _Noreturn void keep(const struct job_options *options, int orders, pid_t 
 {
 	struct keeper keeper = {.options = *options, .orders = orders};
 	struct signalfd_siginfo info;
-	sigset_t child_signal;
+	sigset_t child_signal, all;
 	pid_t self = getpid();
+	(void)sigfillset(&all);
+	(void)sigprocmask(SIG_BLOCK, &all, NULL); /* what a terminal sends to the group must neither end nor stop it */
 	(void)sigemptyset(&child_signal);
 	(void)sigaddset(&child_signal, SIGCHLD);
 	int children = signalfd(-1, &child_signal, SFD_CLOEXEC | SFD_NONBLOCK);

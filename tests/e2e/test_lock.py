@@ -106,6 +106,20 @@ def test_a_command_runs_while_its_host_holds_the_key(env):
         assert waiting.communicate(timeout=30) == ("ran\n", "") and waiting.returncode == 0
 
 
+def test_quit_from_a_terminal_ends_the_whole_job(env):
+    """SIGQUIT for the process group, as from Ctrl-\\, ends raftctl. Programs that ignore it are gone before another host has the key."""
+    with Locks(env) as locks:
+        pids = pathlib.Path(locks.cluster.dir, "pids")
+        pids.touch()
+        command = locks.cluster.raftctl_command("lock", "job", "--", "sh", "-c", STUBBORN_JOB, pids)
+        holder = subprocess.Popen(["prlimit", "--core=0", "env", "--default-signal=QUIT", *command], start_new_session=True)
+        locks.running.append(holder)
+        wait_for(lambda: len(pids.read_text().split()) == 2, 20, "the job to run")
+        waiting = locks.start("job", "--", "sh", "-c", LOOK_FOR_JOB, pids, config=locks.other_host())
+        os.killpg(holder.pid, signal.SIGQUIT)
+        assert waiting.communicate(timeout=60)[0] == "alone\n"
+
+
 def test_without_a_command_the_key_is_held_until_a_signal(env):
     """Registration: the token on standard output, then silence until SIGTERM. The key outlives a restart of the bridge, with a new token."""
     with Locks(env) as locks:
