@@ -246,6 +246,8 @@ static bool is_stream(const char *path)
 	struct stat status;
 	if (is_standard_output(path) || (stat(path, &status) == 0 && !S_ISREG(status.st_mode)))
 		return true;
+	if (strncmp(path, "/dev/shm/", 9) == 0)
+		return false; /* ordinary files, and links to them */
 	return (strncmp(path, "/dev/", 5) == 0 || strncmp(path, "/proc/", 6) == 0) && lstat(path, &status) == 0 &&
 	       S_ISLNK(status.st_mode);
 }

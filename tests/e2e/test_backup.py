@@ -11,6 +11,7 @@ import re
 import shutil
 import struct
 import subprocess
+import tempfile
 import threading
 import time
 
@@ -351,6 +352,9 @@ def test_backup_into_a_pipe(env):
         with open(file, "wb") as output:
             subprocess.run(cluster.raftctl_command("backup", "/dev/fd/1"), stdout=output, stderr=subprocess.DEVNULL, check=True)
         check(file.read_bytes())
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+            os.symlink(file, f"{directory}/latest")
+            refused(cluster.raftctl("backup", f"{directory}/latest"), "exists already")
 
 
 def test_restore_takes_the_time_of_the_backup(env):
