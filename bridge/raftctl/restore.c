@@ -19,6 +19,7 @@
 #include <string.h>
 
 #define PIECE_BYTES (256u * 1024u)
+#define YEAR_2001_MS UINT64_C(1000000000000) /* PLAUSIBLE_MS of daemon/replicator/clock_poll.c */
 
 /* The log goes on so many entries later, so that no revision from after the backup is given out again: watchers and tokens of locks rest on
  * that. A cluster that writes 100,000 entries a second needs 115 days for as many. */
@@ -113,6 +114,16 @@ static unsigned choose_level(const struct ctl *ctl, const struct kv_store *store
 	return limit > needed ? limit : needed;
 }
 
+/* Never the host's: its clock may be wrong. A backup below feature level 5 has no time. If its deadlines are after 2001, the time begins there:
+ * a restarted member would take an earlier one for that of clocks that were never set, and not step forward. */
+static uint64_t choose_time_ms(const struct kv_backup_header *header, const struct kv_store *store)
+{
+	uint64_t first_ms = kv_store_next_deadline(store, 0);
+	if (header->time_ms != 0 || first_ms == UINT64_MAX)
+		return header->time_ms;
+	return first_ms > YEAR_2001_MS ? YEAR_2001_MS : 0;
+}
+
 static int check_neighbours(const struct ctl *ctl, uint64_t id)
 {
 	struct ctl_neighbour neighbour;
@@ -153,7 +164,7 @@ int ctl_restore(struct ctl *ctl)
 					  .index = header.applied + RESTORE_GAP,
 					  .entry_term = 1,
 					  .term = 1,
-					  .time_ms = header.time_ms, /* never the host's: its clock may be wrong */
+					  .time_ms = choose_time_ms(&header, store),
 					  .level = choose_level(ctl, store),
 					  .others_join = true};
 	code = stats.applied == header.applied && header.applied > 0
