@@ -7,6 +7,7 @@
 #include "daemon/metrics/process.h"
 #include "daemon/service/service.h"
 #include "kv/access.h"
+#include "kv/transaction.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -93,12 +94,38 @@ static void refuse_quota(struct server *server, struct frame_work *work, uint64_
 	clients_answer(&server->clients, work->client, id, &answer, false);
 }
 
+static bool has_time_to_live(const struct kv_command *command)
+{
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_step step;
+	while (command->operation == KV_TRANSACTION && kv_steps_next(&steps, &step))
+		if (step.deadline == KV_DEADLINE_AFTER || step.deadline == KV_DEADLINE_LATER)
+			return true;
+	return false;
+}
+
+/* A provisional time is behind by an unknown amount. A time to live that counts from it would end with the step that follows. */
+static void refuse_time_to_live(struct server *server, struct frame_work *work, uint64_t id,
+				const struct kv_command *command)
+{
+	const struct kv_answer_body answer = {.answer = KV_ANSWER_DISK_FULL,
+					      .status = KV_FULL_NO_TIME,
+					      .number = KV_FULL_STORE,
+					      .term = server->status.term};
+	work->out_of_order |= command->session != 0;
+	clients_answer(&server->clients, work->client, id, &answer, false);
+}
+
 /* Only a leader refuses: a follower says who leads. True: the command was answered. */
 static bool refuse_as_leader(struct server *server, struct frame_work *work, uint64_t id,
 			     const struct kv_command *command, uint64_t returning)
 {
 	bool waits = (returning > 0 && returns_too_much(work, returning)) || (work->out_of_order && command->session != 0);
 	const char *application = NULL;
+	if (server->status.time_provisional && has_time_to_live(command)) {
+		refuse_time_to_live(server, work, id, command);
+		return true;
+	}
 	enum admission_verdict verdict =
 		applications_judge(&server->applications, server->store, command, waits, work->now_us, &application);
 	if (verdict == ADMISSION_FULL) {

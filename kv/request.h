@@ -97,6 +97,9 @@ const char *kv_answer_text(uint8_t answer); /* for the operator who asked */
 /* A full store shares its answer with a full disk: bridges before 0.3 know no other, and wait until there is room.
  * KV_FULL_STORE with data: the write does not fit the quota of the application that the data name. */
 enum kv_full { KV_FULL_DISK = 0, KV_FULL_STORE = 1 };
+/* Status of a KV_FULL_STORE answer: nothing is full, but the write has a time to live and the cluster's time is provisional. No other answer
+ * makes bridges of 0.4 refuse one write at once and go on with the next. */
+#define KV_FULL_NO_TIME 1u
 
 /* Writing a frame: reserve the header, add items, finish. The builder owns its buffer, which grows up to
  * KV_FRAME_SIZE_MAX; zero-initialise the struct. */

@@ -58,6 +58,7 @@ struct request {
 	bool urgent;	   /* a write that goes before all that wait */
 	bool in_session;
 	bool over_quota;    /* a write that was refused because of a quota, not because the store is full */
+	bool lacks_time;    /* a write that was refused because the cluster's time is provisional */
 	bool in_flight;	    /* reads: sent and unanswered */
 	bool again;	    /* reads: its stream asks for it again */
 	bool follows_write; /* a write of its stream was unanswered when it came */

@@ -293,7 +293,12 @@ static void session_answer_problem(struct session *session, struct request *requ
 
 static void session_answer_store_full(struct session *session, struct request *request)
 {
-	if (request->over_quota)
+	if (request->lacks_time)
+		session_answer_problem(
+			session, request, LINE_E_BUSY,
+			"a time to live needs the clocks of a majority of the members in raft.conf; nothing "
+			"was written. Start the other members, or see 'raftctl time'");
+	else if (request->over_quota)
 		session_answer_problem(
 			session, request, LINE_E_QUOTA,
 			"the write does not fit the quota of this application; nothing was written. Delete "
@@ -884,6 +889,7 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	case KV_ANSWER_DISK_FULL:
 		if (answer->number == KV_FULL_STORE) {
 			request->over_quota = answer->size > 0;
+			request->lacks_time = answer->status == KV_FULL_NO_TIME;
 			take_store_full(session, request, epoch, now_ms);
 			break;
 		}

@@ -155,6 +155,54 @@ def test_without_deadlines_the_time_steps_forward_by_itself(env):
         cluster.expect_date(0)
 
 
+def restore_without_time(cluster):
+    """Member 1 runs alone, from a backup below feature level 5 that has the key "week"."""
+    cluster.wait_voters([1, 2, 3])
+    with cluster.connect() as connection:
+        wait_for(lambda: connection.ask("put", "-t", "7d", "week", "1")[0] == b"OK", 30, "the feature level to rise")
+    done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+    assert pathlib.Path(cluster.dir, "backup").read_bytes()[48:56] == bytes(8)
+    cluster.stop_all()
+    for k in cluster.ids:
+        cluster.wipe(k)
+    del cluster.settings["raft"]["feature_level_max"]
+    cluster.write_config()
+    done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup"))
+    cluster.members[1].start()
+    cluster.wait_leader()
+
+
+def test_time_to_live_needs_a_majority_of_clocks(env):
+    """After a restore, no key is accepted that the step to the majority's time would delete. Other writes go on."""
+    with Hosts(env, raft={"feature_level_max": 4}) as cluster:
+        restore_without_time(cluster)
+        with cluster.connect() as connection:
+            wait_for(lambda: connection.ask("put", "plain", "1")[0] == b"OK", 30, "a write")
+            for request in (("put", "-t", "1h", "early", "1"), ("expire", "plain", "1h")):
+                words = connection.ask(*request)
+                assert words[:2] == [b"ERR", b"busy"] and b"clocks" in b" ".join(words), words
+            cluster.put("date", f"@{int((time.time() + HOUR_S) * 1000)}")
+            words_ok(connection.ask("hold", "held", "1"))
+            cluster.members[2].start()
+            wait_for(lambda: connection.ask("put", "-t", "1h", "hour", "1")[0] == b"OK", 30, "a time to live", 0.1)
+            for key, left_s in (("hour", HOUR_S), ("date", HOUR_S), ("week", 7 * DAY_S)):
+                assert abs(cluster.left_s(key) - left_s) < 120, key
+            assert cluster.left_s("early") is None
+
+
+def test_restored_cluster_that_stays_small_finds_the_time(env):
+    """A backup without a time is restored. The other members are then taken out of raft.conf, and deadlines have their dates."""
+    with Hosts(env, raft={"feature_level_max": 4}) as cluster:
+        restore_without_time(cluster)
+        with cluster.connect() as connection:
+            for value in "123":
+                wait_for(lambda v=value: connection.ask("put", "plain", v)[0] == b"OK", 30, "a write")
+        cluster.members[1].stop()
+        cluster.write_config(ids=[1])
+        cluster.members[1].start()
+        wait_for(lambda: abs((cluster.left_s("week") or 0) - 7 * DAY_S) < 120, 20, "the time to step", 0.1)
+
+
 def test_restored_member_waits_for_the_clocks_of_others(env):
     """The first member of a restored cluster is ten days ahead. Only the time that has passed by a majority's clocks counts."""
     with Hosts(env) as cluster:
