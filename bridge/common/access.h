@@ -8,7 +8,7 @@
 
 #include "daemon/config/config.h"
 #include "daemon/keys/keys.h"
-#include "daemon/transport/zmq_socket.h"
+#include "daemon/transport/transport.h"
 
 #include <stdbool.h>
 
