@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #define PASSWORD_FILE "redis.password"
-#define NO_PASSWORD "#" /* what raft-bridge.service hands over when there is no file */
+#define NO_PASSWORD "#no-file" /* what raft-bridge.service hands over when there is no file */
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 /* The password ------------------------------------------------------------------------------------------ */
@@ -44,6 +44,8 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	if (fd < 0 && errno == ENOENT)
 		return 0;
+	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL) /* messages name the original */
+		path[0] = '\0';
 	ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -1 : read(fd, text, sizeof text - 1);
 	int error = errno;
 	if (fd >= 0)
@@ -68,6 +70,11 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	if (length == 0) {
 		service_log_lasting(3, "redis-password", NULL,
 				    "the first line of %s is empty; write a password there, or delete the file", path);
+		return -EINVAL;
+	}
+	if (line[0] == '#' && (line[1] == ' ' || line[1] == '\t')) {
+		service_log_lasting(3, "redis-password", NULL,
+				    "the first line of %s looks like a comment; it must be the password", path);
 		return -EINVAL;
 	}
 	if (guarded && strcmp(text, NO_PASSWORD) == 0)

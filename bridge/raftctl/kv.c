@@ -62,10 +62,28 @@ static int check_delete(const struct ctl *ctl)
 	return CTL_OK;
 }
 
+/* The bytes have a control character other than a line's end or a tab; of C0, or of C1 alone or in UTF-8. */
+static bool controls_terminal(const uint8_t *data, size_t size)
+{
+	unsigned n_following = 0; /* bytes that belong to the character of UTF-8 before them */
+	for (size_t k = 0; k < size; k++) {
+		uint8_t byte = data[k];
+		bool follows = n_following > 0 && (byte & 0xc0) == 0x80;
+		bool ends_line = byte == '\n' || (byte == '\r' && k + 1 < size && data[k + 1] == '\n');
+		bool is_c1 = byte >= 0x80 && byte < 0xa0 && (!follows || data[k - 1] == 0xc2);
+		if ((byte < 0x20 && !ends_line && byte != '\t') || byte == 0x7f || is_c1)
+			return true;
+		n_following = follows ? n_following - 1 : byte >= 0xf0 ? 3 : byte >= 0xe0 ? 2 : byte >= 0xc2 ? 1 : 0;
+	}
+	return false;
+}
+
 static int print_value(const struct ctl *ctl, struct ctl_items *items, const struct kv_item *item)
 {
 	if (ctl->options.json)
 		ctl_items_print(items, item);
+	else if (isatty(STDOUT_FILENO) == 1 && controls_terminal(item->value, item->value_size))
+		ctl_words_write(&items->words, item->value, item->value_size); /* as scan shows it */
 	else
 		(void)fwrite(item->value, 1, item->value_size, stdout); /* main checks stdout once, at the end */
 	/* On a terminal the prompt starts on a new line; a script gets the exact bytes. */

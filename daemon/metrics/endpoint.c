@@ -344,6 +344,25 @@ static void take_state_request(struct metrics_endpoint *endpoint, struct evhttp_
 		evhttp_send_error(request, HTTP_SERVUNAVAIL, NULL);
 }
 
+/* Another site can let its own name lead to this address, and a browser then shows it the answers. It cannot do that with an address or
+ * with "localhost". A browser never reaches a Unix socket by itself, and always names a host. */
+static bool is_own_host(const struct metrics_endpoint *endpoint, struct evhttp_request *request)
+{
+	const char *header = evhttp_find_header(evhttp_request_get_input_headers(request), "Host");
+	struct in6_addr address;
+	char host[INET6_ADDRSTRLEN];
+
+	if (header == NULL || endpoint->path[0] != '\0')
+		return true;
+	bool is_ipv6 = header[0] == '[';
+	size_t len = strcspn(header + is_ipv6, is_ipv6 ? "]" : ":");
+	if (len >= sizeof host)
+		return false;
+	memcpy(host, header + is_ipv6, len);
+	host[len] = '\0';
+	return strcasecmp(host, "localhost") == 0 || inet_pton(is_ipv6 ? AF_INET6 : AF_INET, host, &address) == 1;
+}
+
 static void on_request(struct evhttp_request *request, void *arg)
 {
 	struct metrics_endpoint *endpoint = arg;
@@ -360,6 +379,9 @@ static void on_request(struct evhttp_request *request, void *arg)
 		answer_check(endpoint, request, false);
 	else if (strcmp(path, "/readyz") == 0)
 		answer_check(endpoint, request, true);
+	else if (!is_own_host(endpoint, request))
+		send_text(request, 421, "Misdirected Request",
+			  "open the page as localhost or by its address; a proxy must send 'Host: localhost'\n");
 	else if (strcmp(path, "/state.json") == 0 && endpoint->options.state != NULL)
 		take_state_request(endpoint, request, connection);
 	else if (!answer_file(endpoint, request, path))

@@ -98,9 +98,11 @@ def test_follow_configuration(env):
             follower.start()
             try:
                 wait_file({"text": text, "old": "1"})
+                os.chmod(path, 0o640)
                 cluster.members[cluster.wait_leader()].kill()
                 words_ok(client.ask("put", b"config/new", b"2"))
                 wait_file({"text": text, "old": "1", "new": "2"})
+                assert os.stat(path).st_mode & 0o777 == 0o640, "a private file stays private"
                 cluster.bridge.kill()
                 assert cluster.raftctl("delete", "config/old").returncode == 0
                 cluster.bridge.start()

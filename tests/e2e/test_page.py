@@ -2,6 +2,7 @@
 in a terminal."""
 
 import fcntl
+import http.client
 import json
 import os
 import pty
@@ -12,7 +13,7 @@ import subprocess
 import termios
 import threading
 
-from cluster import Cluster, wait_for, words_ok
+from cluster import Cluster, free_ports, wait_for, words_ok
 from scrape import Metrics, exchange, get
 
 PLACES = {"raft": {"metrics_listen": "{dir}/%i.metrics"}, "bridge": {"metrics_listen": "{dir}/bridge.metrics"}}
@@ -190,3 +191,16 @@ def test_the_story_fits_a_terminal(env):
         assert "\x1b" not in text and text.count("beat ") == 30 and re.search(rf"^\S+  Member {other} leads in term \d+", text, re.M)
         assert text.index(f"Member {other} leads") < text.index(f"member {other}: leader in term"), "what happened earlier stands first"
         cluster.members[leader].start()
+
+
+def test_the_page_is_not_served_under_the_name_of_another_site(env):
+    """Such a site could read it through the operator's browser. Metrics stay open to proxies."""
+    port = free_ports(1)[0]
+    with Cluster(env, n_members=1, bridge={"metrics_listen": f"tcp://127.0.0.1:{port}"}):
+        own = ("localhost", "LOCALHOST:8000", f"127.0.0.1:{port}", "[::1]:7600")
+        for host in (*own, "example.org", "localhost.example.org", "127.0.0.1.example.org:80", "x" * 100):
+            for path in ("/", "/state.json", "/metrics"):
+                connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
+                connection.request("GET", path, headers={"Host": host})
+                assert connection.getresponse().status == (200 if host in own or path == "/metrics" else 421), (host, path)
+                connection.close()

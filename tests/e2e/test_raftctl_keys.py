@@ -2,6 +2,10 @@
 
 import base64
 import json
+import os
+import pty
+import subprocess
+import tty
 
 from cluster import Cluster, wait_for
 
@@ -121,3 +125,18 @@ def test_json_keeps_all_bytes(env):
         assert "value_base64" not in ctl.json("get", "text")
         shown = ctl.json("scan", "odd/")[0]
         assert base64.b64decode(shown["key_base64"]) == b"odd/\xff" and shown["value"] == "", shown
+
+
+def test_get_does_not_control_the_terminal(env):
+    """A terminal gets a value with control characters in quotes, and text as it is. A script gets the exact bytes."""
+    text = "two\tlines\nof tëxt \u201b".encode()
+    shown = {b"\x1b[2J": b'"\\x1b[2J"', b"a\rb": b'"a\\rb"', b"\x9b2J": b'"\\x9b2J"', b"\xc2\x9b2J": b'"\\xc2\\x9b2J"', text: text}
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        terminal, end = pty.openpty()
+        tty.setraw(end)
+        for value, expected in shown.items():
+            assert client.ask("put", b"k", value)[0] == b"OK" and cluster.raftctl("get", "k").stdout == value
+            subprocess.run(cluster.raftctl_command("get", "k"), stdout=end, timeout=20, check=True)
+            assert os.read(terminal, 1000) == expected + b"\n", value
+        os.close(terminal)
+        os.close(end)

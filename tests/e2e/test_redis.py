@@ -260,12 +260,31 @@ def test_a_password_file_never_means_no_password(env):
         for text in ("", "\nsecret\n"):
             restart_with_password(cluster, text=text)
             assert "is empty" in cluster.bridge.log_since_start() and not listens(port)
+        restart_with_password(cluster, text="# the password\nsecret\n")
+        assert "looks like a comment" in cluster.bridge.log_since_start() and not listens(port)
         for text, password in (("#", "#"), ("#secret\n", "#secret"), ("\ufeffsecret\r\n", "secret")):
             restart_with_password(cluster, text=text)
             wait_for(lambda: listens(port), 10, "the TCP port")
             with Connection(("127.0.0.1", port)) as client:
                 assert client.ask("GET", "a").content.startswith(b"NOAUTH")
                 assert client.ask("AUTH", password).content == b"OK"
+
+
+def test_a_password_from_systemd(env):
+    """Only what the unit hands over for a missing file means no password. A mistake names the operator's file, not systemd's copy."""
+    port = free_ports(1)[0]
+    unit = pathlib.Path(__file__, "../../../systemd/raft-bridge.service").resolve().read_text(encoding="utf-8")
+    with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
+        cluster.bridge.command = ["env", f"CREDENTIALS_DIRECTORY={cluster.dir}", *cluster.bridge.command]
+        for text, answer in (("", None), ("#", b"NOAUTH"), (re.search(r"SetCredential=redis.password:(.*)", unit)[1], b"PONG")):
+            pathlib.Path(cluster.dir, "redis.password").write_text(text, encoding="ascii")
+            restart_with_password(cluster)
+            if answer is None:
+                assert f"{cluster.dir}/private/redis.password is empty" in cluster.bridge.log_since_start() and not listens(port)
+                continue
+            wait_for(lambda: listens(port), 10, "the TCP port")
+            with Connection(("127.0.0.1", port)) as client:
+                assert client.ask("PING").content.startswith(answer)
 
 
 def test_clients_that_do_not_read_share_a_limit(env):

@@ -75,8 +75,8 @@ def test_web_sessions(env):
                 instance.stop()
 
 
-def run_copy(*words):
-    return subprocess.run([PYTHON, EXAMPLES / "copy-from-redis/copy-from-redis", *words], capture_output=True, text=True, timeout=60, check=False)
+def run_copy(*words, prefix=()):
+    return subprocess.run([*prefix, PYTHON, EXAMPLES / "copy-from-redis/copy-from-redis", *words], capture_output=True, text=True, timeout=60, check=False)
 
 
 def copy(redis, cluster, *options):
@@ -106,6 +106,18 @@ def test_copy_from_redis(env):
             assert result.returncode == 0 and re.match("1199 keys copied, 2 deleted\n", result.stdout), result
             assert new.ask("TTL", "app:3").number() == -1 and new.ask("EXISTS", "app:1", "other").number() == 1
             assert new.ask("DBSIZE").number() == 1201
+
+
+def test_copy_takes_a_password_that_others_cannot_see(env):
+    """It comes from a file or from the environment."""
+    with RedisServer() as redis, Cluster(env, n_members=1) as cluster:
+        with Connection(redis.socket) as old:
+            old.ask("CONFIG", "SET", "requirepass", "se/cr@t")
+        path = pathlib.Path(cluster.dir, "password")
+        path.write_text("se/cr@t\n", encoding="ascii")
+        assert copy(redis, cluster).returncode == 1
+        assert copy(redis, cluster, "--password-file", path).returncode == 0
+        assert run_copy(redis.socket, "--to", cluster.socket, prefix=["env", "REDISCLI_AUTH=se/cr@t"]).returncode == 0
 
 
 def test_copy_several_patterns(env):
