@@ -172,6 +172,7 @@ static void server_turn(struct server *server)
 	server_watch_store(server);
 	heap_tend();
 	server_watch_connections(server);
+	server_follow_keys(server);
 	server_report_refused(server);
 	bool pins_wait = kv_pins_any(&server->pins) && kv_pins_tend(&server->pins, server->store, metrics_now_us() / 1000);
 	bool expires = server_tend_deadlines(server);

@@ -355,8 +355,7 @@ static void apply(struct server *server, const struct config *config, struct rel
 	reload_members(server, config, reload);
 	if (reload->n_now == 0 && reload->n_later == 0 && reload->members[0] == '\0')
 		add_text(text->text, sizeof text->text, "",
-			 server->keys == NULL ? "nothing has changed"
-					      : "authorized_keys was read again; nothing else has changed");
+			 server->keys == NULL ? "nothing has changed" : server_explain_key_file(server));
 	if (text->text[0] != '\0')
 		service_log_fields(5, "reloaded", &fields, "%s: %s", server->config_path, text->text);
 	name_ignored_members(server, reload);

@@ -193,6 +193,8 @@ static void take_page(struct server *server, struct frame_work *work, const stru
 		server_answer_status(server, work->client, item->id);
 	else if (item->type == KV_REQUEST_USAGE || item->type == KV_REQUEST_APPLICATIONS)
 		server_answer_applications(server, work->client, item);
+	else if (item->type == KV_REQUEST_KEYS)
+		server_answer_keys(server, work->client, item);
 	else if (item->type == KV_REQUEST_DUMP)
 		server_answer_dump(server, work->client, item);
 	else if (item->type == KV_REQUEST_BACKUP)
@@ -274,9 +276,16 @@ static void take_item(struct server *server, struct frame_work *work, const stru
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
+	case KV_REQUEST_KEYS:
 	case KV_REQUEST_USAGE:
 	case KV_REQUEST_APPLICATIONS:
 		take_page(server, work, item);
+		break;
+	case KV_REQUEST_CHANGE_KEYS:
+		if (++work->n_pages > SERVER_PAGES_MAX)
+			clients_answer_plain(&server->clients, work->client, item->id, KV_ANSWER_BUSY, 0, false);
+		else
+			server_change_keys(server, work->client, item);
 		break;
 	case KV_REQUEST_TRANSFER:
 		take_transfer(server, work->client, item);

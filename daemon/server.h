@@ -120,6 +120,7 @@ struct server {
 	bool clients_ready;	     /* it may have events */
 	struct member_keys *keys;	    /* NULL: no port uses keys */
 	uint32_t caller;		    /* of the frame being taken: bits of enum kv_caller */
+	bool keys_are_current;		    /* false: keys may have been removed while this member was away */
 	const struct key_line *caller_line; /* NULL: it came to an endpoint without keys */
 	const char *caller_address;
 	unsigned n_open_endpoints;	    /* that other hosts can reach without a key */
@@ -208,6 +209,11 @@ bool server_reload_keys(struct server *server, char *message);
 bool server_identify(struct server *server, const struct transport_event *event);
 /* False: the sender of the frame may not make this request, and has its answer. */
 bool server_may_ask(struct server *server, struct client *client, const struct kv_frame_item *item);
+void server_follow_keys(struct server *server); /* once a turn, after replicator_process: the list may have changed */
+/* What a reload has to say about authorized_keys. */
+const char *server_explain_key_file(const struct server *server);
+void server_answer_keys(struct server *server, struct client *client, const struct kv_frame_item *item);
+void server_change_keys(struct server *server, struct client *client, const struct kv_frame_item *item);
 void server_report_refused(struct server *server); /* once a turn: a connection that was not let in */
 
 /* manager.c */

@@ -26,7 +26,7 @@ static const struct {
 	[KV_REQUEST_CHANGE] = {"change the membership", OPERATORS},
 	[KV_REQUEST_BOOTSTRAP] = {"found the cluster", OPERATORS},
 	[KV_REQUEST_SNAPSHOT] = {"take a snapshot", OPERATORS},
-	[KV_REQUEST_BACKUP] = {"make a backup", OPERATORS},
+	[KV_REQUEST_BACKUP] = {"make a backup", OPERATORS | KV_CALLER_ITSELF},
 	[KV_REQUEST_RELOAD] = {"reload the configuration", OPERATORS | KV_CALLER_ITSELF},
 	[KV_REQUEST_BEATS] = {"watch the heartbeats", ALL},
 	[KV_REQUEST_STORY] = {"see what happened", ALL},
@@ -35,6 +35,9 @@ static const struct {
 	[KV_REQUEST_READ] = {"read", ALL}, /* as GET */
 	[KV_REQUEST_RANGE] = {"read", ALL},
 	[KV_REQUEST_WATCH] = {"read", ALL}, /* as GET */
+	[KV_REQUEST_KEYS] = {"see the access keys", ALL},
+	/* A member could have itself elected and do it. This way no change locks the operators out. */
+	[KV_REQUEST_CHANGE_KEYS] = {"change the access keys", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
 };

@@ -5,6 +5,7 @@
 #include "raftctl.h"
 #include "backups.h"
 #include "daemon/metrics/json.h"
+#include "key_list.h"
 #include "span.h"
 #include "next_start.h"
 #include "survey.h"
@@ -24,6 +25,7 @@ struct health {
 	bool joining[RAFT_MEMBERS_MAX]; /* has no vote yet: the cluster may not bear the loss of another one */
 	char cannot_start[RAFT_MEMBERS_MAX]
 			 [KEY_WHY_SIZE]; /* why a member of this host could not start again; empty: it could */
+	bool keys_differ;		/* the members go by their files authorized_keys, and those differ */
 };
 
 static void find_joining(const struct ctl *ctl, struct health *health)
@@ -99,6 +101,8 @@ static void print_text(const struct health *health)
 		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}
+	if (health->keys_differ)
+		puts("access keys: [!]differ: the members accept different keys; 'raftctl key show' prints which");
 }
 
 /* Returns whether the backups are fresh; they are reported only when that is wanted. */
@@ -140,6 +144,8 @@ static bool print_json(const struct health *health, bool with_backups)
 		json_end_object(&json);
 	}
 	json_end_array(&json);
+	if (health->keys_differ)
+		json_bool(&json, "keys_differ", true);
 	bool fresh = !with_backups || backups_report(survey->config->cluster_name, &json);
 	json_end_object(&json);
 	(void)putchar('\n');
@@ -162,6 +168,7 @@ int ctl_health(struct ctl *ctl)
 			find_joining(ctl, &health);
 			check_next_starts(ctl, &health);
 		}
+		health.keys_differ = with_backups && ctl->config.keyed_ports.n_ranges > 0 && key_lists_differ(&health.survey.links);
 		if (ctl->options.json)
 			fresh = print_json(&health, with_backups);
 		else

@@ -2,6 +2,7 @@
 #include "hostfiles.h"
 #include "fail.h"
 #include "files.h"
+#include "key_list.h"
 #include "keyfiles.h"
 #include "raftctl.h"
 
@@ -27,12 +28,6 @@ struct cluster_keys {
 	struct places places;
 	struct host_keys hosts[RAFT_MEMBERS_MAX + 1]; /* of each place */
 };
-
-static void report_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)fprintf(stderr, "%s\n", line);
-}
 
 /* Making ------------------------------------------------------------------------------------------------- */
 
@@ -75,7 +70,7 @@ static void print_authorized(FILE *file, const void *arg)
 	const struct cluster_keys *keys = arg;
 	const struct places *places = &keys->places;
 	fprintf(file,
-		"# Who may connect to the members of cluster %s. This file is the same on each of their hosts.\n"
+		"# Who may connect to the members of cluster %s when it is founded. Afterwards its log has the list.\n"
 		"# Each line has a role, a public key and a name. To change it: man raftctl, \"key\".\n\n",
 		keys->name);
 	print_pair(file, KEY_CLUSTER, 0, &keys->cluster, keys->name);
@@ -225,7 +220,7 @@ struct installation {
 static int install_keys(void *arg, const char *path)
 {
 	struct installation *installation = arg;
-	if (config_read(path, installation->config, report_mistake, NULL) != 0)
+	if (config_read(path, installation->config, keyfiles_report_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
 	places_find(installation->config, installation->places);
 	return host_files_write_cluster(installation->files, installation->places);
@@ -245,42 +240,12 @@ int host_files_install(const struct host_files *files, bool replace_config, stru
 
 /* One more host ------------------------------------------------------------------------------------------ */
 
-static int read_ring(const char *path, struct keyring **ret)
+/* The authorized_keys of the new host. whole: it has a member. */
+static int make_authorized(const struct key_list *list, bool whole, char **ret_text, size_t *ret_len)
 {
-	return keyring_read(path, ret, report_mistake, NULL) == 0 ? CTL_OK
-								  : ctl_fail(CTL_USAGE, "correct %s first", path);
-}
-
-static int allow(const char *path, struct key_line line)
-{
-	struct keyring *ring = NULL;
-	int code = read_ring(path, &ring);
-	if (code == CTL_OK)
-		code = keyfiles_add_line(path, ring, &line);
-	(void)keyring_free(ring); /* always NULL */
-	return code;
-}
-
-/* What a host without a member needs: the cluster's public keys. */
-static void print_cluster_keys(FILE *file, const void *arg)
-{
-	const struct keyring *ring = arg;
-	fputs("# The public key of the cluster. This host connects only to members that have the private one.\n", file);
-	for (size_t k = 0; k < keyring_size(ring); k++)
-		if (keyring_at(ring, k)->role == KEY_CLUSTER)
-			keyfiles_print_line(file, keyring_at(ring, k));
-}
-
-static int make_authorized(const char *path, bool whole, char **ret_text, size_t *ret_len)
-{
-	struct keyring *ring = NULL;
-	if (whole)
-		return file_read(path, KEYRING_FILE_SIZE_MAX, ret_text, ret_len);
-	int code = read_ring(path, &ring);
-	if (code == CTL_OK)
-		code = make_text(print_cluster_keys, ring, ret_text, ret_len);
-	(void)keyring_free(ring); /* always NULL */
-	return code;
+	if (whole && !list->in_log)
+		return file_read(list->path, KEYRING_FILE_SIZE_MAX, ret_text, ret_len);
+	return keyfiles_format(list->ring, whole, ret_text, ret_len);
 }
 
 /* Before anything is changed: files that may not have been copied yet. */
@@ -293,72 +258,65 @@ static int refuse_old(const struct host_files *files, const char *folder)
 	return ctl_fail(CTL_FAILED, "%s has keys that were made before. Delete the folder, or add --force", folder);
 }
 
-/* Only the hosts of members know who may connect. cluster: the public half of this host's cluster.key, or NULL. */
-static int check_place(const char *authorized, const struct key *cluster)
+static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 {
-	struct keyring *ring = NULL;
-	int code = read_ring(authorized, &ring);
-	if (code == CTL_OK && !keyfiles_has_members(ring))
-		code = ctl_fail(CTL_FAILED, "this host has no member. Run the command on the host of a member");
-	if (code == CTL_OK && cluster != NULL && !keyfiles_is_cluster_key(ring, cluster))
-		code = ctl_fail(CTL_FAILED,
-				"private/cluster.key of this host belongs to another cluster: %s does not have its "
-				"public key. Run the command on the host of a member",
-				authorized);
-	(void)keyring_free(ring); /* always NULL */
-	return code;
-}
-
-static int add_host(const struct host_files *files, struct cluster_keys *keys, const char *authorized)
-{
-	char *text = NULL;
-	size_t len = 0;
-	bool found = true;
-	struct host_keys *host = &keys->hosts[0];
-	const struct place *place = &keys->places.places[0];
-	uint64_t member = place->members[0];
-	int code = check_place(authorized, NULL);
-	if (code == CTL_OK && member != 0)
-		code = keyfiles_read_pair(files->config_path, "cluster.key", &keys->cluster, &found);
+	bool found = false;
+	int code = keyfiles_read_pair(list->ctl->options.config_path, "cluster.key", ret, &found);
 	if (code == CTL_OK && !found)
 		return ctl_fail(CTL_FAILED,
 				"this host has no private/cluster.key. Run the command on the host of a member");
-	if (code == CTL_OK && member != 0)
-		code = check_place(authorized, &keys->cluster.public_key);
+	if (code == CTL_OK && !keyfiles_is_cluster_key(list->ring, &ret->public_key))
+		return ctl_fail(CTL_FAILED,
+				"private/cluster.key of this host belongs to another cluster: the list of keys does not "
+				"have its public key. Run the command on the host of a member");
+	return code;
+}
+
+static int allow_host(struct key_list *list, const struct host_keys *host, uint64_t member)
+{
+	const struct key_line lines[] = {line_for(KEY_CLIENT, 0, &host->bridge, host->name),
+					 line_for(KEY_MEMBER, member, &host->members[0], host->name),
+					 line_for(KEY_OPERATOR, 0, &host->operator, host->name)};
+	return key_list_change(list, &(struct key_change){.added = lines, .n_added = member != 0 ? 3 : 1});
+}
+
+static int add_host(const struct host_files *files, struct cluster_keys *keys, struct key_list *list)
+{
+	char *text = NULL;
+	size_t len = 0;
+	struct host_keys *host = &keys->hosts[0];
+	const struct place *place = &keys->places.places[0];
+	uint64_t member = place->members[0];
+	if (!list->is_member_host)
+		return ctl_fail(CTL_FAILED, "this host has no member. Run the command on the host of a member");
+	int code = member != 0 ? read_cluster_key(list, &keys->cluster) : CTL_OK;
 	if (code == CTL_OK)
 		code = find_folder(files, place, host->folder);
 	if (code == CTL_OK)
 		code = refuse_old(files, host->folder);
 	if (code == CTL_OK)
 		code = make_host(host, place);
-	if (code == CTL_OK && member != 0)
-		code = allow(authorized, line_for(KEY_MEMBER, member, &host->members[0], host->name));
 	if (code == CTL_OK)
-		code = allow(authorized, line_for(KEY_CLIENT, 0, &host->bridge, host->name));
-	if (code == CTL_OK && member != 0)
-		code = allow(authorized, line_for(KEY_OPERATOR, 0, &host->operator, host->name));
+		code = allow_host(list, host, member);
 	if (code == CTL_OK)
-		code = make_authorized(authorized, member != 0, &text, &len);
+		code = make_authorized(list, member != 0, &text, &len);
 	if (code == CTL_OK)
 		code = write_host(files, keys, 0, text, len);
 	free(text);
 	return code;
 }
 
-int host_files_write_host(const struct host_files *files, const char *host, uint64_t member)
+int host_files_write_host(const struct host_files *files, struct key_list *list, const char *host, uint64_t member)
 {
-	char authorized[KEY_PATH_SIZE];
 	struct cluster_keys *keys = calloc(1, sizeof *keys);
-	if (keys == NULL || key_path(files->config_path, "authorized_keys", authorized) == NULL) {
-		free(keys);
-		return ctl_fail(CTL_FAILED, "out of memory, or the path of the configuration is too long");
-	}
+	if (keys == NULL)
+		return ctl_fail(CTL_FAILED, "out of memory");
 	struct place *place = &keys->places.places[0];
 	*place = (struct place){.n_members = member != 0 ? 1 : 0, .members = {member}};
 	(void)snprintf(place->host, sizeof place->host, "%s", host);
 	keys->places.n = 1;
 	keys->hosts[0].has_operator = member != 0;
-	int code = add_host(files, keys, authorized);
+	int code = add_host(files, keys, list);
 	explicit_bzero(keys, sizeof *keys);
 	free(keys);
 	return code;

@@ -32,8 +32,9 @@ int host_files_install(const struct host_files *files, bool replace_config, stru
 		       struct places *ret_places) __attribute__((warn_unused_result));
 
 /* Makes the files of one more host: with a member, or only for programs when member is 0. Its public keys are added to
- * authorized_keys of this host. */
-int host_files_write_host(const struct host_files *files, const char *host, uint64_t member)
+ * the list. */
+struct key_list;
+int host_files_write_host(const struct host_files *files, struct key_list *list, const char *host, uint64_t member)
 	__attribute__((warn_unused_result));
 
 /* The step that copies the files, and the one that deletes them here. in_use: the hosts have a raft.conf with settings already. False: there

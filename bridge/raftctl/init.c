@@ -6,6 +6,7 @@
 #include "call.h"
 #include "files.h"
 #include "hostfiles.h"
+#include "key_list.h"
 #include "places.h"
 #include "ports.h"
 #include "refresh.h"
@@ -314,7 +315,7 @@ static int init_from_cluster(struct ctl *ctl)
 		       target);
 	free(old);
 	free(text);
-	return code;
+	return code == CTL_OK ? key_list_refresh(ctl) : code; /* a member with an empty directory starts with that copy */
 }
 
 int ctl_init(struct ctl *ctl)

@@ -4,6 +4,8 @@
 #include "raftctl.h"
 #include "files.h"
 #include "hostfiles.h"
+#include "key.h"
+#include "keyfiles.h"
 #include "places.h"
 #include "ports.h"
 #include "refresh.h"
@@ -21,17 +23,11 @@
 
 #define SHIFT_MAX 1000u
 
-static void report_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)fprintf(stderr, "%s\n", line);
-}
-
 /* Reads raft.conf and whether there are keys beside it. ask: asks for the members of the cluster, too. */
 static int look(struct ctl *ctl, bool ask, bool *ret_has_keys)
 {
 	char path[KEY_PATH_SIZE];
-	if (config_read(ctl->options.config_path, &ctl->config, report_mistake, NULL) != 0)
+	if (config_read(ctl->options.config_path, &ctl->config, keyfiles_report_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "cannot use the configuration %s", ctl->options.config_path);
 	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
@@ -321,13 +317,11 @@ static void print_filter_step(const struct config *config, const struct kv_membe
 	puts(member != NULL ? " between the new host and all others." : " of the members from the new hosts.");
 }
 
-static void print_host_steps(const struct ctl *ctl, const struct places *added, const struct kv_member *member)
+static void print_host_steps(const struct key_list *list, const struct places *added, const struct kv_member *member)
 {
-	static struct places places;
-	unsigned step = 1;
-	places_find(&ctl->config, &places);
+	const struct ctl *ctl = list->ctl;
 	places_print_unusual(ctl->options.config_path);
-	step = places_print_spread(&places, ctl->options.config_path, step);
+	unsigned step = key_print_spread(list, 1);
 	if (host_files_print_copy(ctl->options.config_path, added, false, step))
 		step++;
 	print_filter_step(&ctl->config, member, step++);
@@ -376,8 +370,9 @@ static int take_hosts(const struct ctl *ctl, struct places *ret)
 	return CTL_OK;
 }
 
-static int add_member_host(const struct ctl *ctl, struct host_files *files, const char *host, struct kv_member *member)
+static int add_member_host(struct key_list *list, struct host_files *files, const char *host, struct kv_member *member)
 {
+	const struct ctl *ctl = list->ctl;
 	struct kv_membership membership;
 	char *text = NULL;
 	int code = choose_endpoints(ctl, host, member);
@@ -391,18 +386,18 @@ static int add_member_host(const struct ctl *ctl, struct host_files *files, cons
 	code = make_config(ctl, &membership, &text, &files->len);
 	files->text = text;
 	if (code == CTL_OK)
-		code = host_files_write_host(files, host, member->id);
+		code = host_files_write_host(files, list, host, member->id);
 	free(text);
 	return code;
 }
 
-static int add_program_hosts(const struct ctl *ctl, struct host_files *files, const struct places *added)
+static int add_program_hosts(struct key_list *list, struct host_files *files, const struct places *added)
 {
 	char *text = NULL;
-	int code = make_short_config(&ctl->config, &text, &files->len);
+	int code = make_short_config(&list->ctl->config, &text, &files->len);
 	files->text = text;
 	for (unsigned k = 0; k < added->n && code == CTL_OK; k++)
-		code = host_files_write_host(files, added->places[k].host, 0);
+		code = host_files_write_host(files, list, added->places[k].host, 0);
 	free(text);
 	return code;
 }
@@ -410,30 +405,35 @@ static int add_program_hosts(const struct ctl *ctl, struct host_files *files, co
 int ctl_init_add(struct ctl *ctl)
 {
 	static struct places added;
+	static struct key_list list;
 	struct kv_member member = {.id = ctl->options.id};
 	bool has_keys = false;
 	if (ctl->n_arguments == 0 || (member.id != 0 && ctl->n_arguments != 1))
 		return ctl_fail(CTL_USAGE, "--add takes the addresses of hosts, and with --id of one host");
-	int code = look(ctl, true, &has_keys);
+	int code = look(ctl, false, &has_keys);
 	if (code == CTL_OK && !has_keys)
 		return ctl_fail(CTL_FAILED,
 				"this cluster has no access keys. Copy %s to the new host and delete authorized_keys "
 				"and private/ there, or first give the cluster access keys: raftctl init --keys "
 				"--rolling",
 				ctl->options.config_path);
+	if (code == CTL_OK)
+		code = key_list_open(ctl, &list);
 	if (code == CTL_OK && is_local(&ctl->config))
-		return ctl_fail(CTL_FAILED,
+		code = ctl_fail(CTL_FAILED,
 				"all members listen on the loopback interface: no other host can reach them");
 	if (code == CTL_OK)
 		code = take_hosts(ctl, &added);
-	if (code != CTL_OK)
-		return code;
+	if (code == CTL_OK)
+		code = key_list_check(&list);
 	struct host_files files = {.config_path = ctl->options.config_path,
 				   .cluster = ctl->config.cluster_name,
 				   .replace = ctl->options.force};
-	code = member.id != 0 ? add_member_host(ctl, &files, ctl->arguments[0], &member)
-			      : add_program_hosts(ctl, &files, &added);
 	if (code == CTL_OK)
-		print_host_steps(ctl, &added, member.id != 0 ? &member : NULL);
+		code = member.id != 0 ? add_member_host(&list, &files, ctl->arguments[0], &member)
+				      : add_program_hosts(&list, &files, &added);
+	if (code == CTL_OK)
+		print_host_steps(&list, &added, member.id != 0 ? &member : NULL);
+	key_list_close(&list);
 	return code;
 }

@@ -1,24 +1,15 @@
 /*
- * raftctl key: the keys of a cluster. authorized_keys says who may connect, and private/ has the keys of this host. Each change is
- * followed by the steps that make it count on the other hosts.
+ * raftctl key: the access keys of a cluster. A list says who may connect (key_list.h), and private/ has the keys of this host. A command
+ * prints the steps that remain after it.
  */
 #include "key.h"
+#include "data.h"
 #include "keyfiles.h"
-#include "links.h"
 #include "places.h"
-
-#include "daemon/base/assert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
-
-static void report_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)fprintf(stderr, "%s\n", line);
-}
 
 /* Arguments ---------------------------------------------------------------------------------------------- */
 
@@ -41,47 +32,45 @@ int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret)
 	return ctl_fail(CTL_USAGE, "after 'member' stands its id, a number from 1, not '%s'", id);
 }
 
-int key_parse_comment(const struct ctl *ctl, int at, struct key_line *line)
+static int parse_name(const char *name, char ret[KEY_COMMENT_MAX + 1])
 {
-	const char *comment = at < ctl->n_arguments ? ctl->arguments[at] : "";
-	if (at + 1 < ctl->n_arguments)
-		return ctl_fail(CTL_USAGE, "unexpected argument %s. Write a name with spaces in quotes",
-				ctl->arguments[at + 1]);
-	if (strlen(comment) > KEY_COMMENT_MAX)
+	if (strlen(name) > KEY_COMMENT_MAX)
 		return ctl_fail(CTL_USAGE, "a name has at most %u bytes", KEY_COMMENT_MAX);
-	for (const char *c = comment; *c != '\0'; c++)
+	for (const char *c = name; *c != '\0'; c++)
 		if ((unsigned char)*c < 0x20 || *c == 0x7f)
 			return ctl_fail(CTL_USAGE, "a name has no control characters");
-	memcpy(line->comment, comment, strlen(comment) + 1);
+	memcpy(ret, name, strlen(name) + 1);
 	return CTL_OK;
+}
+
+int key_parse_names(const struct ctl *ctl, int at, struct key_line *line)
+{
+	int end = ctl->n_arguments, code = CTL_OK;
+	if (end - at >= 2 && strcmp(ctl->arguments[end - 2], "on") == 0) {
+		code = parse_name(ctl->arguments[end - 1], line->host);
+		end -= 2;
+	}
+	if (code == CTL_OK && at + 1 < end)
+		return ctl_fail(CTL_USAGE, "unexpected argument %s. Write a name with spaces in quotes",
+				ctl->arguments[at + 1]);
+	return code == CTL_OK && at < end ? parse_name(ctl->arguments[at], line->comment) : code;
 }
 
 /* What to do next ---------------------------------------------------------------------------------------- */
 
-/* operator.key was listed before this command. Members may still refuse it; see is_refused. */
-static bool has_operator_key(const struct key_command *command)
+/* The file lists operator.key, and so do the lists that the members have read. */
+static bool has_operator_key(const struct key_list *list)
 {
 	struct key key;
 	bool found = false;
-	int code = keyfiles_read_public(command->ctl->options.config_path, "operator.key", &key, &found);
-	const struct key_line *line = code == CTL_OK && found ? keyring_find(command->ring, &key) : NULL;
-	return line != NULL && line->role == KEY_OPERATOR;
-}
-
-/* A member refuses the key that raftctl uses on this host, because it has not read the present authorized_keys. */
-static bool is_refused(const struct ctl *ctl)
-{
-	struct ctl_links links = {0};
-	struct ctl_event event = {.news = CTL_NEWS_UP};
-	unsigned n_up = 0;
-	int r = ctl_open(ctl, 0, &links);
-	uint64_t deadline_us = ctl_now_us() + links.connect_us;
-	while (r == 0 && n_up < links.n && event.news != CTL_NEWS_NONE && event.news != CTL_NEWS_REFUSED) {
-		r = ctl_links_wait(&links, deadline_us, &event);
-		n_up += r == 0 && event.news == CTL_NEWS_UP ? 1 : 0;
-	}
-	ctl_links_close(&links);
-	return r == 0 && event.news == CTL_NEWS_REFUSED;
+	if (keyfiles_read_public(list->ctl->options.config_path, "operator.key", &key, &found) != CTL_OK || !found)
+		return false;
+	/* Members of raft-kv 0.4 show no list; but if they refused the key, this command went on with another one. */
+	bool has = keyring_has(list->file, &key, KEY_OPERATOR, 0) && !list->members.refused &&
+		   (list->has_key_option || list->ctl->options.key_path == NULL);
+	for (unsigned k = 0; k < list->members.n; k++)
+		has = has && keyring_has(list->members.views[k].list, &key, KEY_OPERATOR, 0);
+	return has;
 }
 
 /* Without an operator's key, only a member's own key can make that member read its files. The key is on the host of the member. */
@@ -110,41 +99,59 @@ static unsigned print_spread_by_host(const struct places *places, const char *co
 	return step + 1;
 }
 
-unsigned key_print_spread(const struct key_command *command, unsigned step)
+unsigned key_print_spread(const struct key_list *list, unsigned step)
 {
 	static struct places places;
-	const char *config_path = command->ctl->options.config_path;
-	if (!command->is_member_host) {
+	const char *config_path = list->ctl->options.config_path;
+	if (list->in_log)
+		return step;
+	if (!list->is_member_host) {
 		printf("%u. Make the bridge read it:\n     systemctl try-reload-or-restart raft-bridge\n", step);
 		return step + 1;
 	}
-	ctl_discover(command->ctl);
-	places_find(&command->ctl->config, &places);
-	if (has_operator_key(command) && !is_refused(command->ctl))
+	places_find(&list->ctl->config, &places);
+	if (has_operator_key(list))
 		return places_print_spread(&places, config_path, step);
 	return print_spread_by_host(&places, config_path, step);
 }
 
+unsigned key_print_save(unsigned step)
+{
+	printf("%u. On every host, also those without a member:\n"
+	       "     raftctl key save && systemctl try-reload-or-restart raft-bridge\n",
+	       step);
+	return step + 1;
+}
+
 /* add ---------------------------------------------------------------------------------------------------- */
 
-/* A name that is a public key stands for the name of that key: hosts without members know no names. */
-static int resolve_name(const struct key_command *command, struct key_line *line)
+/* A name or a host that is a public key stands for the name or the host of that key: hosts without members may not know them. */
+static int resolve_names(const struct key_list *list, struct key_line *line)
 {
-	struct key like;
-	if (!key_parse(line->comment, strlen(line->comment), &like))
-		return CTL_OK;
-	const struct key_line *known = keyring_find(command->ring, &like);
-	if (known == NULL)
-		return ctl_fail(CTL_NEGATIVE,
-				"%s has no key %s, so its name is unknown. Write the name of the host in its place",
-				command->path, line->comment);
-	memcpy(line->comment, known->comment, sizeof line->comment);
+	char *texts[] = {line->host, line->comment};
+	for (unsigned k = 0; k < 2; k++) {
+		struct key like;
+		if (!key_parse(texts[k], strlen(texts[k]), &like))
+			continue;
+		const struct key_line *known = keyring_find(list->ring, &like);
+		if (known == NULL)
+			return ctl_fail(CTL_NEGATIVE,
+					"the list has no key %s, so its name is unknown. Write the name of the host in "
+					"its place",
+					texts[k]);
+		if (texts[k] == line->comment)
+			memcpy(line->comment, known->comment, sizeof line->comment);
+		if (texts[k] == line->host || line->host[0] == '\0')
+			(void)snprintf(line->host, sizeof line->host, "%s", key_host(known));
+	}
+	if (strcmp(line->host, line->comment) == 0)
+		line->host[0] = '\0';
 	return CTL_OK;
 }
 
-static int key_add(struct key_command *command)
+static int key_add(struct key_list *list)
 {
-	const struct ctl *ctl = command->ctl;
+	const struct ctl *ctl = list->ctl;
 	struct key_line line = {0};
 	char text[KEY_TEXT_SIZE];
 	int at = 1;
@@ -152,104 +159,67 @@ static int key_add(struct key_command *command)
 	if (code != CTL_OK)
 		return code;
 	const char *word = at < ctl->n_arguments ? ctl->arguments[at++] : "";
-	if (!key_parse(word, strlen(word), &line.key))
+	if (!key_parse(word, strlen(word), &line.key) || key_equal(&line.key, &(struct key){0}))
 		return ctl_fail(CTL_USAGE, "'%s' is no public key. 'raftctl key show' prints those of a host", word);
-	code = key_parse_comment(ctl, at, &line);
+	if (line.role == KEY_CLUSTER && !list->is_member_host)
+		key_list_use_file(list); /* this host is to trust another cluster key */
+	code = key_parse_names(ctl, at, &line);
 	if (code == CTL_OK)
-		code = resolve_name(command, &line);
+		code = key_list_check(list);
+	if (code == CTL_OK)
+		code = resolve_names(list, &line);
 	if (code != CTL_OK)
 		return code;
-	const struct key_line *known = keyring_find(command->ring, &line.key);
-	if (known != NULL && (known->role != line.role || known->member != line.member))
-		return ctl_fail(CTL_FAILED,
-				"the key stands in line %u of %s already, with another role. Remove it first",
-				known->line, command->path);
-	if (known == NULL)
-		code = keyfiles_add_line(command->path, command->ring, &line);
+	const char *where = list->in_log ? "the cluster" : list->path;
+	bool known = keyring_find(list->ring, &line.key) != NULL;
+	if (known && !keyring_has(list->ring, &line.key, line.role, line.member))
+		return ctl_fail(CTL_FAILED, "%s has the key already, with another role. Remove it first", where);
+	if (!known)
+		code = key_list_change(list, &(struct key_change){.added = &line, .n_added = 1});
 	if (code != CTL_OK)
 		return code;
-	printf("%s %s %s\n", command->path, known != NULL ? "has" : "has got", key_format(&line.key, text));
-	(void)key_print_spread(command, 1);
+	printf("%s %s %s\n", where, known ? "has" : "has got", key_format(&line.key, text));
+	(void)key_print_spread(list, 1);
 	return CTL_OK;
 }
 
-/* remove ------------------------------------------------------------------------------------------------- */
+/* adopt, save -------------------------------------------------------------------------------------------- */
 
-/* The first line with this key or this name; NULL: there is none. */
-static const struct key_line *find_line(const struct keyring *ring, const char *word)
+static int key_adopt(struct key_list *list)
 {
-	struct key key;
-	if (key_parse(word, strlen(word), &key))
-		return keyring_find(ring, &key);
-	for (size_t k = 0; k < keyring_size(ring); k++)
-		if (word[0] != '\0' && strcmp(keyring_at(ring, k)->comment, word) == 0)
-			return keyring_at(ring, k);
-	return NULL;
-}
-
-/* The lines of this role that would be left without those of `word`. */
-static unsigned count_left(const struct keyring *ring, const struct key_line *line, const char *word)
-{
-	struct key key;
-	bool is_key = key_parse(word, strlen(word), &key);
-	unsigned n = 0;
-	for (size_t k = 0; k < keyring_size(ring); k++) {
-		const struct key_line *other = keyring_at(ring, k);
-		bool goes = is_key ? key_equal(&other->key, &key) : strcmp(other->comment, word) == 0;
-		n += !goes && other->role == line->role && other->member == line->member ? 1 : 0;
-	}
-	return n;
-}
-
-/* Nobody may be cut off by mistake. */
-static int check_removal(const struct key_command *command, const char *word)
-{
-	const struct ctl *ctl = command->ctl;
-	struct key key;
-	bool is_key = key_parse(word, strlen(word), &key);
-	for (size_t k = 0; k < keyring_size(command->ring); k++) {
-		const struct key_line *line = keyring_at(command->ring, k);
-		if ((is_key ? !key_equal(&line->key, &key) : strcmp(line->comment, word) != 0) ||
-		    count_left(command->ring, line, word) > 0)
-			continue;
-		if (line->role == KEY_CLUSTER)
-			return ctl_fail(CTL_FAILED,
-					"this is the only key of the cluster: without it nobody could connect");
-		if (line->role == KEY_MEMBER && config_find_member(&ctl->config, line->member) != NULL &&
-		    !ctl->options.force)
-			return ctl_fail(CTL_FAILED,
-					"this is the only key of member %" PRIu64
-					", which %s lists: it would be cut off. If it has left the cluster, run "
-					"'raftctl init --from-cluster' first; or add --force",
-					line->member, ctl->options.config_path);
-	}
-	return CTL_OK;
-}
-
-static int key_remove(struct key_command *command)
-{
-	const struct ctl *ctl = command->ctl;
-	char text[KEY_TEXT_SIZE];
-	if (ctl->n_arguments != 2)
-		return ctl_fail(CTL_USAGE, "remove takes one argument, a public key or a name");
-	const char *word = ctl->arguments[1];
-	const struct key_line *line = find_line(command->ring, word);
-	if (line == NULL)
-		return ctl_fail(CTL_NEGATIVE, "%s has no key %s", command->path, word);
-	int code = check_removal(command, word);
-	while (code == CTL_OK && line != NULL) {
-		code = keyfiles_remove_line(command->path, line->line);
-		if (code != CTL_OK)
-			break;
-		printf("%s no longer has %s\n", command->path, key_format(&line->key, text));
-		command->ring = keyring_free(command->ring);
-		if (keyring_read(command->path, &command->ring, report_mistake, NULL) != 0)
-			return ctl_fail(CTL_FAILED, "%s was changed by another program", command->path);
-		line = find_line(command->ring, word);
-	}
+	uint64_t id = 0;
+	if (list->ctl->n_arguments != 2 || !config_parse_u64(list->ctl->arguments[1], 1, INT64_MAX, &id))
+		return ctl_fail(CTL_USAGE, "adopt takes the id of the member whose list is to count");
+	int code = key_list_adopt(list, id);
 	if (code == CTL_OK)
-		(void)key_print_spread(command, 1);
+		printf("the cluster has got the %zu keys of member %" PRIu64 "\n", keyring_size(list->ring), id);
 	return code;
+}
+
+static int key_save(struct key_list *list)
+{
+	bool changed = false;
+	if (list->members.n == 0)
+		return ctl_fail(
+			CTL_UNREACHABLE,
+			"no member tells this host its list. If the members are stopped, add --data DIR. If they "
+			"refuse this host, copy %s from a host where this command works",
+			list->path);
+	if (!list->in_log)
+		return ctl_fail(CTL_NEGATIVE,
+				"the cluster's log has no list of keys: each member goes by its own file");
+	int code = key_list_save(list, &changed);
+	if (code == CTL_OK)
+		printf("%s %s up to date\n", list->path, changed ? "is" : "was");
+	return code;
+}
+
+static int save_from_data(struct ctl *ctl)
+{
+	if (config_read(ctl->options.config_path, &ctl->config, keyfiles_report_mistake, NULL) != 0)
+		return ctl_fail(CTL_USAGE, "cannot use the configuration %s", ctl->options.config_path);
+	uint64_t id = ctl_data_owner(ctl);
+	return id != 0 ? key_data_save(ctl, ctl->options.data, id) : CTL_USAGE;
 }
 
 /* -------------------------------------------------------------------------------------------------------- */
@@ -258,29 +228,25 @@ int ctl_key(struct ctl *ctl)
 {
 	static const struct {
 		const char *name;
-		int (*run)(struct key_command *command);
-	} verbs[] = {{"new", key_new}, {"show", key_show}, {"add", key_add}, {"remove", key_remove}};
-	char path[KEY_PATH_SIZE];
-	struct key_command command = {.ctl = ctl, .path = path};
-	unsigned k = 0;
-	while (k < 4 && strcmp(ctl->arguments[0], verbs[k].name) != 0)
+		int (*run)(struct key_list *list);
+	} verbs[] = {{"new", key_new},	     {"show", key_show},   {"add", key_add},
+		     {"remove", key_remove}, {"adopt", key_adopt}, {"save", key_save}};
+	static struct key_list list;
+	const size_t n_verbs = sizeof verbs / sizeof verbs[0];
+	size_t k = 0;
+	while (k < n_verbs && strcmp(ctl->arguments[0], verbs[k].name) != 0)
 		k++;
-	if (k == 4)
-		return ctl_fail(CTL_USAGE, "'key %s' is no command. Use new, show, add or remove", ctl->arguments[0]);
-	if (config_read(ctl->options.config_path, &ctl->config, report_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE, "cannot use the configuration %s", ctl->options.config_path);
-	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
-	if (access(path, F_OK) != 0)
-		return ctl_fail(
-			CTL_NEGATIVE,
-			"there is no %s: this cluster has no access keys. 'man raft-kv', \"Give access keys to a "
-			"running cluster\", has the steps",
-			path);
-	if (keyring_read(path, &command.ring, report_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE, "correct %s first", path);
-	command.is_member_host = keyfiles_has_members(command.ring);
-	int code = verbs[k].run(&command);
-	command.ring = keyring_free(command.ring);
+	if (k == n_verbs)
+		return ctl_fail(CTL_USAGE, "'key %s' is no command. Use new, show, add, remove, adopt or save",
+				ctl->arguments[0]);
+	if ((verbs[k].run == key_show || verbs[k].run == key_save) && ctl->n_arguments > 1)
+		return ctl_fail(CTL_USAGE, "unexpected argument %s", ctl->arguments[1]);
+	if (ctl->options.data != NULL)
+		return verbs[k].run == key_save ? save_from_data(ctl)
+						: ctl_fail(CTL_USAGE, "only 'key save' takes --data");
+	int code = key_list_open(ctl, &list);
+	if (code == CTL_OK)
+		code = verbs[k].run(&list);
+	key_list_close(&list);
 	return code;
 }

@@ -20,7 +20,7 @@ struct fresh {
 	char path[FILES_PATH_MAX];
 	bool has_old;	   /* a key is in use */
 	bool waits;	   /* in a file that ends in ".new", until the members know the key */
-	bool is_listed;	   /* in authorized_keys of this host, which has a member */
+	bool is_listed;	   /* in the log, or in authorized_keys of this host, which has a member */
 	bool is_encrypted; /* systemd decrypts it for the member */
 	struct key old;
 };
@@ -45,28 +45,35 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 	else
 		(void)snprintf(ret->name, sizeof ret->name, "%s.key",
 			       ret->line.role == KEY_CLIENT ? "bridge" : key_role_name(ret->line.role));
-	return key_parse_comment(ctl, at, &ret->line);
+	return key_parse_names(ctl, at, &ret->line);
 }
 
-/* 'raftctl key remove HOST' must find all keys of a host. So a new key gets the name of the key that it replaces, or of the host's bridge.
- * Only hosts of members know the names. Elsewhere the old public key stands for its name: see 'raftctl key add'. */
-static int name_key(const struct key_command *command, struct fresh *fresh)
+/* 'raftctl key remove HOST' must find all keys of a host. So a new key gets the host of the key that it replaces, or of the host's bridge,
+ * and without a name of its own that key's name, too. Where this host cannot see the list, that public key stands for both: see
+ * 'raftctl key add'. */
+static int name_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_line *line = &fresh->line;
 	struct key like = fresh->old;
-	bool found = fresh->has_old && (!command->is_member_host || keyring_find(command->ring, &like) != NULL);
-	int code = CTL_OK;
-	if (line->comment[0] != '\0')
-		return CTL_OK;
-	if (!found && line->role != KEY_CLUSTER)
-		code = keyfiles_read_public(command->ctl->options.config_path, "bridge.key", &like, &found);
-	const struct key_line *known = found ? keyring_find(command->ring, &like) : NULL;
+	char host[KEY_COMMENT_MAX + 1] = "";
+	bool sees_list = list->in_log || list->is_member_host;
+	bool found =
+		fresh->has_old && line->role != KEY_CLUSTER && (!sees_list || keyring_find(list->ring, &like) != NULL);
+	int code = found ? CTL_OK : keyfiles_read_public(list->ctl->options.config_path, "bridge.key", &like, &found);
+	const struct key_line *known = found ? keyring_find(list->ring, &like) : NULL;
 	if (known != NULL)
-		memcpy(line->comment, known->comment, sizeof line->comment);
-	else if (found && !command->is_member_host)
-		(void)key_format(&like, line->comment);
-	if (line->comment[0] == '\0' && line->role != KEY_CLUSTER && gethostname(line->comment, KEY_COMMENT_MAX) != 0)
-		line->comment[0] = '\0';
+		(void)snprintf(host, sizeof host, "%s", key_host(known));
+	else if (found && !sees_list)
+		(void)key_format(&like, host);
+	if (host[0] == '\0' && gethostname(host, KEY_COMMENT_MAX) != 0)
+		host[0] = '\0';
+	if (line->role == KEY_CLUSTER)
+		known = keyring_find(list->ring, &fresh->old);
+	if (line->comment[0] == '\0')
+		memcpy(line->comment, known != NULL && known->comment[0] != '\0' ? known->comment : host,
+		       sizeof line->comment);
+	if (line->host[0] == '\0' && strcmp(host, line->comment) != 0)
+		memcpy(line->host, host, sizeof line->host);
 	return code;
 }
 
@@ -93,18 +100,18 @@ static void print_encrypt(const struct fresh *fresh)
 		       fresh->path);
 }
 
-static int write_key(const struct key_command *command, struct fresh *fresh)
+static int write_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_pair pair;
 	char folder[KEY_PATH_SIZE], file[80], about[320];
-	const struct ctl *ctl = command->ctl;
+	const struct ctl *ctl = list->ctl;
 	int code = keyfiles_read_public(ctl->options.config_path, fresh->name, &fresh->old, &fresh->has_old);
 	if (code == CTL_OK)
 		code = check_encrypted(ctl, fresh);
 	/* raftctl would use an operator's key at once, and the members would refuse the reload that lets them know it. */
-	fresh->waits = fresh->has_old || (fresh->line.role == KEY_OPERATOR && command->is_member_host);
+	fresh->waits = fresh->has_old || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
 	if (code == CTL_OK)
-		code = name_key(command, fresh);
+		code = name_key(list, fresh);
 	if (code == CTL_OK)
 		code = keyfiles_make_pair(&pair);
 	if (code != CTL_OK)
@@ -124,16 +131,35 @@ static int write_key(const struct key_command *command, struct fresh *fresh)
 
 /* What to do next ---------------------------------------------------------------------------------------- */
 
-static unsigned print_allow(const struct key_command *command, const struct fresh *fresh)
+/* As one word of a shell. */
+static void print_quoted(const char *text)
+{
+	(void)putchar('\'');
+	for (; *text != '\0'; text++) {
+		if (*text == '\'')
+			(void)fputs("'\\''", stdout);
+		else
+			(void)putchar(*text);
+	}
+	(void)putchar('\'');
+}
+
+static unsigned print_allow(const struct key_list *list, const struct fresh *fresh)
 {
 	char text[KEY_TEXT_SIZE], id[24] = "";
 	if (fresh->is_listed)
-		return key_print_spread(command, 1);
+		return key_print_spread(list, 1);
 	if (fresh->line.role == KEY_MEMBER)
 		(void)snprintf(id, sizeof id, " %" PRIu64, fresh->line.member);
-	printf("1. On a host of a member, allow it, and follow the steps that are printed there:\n"
-	       "     raftctl key add %s%s %s '%s'\n",
-	       key_role_name(fresh->line.role), id, key_format(&fresh->line.key, text), fresh->line.comment);
+	printf("1. On a host of a member, allow it%s:\n     raftctl key add %s%s %s ",
+	       list->in_log ? "" : ", and follow the steps that are printed there", key_role_name(fresh->line.role), id,
+	       key_format(&fresh->line.key, text));
+	print_quoted(fresh->line.comment);
+	if (fresh->line.host[0] != '\0') {
+		printf(" on ");
+		print_quoted(fresh->line.host);
+	}
+	(void)putchar('\n');
 	return 2;
 }
 
@@ -153,18 +179,22 @@ static unsigned print_use(const struct fresh *fresh, unsigned step)
 }
 
 /* The cluster's key is on the host of each member, and every bridge must know both while it changes. */
-static unsigned print_use_cluster(const struct key_command *command, const struct fresh *fresh, unsigned step)
+static unsigned print_use_cluster(const struct key_list *list, const struct fresh *fresh, unsigned step)
 {
 	static struct places places;
 	char text[KEY_TEXT_SIZE];
 	int len = (int)(strlen(fresh->path) - strlen(".new"));
-	places_find(&command->ctl->config, &places);
-	printf("%u. Make the bridges read it, on each host with a member:\n     systemctl try-reload-or-restart "
-	       "raft-bridge\n",
-	       step++);
-	printf("%u. On each host without a member:\n     raftctl key add cluster %s && systemctl try-reload-or-restart "
-	       "raft-bridge\n",
-	       step++, key_format(&fresh->line.key, text));
+	places_find(&list->ctl->config, &places);
+	if (list->in_log) {
+		step = key_print_save(step);
+	} else {
+		printf("%u. Make the bridges read it, on each host with a member:\n     systemctl "
+		       "try-reload-or-restart raft-bridge\n",
+		       step++);
+		printf("%u. On each host without a member:\n     raftctl key add cluster %s && systemctl "
+		       "try-reload-or-restart raft-bridge\n",
+		       step++, key_format(&fresh->line.key, text));
+	}
 	printf("%u. Give the private key to the hosts of the members:\n", step++);
 	for (unsigned k = 0; k < places.n; k++) {
 		if (places.places[k].here)
@@ -180,67 +210,91 @@ static unsigned print_use_cluster(const struct key_command *command, const struc
 }
 
 /* The key of the cluster can only be replaced, and where it is. */
-static int check_cluster_key(const struct key_command *command, struct fresh *fresh)
+static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key old;
 	bool found = false;
-	int code = keyfiles_read_public(command->ctl->options.config_path, fresh->name, &old, &found);
+	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->name, &old, &found);
 	if (code == CTL_OK && !found)
-		code = check_encrypted(command->ctl, fresh);
-	if (code == CTL_OK && (!found || !command->is_member_host || !keyfiles_is_cluster_key(command->ring, &old)))
+		code = check_encrypted(list->ctl, fresh);
+	if (code == CTL_OK && (!found || !list->is_member_host || !keyfiles_is_cluster_key(list->ring, &old)))
 		code = ctl_fail(CTL_FAILED,
 				"this host does not have the key of the cluster. Run the command on the host of a "
 				"member");
 	return code;
 }
 
-static void print_steps(const struct key_command *command, const struct fresh *fresh)
+/* A key that is made on another host than the member's would be a second way in, and of no use to the member. */
+static int check_member_key(const struct key_list *list, const struct fresh *fresh)
+{
+	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
+	struct key old;
+	bool found = false;
+	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->name, &old, &found);
+	if (code != CTL_OK || keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
+	    (found && keyring_find(list->ring, &old) != NULL) || (member != NULL && places_is_here(member->client)))
+		return code;
+	return ctl_fail(CTL_FAILED,
+			"member %" PRIu64 " has a key, and is not on this host. Run the command on its host. If it has "
+			"left the cluster, first run: raftctl key remove member %" PRIu64,
+			fresh->line.member, fresh->line.member);
+}
+
+static void print_steps(const struct key_list *list, const struct fresh *fresh)
 {
 	char text[KEY_TEXT_SIZE];
-	unsigned step = print_allow(command, fresh);
-	step = fresh->line.role == KEY_CLUSTER ? print_use_cluster(command, fresh, step) : print_use(fresh, step);
-	if (fresh->has_old && (!command->is_member_host || keyring_find(command->ring, &fresh->old) != NULL))
-		printf("%u. Remove the old key%s:\n     raftctl key remove %s\n", step,
-		       fresh->line.role == KEY_CLUSTER ? ", here and on each host without a member"
-		       : command->is_member_host       ? ""
-						       : " on the host of a member",
-		       key_format(&fresh->old, text));
+	unsigned step = print_allow(list, fresh);
+	step = fresh->line.role == KEY_CLUSTER ? print_use_cluster(list, fresh, step) : print_use(fresh, step);
+	bool sees_list = list->in_log || list->is_member_host;
+	if (!fresh->has_old || (sees_list && keyring_find(list->ring, &fresh->old) == NULL))
+		return;
+	const char *where = fresh->is_listed ? "" : " on the host of a member";
+	if (fresh->line.role == KEY_CLUSTER)
+		where = list->in_log ? ", and follow the step that is printed"
+				     : ", here and on each host without a member";
+	printf("%u. Remove the old key%s:\n     raftctl key remove %s\n", step, where, key_format(&fresh->old, text));
 }
 
 /* An earlier command has made a key that waits: its steps are printed again, for an operator who has lost them. */
-static void print_waiting(const struct key_command *command, struct fresh *fresh)
+static void print_waiting(const struct key_list *list, struct fresh *fresh)
 {
 	char name[80];
 	bool found = false;
 	(void)snprintf(name, sizeof name, "%s.new", fresh->name);
 	if (!fresh->waits ||
-	    keyfiles_read_public(command->ctl->options.config_path, name, &fresh->line.key, &found) != CTL_OK || !found)
+	    keyfiles_read_public(list->ctl->options.config_path, name, &fresh->line.key, &found) != CTL_OK || !found)
 		return;
-	fresh->is_listed = keyring_find(command->ring, &fresh->line.key) != NULL;
+	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
 	printf("%s: a key that waits. To use it:\n", fresh->path);
-	print_steps(command, fresh);
+	print_steps(list, fresh);
 }
 
-int key_new(struct key_command *command)
+int key_new(struct key_list *list)
 {
 	static struct fresh fresh;
-	int code = parse(command->ctl, &fresh);
+	int code = parse(list->ctl, &fresh);
 	if (code == CTL_OK && fresh.line.role == KEY_CLUSTER)
-		code = check_cluster_key(command, &fresh);
+		code = check_cluster_key(list, &fresh);
+	if (code == CTL_OK && fresh.line.role == KEY_MEMBER)
+		code = check_member_key(list, &fresh);
+	if (code == CTL_OK)
+		code = key_list_check(list);
 	if (code != CTL_OK)
 		return code;
-	code = write_key(command, &fresh);
+	code = write_key(list, &fresh);
 	if (code != CTL_OK) {
-		print_waiting(command, &fresh);
+		print_waiting(list, &fresh);
 		return code;
 	}
-	if (command->is_member_host)
-		code = keyfiles_add_line(command->path, command->ring, &fresh.line);
+	const struct key_change change = {.added = &fresh.line, .n_added = 1};
+	fresh.is_listed = list->in_log ? key_list_may_change(list, &change) : list->is_member_host;
+	if (fresh.is_listed)
+		code = key_list_change(list, &change);
 	if (code != CTL_OK)
-		return code;
-	fresh.is_listed = command->is_member_host;
+		return ctl_fail(code, "%s has the new key. When the cause is gone, this command prints the next steps",
+				fresh.path);
 	printf("%s: a new key%s\n", fresh.path,
 	       fresh.has_old ? ". The old one stays in use until you replace it as below" : "");
-	print_steps(command, &fresh);
+	print_steps(list, &fresh);
 	return CTL_OK;
 }

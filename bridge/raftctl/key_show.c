@@ -5,11 +5,14 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #define NAME_MAX_SHOWN 40u
+#define TIME_TEXT_SIZE 40u
 
 /* "member-1.key", "bridge.key.new". */
 static int is_key_file(const struct dirent *entry)
@@ -19,57 +22,176 @@ static int is_key_file(const struct dirent *entry)
 	       (strcmp(suffix, ".key") == 0 || strcmp(suffix, ".key.new") == 0);
 }
 
-static void show_line(struct json *json, const struct key_line *line)
+/* What the members know about the use of a key. */
+struct use {
+	bool known;	  /* a member has answered */
+	uint64_t last_s;  /* 0: none has seen the key … */
+	uint64_t since_s; /* … and all have run since this time */
+};
+
+static struct use find_use(const struct key_list *list, const struct key_line *line)
+{
+	struct use use = {.known = list->members.n > 0};
+	for (unsigned k = 0; k < list->members.n; k++) {
+		const struct key_view *view = &list->members.views[k];
+		const struct key_line *there = keyring_find(view->list, &line->key);
+		uint64_t used_s = there != NULL ? view->used_s[there - keyring_at(view->list, 0)] : 0;
+		if (key_equal(&view->member_key, &line->key) || key_equal(&view->cluster_key, &line->key))
+			used_s = (uint64_t)time(NULL);
+		use.last_s = used_s > use.last_s ? used_s : use.last_s;
+		use.since_s = view->started_s > use.since_s ? view->started_s : use.since_s;
+	}
+	return use;
+}
+
+static const char *describe_rights(const struct key_list *list, const struct key_line *line)
+{
+	static const char *const rights[] = {[KEY_CLUSTER] = "answer as a member",
+					     [KEY_MEMBER] = "replicate, and change this list",
+					     [KEY_CLIENT] = "read and write",
+					     [KEY_OPERATOR] = "do everything"};
+	bool is_outside = line->role == KEY_MEMBER && list->ctl->membership.count > 0 &&
+			  kv_membership_find(&list->ctl->membership, line->member) == NULL;
+	return is_outside ? "read everything, although this member is not in the cluster" : rights[line->role];
+}
+
+static const char *format_time(uint64_t time_s, char ret[TIME_TEXT_SIZE])
+{
+	time_t time = (time_t)time_s;
+	struct tm parts;
+	if (localtime_r(&time, &parts) == NULL || strftime(ret, TIME_TEXT_SIZE, "%Y-%m-%d %H:%M", &parts) == 0)
+		return "at an impossible time";
+	return ret;
+}
+
+/* The name of a cluster's key is that of the cluster. */
+static const char *find_host(const struct key_line *line)
+{
+	return line->role == KEY_CLUSTER ? line->host : key_host(line);
+}
+
+static void print_line(const struct key_list *list, const struct key_line *line)
+{
+	char text[TIME_TEXT_SIZE];
+	struct use use = find_use(list, line);
+	keyfiles_print_line(stdout, line);
+	printf("%10s may %s", "", describe_rights(list, line));
+	if (find_host(line)[0] != '\0')
+		printf("; host %s", find_host(line));
+	if (line->added_s != 0)
+		printf("; added %s", format_time(line->added_s, text));
+	if (use.known)
+		printf(use.last_s != 0 ? "; last used %s" : "; not used since %s",
+		       format_time(use.last_s != 0 ? use.last_s : use.since_s, text));
+	(void)putchar('\n');
+}
+
+static void write_time(struct json *json, const char *name, uint64_t time_s)
+{
+	if (time_s != 0)
+		json_u64(json, name, time_s);
+	else
+		json_null(json, name);
+}
+
+static void begin_line(struct json *json, const struct key_line *line)
 {
 	char text[KEY_TEXT_SIZE];
-	if (json == NULL) {
-		keyfiles_print_line(stdout, line);
-		return;
-	}
 	json_begin_object(json, NULL);
 	json_string(json, "role", key_role_name(line->role));
 	if (line->role == KEY_MEMBER)
 		json_u64(json, "member", line->member);
 	json_string(json, "key", key_format(&line->key, text));
 	json_string(json, "name", line->comment);
+}
+
+static void write_line(const struct key_list *list, struct json *json, const struct key_line *line)
+{
+	begin_line(json, line);
+	json_string(json, "may", describe_rights(list, line));
+	json_string(json, "host", find_host(line));
+	write_time(json, "added", line->added_s);
+	write_time(json, "last_used", find_use(list, line).last_s);
 	json_end_object(json);
 }
 
-/* On the host of a member authorized_keys has all keys that are allowed. Elsewhere only the members can tell, and the keys of members are
- * left from the cluster that the package has made. */
-static const char *find_mark(const struct key_command *command, const char *name, bool allowed)
+/* The lines of `ring` that `other` lacks. */
+static void show_extra(struct json *json, uint64_t id, const char *where, const struct keyring *ring,
+		       const struct keyring *other)
 {
-	if (command->is_member_host)
-		return allowed ? "" : "  not in authorized_keys";
-	bool used = strncmp(name, "bridge.key", strlen("bridge.key")) == 0 ||
-		    strncmp(name, "operator.key", strlen("operator.key")) == 0;
-	return used ? "" : "  not used on this host, can be deleted";
+	for (size_t k = 0; k < keyring_size(ring); k++) {
+		const struct key_line *line = keyring_at(ring, k);
+		if (keyring_has(other, &line->key, line->role, line->member))
+			continue;
+		if (json == NULL) {
+			printf("  only %-5s  ", where);
+			keyfiles_print_line(stdout, line);
+			continue;
+		}
+		begin_line(json, line);
+		json_u64(json, "compared_with", id);
+		json_string(json, "only", where);
+		json_end_object(json);
+	}
 }
 
-static void show_private(const struct key_command *command, struct json *json, const char *name, const struct key *key)
+/* Members that go by their files: how each differs from the file of this host. */
+static void show_differences(const struct key_list *list, struct json *json)
+{
+	bool can_adopt = false;
+	for (unsigned k = 0; k < list->members.n && !list->in_log && list->is_member_host; k++) {
+		const struct key_view *view = &list->members.views[k];
+		if (keyring_digest(view->list) == keyring_digest(list->file))
+			continue;
+		if (json == NULL)
+			printf("\nMember %" PRIu64 " accepts other keys than %s has:\n", list->members.ids[k],
+			       list->path);
+		show_extra(json, list->members.ids[k], "there", view->list, list->file);
+		show_extra(json, list->members.ids[k], "here", list->file, view->list);
+		can_adopt = view->can_use_log;
+	}
+	if (json == NULL && can_adopt)
+		puts("\nTo make the list of member N count for all members: raftctl key adopt N");
+}
+
+/* A host without a member may not see the list. Then the keys of members are left from the cluster that the package has made. */
+static const char *find_mark(const struct key_list *list, const char *name, bool allowed)
+{
+	if (allowed)
+		return "";
+	if (list->is_member_host && !list->in_log)
+		return "  not in authorized_keys";
+	bool is_for_programs = strncmp(name, "bridge.key", strlen("bridge.key")) == 0 ||
+			       strncmp(name, "operator.key", strlen("operator.key")) == 0;
+	if (!is_for_programs && !list->is_member_host)
+		return "  not used on this host, can be deleted";
+	return list->in_log ? "  not accepted by the cluster" : "";
+}
+
+static void show_private(const struct key_list *list, struct json *json, const char *name, const struct key *key)
 {
 	char text[KEY_TEXT_SIZE];
-	bool allowed = keyring_find(command->ring, key) != NULL;
+	bool allowed = keyring_find(list->ring, key) != NULL;
 	if (json == NULL) {
-		printf("%-16s %s%s\n", name, key_format(key, text), find_mark(command, name, allowed));
+		printf("%-16s %s%s\n", name, key_format(key, text), find_mark(list, name, allowed));
 		return;
 	}
 	json_begin_object(json, NULL);
 	json_string(json, "file", name);
 	json_string(json, "key", key_format(key, text));
-	if (command->is_member_host)
+	if (list->is_member_host || list->in_log)
 		json_bool(json, "allowed", allowed);
 	json_end_object(json);
 }
 
-static int show_all_private(const struct key_command *command, struct json *json)
+static int show_all_private(const struct key_list *list, struct json *json)
 {
 	char folder[KEY_PATH_SIZE];
 	struct dirent **entries = NULL;
 	struct key key;
 	bool found;
 	int code = CTL_OK;
-	if (key_path(command->ctl->options.config_path, "private", folder) == NULL)
+	if (key_path(list->ctl->options.config_path, "private", folder) == NULL)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	int n = scandir(folder, &entries, is_key_file, versionsort);
 	if (n < 0 && errno != ENOENT)
@@ -78,34 +200,46 @@ static int show_all_private(const struct key_command *command, struct json *json
 	if (n > 0 && json == NULL)
 		printf("\nKeys of this host, in %s (public halves):\n", folder);
 	for (int k = 0; k < n; k++) {
-		int r = keyfiles_read_public(command->ctl->options.config_path, entries[k]->d_name, &key, &found);
+		int r = keyfiles_read_public(list->ctl->options.config_path, entries[k]->d_name, &key, &found);
 		if (r != CTL_OK)
 			code = r;
 		else if (found)
-			show_private(command, json, entries[k]->d_name, &key);
+			show_private(list, json, entries[k]->d_name, &key);
 		free(entries[k]);
 	}
 	free((void *)entries);
 	return code;
 }
 
-int key_show(struct key_command *command)
+int key_show(struct key_list *list)
 {
 	struct json json = {.file = stdout};
-	struct json *used = command->ctl->options.json ? &json : NULL;
-	if (command->ctl->n_arguments > 1)
-		return ctl_fail(CTL_USAGE, "unexpected argument %s", command->ctl->arguments[1]);
+	struct json *used = list->ctl->options.json ? &json : NULL;
+	if (list->members.n == 0 && list->is_member_host)
+		(void)ctl_fail(CTL_OK,
+			       "no member has told its list. This is what %s has; the members may accept other keys",
+			       list->path);
 	if (used != NULL) {
 		json_begin_object(used, NULL);
+		json_bool(used, "in_log", list->in_log);
 		json_begin_array(used, "authorized");
 	}
-	for (size_t k = 0; k < keyring_size(command->ring); k++)
-		show_line(used, keyring_at(command->ring, k));
+	for (size_t k = 0; k < keyring_size(list->ring); k++) {
+		if (used != NULL)
+			write_line(list, used, keyring_at(list->ring, k));
+		else
+			print_line(list, keyring_at(list->ring, k));
+	}
+	if (used != NULL) {
+		json_end_array(used);
+		json_begin_array(used, "differences");
+	}
+	show_differences(list, used);
 	if (used != NULL) {
 		json_end_array(used);
 		json_begin_array(used, "private");
 	}
-	int code = show_all_private(command, used);
+	int code = show_all_private(list, used);
 	if (used != NULL) {
 		json_end_array(used);
 		json_end_object(used);

@@ -133,6 +133,56 @@ void keyfiles_print_line(FILE *file, const struct key_line *line)
 		line->comment);
 }
 
+static bool has_note(const struct key_line *line)
+{
+	return line->host[0] != '\0' || line->added_s != 0;
+}
+
+static void print_with_note(FILE *file, const struct key_line *line)
+{
+	char text[KEY_TEXT_SIZE];
+	if (has_note(line))
+		fprintf(file, "#:added %.*s %" PRIu64 "%s%s\n", (int)KEY_PREFIX_LEN, key_format(&line->key, text),
+			line->added_s, line->host[0] != '\0' ? " " : "", line->host);
+	keyfiles_print_line(file, line);
+}
+
+int keyfiles_format(const struct keyring *ring, bool whole, char **ret_text, size_t *ret_len)
+{
+	struct key_stamp stamp = keyring_stamp(ring);
+	FILE *file = open_memstream(ret_text, ret_len);
+	if (file == NULL)
+		return ctl_fail(CTL_FAILED, "out of memory");
+	fputs(whole ? "# A copy of the list in the cluster's log. Editing it changes nothing: man raftctl, \"key\".\n"
+		    : "# The public key of the cluster. This host connects only to members that have the private "
+		      "one.\n",
+	      file);
+	if (whole && stamp.version > 0)
+		fprintf(file, "#:copy %" PRIu64 " %" PRIu64 "\n", stamp.identity, stamp.version);
+	for (size_t k = 0; k < keyring_size(ring); k++) {
+		if (whole)
+			print_with_note(file, keyring_at(ring, k));
+		else if (keyring_at(ring, k)->role == KEY_CLUSTER)
+			keyfiles_print_line(file, keyring_at(ring, k));
+	}
+	return fclose(file) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "out of memory");
+}
+
+int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed)
+{
+	char *old = NULL, *text = NULL;
+	size_t old_len = 0, len = 0;
+	int code = file_read(path, KEYRING_FILE_SIZE_MAX, &old, &old_len);
+	if (code == CTL_OK)
+		code = keyfiles_format(ring, whole, &text, &len);
+	*ret_changed = code == CTL_OK && (len != old_len || memcmp(old, text, len) != 0);
+	if (*ret_changed)
+		code = keyfiles_write_authorized(path, text, len, true);
+	free(old);
+	free(text);
+	return code;
+}
+
 bool keyfiles_has_members(const struct keyring *ring)
 {
 	for (size_t k = 0; k < keyring_size(ring); k++)
@@ -147,17 +197,24 @@ bool keyfiles_is_cluster_key(const struct keyring *ring, const struct key *key)
 	return line != NULL && line->role == KEY_CLUSTER;
 }
 
-static void report_mistake(void *arg, const char *line)
+void keyfiles_report_mistake(void *arg, const char *line)
 {
 	(void)arg;
 	(void)fprintf(stderr, "%s\n", line);
+}
+
+int keyfiles_read_ring(const char *path, struct keyring **ret)
+{
+	return keyring_read(path, ret, keyfiles_report_mistake, NULL) == 0
+		       ? CTL_OK
+		       : ctl_fail(CTL_USAGE, "correct %s first", path);
 }
 
 static int check_authorized(void *arg, const char *path)
 {
 	(void)arg;
 	struct keyring *ring = NULL;
-	if (keyring_read(path, &ring, report_mistake, NULL) != 0)
+	if (keyring_read(path, &ring, keyfiles_report_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "members would refuse this file: nothing was changed");
 	(void)keyring_free(ring); /* always NULL */
 	return CTL_OK;
@@ -171,9 +228,9 @@ int keyfiles_write_authorized(const char *path, const char *text, size_t len, bo
 
 /* What is done to the lines of a file. */
 struct edit {
-	unsigned removed;	      /* the number of a line; 0: none */
-	unsigned after;		      /* `added` follows this line; 0: it comes last */
-	const struct key_line *added; /* NULL: none */
+	unsigned first_removed, last_removed; /* numbers of lines; 0: none */
+	unsigned after;			      /* `added` follows this line; 0: it comes last */
+	const struct key_line *added;	      /* NULL: none */
 };
 
 /* Writes the changed text. The caller looks for errors of the file. */
@@ -186,7 +243,7 @@ static void write_edited(FILE *file, const char *text, size_t len, struct edit e
 		if (edit.added != NULL && (text == end || (edit.after > 0 && number == edit.after))) {
 			if (!ended)
 				(void)fputc('\n', file);
-			keyfiles_print_line(file, edit.added);
+			print_with_note(file, edit.added);
 			edit.added = NULL;
 			continue;
 		}
@@ -196,7 +253,8 @@ static void write_edited(FILE *file, const char *text, size_t len, struct edit e
 		ended = next < end;
 		if (ended)
 			next += next + 1 < end && next[0] == '\r' && next[1] == '\n' ? 2 : 1;
-		if (++number != edit.removed)
+		number++;
+		if (number < edit.first_removed || number > edit.last_removed)
 			(void)fwrite(text, 1, (size_t)(next - text), file);
 		text = next;
 	}
@@ -230,8 +288,9 @@ int keyfiles_add_line(const char *path, const struct keyring *ring, const struct
 	return change(path, &(struct edit){.after = after, .added = line});
 }
 
-int keyfiles_remove_line(const char *path, unsigned number)
+int keyfiles_remove_line(const char *path, const struct key_line *line)
 {
-	raft_assert(number > 0);
-	return change(path, &(struct edit){.removed = number});
+	raft_assert(line->line > 0);
+	return change(path, &(struct edit){.first_removed = line->line - (has_note(line) ? 1 : 0),
+					   .last_removed = line->line});
 }

@@ -37,6 +37,17 @@ void keyfiles_remove_members(const char *folder);
 /* Renames private/cluster.key to cluster.key.old and says so: it belongs to a former cluster, whose other hosts may have lost it. */
 int keyfiles_put_cluster_key_aside(const char *folder) __attribute__((warn_unused_result));
 
+void keyfiles_report_mistake(void *arg, const char *line); /* to stderr; for config_read and keyring_read */
+int keyfiles_read_ring(const char *path, struct keyring **ret) __attribute__((warn_unused_result));
+
+/* The text of an authorized_keys with this list. whole: otherwise only the cluster's keys, for a host without a member. CTL_OK: *ret_text
+ * is to be freed. */
+int keyfiles_format(const struct keyring *ring, bool whole, char **ret_text, size_t *ret_len)
+	__attribute__((warn_unused_result));
+/* Replaces the file by that text, unless it has it. */
+int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed)
+	__attribute__((warn_unused_result));
+
 /* A line as it stands in authorized_keys. */
 void keyfiles_print_line(FILE *file, const struct key_line *line);
 
@@ -53,7 +64,7 @@ int keyfiles_write_authorized(const char *path, const char *text, size_t len, bo
 /* Adds the line after the last one of its role. */
 int keyfiles_add_line(const char *path, const struct keyring *ring, const struct key_line *line)
 	__attribute__((warn_unused_result));
-/* Takes out the line with this number. */
-int keyfiles_remove_line(const char *path, unsigned number) __attribute__((warn_unused_result));
+/* Takes out a line that was read from this file, with its note. */
+int keyfiles_remove_line(const char *path, const struct key_line *line) __attribute__((warn_unused_result));
 
 #endif

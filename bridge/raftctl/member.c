@@ -474,6 +474,16 @@ static int parse_change(const struct ctl *ctl, struct kv_change *ret)
 	return code == CTL_OK ? set_endpoint(ret->client, ctl->arguments[command->first + 2]) : code;
 }
 
+/* The keys stay until the operator removes them: the member needs its key to hear of its removal, and may be added again. */
+static void remind_of_keys(const struct ctl *ctl, const struct kv_change *change)
+{
+	bool removes = change->type == KV_CHANGE_REMOVE || strcmp(ctl->arguments[0], "replace") == 0;
+	if (removes && ctl->config.keyed_ports.n_ranges > 0)
+		(void)ctl_fail(CTL_OK, "the host of member %s still has its access keys. Take them away: raftctl key remove "
+				       "member %s",
+			       ctl->arguments[1], ctl->arguments[1]);
+}
+
 int ctl_member(struct ctl *ctl)
 {
 	struct kv_change change = {0};
@@ -497,6 +507,8 @@ int ctl_member(struct ctl *ctl)
 		check_new_member(ctl, &change);
 	if (code == CTL_OK && !show && change.type == KV_CHANGE_MOVE)
 		check_moved_member(ctl, &change);
+	if (code == CTL_OK && !show)
+		remind_of_keys(ctl, &change);
 	return code;
 }
 

@@ -160,11 +160,14 @@ static const struct ctl_command commands[] = {
 	 "                 --rolling: while the cluster runs",
 	 OPTION_NAME | OPTION_FORCE | OPTION_FROM_CLUSTER | OPTION_ADD | OPTION_KEYS | OPTION_ROLLING, 0,
 	 RAFT_MEMBERS_MAX, NEEDS_NO_CONFIG, ctl_init},
-	{"key", "new ROLE [NAME] | show [--json] | add ROLE KEY [NAME] | remove [--force] KEY-OR-NAME",
+	{"key",
+	 "new ROLE [NAME] | show [--json] | add ROLE KEY [NAME] [on HOST] | "
+	 "remove [--force] WHAT | adopt N | save [--data DIR]",
 	 "show or change the access keys of the cluster. new: make one for this host; ROLE is cluster,\n"
 	 "                 member N, bridge or operator. add: accept a public key; ROLE is cluster, member N,\n"
-	 "                 client or operator. Each command prints the next steps",
-	 OPTION_JSON | OPTION_FORCE, 1, 5, HAS_VERB | NEEDS_NO_CONFIG, ctl_key},
+	 "                 client or operator. remove: WHAT is a key, a name, a host or member N. adopt: where\n"
+	 "                 lists differ, take that of member N. save: bring authorized_keys up to date",
+	 OPTION_JSON | OPTION_FORCE | OPTION_DATA, 1, 7, HAS_VERB | NEEDS_NO_CONFIG, ctl_key},
 	{"bootstrap", "--id N",
 	 "create the cluster on member N although other members are missing. Only for the first\n"
 	 "                 start, and on one member only",

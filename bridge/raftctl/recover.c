@@ -7,6 +7,7 @@
  */
 #include "raftctl.h"
 #include "data.h"
+#include "key_list.h"
 #include "replace.h"
 
 #include "daemon/base/untagged.h"
@@ -183,7 +184,9 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	warn(recovered, directory);
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
-	code = replace_begin(directory, &replacement);
+	code = key_data_save(ctl, directory, recovered->data.id); /* the new cluster takes its list of keys from the file */
+	if (code == CTL_OK)
+		code = replace_begin(directory, &replacement);
 	if (code != CTL_OK)
 		return code;
 	struct ctl_new_data data = recovered->data;

@@ -7,11 +7,13 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 struct key_guard {
 	unsigned roles;
 	pthread_mutex_t mutex; /* the owner's thread alone writes ring, and reads it without the mutex */
 	struct keyring *ring;
+	uint64_t *used_s; /* for each line of the ring; both threads write it, atomically */
 	bool any_refused;
 	struct key_refused refused;
 	struct reports reports; /* of keys as text */
@@ -27,9 +29,8 @@ struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
 		return NULL;
 	}
 	guard->roles = roles;
-	guard->ring = ring;
 	(void)pthread_mutex_init(&guard->mutex, NULL); /* does not fail with glibc */
-	return guard;
+	return key_guard_set(guard, ring) ? guard : key_guard_free(guard);
 }
 
 struct key_guard *key_guard_free(struct key_guard *guard)
@@ -37,21 +38,44 @@ struct key_guard *key_guard_free(struct key_guard *guard)
 	if (guard == NULL)
 		return NULL;
 	(void)keyring_free(guard->ring); /* always NULL */
+	free(guard->used_s);
 	(void)pthread_mutex_destroy(&guard->mutex);
 	free(guard);
 	return NULL;
 }
 
-void key_guard_set(struct key_guard *guard, struct keyring *ring)
+void key_guard_note_use(struct key_guard *guard, const struct key_line *line, uint64_t time_s)
+{
+	__atomic_store_n(&guard->used_s[line - keyring_at(guard->ring, 0)], time_s, __ATOMIC_RELAXED);
+}
+
+uint64_t key_guard_last_use_s(struct key_guard *guard, const struct key *key)
+{
+	const struct key_line *line = guard->ring != NULL ? keyring_find(guard->ring, key) : NULL;
+
+	return line != NULL ? __atomic_load_n(&guard->used_s[line - keyring_at(guard->ring, 0)], __ATOMIC_RELAXED) : 0;
+}
+
+bool key_guard_set(struct key_guard *guard, struct keyring *ring)
 {
 	struct keyring *old = guard->ring;
 
 	raft_assert(ring != NULL && ring != old);
+	uint64_t *used_s = calloc(keyring_size(ring) + 1, sizeof(*used_s));
+	if (used_s == NULL) {
+		(void)keyring_free(ring); /* always NULL */
+		return false;
+	}
 	(void)pthread_mutex_lock(&guard->mutex);
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		used_s[k] = key_guard_last_use_s(guard, &keyring_at(ring, k)->key);
+	free(guard->used_s);
+	guard->used_s = used_s;
 	guard->ring = ring;
 	guard->reports.n = 0; /* whoever is refused by the next list, too, is worth a line */
 	(void)pthread_mutex_unlock(&guard->mutex);
 	(void)keyring_free(old); /* always NULL */
+	return true;
 }
 
 const struct keyring *key_guard_ring(const struct key_guard *guard)
@@ -86,7 +110,10 @@ bool key_guard_allows(void *arg, const struct key *key, const char *address)
 	char text[KEY_TEXT_SIZE];
 
 	(void)pthread_mutex_lock(&guard->mutex);
-	bool allowed = key_guard_find(guard, key) != NULL;
+	const struct key_line *line = key_guard_find(guard, key);
+	bool allowed = line != NULL;
+	if (allowed)
+		key_guard_note_use(guard, line, (uint64_t)time(NULL));
 	if (!allowed && !reports_has(&guard->reports, key_format(key, text))) {
 		guard->any_refused = true;
 		guard->refused.key = *key;

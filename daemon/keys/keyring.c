@@ -1,35 +1,23 @@
-/* The file authorized_keys. See keys.h; README.md has the grammar. */
+/* A list of keys in memory. See keys.h. */
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/config/config.h"
-#include "daemon/config/mistake.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
-#include <unistd.h>
 
-#define LINE_MAX_BYTES 1000u
+#define PLACES_MIN 16u
 
 /* Open addressing: a place holds the number of a line plus 1, or 0. At most half of the places are taken. */
 struct keyring {
-	struct key_line *lines;
+	struct key_line *lines; /* room for n_places / 2 */
 	size_t n_lines;
 	uint32_t *places;
 	size_t n_places; /* a power of two */
 	unsigned n_cluster_keys;
-};
-
-struct reading {
-	struct config_mistakes mistakes;
-	struct keyring *ring;
-	size_t lines_max;
-	unsigned line;
+	struct key_stamp stamp;
+	uint64_t file_time_s;
 };
 
 static const char *const role_names[] = {
@@ -38,12 +26,16 @@ static const char *const role_names[] = {
 	[KEY_CLIENT] = "client",
 	[KEY_OPERATOR] = "operator",
 };
-#define N_ROLES (sizeof(role_names) / sizeof(role_names[0]))
 
 const char *key_role_name(enum key_role role)
 {
-	raft_assert((size_t)role < N_ROLES);
+	raft_assert((size_t)role < KEY_ROLES);
 	return role_names[role];
+}
+
+const char *key_host(const struct key_line *line)
+{
+	return line->host[0] != '\0' ? line->host : line->comment;
 }
 
 /* Look-up -------------------------------------------------------------------------------------------------- */
@@ -106,198 +98,96 @@ struct keyring *keyring_free(struct keyring *ring)
 	return NULL;
 }
 
-/* Reading -------------------------------------------------------------------------------------------------- */
-
-static void mistake(struct reading *reading, const char *what, struct key_span word)
+bool keyring_has(const struct keyring *ring, const struct key *key, enum key_role role, uint64_t member)
 {
-	char text[CONFIG_QUOTED_MAX], quoted[CONFIG_QUOTED_MAX];
-	size_t len = word.len < sizeof(text) - 1 ? word.len : sizeof(text) - 1;
+	const struct key_line *line = keyring_find(ring, key);
 
-	memcpy(text, word.at, len);
-	text[len] = '\0';
-	config_mistake(&reading->mistakes, reading->line, NULL, NULL, "'%s': %s", config_quote(text, quoted), what);
+	return line != NULL && line->role == role && line->member == member;
 }
 
-static bool read_role(struct reading *reading, struct key_span word, enum key_role *ret)
+size_t keyring_count(const struct keyring *ring, enum key_role role, uint64_t member)
 {
-	for (size_t k = 0; k < N_ROLES; k++) {
-		if (strlen(role_names[k]) != word.len || strncasecmp(role_names[k], word.at, word.len) != 0)
-			continue;
-		*ret = (enum key_role)k;
-		return true;
-	}
-	mistake(reading, "a line begins with cluster, member, client or operator", word);
-	return false;
+	size_t n = 0;
+
+	for (size_t k = 0; k < ring->n_lines; k++)
+		n += ring->lines[k].role == role && ring->lines[k].member == member;
+	return n;
 }
 
-static bool read_id(struct reading *reading, struct key_span word, uint64_t *ret)
+struct key_stamp keyring_stamp(const struct keyring *ring)
 {
-	char text[24] = "";
-
-	if (word.len < sizeof(text))
-		memcpy(text, word.at, word.len);
-	if (config_parse_u64(text, 1, INT64_MAX, ret))
-		return true;
-	mistake(reading, "the member's id is missing; wanted is: member 1 KEY", word);
-	return false;
+	return ring->stamp;
 }
 
-static bool read_key(struct reading *reading, struct key_span word, struct key *ret)
+uint64_t keyring_file_time_s(const struct keyring *ring)
 {
-	static const struct key zero;
-	const char *why = key_decode(word.at, word.len, ret);
-
-	if (word.len == 0)
-		why = "the key is missing; wanted is: ROLE KEY COMMENT";
-	else if (why == NULL && key_equal(ret, &zero))
-		why = "this stands for a key and is none; raftctl key new makes one";
-	if (why == NULL)
-		return true;
-	mistake(reading, why, word);
-	return false;
+	return ring->file_time_s;
 }
 
-/* What follows the key, without the blanks around it and a '#' before it. */
-static void read_comment(struct key_span rest, char ret[KEY_COMMENT_MAX + 1])
-{
-	struct key_span at = rest;
-	struct key_span word = key_next_word(&at);
-	size_t len = 0;
+/* Making --------------------------------------------------------------------------------------------------- */
 
-	if (word.len > 0 && word.at[0] == '#') {
-		rest = (struct key_span){word.at + 1, rest.len - (size_t)(word.at + 1 - rest.at)};
-		at = rest;
-		word = key_next_word(&at);
-	}
-	for (; word.len > 0; word = key_next_word(&at)) {
-		if (len > 0 && len < KEY_COMMENT_MAX)
-			ret[len++] = ' ';
-		for (size_t k = 0; k < word.len && len < KEY_COMMENT_MAX; k++) {
-			unsigned char c = (unsigned char)word.at[k];
-			ret[len++] = (char)(c < 0x20 || c == 0x7f ? '?' : c);
-		}
-	}
-	ret[len] = '\0';
+void keyring_set_stamp(struct keyring *ring, struct key_stamp stamp)
+{
+	ring->stamp = stamp;
 }
 
-static void keep_line(struct reading *reading, const struct key_line *line)
+void keyring_set_file_time(struct keyring *ring, uint64_t time_s)
 {
-	struct keyring *ring = reading->ring;
-	size_t place = find_place(ring, &line->key);
-
-	if (ring->places[place] != 0) {
-		config_mistake(&reading->mistakes, line->line, NULL, NULL,
-			       "line %u has the same key; a key stands in one line",
-			       ring->lines[ring->places[place] - 1].line);
-		return;
-	}
-	if (line->role == KEY_CLUSTER && ring->n_cluster_keys == KEYRING_CLUSTER_KEYS_MAX) {
-		config_mistake(&reading->mistakes, line->line, NULL, NULL,
-			       "there are %u cluster keys already: the old one and the new one",
-			       KEYRING_CLUSTER_KEYS_MAX);
-		return;
-	}
-	raft_assert(ring->n_lines < reading->lines_max);
-	ring->n_cluster_keys += line->role == KEY_CLUSTER;
-	ring->lines[ring->n_lines++] = *line;
-	ring->places[place] = (uint32_t)ring->n_lines;
+	ring->file_time_s = time_s;
 }
 
-static void read_line(struct reading *reading, struct key_span text)
+/* False: no memory, and the list is as before. */
+static bool grow(struct keyring *ring, size_t n_places)
 {
-	struct key_line line = {.line = reading->line};
+	struct key_line *lines = realloc(ring->lines, n_places / 2 * sizeof(*lines));
 
-	if (text.len > LINE_MAX_BYTES) {
-		config_mistake(&reading->mistakes, reading->line, NULL, NULL,
-			       "the line has %zu bytes, at most %u are allowed", text.len, LINE_MAX_BYTES);
-		return;
-	}
-	struct key_span word = key_next_word(&text);
-	if (word.len == 0 || word.at[0] == '#')
-		return;
-	if (!read_role(reading, word, &line.role))
-		return;
-	if (line.role == KEY_MEMBER && !read_id(reading, key_next_word(&text), &line.member))
-		return;
-	if (!read_key(reading, key_next_word(&text), &line.key))
-		return;
-	read_comment(text, line.comment);
-	keep_line(reading, &line);
+	if (lines == NULL)
+		return false;
+	ring->lines = lines;
+	uint32_t *places = calloc(n_places, sizeof(*places));
+	if (places == NULL)
+		return false;
+	free(ring->places);
+	ring->places = places;
+	ring->n_places = n_places;
+	for (size_t k = 0; k < ring->n_lines; k++)
+		places[find_place(ring, &lines[k].key)] = (uint32_t)k + 1;
+	return true;
 }
 
-/* Room for the keys of a file of this size. The shortest line has a role, a blank, a key without '=' and an end. */
-static struct keyring *new_ring(struct reading *reading, size_t size)
+struct keyring *keyring_new(struct key_stamp stamp)
 {
 	struct keyring *ring = calloc(1, sizeof(*ring));
 
 	if (ring == NULL)
 		return NULL;
-	reading->lines_max = size / (sizeof("client") + KEY_TEXT_SIZE - 2) + 1;
-	ring->n_places = 16;
-	while (ring->n_places < 2 * reading->lines_max)
-		ring->n_places *= 2;
-	ring->lines = calloc(reading->lines_max, sizeof(*ring->lines));
-	ring->places = calloc(ring->n_places, sizeof(*ring->places));
-	return ring->lines != NULL && ring->places != NULL ? ring : keyring_free(ring);
+	ring->stamp = stamp;
+	return grow(ring, PLACES_MIN) ? ring : keyring_free(ring);
 }
 
-static void read_text(struct reading *reading, struct key_span text)
+int keyring_add(struct keyring *ring, const struct key_line *line)
 {
-	struct key_span line;
-
-	raft_assert(text.at != NULL);
-	/* Saved in UTF-16 no line can be read: one mistake, not one a line. */
-	if (text.len >= 2 && (memcmp(text.at, "\xff\xfe", 2) == 0 || memcmp(text.at, "\xfe\xff", 2) == 0 ||
-			      (text.at[0] == '\0') != (text.at[1] == '\0'))) {
-		config_mistake(&reading->mistakes, 0, NULL, NULL, "the file is in UTF-16: save it as UTF-8");
-		return;
-	}
-	reading->ring = new_ring(reading, text.len);
-	if (reading->ring == NULL) {
-		config_mistake(&reading->mistakes, 0, NULL, NULL, "not enough memory to read it");
-		return;
-	}
-	text = key_skip_mark(text);
-	while (key_next_line(&text, &line)) {
-		reading->line++;
-		read_line(reading, line);
-	}
-	if (reading->mistakes.count == 0 && reading->ring->n_cluster_keys == 0)
-		config_mistake(&reading->mistakes, 0, NULL, NULL,
-			       "the cluster's public key is missing; wanted is a line: cluster KEY");
+	if (keyring_find(ring, &line->key) != NULL)
+		return -EEXIST;
+	if (line->role == KEY_CLUSTER && ring->n_cluster_keys == KEYRING_CLUSTER_KEYS_MAX)
+		return -E2BIG;
+	if (ring->n_lines == ring->n_places / 2 && !grow(ring, 2 * ring->n_places))
+		return -ENOMEM;
+	size_t place = find_place(ring, &line->key);
+	ring->n_cluster_keys += line->role == KEY_CLUSTER;
+	ring->lines[ring->n_lines++] = *line;
+	ring->places[place] = (uint32_t)ring->n_lines;
+	return 0;
 }
 
-int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
+struct keyring *keyring_copy(const struct keyring *ring)
 {
-	struct reading reading = {.mistakes = {.path = path, .report = report, .arg = arg}};
-	char *bytes = NULL;
+	struct keyring *copy = keyring_new(ring->stamp);
 
-	raft_assert(path != NULL && ret != NULL && report != NULL);
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
-	ssize_t len = fd < 0 ? -errno : key_read_file(fd, KEYRING_FILE_SIZE_MAX, &bytes);
-	if (fd >= 0)
-		(void)close(fd); /* nothing was written */
-	if (len < 0)
-		config_mistake(&reading.mistakes, 0, NULL, NULL, "cannot read it: %s", key_explain((int)len));
-	else
-		read_text(&reading, (struct key_span){bytes, (size_t)len});
-	free(bytes);
-	if (reading.mistakes.count == 0)
-		*ret = reading.ring;
-	else
-		(void)keyring_free(reading.ring); /* always NULL */
-	return reading.mistakes.count;
-}
-
-int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line),
-		  void *arg)
-{
-	struct reading reading = {.mistakes = {.path = name, .report = report, .arg = arg}};
-
-	read_text(&reading, (struct key_span){text, strlen(text)});
-	if (reading.mistakes.count == 0)
-		*ret = reading.ring;
-	else
-		(void)keyring_free(reading.ring); /* always NULL */
-	return reading.mistakes.count;
+	for (size_t k = 0; copy != NULL && k < ring->n_lines; k++)
+		if (keyring_add(copy, &ring->lines[k]) != 0)
+			copy = keyring_free(copy);
+	if (copy != NULL)
+		copy->file_time_s = ring->file_time_s;
+	return copy;
 }

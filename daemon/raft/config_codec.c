@@ -12,7 +12,9 @@
 #define CONFIG_VERSION_IDENTITY 3u
 
 /* The header. Version and level keep their places in every version to come. */
-enum { AT_VERSION = 0, AT_N_MEMBERS = 1, AT_LEVEL = 2, AT_ZERO = 3 };
+enum { AT_VERSION = 0, AT_N_MEMBERS = 1, AT_LEVEL = 2, AT_FLAGS = 3 };
+#define FLAG_KEYS 1u /* the size of a list of access keys follows the identity, and the list follows the members */
+#define AT_KEYS_SIZE (RAFT_CONFIG_HEADER_SIZE + RAFT_CONFIG_IDENTITY_SIZE)
 
 static bool is_role(unsigned role)
 {
@@ -43,6 +45,10 @@ const char *raft_config_problem(const struct raft_config *config)
 		return "there is no such feature level";
 	if (config->identity != 0 && config->level < RAFT_LEVEL_IDENTITY)
 		return "the feature level is too low for an identity";
+	if (config->keys_size > 0 && config->identity == 0)
+		return "the feature level is too low for a list of access keys";
+	if (config->keys_size > RAFT_CONFIG_KEYS_MAX)
+		return "there are too many access keys";
 	for (unsigned i = 0; i < config->n_members; i++) {
 		const char *problem = member_problem(&config->members[i]);
 
@@ -153,6 +159,22 @@ static uint64_t get64(const uint8_t *at)
 	return value;
 }
 
+size_t raft_config_size_max(size_t keys_size)
+{
+	return RAFT_CONFIG_SIZE_MAX + (keys_size > 0 ? RAFT_CONFIG_KEYS_HEADER_SIZE + keys_size : 0);
+}
+
+size_t raft_config_keys_size(const uint8_t *bytes, size_t len)
+{
+	size_t size = 0;
+
+	if (len < AT_KEYS_SIZE + RAFT_CONFIG_KEYS_HEADER_SIZE || bytes[AT_FLAGS] != FLAG_KEYS)
+		return 0;
+	for (unsigned i = 0; i < RAFT_CONFIG_KEYS_HEADER_SIZE; i++)
+		size |= (size_t)bytes[AT_KEYS_SIZE + i] << (8 * i);
+	return size <= len - AT_KEYS_SIZE - RAFT_CONFIG_KEYS_HEADER_SIZE ? size : 0;
+}
+
 size_t raft_config_encode(const struct raft_config *config, uint8_t *buf)
 {
 	uint8_t *at = buf + RAFT_CONFIG_HEADER_SIZE;
@@ -162,12 +184,14 @@ size_t raft_config_encode(const struct raft_config *config, uint8_t *buf)
 	buf[AT_VERSION] = first ? CONFIG_VERSION_1 : CONFIG_VERSION_LEVEL;
 	buf[AT_N_MEMBERS] = (uint8_t)config->n_members;
 	buf[AT_LEVEL] = first ? 0 : (uint8_t)config->level;
-	buf[AT_ZERO] = 0;
+	buf[AT_FLAGS] = config->keys_size > 0 ? FLAG_KEYS : 0;
 	if (config->identity != 0) {
 		buf[AT_VERSION] = CONFIG_VERSION_IDENTITY;
 		put64(at, config->identity);
 		at += RAFT_CONFIG_IDENTITY_SIZE;
 	}
+	for (unsigned i = 0; config->keys_size > 0 && i < RAFT_CONFIG_KEYS_HEADER_SIZE; i++)
+		*at++ = (uint8_t)(config->keys_size >> (8 * i));
 	for (unsigned i = 0; i < config->n_members; i++) {
 		const struct raft_config_member *member = &config->members[i];
 		size_t peer_len = strlen(member->peer_endpoint);
@@ -184,7 +208,10 @@ size_t raft_config_encode(const struct raft_config *config, uint8_t *buf)
 		memcpy(at + peer_len, member->client_endpoint, client_len);
 		at += peer_len + client_len;
 	}
-	raft_assert((size_t)(at - buf) <= RAFT_CONFIG_SIZE_MAX);
+	if (config->keys_size > 0)
+		memcpy(at, config->keys, config->keys_size);
+	at += config->keys_size;
+	raft_assert((size_t)(at - buf) <= raft_config_size_max(config->keys_size));
 	return (size_t)(at - buf);
 }
 
@@ -219,8 +246,9 @@ static size_t decode_member(const uint8_t *at, size_t left, struct raft_config_m
 static bool header_is_known(const uint8_t *bytes)
 {
 	bool first = bytes[AT_VERSION] == CONFIG_VERSION_1;
+	unsigned flags_max = bytes[AT_VERSION] == CONFIG_VERSION_IDENTITY ? FLAG_KEYS : 0;
 
-	return bytes[AT_VERSION] > 0 && bytes[AT_N_MEMBERS] <= RAFT_MEMBERS_MAX && bytes[AT_ZERO] == 0 &&
+	return bytes[AT_VERSION] > 0 && bytes[AT_N_MEMBERS] <= RAFT_MEMBERS_MAX && bytes[AT_FLAGS] <= flags_max &&
 	       (first ? bytes[AT_LEVEL] == 0 : bytes[AT_LEVEL] > RAFT_LEVEL_MIN);
 }
 
@@ -248,6 +276,14 @@ int raft_config_decode(const uint8_t *bytes, size_t len, struct raft_config *ret
 			return RAFT_CONFIG_E_FORMAT;
 		config.identity = get64(bytes + at);
 		at += RAFT_CONFIG_IDENTITY_SIZE;
+	}
+	if (bytes[AT_FLAGS] == FLAG_KEYS) {
+		config.keys_size = raft_config_keys_size(bytes, len);
+		if (config.keys_size == 0)
+			return RAFT_CONFIG_E_FORMAT;
+		at += RAFT_CONFIG_KEYS_HEADER_SIZE;
+		len -= config.keys_size;
+		config.keys = bytes + len;
 	}
 	for (unsigned i = 0; i < bytes[AT_N_MEMBERS]; i++) {
 		size_t n = decode_member(bytes + at, len - at, &config.members[i]);

@@ -20,14 +20,19 @@
 
 #define RAFT_LEVEL_IDENTITY 5u /* the first feature level whose configurations have an identity */
 
+#define RAFT_CONFIG_KEYS_MAX (128u * 1024u) /* bytes of the list of access keys */
+
 #define RAFT_CONFIG_HEADER_SIZE 4u
+#define RAFT_CONFIG_KEYS_HEADER_SIZE 4u
 #define RAFT_CONFIG_IDENTITY_SIZE 8u
 #define RAFT_CONFIG_MEMBER_SIZE 20u /* without the two endpoints */
+/* Without a list of access keys. */
 #define RAFT_CONFIG_SIZE_MAX                                                                                           \
 	(RAFT_CONFIG_HEADER_SIZE + RAFT_CONFIG_IDENTITY_SIZE +                                                         \
 	 RAFT_MEMBERS_MAX * (RAFT_CONFIG_MEMBER_SIZE + 2u * RAFT_ENDPOINT_MAX))
 
-_Static_assert(RAFT_CONFIG_SIZE_MAX <= RAFT_ENTRY_SIZE_MAX, "a configuration is the data of one entry");
+_Static_assert(RAFT_CONFIG_SIZE_MAX + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <= RAFT_ENTRY_SIZE_MAX,
+	       "a configuration is the data of one entry");
 
 enum raft_member_role {
 	RAFT_MEMBER_VOTER = 1,	 /* counts for elections and commitment */
@@ -49,6 +54,9 @@ struct raft_config {
 	unsigned level; /* feature level of the cluster: nothing above it is used, and every member knows it */
 	unsigned n_members;
 	uint64_t identity; /* random number that tells the cluster from others with its name; 0: none yet */
+	/* The list of access keys, opaque here. Not owned: it lives as long as the bytes that were decoded, or as the core's record. */
+	const uint8_t *keys;
+	size_t keys_size; /* 0: there is no list */
 	struct raft_config_member members[RAFT_MEMBERS_MAX];
 };
 
@@ -84,14 +92,20 @@ bool raft_config_set(struct raft_config *config, const struct raft_config_member
 /* Removes the member. False: there is none with this id. */
 bool raft_config_remove(struct raft_config *config, uint64_t id);
 
-/* Writes a valid configuration into a buffer of RAFT_CONFIG_SIZE_MAX bytes; returns how many were used. Equal
+/* The bytes that are enough for any configuration whose list of access keys has this size. */
+size_t raft_config_size_max(size_t keys_size);
+
+/* The size of the list of access keys in bytes that raft_config_decode accepts. For other bytes: at most len. */
+size_t raft_config_keys_size(const uint8_t *bytes, size_t len);
+
+/* Writes a valid configuration into a buffer of raft_config_size_max bytes; returns how many were used. Equal
  * configurations have equal bytes. */
 size_t raft_config_encode(const struct raft_config *config, uint8_t *buf);
 
 /* The feature level that bytes of a configuration ask for, of any version that has been or will be; 0: they are none. */
 unsigned raft_config_level(const uint8_t *bytes, size_t len);
 
-/* Fills *ret_config only with RAFT_CONFIG_OK, and then completely: equal bytes give equal memory. */
+/* Fills *ret_config only with RAFT_CONFIG_OK, and then completely: equal bytes give equal memory, but for `keys`, which points into them. */
 int raft_config_decode(const uint8_t *bytes, size_t len, struct raft_config *ret_config)
 	__attribute__((warn_unused_result));
 

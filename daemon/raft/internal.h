@@ -156,9 +156,13 @@ struct raft_configs {
 	struct raft_config_record {
 		uint64_t index; /* of the entry that holds it; 0: no entry does */
 		struct raft_config config;
+		struct raft_keys *keys; /* holds config.keys; NULL: there is no list */
 	} * records;
 	size_t n;
 	size_t capacity;
+	struct raft_keys *spare_keys; /* reserved for the lists of access keys that this step may push */
+	uint8_t *keyed_bytes;	      /* room to encode a configuration with the largest list so far; NULL: there was none */
+	size_t keyed_bytes_size;
 };
 
 struct raft_ask {
@@ -274,6 +278,9 @@ uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer);
 
 /* configs.c */
 int raft_configs_reserve(struct raft_configs *configs, size_t n) __attribute__((warn_unused_result));
+int raft_configs_reserve_keys(struct raft_configs *configs, size_t keys_size) __attribute__((warn_unused_result));
+void raft_configs_drop_spares(struct raft_configs *configs);
+void raft_configs_fini(struct raft_configs *configs);
 void raft_configs_push(struct raft_configs *configs, uint64_t index, const struct raft_config *config);
 bool raft_configs_truncate(struct raft_configs *configs, uint64_t from);
 void raft_configs_compact(struct raft_configs *configs, uint64_t index);

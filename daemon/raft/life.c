@@ -40,7 +40,8 @@ struct raft *raft_new(const struct raft_options *options, const struct raft_reco
 	if (recovered->config.n_members == 0)
 		return core;
 	raft_assert(!raft_config_problem(&recovered->config) && recovered->config_index <= recovered->base_index);
-	if (raft_configs_reserve(&core->configs, 1) != 0)
+	if (raft_configs_reserve(&core->configs, 1) != 0 ||
+	    raft_configs_reserve_keys(&core->configs, recovered->config.keys_size) != 0)
 		return raft_free(core);
 	raft_configs_push(&core->configs, recovered->config_index, &recovered->config);
 	return core;
@@ -53,7 +54,7 @@ struct raft *raft_free(struct raft *core)
 	raft_log_fini(&core->log);
 	free(core->reads.pending);
 	free(core->reads.failed);
-	free(core->configs.records);
+	raft_configs_fini(&core->configs);
 	free(core);
 	return NULL;
 }
@@ -77,9 +78,11 @@ int raft_recover_config(struct raft *core, uint64_t index, const struct raft_con
 	raft_assert(!latest || latest->index < index);
 	if (raft_config_problem(config) || (latest && raft_config_step_problem(&latest->config, config)))
 		return RAFT_E_CONFIG_INVALID;
-	if (raft_configs_reserve(&core->configs, 1) != 0)
+	if (raft_configs_reserve(&core->configs, 1) != 0 ||
+	    raft_configs_reserve_keys(&core->configs, config->keys_size) != 0)
 		return -ENOMEM;
 	raft_configs_push(&core->configs, index, config);
+	raft_configs_drop_spares(&core->configs);
 	return 0;
 }
 

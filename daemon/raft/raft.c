@@ -127,6 +127,26 @@ static size_t count_configs(const struct raft_message *message)
 	return n;
 }
 
+/* For a configuration that the event brings. */
+static int reserve_config(struct raft *core, const struct raft_config *config)
+{
+	return raft_configs_reserve_keys(&core->configs, config->keys_size) != 0 ? -ENOMEM : reserve_own(core);
+}
+
+static int reserve_entries(struct raft *core, const struct raft_message *message)
+{
+	size_t n_configs = count_configs(message);
+
+	for (uint32_t i = 0; n_configs > 0 && i < message->append.n_entries; i++) {
+		const struct raft_entry *entry = &message->append.entries[i];
+
+		if (entry->type == RAFT_ENTRY_CONFIG && entry->data &&
+		    raft_configs_reserve_keys(&core->configs, raft_config_keys_size(entry->data, entry->size)) != 0)
+			return -ENOMEM;
+	}
+	return reserve(core, message->append.n_entries, count_terms(message), n_configs);
+}
+
 static int prepare_message(struct raft *core, const struct raft_message *message)
 {
 	int result = raft_check_message(core, message);
@@ -134,7 +154,7 @@ static int prepare_message(struct raft *core, const struct raft_message *message
 	if (result != RAFT_OK)
 		return result;
 	if (message->type == RAFT_MESSAGE_APPEND && message->append.n_entries > 0)
-		return reserve(core, message->append.n_entries, count_terms(message), count_configs(message));
+		return reserve_entries(core, message);
 	return reserve_own(core);
 }
 
@@ -201,6 +221,8 @@ static int prepare(struct raft *core, const struct raft_event *event)
 
 	if (result != RAFT_OK)
 		return result;
+	if (core->configs.spare_keys)
+		raft_configs_drop_spares(&core->configs);
 	switch (event->type) {
 	case RAFT_EVENT_MESSAGE:
 		return prepare_message(core, event->message);
@@ -208,14 +230,17 @@ static int prepare(struct raft *core, const struct raft_event *event)
 		return prepare_propose(core, event);
 	case RAFT_EVENT_READ:
 		return raft_reads_reserve(core) != 0 ? -ENOMEM : reserve_own(core);
+	case RAFT_EVENT_CONFIG:
+		return reserve_config(core, event->config.config);
+	case RAFT_EVENT_BOOTSTRAP:
+		return reserve_config(core, event->bootstrap);
+	case RAFT_EVENT_SNAPSHOT_INSTALLED:
+		return reserve_config(core, event->snapshot.config);
 	case RAFT_EVENT_TICK:
 	case RAFT_EVENT_PERSISTED:
 	case RAFT_EVENT_TRANSFER:
 	case RAFT_EVENT_PEER_DOWN:
 	case RAFT_EVENT_DISK_STALLED:
-	case RAFT_EVENT_CONFIG:
-	case RAFT_EVENT_BOOTSTRAP:
-	case RAFT_EVENT_SNAPSHOT_INSTALLED:
 		break;
 	}
 	return reserve_own(core);

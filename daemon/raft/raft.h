@@ -339,6 +339,9 @@ struct raft_write_need {
 };
 struct raft_write_need raft_write_need(const struct raft *core, const struct raft_event *event);
 
+/* The most bytes of a configuration that the core may append by itself. */
+size_t raft_own_config_size_max(const struct raft *core);
+
 /* The clock was read again after the last step. Not needed for safety: a promise given in a step counts from the next time
  * that the core hears of, and without this call that may be long after, which only delays the next election. */
 void raft_settle_promise(struct raft *core, uint64_t now_us);

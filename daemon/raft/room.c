@@ -11,8 +11,12 @@
 static const struct raft_write_need nothing = {.any = false};
 static const struct raft_write_need hard_state = {.any = true};
 static const struct raft_write_need own_noop = {.any = true, .n_entries = 1, .own = true};
-static const struct raft_write_need own_config = {
-	.any = true, .n_entries = 1, .data_bytes = RAFT_CONFIG_SIZE_MAX, .own = true};
+
+static struct raft_write_need config_need(const struct raft_config *config)
+{
+	return (struct raft_write_need){
+		.any = true, .n_entries = 1, .data_bytes = raft_config_size_max(config->keys_size), .own = true};
+}
 
 static struct raft_write_need message_need(const struct raft *core, const struct raft_message *message)
 {
@@ -63,8 +67,9 @@ struct raft_write_need raft_write_need(const struct raft *core, const struct raf
 	case RAFT_EVENT_PERSISTED:
 		return alone && core->role == RAFT_CANDIDATE ? own_noop : nothing;
 	case RAFT_EVENT_CONFIG:
+		return config_need(event->config.config);
 	case RAFT_EVENT_BOOTSTRAP:
-		return own_config;
+		return config_need(event->bootstrap);
 	case RAFT_EVENT_SNAPSHOT_INSTALLED:
 		return hard_state;
 	case RAFT_EVENT_READ:
@@ -74,4 +79,9 @@ struct raft_write_need raft_write_need(const struct raft *core, const struct raf
 		break;
 	}
 	return nothing;
+}
+
+size_t raft_own_config_size_max(const struct raft *core)
+{
+	return core->configs.keyed_bytes ? core->configs.keyed_bytes_size : RAFT_CONFIG_SIZE_MAX;
 }

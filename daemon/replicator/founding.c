@@ -61,9 +61,9 @@ static int found(struct replica *replica)
 {
 	struct raft_config config;
 	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .now_us = replica->now_us, .bootstrap = &config};
+	founding_config(replica, &config);
 	if (!replica_has_room(replica, &event))
 		return REPLICATOR_E_DISK_FULL;
-	founding_config(replica, &config);
 	int r = replica_step(replica, &event, NULL, NULL);
 	if (r == RAFT_OK)
 		replica_log(replica, 5, "founded", "founds the cluster with %u members", config.n_members);

@@ -64,6 +64,14 @@ static int check_not_lost(const char *config_path, const struct config *config, 
 	return REPLICATOR_E_CONFIG;
 }
 
+/* Takes the ring. */
+static int begin(struct member_keys *keys, struct keyring *ring, unsigned roles)
+{
+	keys->own.member = keys->zmq.own_public;
+	keys->guard = key_guard_new(ring, roles);
+	return keys->guard != NULL ? curve_public(&keys->zmq.server_private, &keys->own.cluster) : -ENOMEM;
+}
+
 int member_keys_new(const char *config_path, const struct config *config, uint64_t id, unsigned roles,
 		    struct member_keys **ret, char *message)
 {
@@ -80,10 +88,8 @@ int member_keys_new(const char *config_path, const struct config *config, uint64
 	keys->id = id;
 	keys->config_path = strdup(config_path);
 	int r = keys->config_path != NULL ? read_files(keys, &ring, &keys->zmq, message) : -ENOMEM;
-	if (r == 0) {
-		keys->guard = key_guard_new(ring, roles);
-		r = keys->guard != NULL ? 0 : -ENOMEM;
-	}
+	if (r == 0)
+		r = begin(keys, ring, roles);
 	if (r == 0)
 		*ret = keys;
 	else
@@ -117,14 +123,32 @@ void member_keys_fill(const struct member_keys *keys, struct transport_options *
 	options->guard = keys->guard;
 }
 
-int member_keys_reload(struct member_keys *keys, char *message)
+/* The ports go on serving with the cluster key that they were bound with. */
+int member_keys_reload(struct member_keys *keys, struct keyring **ret_file, char *message)
 {
-	struct keyring *ring = NULL;
-	int r = read_files(keys, &ring, &keys->zmq, message);
+	int r = read_files(keys, ret_file, &keys->zmq, message);
 
-	if (r == 0)
-		key_guard_set(keys->guard, ring);
+	keys->own.member = keys->zmq.own_public;
 	return r;
+}
+
+bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_force)
+{
+	if (keys->generation == in_force->generation)
+		return false;
+	struct keyring *ring = keyring_copy(in_force->accepted);
+	if (ring == NULL || !key_guard_set(keys->guard, ring))
+		return false;
+	keys->generation = in_force->generation;
+	unsigned n = keyring_cluster_keys(ring, keys->zmq.cluster_keys);
+	/* A member that was away may have got a new cluster key that its list lacks. The others serve with that key. */
+	if (!keyring_has(ring, &keys->own.cluster, KEY_CLUSTER, 0)) {
+		keys->zmq.cluster_keys[1] = keys->zmq.cluster_keys[n - 1];
+		keys->zmq.cluster_keys[0] = keys->own.cluster;
+		n = KEYRING_CLUSTER_KEYS_MAX;
+	}
+	keys->zmq.n_cluster_keys = n;
+	return true;
 }
 
 /* Keys as texts ---------------------------------------------------------------------------------------- */
@@ -179,10 +203,8 @@ int member_keys_from_texts(const struct replicator_keys *texts, const struct con
 	keys->config = *config;
 	keys->id = id;
 	int r = read_texts(texts, id, &ring, &keys->zmq, message);
-	if (r == 0) {
-		keys->guard = key_guard_new(ring, 1u << KEY_MEMBER);
-		r = keys->guard != NULL ? 0 : -ENOMEM;
-	}
+	if (r == 0)
+		r = begin(keys, ring, 1u << KEY_MEMBER);
 	if (r == 0)
 		*ret = keys;
 	else
@@ -190,12 +212,11 @@ int member_keys_from_texts(const struct replicator_keys *texts, const struct con
 	return r;
 }
 
-int member_keys_set_texts(struct member_keys *keys, const struct replicator_keys *texts, char *message)
+int member_keys_set_texts(struct member_keys *keys, const struct replicator_keys *texts, struct keyring **ret_ring,
+			  char *message)
 {
-	struct keyring *ring = NULL;
-	int r = read_texts(texts, keys->id, &ring, &keys->zmq, message);
+	int r = read_texts(texts, keys->id, ret_ring, &keys->zmq, message);
 
-	if (r == 0)
-		key_guard_set(keys->guard, ring);
+	keys->own.member = keys->zmq.own_public;
 	return r;
 }

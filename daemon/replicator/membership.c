@@ -7,6 +7,7 @@
  */
 #include "membership.h"
 
+#include "access_keys.h"
 #include "config_file.h"
 #include "connections.h"
 #include "former.h"
@@ -119,6 +120,7 @@ int replica_on_hello(struct replica *replica, const struct wire_message *wire)
 		replica->transport->ops->connect_now(replica->transport, wire->from);
 	if (!replica_note_level(replica, wire))
 		return replica->failed;
+	replica_offer_keys(replica, wire->from);
 	raft_get_own_status(replica->core, &status);
 	if (config == NULL || wire->from_incarnation == 0)
 		return 0;

@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_REPLICA_PEERS_H
 #define RAFT_KV_REPLICA_PEERS_H
 
+#include "access_keys.h"
 #include "clock_poll.h"
 #include "replica_internal.h"
 
@@ -24,6 +25,13 @@ struct replica_sender {
 	uint64_t connection; /* 0: the slot is free */
 	uint64_t since_us, seen_us;
 	char address[48];
+};
+
+/* A member's answer to the leader's question which access keys it uses. */
+struct replica_peer_keys {
+	uint64_t question; /* the number of that question */
+	uint64_t file_digest;
+	struct replica_own_keys used;
 };
 
 /* What the replicator remembers about another member. The core keeps its own notes. */
@@ -50,6 +58,8 @@ struct replica_peer {
 	struct replica_reading reading;			    /* clock_poll.c */
 	struct replica_checkpoint checkpoint;		    /* divergence.c: its answer in the current round */
 	struct replica_sender senders[REPLICA_SENDERS_MAX]; /* duplicates.c */
+	struct replica_peer_keys keys;			    /* access_keys.c */
+	uint64_t keys_offer_us;	    /* access_keys.c: it gets no list of access keys before this time */
 	uint64_t duplicate_told_us; /* duplicates.c: when two processes with its id were last reported */
 };
 

@@ -3,6 +3,7 @@
  */
 #include "receive.h"
 
+#include "access_keys.h"
 #include "apply.h"
 #include "clock.h"
 #include "clock_poll.h"
@@ -152,6 +153,7 @@ static bool is_impossible(const struct replica *replica, const struct wire_messa
 	case WIRE_VOTE_REPLY:
 	case WIRE_APPEND_REPLY:
 	case WIRE_TIMEOUT_NOW:
+	case WIRE_KEYS:
 	case WIRE_SNAPSHOT_REQUEST: /* for a snapshot that this member has or does not have */
 	case WIRE_SNAPSHOT_CHUNK:   /* ignored unless this member has requested it */
 		break;
@@ -194,6 +196,9 @@ static int replica_take_frame(struct replica *replica, const struct transport_ev
 		return 0;
 	case WIRE_ENDPOINT:
 		replica_on_endpoint(replica, &wire);
+		return 0;
+	case WIRE_KEYS:
+		replica_on_keys(replica, &wire);
 		return 0;
 	case WIRE_CHECKPOINT:
 		replica_on_checkpoint(replica, &wire);

@@ -3,6 +3,7 @@
  */
 #include "replica.h"
 
+#include "access_keys.h"
 #include "apply.h"
 #include "clock.h"
 #include "clock_poll.h"
@@ -57,6 +58,7 @@ struct replica_parts {
 	struct replica_frames frames;
 	struct replica_installing installing;
 	struct replica_leader_news leader_news;
+	struct replica_keys keys;
 	struct replica_levels levels;
 	struct replica_membership membership;
 	struct replica_other_founding other_founding;
@@ -105,6 +107,7 @@ static struct replica *allocate(void)
 		.frames = &parts->frames,
 		.installing = &parts->installing,
 		.leader_news = &parts->leader_news,
+		.keys = &parts->keys,
 		.levels = &parts->levels,
 		.membership = &parts->membership,
 		.other_founding = &parts->other_founding,
@@ -172,6 +175,7 @@ struct replica *replica_free(struct replica *replica)
 		return NULL;
 	if (replica->transport != NULL)
 		replica->transport->ops->close(replica->transport);
+	replica_keys_fini(replica);
 	replica_taking_fini(replica);
 	replica_sending_fini(replica);
 	replica_installing_fini(replica);
@@ -202,6 +206,8 @@ static int replica_tend(struct replica *replica)
 		r = replica_tend_reach(replica);
 	if (r == 0)
 		r = replica_tend_installing(replica);
+	if (r == 0)
+		r = replica_tend_keys(replica);
 	if (r == 0)
 		r = replica_tend_taking(replica);
 	replica_tend_poll(replica);
@@ -281,6 +287,7 @@ uint64_t replica_deadline_us(const struct replica *replica)
 	deadline = earlier(deadline, replica_poll_deadline_us(replica));
 	if (replica_has_submitted(replica))
 		deadline = earlier(deadline, replica_submitted_deadline_us(replica));
+	deadline = earlier(deadline, replica_keys_deadline_us(replica));
 	if (replica->applying->retry_us > replica->now_us)
 		deadline = earlier(deadline, replica->applying->retry_us);
 	return deadline;

@@ -55,6 +55,7 @@ struct replica {
 	struct replica_frames *frames;	       /* receive.h */
 	struct replica_installing *installing; /* snapshot_install.h */
 	struct replica_leader_news *leader_news;
+	struct replica_keys *keys;	       /* access_keys.h */
 	struct replica_levels *levels;	       /* level.h */
 	struct replica_membership *membership;
 	struct replica_other_founding *other_founding;

@@ -336,6 +336,21 @@ static void watch_start(struct disk *disk, struct start *start)
 		disk_posix_watch_reads(disk, on_read, start);
 }
 
+static void follow_keys(struct replicator *replicator)
+{
+	if (replicator->keys != NULL && member_keys_follow(replicator->keys, replica_get_keys(replicator->replica)))
+		transport_set_keys(replicator->transport, &replicator->keys->zmq);
+}
+
+/* Takes the list of authorized_keys; NULL: there was no memory for it. */
+static int set_keys(struct replicator *replicator, struct keyring *file)
+{
+	int r = file != NULL ? replica_set_keys(replicator->replica, file, &replicator->keys->own) : -ENOMEM;
+	if (r == 0)
+		follow_keys(replicator);
+	return r;
+}
+
 static int open_replica(struct replicator *replicator, const struct config *config, uint64_t id, void *arg,
 			char *message)
 {
@@ -363,6 +378,8 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 		return r;
 	disk_posix_watch_reads(disk, NULL, NULL);
 	r = open_descriptors(replicator, transport_fd);
+	if (r == 0 && replicator->keys != NULL)
+		r = set_keys(replicator, keyring_copy(key_guard_ring(replicator->keys->guard)));
 	if (r == 0)
 		r = arm_timer(replicator, 0, 0);
 	if (r < 0)
@@ -521,6 +538,7 @@ static int take_turn(struct replicator *replicator)
 	int r = replica_process(replicator->replica, now, clock_us(CLOCK_REALTIME) / 1000u);
 	if (r != 0)
 		return r;
+	follow_keys(replicator);
 	uint64_t end = clock_us(CLOCK_BOOTTIME);
 	replica_settle(replicator->replica, end);
 	if (end - now > replicator->patience_us)
@@ -699,10 +717,32 @@ int replicator_reload_keys(struct replicator *replicator, char *message)
 	int r = check_caller(replicator);
 	if (r != 0 || replicator->keys == NULL || replicator->keys->config_path == NULL)
 		return r;
-	r = member_keys_reload(replicator->keys, message);
+	struct keyring *file = NULL;
+	r = member_keys_reload(replicator->keys, &file, message);
 	if (r == 0)
-		transport_set_keys(replicator->transport, &replicator->keys->zmq);
-	return r;
+		r = set_keys(replicator, file);
+	return r == 0 ? arm_timer(replicator, 0, 0) : r;
+}
+
+void replicator_keep_keys_in_log(struct replicator *replicator)
+{
+	replica_keep_keys_in_log(replicator->replica);
+}
+
+const struct replica_keys *replicator_get_keys(const struct replicator *replicator)
+{
+	return replica_get_keys(replicator->replica);
+}
+
+bool replicator_keys_are_current(const struct replicator *replicator)
+{
+	return replica_keys_are_current(replicator->replica);
+}
+
+int replicator_change_keys(struct replicator *replicator, const struct keyring *next, char why[KEY_WHY_SIZE])
+{
+	return replica_change_keys(replicator->replica, next, clock_us(CLOCK_BOOTTIME), clock_us(CLOCK_REALTIME) / 1000u,
+				   why);
 }
 
 int replicator_set_keys(struct replicator *replicator, const struct replicator_keys *keys, char *message)
@@ -716,10 +756,9 @@ int replicator_set_keys(struct replicator *replicator, const struct replicator_k
 			       "this member did not get its keys from replicator_open");
 		return -EINVAL;
 	}
-	r = member_keys_set_texts(replicator->keys, keys, message);
-	if (r == 0)
-		transport_set_keys(replicator->transport, &replicator->keys->zmq);
-	return r;
+	struct keyring *ring = NULL;
+	r = member_keys_set_texts(replicator->keys, keys, &ring, message);
+	return r == 0 ? set_keys(replicator, ring) : r;
 }
 
 int replicator_make_key(char ret_private[REPLICATOR_KEY_SIZE], char ret_public[REPLICATOR_KEY_SIZE])

@@ -30,6 +30,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define VERIFIED_FASTER 4u   /* a turn reads this much more of what the state machine has already */
@@ -207,6 +208,20 @@ static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t
 	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
 }
 
+/* 0 or -ENOMEM. */
+static int keep_keys(struct replica_installing *installing)
+{
+	struct raft_config *config = &installing->restoring.config;
+	if (config->keys_size == 0)
+		return 0;
+	uint8_t *keys = realloc(installing->keys, config->keys_size);
+	if (keys == NULL)
+		return -ENOMEM;
+	config->keys = memcpy(keys, config->keys, config->keys_size);
+	installing->keys = keys;
+	return 0;
+}
+
 /* Opens the snapshot at index and reads its configuration. */
 static int restoring_open(struct replica *replica, uint64_t index)
 {
@@ -218,6 +233,8 @@ static int restoring_open(struct replica *replica, uint64_t index)
 	if (r != 0)
 		return r;
 	r = read_meta(replica, config, info.config_size, restoring);
+	if (r == 0)
+		r = keep_keys(replica->installing);
 	restoring->config_index = info.config_index;
 	restoring->term = info.term;
 	if (r != 0)
@@ -597,5 +614,6 @@ uint64_t replica_receiving_deadline_us(const struct replica *replica)
 
 void replica_installing_fini(struct replica *replica)
 {
+	free(replica->installing->keys);
 	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
 }

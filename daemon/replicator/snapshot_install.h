@@ -43,6 +43,7 @@ struct replica_installing {
 	struct replica_receiving receiving;
 	struct replica_ahead ahead;
 	struct replica_restoring restoring;
+	uint8_t *keys; /* what restoring.config.keys points to: the core gets it after the reader is closed */
 	struct replica_refused refused;
 	uint64_t receive_after_us; /* no other one is received before: there was no room, or the last one was refused */
 	uint64_t unloaded_index;   /* a received snapshot that was not loaded, as the log has overtaken it; 0: none */

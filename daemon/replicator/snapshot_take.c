@@ -143,22 +143,25 @@ bool replica_log_waits_in_vain(const struct replica *replica)
 	       replica->now_us - replica->taking->moved_us > replica->options.raft.election_timeout_max_us;
 }
 
+_Static_assert(SNAPSHOT_META_SIZE_MAX + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <= REPLICA_SNAPSHOT_SLICE,
+	       "the buffer for a slice holds the meta data");
+
 /* 0 also when there is no memory or no room for it now, or what was received of one is still being removed: it is tried again
  * later. */
 static int taking_begin(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
 	uint64_t index = replica->applying->applied;
-	uint8_t bytes[SNAPSHOT_META_SIZE_MAX];
-	struct storage_snapshot_begin begin = {
-		.index = index, .term = raft_term_at(replica->core, index), .config = bytes};
+	struct storage_snapshot_begin begin = {.index = index, .term = raft_term_at(replica->core, index)};
 	const struct raft_config *config = raft_config_at(replica->core, index, &begin.config_index);
-	begin.config_size = snapshot_meta_encode(replica->applying->applied_ms, config, bytes);
 	begin.level = config != NULL ? config->level : RAFT_LEVEL_MIN;
 	raft_assert(begin.term > 0);
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	replica_drop_outrun(replica);
 	taking->buf = malloc(REPLICA_SNAPSHOT_SLICE);
+	begin.config = taking->buf; /* free until the first slice is read; the storage copies it */
+	if (taking->buf != NULL)
+		begin.config_size = snapshot_meta_encode(replica->applying->applied_ms, config, taking->buf);
 	taking->snapshot = taking->buf != NULL ? replica->machine->snapshot_take(replica->machine_arg) : NULL;
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {

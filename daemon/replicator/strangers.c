@@ -48,5 +48,5 @@ void replica_note_stranger(const struct replica *replica, const struct key_refus
 	char text[KEY_TEXT_SIZE];
 	replica_log(replica, 4, "refused-key", "refused a connection from %s to the members' port: key %s %s",
 		    refused->address, key_format(&refused->key, text),
-		    refused->has_line ? "is not a member's" : "is not in authorized_keys");
+		    refused->has_line ? "is not a member's" : "is not in the list of access keys");
 }

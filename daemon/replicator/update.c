@@ -22,7 +22,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	struct raft_update update;
 	struct raft_event told = *event;
 
-	told.no_room = !storage_takes(replica->storage, 1, RAFT_CONFIG_SIZE_MAX, true);
+	told.no_room = !storage_takes(replica->storage, 1, raft_own_config_size_max(replica->core), true);
 	int result = raft_step(replica->core, &told, &update);
 
 	replica->core_deadline_us = update.deadline_us;

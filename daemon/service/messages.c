@@ -97,6 +97,8 @@ static const struct {
 	{"refused-user", "2f5a348162e64db2ad01da574c13c662"},
 	{"open-to-network", "c66f9852f55049159fb275f3bdf9b14d"},
 	{"refused-by-member", "2e057f3572b2444fbcd5635c167859dd"},
+	{"keys-changed", "896648c3edc54709bba1423c37528f62"},
+	{"keys-differ", "df4c9c9d60184063963c5fd305a837c8"},
 	{"wrong-sender", "89d2ce3de3834b67b1329df6dabfac66"},
 	{"founded", "36e285ebeaa14920ade9415474a54017"},
 	{"member-missing", "715c11c1e9044b0395ace1d03c73d971"},

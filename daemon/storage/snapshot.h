@@ -17,7 +17,7 @@
 
 #define SNAPSHOT_VERSION 2u	 /* the newest that is read; written only with a level that version 1 cannot say */
 #define SNAPSHOT_HEADER_SIZE 64u /* the configuration follows */
-#define SNAPSHOT_CONFIG_MAX (32u * 1024u)
+#define SNAPSHOT_CONFIG_MAX (192u * 1024u)
 #define SNAPSHOT_BLOCK_HEADER_SIZE 16u
 #define SNAPSHOT_BLOCK_SIZE (256u * 1024u) /* the largest part, header included */
 #define SNAPSHOT_PAYLOAD_MAX (SNAPSHOT_BLOCK_SIZE - SNAPSHOT_BLOCK_HEADER_SIZE)

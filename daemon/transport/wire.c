@@ -47,6 +47,7 @@
 #define SUBMIT_SIZE 24u /* and the entries */
 #define READ_SIZE 24u
 #define HASHES_SIZE 16u /* and the hashes */
+#define KEYS_SIZE 96u /* and the list */
 #define ENTRY_HEADER_SIZE 24u
 
 #define FLAG_0 1u
@@ -198,6 +199,8 @@ static int body_size(uint8_t type)
 		return READ_SIZE;
 	case WIRE_HASHES:
 		return HASHES_SIZE;
+	case WIRE_KEYS:
+		return KEYS_SIZE;
 	}
 	return -1;
 }
@@ -233,6 +236,8 @@ size_t wire_encoded_size(const struct wire_message *message)
 		return add_entries_size(size, message->submit.entries, message->submit.n_entries);
 	if (message->type == WIRE_HASHES)
 		return message->hashes.n <= WIRE_HASHES_MAX ? size + message->hashes.n * sizeof(uint64_t) : 0;
+	if (message->type == WIRE_KEYS)
+		return message->keys.size <= WIRE_KEYS_LIST_MAX ? size + padded_size(message->keys.size) : 0;
 	if (message->type != WIRE_APPEND)
 		return size;
 	if (message->append.time_ms != 0)
@@ -303,6 +308,24 @@ static uint8_t *encode_chunk(uint8_t *at, const struct wire_message *message)
 	at += SNAPSHOT_CHUNK_SIZE;
 	put_u64(at + padded - 8, 0); /* the padding; the data go over the rest of it */
 	memcpy(at, message->snapshot_chunk.data, size);
+	return at + padded;
+}
+
+static uint8_t *encode_keys(uint8_t *at, const struct wire_message *message)
+{
+	uint32_t padded = padded_size(message->keys.size);
+
+	put_u64(at, message->keys.asks);
+	put_u64(at + 8, message->keys.answers);
+	put_u64(at + 16, message->keys.file_digest);
+	memcpy(at + 24, message->keys.own, WIRE_KEY_SIZE);
+	memcpy(at + 56, message->keys.served, WIRE_KEY_SIZE);
+	put_u64(at + 88, message->keys.size);
+	at += KEYS_SIZE;
+	if (padded > 0) {
+		put_u64(at + padded - 8, 0); /* the padding; the list goes over the rest of it */
+		memcpy(at, message->keys.list, message->keys.size);
+	}
 	return at + padded;
 }
 
@@ -393,6 +416,8 @@ static uint8_t *encode_body(uint8_t *at, const struct wire_message *message)
 		put_u64(at, message->hashes.first_index);
 		put_u64(at + 8, message->hashes.n);
 		return mempcpy(at + HASHES_SIZE, message->hashes.data, message->hashes.n * sizeof(uint64_t));
+	case WIRE_KEYS:
+		return encode_keys(at, message);
 	}
 	raft_assert(body_size(message->type) >= 0);
 	return at;
@@ -703,6 +728,29 @@ static int decode_hashes(const uint8_t *body, const uint8_t *end, struct wire_me
 	return WIRE_OK;
 }
 
+/* [body, end) holds at least KEYS_SIZE bytes. */
+static int decode_keys(const uint8_t *body, const uint8_t *end, struct wire_message *message)
+{
+	const uint8_t *list = body + KEYS_SIZE;
+	uint64_t size = get_u64(body + 88);
+
+	if (size > WIRE_KEYS_LIST_MAX)
+		return WIRE_E_LIMIT;
+	if ((size_t)(end - list) != padded_size((uint32_t)size))
+		return (size_t)(end - list) < size ? WIRE_E_SHORT : WIRE_E_FORMAT;
+	for (const uint8_t *at = list + size; at < end; at++)
+		if (*at != 0)
+			return WIRE_E_FORMAT;
+	message->keys.asks = get_u64(body);
+	message->keys.answers = get_u64(body + 8);
+	message->keys.file_digest = get_u64(body + 16);
+	memcpy(message->keys.own, body + 24, WIRE_KEY_SIZE);
+	memcpy(message->keys.served, body + 56, WIRE_KEY_SIZE);
+	message->keys.size = (uint32_t)size;
+	message->keys.list = list;
+	return WIRE_OK;
+}
+
 /* Is this a whole, undamaged frame of a version that this file knows? Nothing before this is believed. */
 static int check_frame(const uint8_t *frame, size_t len)
 {
@@ -769,13 +817,16 @@ static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entr
 		return WIRE_OK;
 	case WIRE_HASHES:
 		return decode_hashes(body, end, message);
+	case WIRE_KEYS:
+		return decode_keys(body, end, message);
 	}
 	return WIRE_E_FORMAT;
 }
 
 static bool has_fixed_size(uint8_t type)
 {
-	return type != WIRE_APPEND && type != WIRE_SNAPSHOT_CHUNK && type != WIRE_SUBMIT && type != WIRE_HASHES;
+	return type != WIRE_APPEND && type != WIRE_SNAPSHOT_CHUNK && type != WIRE_SUBMIT && type != WIRE_HASHES &&
+	       type != WIRE_KEYS;
 }
 
 int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, uint32_t max_entries,

@@ -19,6 +19,8 @@
 #define WIRE_VERSION 1u
 #define WIRE_FRAME_SIZE_MAX (8u * 1024u * 1024u)
 #define WIRE_ENTRIES_MAX 16384u		    /* in one append */
+#define WIRE_KEY_SIZE 32u
+#define WIRE_KEYS_LIST_MAX (128u * 1024u)
 #define WIRE_ENDPOINT_MAX 200u		    /* characters */
 #define WIRE_HASHES_MAX 8192u		    /* in one frame */
 #define WIRE_CHUNK_BYTES_MAX (256u * 1024u) /* of a snapshot in one frame: delays a heartbeat behind it by little */
@@ -42,6 +44,7 @@ enum wire_type {
 	WIRE_READ_REQUEST = 16, /* to the leader: what must I have applied to answer a read? */
 	WIRE_READ_REPLY = 17,   /* leader: this entry */
 	WIRE_HASHES = 18,       /* in tests of programs: the hashes of my state after these entries */
+	WIRE_KEYS = 19,	      /* which access keys the sender uses, and the newest list that it knows */
 };
 
 struct wire_message {
@@ -135,6 +138,13 @@ struct wire_message {
 			uint32_t n;	     /* 1 to WIRE_HASHES_MAX */
 			const uint8_t *data; /* n times u64, little-endian. decode: points into the frame */
 		} hashes;
+		struct {
+			uint64_t asks, answers; /* numbers of a leader's question; 0: none */
+			uint64_t file_digest;	/* of the sender's authorized_keys */
+			uint8_t own[WIRE_KEY_SIZE], served[WIRE_KEY_SIZE]; /* its public key, and the cluster's that it has */
+			uint32_t size;					   /* of the list; 0: none follows */
+			const uint8_t *list; /* encode: not owned. decode: points into the frame */
+		} keys;
 	};
 };
 

@@ -1,5 +1,6 @@
 """Keys on three hosts with a systemd of their own: a cluster without keys gets them, each key is replaced, and private keys are encrypted."""
 
+import json
 import pathlib
 import re
 
@@ -9,7 +10,7 @@ from test_systemd import Load
 
 SLOW = True  # all tests here
 TOGETHER = "packages"
-ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another")
+ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another|On every host")
 ELSEWHERE = re.compile(r"(On|of) each host (without a member|that has programs)")
 
 
@@ -34,6 +35,10 @@ def commands_of_manual(heading):
     return [(block or line).strip() for block, line in blocks]
 
 
+def accepted_keys(host):
+    return frozenset(entry["key"] for entry in json.loads(host.raftctl("key", "show", "--json"))["authorized"])
+
+
 def listening_ports(host):
     sockets = [line.split() for line in host.run("cat", "/proc/net/tcp", "/proc/net/tcp6").stdout.splitlines()]
     return {int(fields[1].rsplit(":", 1)[1], 16) for fields in sockets if fields[3] == "0A"}
@@ -45,11 +50,11 @@ def test_each_key_is_replaced_under_load(env):
     hosts = healthy()
     with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1]) as second:  # the bridge of the first gets a key
         for words in (["bridge"], ["operator"], ["member", "1"], ["cluster"]):
-            before = hosts[0].run("cat", "/etc/raft/authorized_keys").stdout
+            before = accepted_keys(hosts[0])
             carry_out(hosts, hosts[0].raftctl("key", "new", *words))
-            files = {host.run("cat", "/etc/raft/authorized_keys").stdout for host in hosts}
-            assert len(files) == 1 and before not in files, words
-            assert len(files.pop().splitlines()) == len(before.splitlines()), "the old key is gone"
+            lists = {accepted_keys(host) for host in hosts}
+            assert len(lists) == 1 and before not in lists, words
+            assert len(lists.pop()) == len(before), "the old key is gone"
             healthy()
         env.note(f"slowest request {max(first.slowest, second.slowest):.2f} s")
 

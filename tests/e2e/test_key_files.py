@@ -170,7 +170,7 @@ def test_keys_are_shown_added_and_removed(env):
         added = f"client     {OTHER_KEY}  web 1\n"
         assert added in lines and lines[lines.index(added) - 1].startswith("client ")
         shown = json.loads(here.expect("key", "show", "--json"))
-        assert {"role": "client", "key": OTHER_KEY, "name": "web 1"} in shown["authorized"]
+        assert {"role": "client", "key": OTHER_KEY, "name": "web 1", "may": "read and write", "host": "web 1", "added": None, "last_used": None} in shown["authorized"]
         assert [entry["file"] for entry in shown["private"]][:2] == ["bridge.key", "cluster.key"]
         assert all(entry["allowed"] for entry in shown["private"])
         assert OTHER_KEY in here.expect("key", "show")
@@ -178,8 +178,8 @@ def test_keys_are_shown_added_and_removed(env):
         assert here.run("key", "add", "operator", OTHER_KEY).returncode == FAILED, "a key has one role"
         here.expect("key", "remove", "web 1")
         assert here.authorized.read_bytes().decode() == text
-        for role, key in (("client", OTHER_KEY), ("operator", OTHER_KEY.replace("E=", "I="))):
-            here.expect("key", "add", role, key, "10.0.0.9")
+        here.expect("key", "add", "client", OTHER_KEY, "10.0.0.9")
+        here.expect("key", "add", "operator", OTHER_KEY.replace("E=", "I="), "alice", "on", "10.0.0.9")
         here.expect("key", "remove", "10.0.0.9")
         assert here.authorized.read_bytes().decode() == text, "all keys of a host go together"
         cluster, member = here.lines("cluster")[0][0], here.lines("member 2")[0][0]
@@ -221,11 +221,12 @@ def test_a_key_from_a_host_without_a_member(env):
         shutil.copy(here.path / "raft.conf", there.path)
         cluster = [line for line in here.authorized.read_text(encoding="ascii").splitlines(keepends=True) if line.startswith("cluster ")]
         there.authorized.write_text("".join(cluster), encoding="ascii")
-        for words, role in ((["member", "2"], "member 2"), (["bridge"], "client"), (["operator"], "operator")):
+        for words, role in ((["member", "2"], "member 2"), (["bridge"], "client"), (["operator", "alice's"], "operator")):
             printed = re.search(r"^ +raftctl (key add .*)$", there.expect("key", "new", *words), re.MULTILINE)
             before = len(here.lines(role))
             here.expect(*shlex.split(printed[1]))
             assert len(here.lines(role)) == before + 1, printed
+        assert here.lines("operator")[-1][1] == "alice's"
         assert "Roles are: cluster, member N, bridge, operator\n" in there.run("key", "new").stderr
         assert "Roles are: cluster, member N, client, operator\n" in here.run("key", "add").stderr
 

@@ -1,5 +1,7 @@
 """A cluster whose ports use keys: who gets in, and how each key is replaced while clients write."""
 
+import base64
+import json
 import os
 import pathlib
 import re
@@ -20,6 +22,7 @@ NEGATIVE = 1
 UNREACHABLE = 3
 FAILED = 4
 NOBODY = 65534
+FILES = {"feature_level_max": 4}  # each member goes by authorized_keys
 
 
 class WithKeys(Cluster):
@@ -57,6 +60,7 @@ class WithKeys(Cluster):
         command = ["env", f"PATH={os.path.abspath(self.bin)}:{os.environ['PATH']}", "sh", "-ec", line]
         result = subprocess.run(self.inside(k, command), capture_output=True, timeout=60, check=False)
         assert result.returncode == 0, f"{line}: {result}"
+        return result.stdout.decode()
 
     def reload_members(self, said):
         for line in re.findall(r"^ {5}(for id in .*)$", said, re.M):
@@ -65,7 +69,7 @@ class WithKeys(Cluster):
     def follow(self, said):
         """Does the steps that a command has printed. What systemd would restart, this restarts."""
         commands = re.findall(r"^ {5}(\S.*)$", said, re.M)
-        assert commands, said
+        assert commands or said.startswith("the cluster "), said
         for command in commands:
             restart = re.search(r"raftctl (?:--id (\d+) )?restart --rolling", command)
             if restart:
@@ -73,6 +77,11 @@ class WithKeys(Cluster):
                     self.restart(k)
             elif command in ("systemctl restart raft-bridge", "systemctl try-reload-or-restart raft-bridge"):
                 self.reload_bridge()
+            elif command.startswith("raftctl key save && "):
+                self.expect("key", "save")
+                self.reload_bridge()
+            elif command.startswith("raftctl key remove"):
+                self.follow(self.shell(command))
             elif "&& systemctl try-reload-or-restart raft-bridge" not in command:  # this is for other hosts
                 self.shell(command)
 
@@ -135,12 +144,12 @@ def test_each_key_does_its_part(env):
             result = cluster.raftctl(*client, *words)
             assert result.returncode == FAILED and b"the key of an operator" in result.stderr, result
         said = cluster.expect("--key", f"{cluster.dir}/private/member-2.key", "reload", "--id", "2")
-        assert "authorized_keys was read again; nothing else has changed" in said, said
+        assert "The list of access keys is in the cluster's log" in said, said
         assert cluster.raftctl("--key", f"{cluster.dir}/private/member-2.key", "put", "a", "c").returncode == FAILED
 
 
 def test_a_reload_among_reads_harms_nobody(env):
-    """An operator's frame may ask for a reload between two reads. The second one is refused, as the list of keys is read again."""
+    """An operator's frame may ask for a reload between two reads. The member survives it."""
     xxh3 = zmtp.load_xxh3()
     if xxh3 is None:
         raise Skip("libxxhash cannot be loaded")
@@ -241,7 +250,7 @@ def rotate(cluster, name, *words):
         cluster.follow(cluster.expect("key", "new", *words))
         load.wait_progress()
     shown = cluster.expect("key", "show")
-    assert old not in shown and ".new" not in shown and "not in authorized_keys" not in shown, shown
+    assert old not in shown and ".new" not in shown and not re.search("not in authorized_keys|not accepted", shown), shown
     cluster.wait_agreement()
 
 
@@ -252,9 +261,71 @@ def test_the_keys_of_bridge_and_operator_are_replaced_under_load(env):
         rotate(cluster, "bridge", "bridge")
 
 
+@slow
+def test_all_keys_are_replaced_below_level_5(env):
+    """The printed steps also work while each member goes by its file."""
+    with WithKeys(env, n_members=3, raft=FILES) as cluster:
+        for name, *words in (("operator", "operator"), ("bridge", "bridge"), ("member-2", "member", "2"), ("cluster", "cluster")):
+            rotate(cluster, name, *words)
+
+
+def test_no_removal_locks_the_operators_out(env):
+    """Without any operator's key, the key of a member adds one. An edited file changes nothing, and the journal says so."""
+    with WithKeys(env, n_members=3) as cluster:
+        key, path = public_key(cluster, "operator.key"), pathlib.Path(cluster.dir, "authorized_keys")
+        cluster.expect("key", "remove", key)
+        assert cluster.raftctl("transfer").returncode == FAILED
+        client = cluster.raftctl("--key", f"{cluster.dir}/private/bridge.key", "key", "add", "operator", key)
+        assert client.returncode == FAILED and b"the key of an operator or a member" in client.stderr, client
+        path.write_text(path.read_text(encoding="utf-8") + f"operator {key}\n", encoding="utf-8")
+        cluster.expect("--key", f"{cluster.dir}/private/member-1.key", "reload", "--id", "1")
+        assert "ignored a change of authorized_keys" in cluster.members[1].log_since_start()
+        assert cluster.raftctl("snapshot", "--id", "1").returncode == UNREACHABLE
+        cluster.expect("key", "add", "operator", key)
+        cluster.expect("transfer")
+
+
+class WithManyKeys(WithKeys):
+    """Its file has more keys than the log can hold."""
+
+    def start(self):
+        self.expect("init", "--keys")
+        with open(f"{self.dir}/authorized_keys", "a", encoding="ascii") as file:
+            for k in range(2100):
+                file.write(f"client {base64.b64encode(os.urandom(32)).decode()} {'needed' if k < 2000 else 'unused'}.example\n")
+        Cluster.start(self)
+
+
+def test_a_long_list(env):
+    """One that is too long stays in the files. One of 2,000 keys moves into the log, travels in a snapshot, and cannot grow past the limit."""
+    with WithManyKeys(env, n_members=3) as cluster:
+        path = pathlib.Path(cluster.dir, "authorized_keys")
+        wait_for(lambda: "cannot move into the log" in cluster.members[1].log_since_start(), 20, "the leader to say why")
+        cluster.wait_voters([1, 2, 3])
+        founding = re.sub(r".* unused.example\n", "", path.read_text(encoding="ascii"))
+        path.write_text(founding, encoding="ascii")
+        for k in cluster.ids:
+            cluster.expect("reload", "--id", k)
+        added = []
+        while (result := cluster.raftctl("key", "add", "client", key := base64.b64encode(os.urandom(32)).decode(), "n" * 100)).returncode == 0:
+            added.append(key)
+        assert added and b"the limit is 131072" in result.stderr, result
+        for k in cluster.ids:
+            cluster.expect("snapshot", "--id", k)
+        wait_for(lambda: all(member["snapshot_index"] > 0 for member in cluster.member_status().values()), 20, "the snapshots")
+        path.write_text(founding, encoding="ascii")
+        for k in cluster.ids:
+            cluster.members[k].stop()
+        cluster.wipe(3)
+        for k in cluster.ids:
+            cluster.members[k].start()
+        wait_for(lambda: f"version {len(added) + 1} of the list" in cluster.members[3].log_since_start(), 20, "the empty member to get the list")
+        assert set(added) < {key["key"] for key in json.loads(cluster.expect("key", "show", "--json"))["authorized"]}
+
+
 def test_a_host_gets_its_first_operator_key(env):
     """raftctl does not use the new key before the members know it: each printed step works, also the reloads."""
-    with WithKeys(env, n_members=3) as cluster:
+    with WithKeys(env, n_members=3, raft=FILES) as cluster:
         key = public_key(cluster, "operator.key")
         for words in (["remove", key], ["add", "operator", key], ["remove", key]):
             said = cluster.expect("key", *words)
@@ -272,7 +343,7 @@ def test_a_host_gets_its_first_operator_key(env):
 
 def test_a_host_without_an_operator_key_changes_keys(env):
     """Its raftctl cannot make members of other hosts read their files. The printed steps do that on each host."""
-    with HostsWithKeys(env, n_members=3) as cluster:
+    with HostsWithKeys(env, n_members=3, raft=FILES) as cluster:
         private = f"{cluster.dir}/private"
         own = f"{cluster.dir}/private-1"
         os.mkdir(own, 0o700)

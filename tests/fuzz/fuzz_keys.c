@@ -1,8 +1,8 @@
 /*
  * The reader of authorized_keys against any bytes: it never crashes, and it either finds every key that it lists, or reports
- * as many well-formed lines as it says.
+ * as many well-formed lines as it says. The same bytes also go to the decoders of a list and of a view.
  */
-#include "daemon/keys/keys.h"
+#include "daemon/keys/view.h"
 
 #include "daemon/config/mistake.h"
 
@@ -52,6 +52,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	char path[64];
 	int shown = 0;
 
+	struct key_view view;
+	if (key_view_decode(data, size, &view)) {
+		check_ring(view.list);
+		key_view_fini(&view);
+	}
+	if (keyring_decode(data, size, &ring) == 0) {
+		check_ring(ring);
+		require(keyring_encoded_size(ring) == size);
+		ring = keyring_free(ring);
+	}
 	int fd = memfd_create("fuzz", MFD_CLOEXEC);
 	require(fd >= 0 && write(fd, data, size) == (ssize_t)size);
 	(void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);

@@ -46,6 +46,8 @@ void sim_checks_free(struct sim *sim)
 	}
 	free(checks->entries);
 	free(checks->by_index);
+	for (uint32_t k = 1; k <= checks->n_configs; k++)
+		free((void *)(uintptr_t)checks->configs[k].config.keys);
 	free(checks->configs);
 	free(checks->former);
 	free(checks->committed);

@@ -9,6 +9,8 @@
 #include "daemon/base/assert.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
 #define READ_ENTRIES 64u /* taken from a log at once */
 
@@ -45,6 +47,11 @@ uint32_t sim_config_note(struct sim *sim, uint32_t before, uint64_t index, const
 	sim_level_noted(sim, before > 0 ? &checks->configs[before].config : NULL, &noted.config, index);
 	noted.members = bits(&noted.config, false);
 	noted.voters = bits(&noted.config, true);
+	if (noted.config.keys_size > 0) { /* the entry's bytes go; sim_checks_free frees the copy */
+		uint8_t *keys = malloc(noted.config.keys_size);
+		raft_assert(keys != NULL);
+		noted.config.keys = memcpy(keys, noted.config.keys, noted.config.keys_size);
+	}
 	uint32_t number = ++checks->n_configs;
 	checks->configs = sim_check_grow(checks->configs, &checks->configs_capacity, number, sizeof *checks->configs);
 	checks->configs[number] = noted;

@@ -216,6 +216,7 @@ static bool promises_term(const struct wire_message *message)
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
 	case WIRE_HASHES:
+	case WIRE_KEYS:
 		return false;
 	}
 	return true;
@@ -295,6 +296,7 @@ void sim_check_frame(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 	case WIRE_HASHES:
 		sim_submitters_sent(sim, from);
 		break;
+	case WIRE_KEYS:
 	case WIRE_SNAPSHOT_REQUEST:
 	case WIRE_CHECKPOINT:
 	case WIRE_CLOCK_QUESTION:

@@ -259,6 +259,7 @@ void sim_leases_sent(struct sim *sim, unsigned from, unsigned to, const struct w
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
 	case WIRE_HASHES:
+	case WIRE_KEYS:
 		return;
 	}
 }

@@ -3,6 +3,7 @@
  * What clients and operators ask of them: member_requests.c.
  */
 #include "cluster_internal.h"
+#include "keys.h"
 #include "machine.h"
 #include "watchers.h"
 
@@ -238,6 +239,7 @@ static void end_turn(struct sim *sim, unsigned number, int r)
 	if (sim->members[number].follows_anew || sim->members[number].unconnected_us != 0)
 		sim_places_turn(sim, number);
 	sim_membership_update(sim, number);
+	sim_keys_turn(sim, number);
 	if (sim->members[number].dying) {
 		sim->counts.deaths_within++;
 		die(sim, number);
@@ -466,6 +468,7 @@ void sim_member_start(struct sim *sim, unsigned number)
 	replica_get_status(member->replica, &status);
 	member->incarnation = status.incarnation;
 	member->up = true;
+	sim_keys_started(sim, number);
 	member->went_on_us = sim->now_us;
 	member->view = (struct sim_view){0}; /* what its last life knew may never have reached the disk */
 	sim_membership_update(sim, number);

@@ -56,7 +56,7 @@ static void check_meta(struct sim *sim, unsigned member, const struct snapshot_h
 	const struct sim_checks *checks = sim->checks;
 	uint32_t entry = sim_check_committed_at(checks, header->index);
 	const struct sim_config *config = sim_config_of(checks, entry);
-	uint8_t bytes[RAFT_CONFIG_SIZE_MAX];
+	uint8_t bytes[RAFT_CONFIG_SIZE_MAX + SIM_KEYS_SIZE_MAX];
 	uint64_t time_ms;
 	raft_assert(config != NULL);
 	size_t size = raft_config_encode(&config->config, bytes);

@@ -25,7 +25,7 @@ struct forger {
 	unsigned to;
 	struct raft_status status;
 	struct raft_entry entries[2];
-	uint8_t bytes[RAFT_CONFIG_SIZE_MAX];
+	uint8_t bytes[RAFT_CONFIG_SIZE_MAX + SIM_KEYS_SIZE_MAX];
 	bool may_be_ignored; /* where it does not matter, it is not looked at */
 };
 

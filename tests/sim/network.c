@@ -3,6 +3,7 @@
  * full queue, and sent again long after; and what the transports say about connections, late or not at all.
  */
 #include "durable.h"
+#include "keys.h"
 #include "sim.h"
 
 #include "daemon/base/assert.h"
@@ -472,7 +473,8 @@ static bool link_passes(struct sim *sim, const struct sim_event *event)
 {
 	struct sim_random *random = &sim->random_network;
 	unsigned from = (unsigned)event->number;
-	if (sim->network->cuts[from][event->member] == 0 && sim->members[event->member].up)
+	if (sim->network->cuts[from][event->member] == 0 && sim->members[event->member].up &&
+	    sim_keys_pass(sim, from, event->member))
 		return true;
 	if (sim->members[event->member].up && sim_random_chance(random, sim->plan.hold)) {
 		sim->counts.frames_held++;

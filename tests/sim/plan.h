@@ -73,6 +73,7 @@
 	X(old_files, 0, 1, 1, 300000)                                                                                  \
 	X(store_bytes, 0, 2500, 20000, 300000)                                                                         \
 	X(effort_us, 0, 1, 200, 300000)                                                                                \
+	X(access_keys, 0, 1, 1, 400000)                                                                                \
 	X(copy_on_write, 0, 1, 1, 300000)                                                                              \
 	X(hosts, 0, 1, 3, 500000)
 
@@ -160,7 +161,8 @@
 	X(bad_sector, 1000000, 15000000, 300000)                                                                       \
 	X(doomed_change, 100000, 2000000, 400000)                                                                      \
 	X(submit, 3000, 100000, 800000)                                                                                \
-	X(watch, 5000, 200000, 600000)
+	X(watch, 5000, 200000, 600000)                                                                                 \
+	X(change_keys, 30000, 400000, 900000)
 
 /* What stays when all other faults are over: trial.c. */
 enum sim_trial_kind {
@@ -208,6 +210,9 @@ struct sim_fault {
 	X(program_answers) /* that programs got from bridges */                                                        \
 	X(program_errors)  /* of these */                                                                              \
 	X(program_news)	   /* changes and messages that bridges told */                                                \
+	X(key_changes)                                                                                                 \
+	X(key_changes_refused)                                                                                         \
+	X(key_switches)                                                                                                \
 	X(growth_refused)                                                                                              \
 	X(transactions)	     /* of clients, answered */                                                                \
 	X(time_steps)	     /* entries that step the cluster's time */                                                \
@@ -232,6 +237,7 @@ struct sim_counts {
 const char *sim_count_name(unsigned number);
 uint64_t *sim_count(struct sim_counts *counts, unsigned number);
 
+#define SIM_KEYS_SIZE_MAX 2048u /* of a list of access keys in a configuration */
 #define SIM_MEMBERS_MAX 8u /* founders and spares: all links between them are 64 bits */
 
 struct sim_plan {

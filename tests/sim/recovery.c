@@ -472,6 +472,8 @@ static bool find_members(const struct sim *sim, struct raft_config *ret)
 		if (status.role != RAFT_LEADER || config == NULL)
 			continue;
 		*ret = *config;
+		ret->keys = NULL; /* as in a configuration file */
+		ret->keys_size = 0;
 		return true;
 	}
 	return false;

@@ -3,6 +3,7 @@
 #include "fault_steps.h"
 #include "history.h"
 #include "hosts.h"
+#include "keys.h"
 #include "rogue.h"
 #include "sim.h"
 #include "submitters.h"
@@ -90,6 +91,7 @@ static void world_begin(struct sim *sim)
 	sim_hosts_new(sim);
 	sim_watchers_new(sim);
 	sim_submitters_new(sim);
+	sim_keys_new(sim);
 	sim_members_new(sim);
 	sim_clients_begin(sim);
 }
@@ -111,6 +113,7 @@ static void world_end(struct sim *sim)
 	sim_snapshots_free(sim);
 	sim_stale_free(sim);
 	sim_operator_free(sim);
+	sim_keys_free(sim);
 	sim_rogue_free(sim);
 	sim_watchers_free(sim);
 	sim_submitters_free(sim);
@@ -331,6 +334,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	uint64_t operations = sim->counts.operations;
 	sim->calm = true;
 	sim_note(sim, "calm");
+	sim_keys_calm(sim);
 	sim_faults_calm(sim);
 	sim->silent = false;
 	sim_clients_calm(sim);
@@ -357,6 +361,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_hosts_check_calm(sim);
 	sim_check_calm(sim);
 	sim_members_check_calm(sim);
+	sim_keys_check_calm(sim);
 	sim_watchers_check_calm(sim);
 	sim_submitters_check_calm(sim);
 	sim_history_check(sim);

@@ -227,6 +227,7 @@ struct sim {
 	struct sim_stale *stale;       /* stale.c */
 	struct sim_operator *operator; /* operator.c */
 	struct sim_watchers *watchers; /* watchers.c */
+	struct sim_keys *keys;	       /* keys.c; NULL: the run has no access keys */
 	struct sim_rogue *rogue;       /* rogue.c */
 	struct sim_hosts *hosts;       /* hosts.c; NULL: there are none */
 	struct sim_submitters *submitters; /* submitters.c */

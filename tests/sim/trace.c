@@ -92,6 +92,9 @@ static void describe_frame(const struct sim_event *event, char *text, size_t siz
 	case WIRE_HASHES:
 		(void)snprintf(text, size, "%u hashes from entry %" PRIu64, m.hashes.n, m.hashes.first_index);
 		return;
+	case WIRE_KEYS:
+		(void)snprintf(text, size, "keys%s, a list of %u bytes", m.keys.asks != 0 ? ", asks" : "", m.keys.size);
+		return;
 	case WIRE_ENDPOINT:
 		(void)snprintf(text, size, "endpoint %s", m.endpoint.peer);
 		return;

@@ -374,6 +374,66 @@ static void test_a_credential_decides_and_an_empty_one_is_no_key(void **state)
 	expect_private(folder, "cluster.key", 1);
 }
 
+static void no_mistake(void *arg, const char *line)
+{
+	(void)arg;
+	fail_msg("%s", line);
+}
+
+static struct keyring *ring_with_notes(const struct folder *folder)
+{
+	static const char text[] = "#:copy 77 3\n" CLUSTER "#:added AQEBAQEB 1000 web 1\noperator " KEY_A " alice\n"
+				   "#:added AwMDAwMD 2000 gone\nmember 2 " KEY_B " two\n";
+	struct keyring *ring = NULL;
+	char path[KEY_PATH_SIZE];
+	write_file(folder, "authorized_keys", text, sizeof text - 1, 0644);
+	assert_int_equal(keyring_read(key_path(folder->config, "authorized_keys", path), &ring, no_mistake, NULL), 0);
+	return ring;
+}
+
+/* The line of the second note was deleted with an editor: the note must not pass to the next key. */
+static void test_notes_and_names_survive_the_log(void **state)
+{
+	struct keyring *file = ring_with_notes(*state), *ring = NULL;
+	uint8_t bytes[512];
+	keyring_encode(file, bytes);
+	assert_int_equal(keyring_decode(bytes, keyring_encoded_size(file), &ring), 0);
+	assert_true(keyring_stamp(ring).identity == 77 && keyring_stamp(ring).version == 3);
+	assert_true(keyring_digest(ring) == keyring_digest(file));
+	const struct key_line *alice = keyring_at(ring, 1), *two = keyring_at(ring, 2);
+	assert_string_equal(alice->comment, "alice");
+	assert_string_equal(key_host(alice), "web 1");
+	assert_true(alice->added_s == 1000 && alice->role == KEY_OPERATOR);
+	assert_string_equal(key_host(two), "two");
+	assert_true(two->added_s == 0 && two->member == 2);
+	keyring_free(ring);
+	keyring_free(file);
+}
+
+static void test_a_list_has_one_encoding(void **state)
+{
+	struct keyring *file = ring_with_notes(*state);
+	uint8_t bytes[512], again[512];
+	size_t size = keyring_encoded_size(file);
+	unsigned n_refused = 0;
+	for (size_t k = 0; k < size * 9; k++) { /* each bit flipped, then each length */
+		struct keyring *ring = NULL;
+		size_t len = k < size * 8 ? size : k - size * 8;
+		keyring_encode(file, bytes);
+		if (len == size)
+			bytes[k / 8] ^= (uint8_t)(1u << k % 8);
+		n_refused += keyring_decode(bytes, len, &ring) != 0;
+		if (ring == NULL)
+			continue;
+		assert_int_equal(keyring_encoded_size(ring), len);
+		keyring_encode(ring, again);
+		assert_memory_equal(again, bytes, len);
+		keyring_free(ring);
+	}
+	assert_true(n_refused > size);
+	keyring_free(file);
+}
+
 #define WITH_FOLDER(test) cmocka_unit_test_setup_teardown(test, folder_make, folder_remove)
 
 int main(void)
@@ -386,6 +446,8 @@ int main(void)
 		WITH_FOLDER(test_each_mistake_has_its_line_and_its_reason),
 		WITH_FOLDER(test_a_file_of_another_kind_is_one_mistake),
 		WITH_FOLDER(test_a_large_file),
+		WITH_FOLDER(test_notes_and_names_survive_the_log),
+		WITH_FOLDER(test_a_list_has_one_encoding),
 		WITH_FOLDER(test_only_the_owner_may_read_a_private_key),
 		WITH_FOLDER(test_what_is_no_private_key),
 		WITH_FOLDER(test_a_credential_decides_and_an_empty_one_is_no_key),

@@ -264,6 +264,33 @@ static void test_members_are_kept_in_order(void **state)
 	assert_false(raft_config_set(&config, &member));
 }
 
+static void test_a_list_of_keys_follows_the_members(void **state)
+{
+	struct raft_config config = config_of("VVL"), decoded;
+	uint8_t bytes[RAFT_CONFIG_SIZE_MAX + 16];
+
+	(void)state;
+	config.keys = (const uint8_t *)"opaque";
+	config.keys_size = 6;
+	assert_non_null(raft_config_problem(&config));
+	config.level = RAFT_LEVEL_IDENTITY;
+	config.identity = 9;
+	size_t size = raft_config_encode(&config, bytes);
+	assert_memory_equal(bytes, "\x03\x03\x05\x01\x09\0\0\0\0\0\0\0\x06\0\0\0", 16);
+	assert_int_equal(raft_config_decode(bytes, size, &decoded), RAFT_CONFIG_OK);
+	assert_ptr_equal(decoded.keys, bytes + size - 6);
+	assert_int_equal(decoded.keys_size, raft_config_keys_size(bytes, size));
+	assert_memory_equal(decoded.keys, "opaque", decoded.keys_size);
+	for (size_t len = 0; len < size; len++)
+		assert_int_not_equal(raft_config_decode(bytes, len, &decoded), RAFT_CONFIG_OK);
+	for (unsigned wrong = 0; wrong < 256; wrong++) {
+		bytes[12] = (uint8_t)wrong;
+		assert_int_equal(raft_config_decode(bytes, size, &decoded) == RAFT_CONFIG_OK, wrong == 6);
+	}
+	config.keys_size = RAFT_CONFIG_KEYS_MAX + 1;
+	assert_non_null(raft_config_problem(&config));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -272,6 +299,7 @@ int main(void)
 		cmocka_unit_test(test_no_bytes_do_harm),	cmocka_unit_test(test_what_is_valid),
 		cmocka_unit_test(test_one_voter_at_a_time),	cmocka_unit_test(test_members_are_kept_in_order),
 		cmocka_unit_test(test_identity_is_set_once_at_its_level),
+		cmocka_unit_test(test_a_list_of_keys_follows_the_members),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,10 +13,8 @@
 #include "bridge/raftctl/fail.c"
 #include "bridge/raftctl/files.c"
 #include "bridge/raftctl/places.c"
-#define report_mistake report_mistake_in_keys
 #define write_private write_private_file
 #include "bridge/raftctl/keyfiles.c"
-#undef report_mistake
 #undef write_private
 #include "bridge/raftctl/hostfiles.c"
 
@@ -52,6 +50,26 @@ static int write_new(struct fixture *f, bool here)
 	return host_files_write_cluster(&f->files, &places);
 }
 
+/* In place of key_list.c, which asks members: the list is the file. */
+int key_list_change(struct key_list *list, const struct key_change *change)
+{
+	for (size_t k = 0; k < change->n_added; k++)
+		assert_int_equal(keyfiles_add_line(list->path, list->file, &change->added[k]), CTL_OK);
+	return CTL_OK;
+}
+
+static int add_member_host(struct fixture *f)
+{
+	static struct ctl ctl;
+	struct key_list list = {.ctl = &ctl, .is_member_host = true};
+	ctl.options.config_path = f->config;
+	assert_int_equal(keyfiles_read_ring(key_path(f->config, "authorized_keys", list.path), &list.file), CTL_OK);
+	list.ring = list.file;
+	int code = host_files_write_host(&f->files, &list, "127.0.0.3", 2);
+	keyring_free(list.file);
+	return code;
+}
+
 static void copy(const char *from, const char *to)
 {
 	char *text = NULL;
@@ -76,7 +94,7 @@ static void test_the_key_of_a_former_cluster_is_put_aside(void **state)
 	assert_int_equal(keyfiles_read_pair(f.config, "cluster.key.old", &kept, &found), CTL_OK);
 	assert_true(found);
 	assert_memory_equal(&kept, &former, sizeof kept);
-	assert_int_equal(host_files_write_host(&f.files, "127.0.0.3", 2), CTL_FAILED); /* there is no key to give */
+	assert_int_equal(add_member_host(&f), CTL_FAILED); /* there is no key to give */
 
 	copy(f.old_key, f.cluster_key);
 	assert_int_equal(write_new(&f, false), CTL_FAILED); /* one of the two would be lost */
@@ -96,10 +114,10 @@ static void test_a_new_member_never_gets_the_key_of_a_former_cluster(void **stat
 	assert_int_equal(write_new(&f, true), CTL_OK);
 	assert_int_equal(write_new(&f, false), CTL_OK);
 	copy(f.old_key, f.cluster_key);
-	assert_int_equal(host_files_write_host(&f.files, "127.0.0.3", 2), CTL_FAILED);
+	assert_int_equal(add_member_host(&f), CTL_FAILED);
 	assert_int_not_equal(access(folder, F_OK), 0);
 	copy(right, f.cluster_key);
-	assert_int_equal(host_files_write_host(&f.files, "127.0.0.3", 2), CTL_OK);
+	assert_int_equal(add_member_host(&f), CTL_OK);
 	teardown(&f);
 }
 

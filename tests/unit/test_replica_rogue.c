@@ -179,6 +179,7 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 		message->clock_answer.wall_ms = near(rogue, status.time_ms);
 		message->clock_answer.time_ms = near(rogue, status.time_ms);
 		break;
+	case WIRE_KEYS: /* never drawn: these members have no access keys */
 	case WIRE_ENDPOINT:
 		(void)snprintf(message->endpoint.peer, sizeof message->endpoint.peer, "%s:%u",
 			       below(rogue, 2) == 0 ? "test" : "moved", ROGUE);

@@ -1,0 +1,520 @@
+/* See key_list.h. */
+#include "key_list.h"
+#include "call.h"
+#include "keyfiles.h"
+
+#include "daemon/transport/curve.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define PAUSE_US 20000u	   /* between two looks at what the members have */
+#define SETTLE_US 3000000u /* members that answer have a new list by then */
+
+static uint64_t version_of(const struct keyring *ring)
+{
+	return keyring_stamp(ring).version;
+}
+
+/* Asking the members ------------------------------------------------------------------------------------- */
+
+struct asking {
+	const struct ctl_links *links;
+	struct key_views *members;
+};
+
+static bool take_view(void *arg, unsigned link, const struct kv_answer_body *answer)
+{
+	const struct asking *asking = arg;
+	struct key_views *members = asking->members;
+	if (members->n < RAFT_MEMBERS_MAX && key_view_decode(answer->data, answer->size, &members->views[members->n]))
+		members->ids[members->n++] = asking->links->links[link].member->id;
+	return false;
+}
+
+static void forget_views(struct key_views *members)
+{
+	while (members->n > 0)
+		key_view_fini(&members->views[--members->n]);
+}
+
+/* connect_us: how long to wait for members that are not connected. Members of raft-kv 0.4 give no view. */
+static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_views *members)
+{
+	struct asking asking = {links, members};
+	const struct ctl_round round = {.type = KV_REQUEST_KEYS,
+					.connect_us = ctl_now_us() + connect_us,
+					.answer_us = ctl_now_us() + connect_us + links->connect_us,
+					.take = take_view,
+					.arg = &asking};
+	bool any_up = false, any_refused = false;
+	forget_views(members);
+	if (ctl_call_all(links, &round) != 0)
+		return; /* as if the rest had not answered */
+	for (unsigned k = 0; k < links->n; k++) {
+		any_up = any_up || links->links[k].link.up;
+		any_refused = any_refused || links->links[k].refused;
+	}
+	members->refused = any_refused && !any_up;
+}
+
+/* A member with the data from before a recovery has the list of another cluster, and is not current. */
+static void choose_ring(struct key_list *list)
+{
+	const struct key_view *best = NULL;
+	for (unsigned k = 0; k < list->members.n; k++) {
+		const struct key_view *view = &list->members.views[k];
+		if (version_of(view->list) == 0)
+			continue;
+		bool same_cluster =
+			best != NULL && keyring_stamp(view->list).identity == keyring_stamp(best->list).identity;
+		if (best == NULL || (same_cluster ? version_of(view->list) > version_of(best->list) : view->is_current))
+			best = view;
+	}
+	list->in_log = best != NULL;
+	list->ring = best != NULL ? best->list : list->file;
+}
+
+static bool views_differ(const struct key_views *members)
+{
+	for (unsigned k = 1; k < members->n; k++)
+		if (version_of(members->views[k].list) == 0 && version_of(members->views[0].list) == 0 &&
+		    keyring_digest(members->views[k].list) != keyring_digest(members->views[0].list))
+			return true;
+	return false;
+}
+
+/* The leader is about to put the list into the log. A change of the file would come too late. */
+static bool is_moving(const struct key_list *list)
+{
+	bool any = false;
+	for (unsigned k = 0; k < list->members.n; k++)
+		any = any || (list->members.views[k].can_use_log && list->members.views[k].is_current);
+	return any && !list->in_log && !views_differ(&list->members);
+}
+
+static void survey(struct key_list *list)
+{
+	struct ctl_links links = {0};
+	forget_views(&list->members);
+	list->members.refused = false;
+	ctl_discover(list->ctl);
+	if (ctl_read_access(list->ctl) && ctl_open(list->ctl, 0, &links) == 0)
+		ask_views(&links, links.connect_us, &list->members);
+	choose_ring(list);
+	for (uint64_t until_us = ctl_now_us() + SETTLE_US; is_moving(list) && ctl_now_us() < until_us;) {
+		(void)usleep(PAUSE_US); /* a shorter pause does no harm */
+		ask_views(&links, 0, &list->members);
+		choose_ring(list);
+	}
+	ctl_links_close(&links);
+}
+
+bool key_lists_differ(struct ctl_links *links)
+{
+	struct key_views members = {0};
+	ask_views(links, 0, &members);
+	bool differ = views_differ(&members);
+	forget_views(&members);
+	return differ;
+}
+
+/* Which private key is used ------------------------------------------------------------------------------ */
+
+/* Makes connections use the key of this member. False: this host does not have it. */
+static bool use_member_key(struct key_list *list, uint64_t id)
+{
+	char name[48];
+	(void)snprintf(name, sizeof name, "private/member-%" PRIu64 ".key", id);
+	char path[KEY_PATH_SIZE];
+	if (list->has_key_option || key_path(list->ctl->options.config_path, name, path) == NULL ||
+	    access(path, R_OK) != 0)
+		return false;
+	memcpy(list->key_path, path, sizeof path);
+	list->ctl->options.key_path = list->key_path;
+	return ctl_read_access(list->ctl);
+}
+
+static bool is_removed(const struct key_change *change, const struct key *key)
+{
+	for (size_t k = 0; k < change->n_removed; k++)
+		if (key_equal(&change->removed[k], key))
+			return true;
+	return false;
+}
+
+static bool key_may_change(const struct key_list *list, const struct key_change *change)
+{
+	const struct key_line *line = keyring_find(list->ring, &list->ctl->access.keys.own_public);
+	if (line == NULL || is_removed(change, &line->key))
+		return false;
+	return line->role == KEY_OPERATOR ||
+	       (line->role == KEY_MEMBER && config_find_member(&list->ctl->config, line->member) != NULL);
+}
+
+/* The key of a member may change the list, too. So no change can lock out the operators of a member's host. */
+bool key_list_may_change(struct key_list *list, const struct key_change *change)
+{
+	const struct config *config = &list->ctl->config;
+	bool may = key_may_change(list, change);
+	for (unsigned k = 0; !may && k < config->n_members; k++)
+		may = use_member_key(list, config->members[k].id) && key_may_change(list, change);
+	return may;
+}
+
+/* Opening ------------------------------------------------------------------------------------------------ */
+
+int key_list_open(struct ctl *ctl, struct key_list *ret)
+{
+	*ret = (struct key_list){.ctl = ctl, .has_key_option = ctl->options.key_path != NULL};
+	if (config_read(ctl->options.config_path, &ctl->config, keyfiles_report_mistake, NULL) != 0)
+		return ctl_fail(CTL_USAGE, "cannot use the configuration %s", ctl->options.config_path);
+	if (key_path(ctl->options.config_path, "authorized_keys", ret->path) == NULL)
+		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+	if (access(ret->path, F_OK) != 0)
+		return ctl_fail(
+			CTL_NEGATIVE,
+			"there is no %s: this cluster has no access keys. 'man raft-kv', \"Give access keys to a "
+			"running cluster\", has the steps",
+			ret->path);
+	int code = keyfiles_read_ring(ret->path, &ret->file);
+	if (code != CTL_OK)
+		return code;
+	ret->is_member_host = keyfiles_has_members(ret->file);
+	survey(ret);
+	bool has_no_key = ctl->access.why[0] != '\0';
+	for (unsigned k = 0; k < ctl->config.n_members && ret->members.n == 0 && (ret->members.refused || has_no_key);
+	     k++)
+		if (use_member_key(ret, ctl->config.members[k].id))
+			survey(ret);
+	return CTL_OK;
+}
+
+void key_list_close(struct key_list *list)
+{
+	forget_views(&list->members);
+	list->file = keyring_free(list->file);
+	list->ring = NULL;
+	if (list->ctl != NULL && !list->has_key_option)
+		list->ctl->options.key_path = NULL;
+}
+
+void key_list_use_file(struct key_list *list)
+{
+	forget_views(&list->members);
+	choose_ring(list);
+}
+
+/* A stopped member of this host has a list in its log. */
+static bool has_list_in_data(const struct ctl *ctl)
+{
+	for (unsigned k = 0; k < ctl->known.n_members; k++) {
+		const struct config_member *member = &ctl->known.members[k];
+		char lock[KEY_PATH_SIZE + 8];
+		struct keyring *ring = NULL;
+		(void)snprintf(lock, sizeof lock, "%.4000s/lock", member->data);
+		if (member->data[0] == '\0' || access(lock, R_OK) != 0 ||
+		    key_data_read(ctl, member->data, member->id, &ring) != CTL_OK || ring == NULL)
+			continue;
+		(void)keyring_free(ring); /* always NULL */
+		return true;
+	}
+	return false;
+}
+
+int key_list_check(const struct key_list *list)
+{
+	if (list->in_log || !list->is_member_host || list->ctl->options.force)
+		return CTL_OK;
+	if (list->members.refused)
+		return ctl_fail(
+			CTL_UNREACHABLE,
+			"the members refuse the keys of this host, so %s may be outdated. Run the command on the "
+			"host of a member, or add --force",
+			list->path);
+	if (list->ctl->membership.count == 0 && (version_of(list->file) > 0 || has_list_in_data(list->ctl)))
+		return ctl_fail(
+			CTL_UNREACHABLE,
+			"no member answers. The list of keys is in the cluster's log, so the cluster must run for "
+			"a change. Nothing was changed");
+	for (unsigned k = 0; k < list->members.n; k++) {
+		const struct key_view *view = &list->members.views[k];
+		if (view->file_time_s > keyring_file_time_s(list->file) &&
+		    keyring_digest(view->list) != keyring_digest(list->file))
+			return ctl_fail(CTL_FAILED,
+					"%s is outdated: member %" PRIu64 " has a newer one. 'raftctl key show' prints "
+					"what differs. Copy the file from that member's host, or add --force",
+					list->path, list->members.ids[k]);
+	}
+	return CTL_OK;
+}
+
+/* The copy in authorized_keys ---------------------------------------------------------------------------- */
+
+int key_list_save(struct key_list *list, bool *ret_changed)
+{
+	struct key_stamp saved = keyring_stamp(list->file), stamp = keyring_stamp(list->ring);
+	bool changed = false;
+	int code = CTL_OK;
+	if (list->in_log && (saved.identity != stamp.identity || saved.version <= stamp.version))
+		code = keyfiles_save(list->path, list->ring, list->is_member_host, &changed);
+	if (ret_changed != NULL)
+		*ret_changed = changed;
+	return code;
+}
+
+int key_list_refresh(struct ctl *ctl)
+{
+	static struct key_list list;
+	char path[KEY_PATH_SIZE];
+	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL || access(path, F_OK) != 0)
+		return CTL_OK;
+	int code = key_list_open(ctl, &list);
+	if (code == CTL_OK)
+		code = key_list_save(&list, NULL);
+	key_list_close(&list);
+	return code;
+}
+
+/* Changes ------------------------------------------------------------------------------------------------ */
+
+static int change_file(struct key_list *list, const struct key_change *change)
+{
+	int code = CTL_OK;
+	for (size_t k = 0; code == CTL_OK && k < change->n_removed + change->n_added; k++) {
+		const struct key_line *line =
+			k < change->n_removed ? keyring_find(list->file, &change->removed[k]) : NULL;
+		if (line != NULL)
+			code = keyfiles_remove_line(list->path, line);
+		else if (k >= change->n_removed)
+			code = keyfiles_add_line(list->path, list->file, &change->added[k - change->n_removed]);
+		list->ring = list->file = keyring_free(list->file);
+		if (code == CTL_OK)
+			code = keyfiles_read_ring(list->path, &list->file);
+		list->ring = list->file;
+	}
+	return code;
+}
+
+/* The list after the change, with the stamp of the one before. */
+static int apply_change(const struct keyring *before, const struct key_change *change, struct keyring **ret)
+{
+	struct keyring *ring = *ret = keyring_new(keyring_stamp(before));
+	int r = ring != NULL ? 0 : -ENOMEM;
+	for (size_t k = 0; r == 0 && k < keyring_size(before); k++)
+		if (!is_removed(change, &keyring_at(before, k)->key))
+			r = keyring_add(ring, keyring_at(before, k));
+	for (size_t k = 0; r == 0 && k < change->n_added; k++) {
+		struct key_line line = change->added[k];
+		line.added_s = (uint64_t)time(NULL);
+		if (!keyring_has(ring, &line.key, line.role, line.member))
+			r = keyring_add(ring, &line);
+	}
+	if (r == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED, r == -E2BIG
+					    ? "the cluster has two keys already. First remove the one that is not used"
+				    : r == -EEXIST ? "the list has this key with another role. Remove it first"
+						   : "out of memory");
+}
+
+static int ask_leader(struct ctl_call *call, struct key_view *ret)
+{
+	const struct ctl_question question = {.type = KV_REQUEST_KEYS, .prepares = true};
+	struct kv_answer_body answer;
+	int code = ctl_call_leader(call, &question, &answer);
+	if (code != CTL_OK)
+		return code;
+	if (answer.answer != KV_ANSWER_OK)
+		return ctl_call_refused(&answer);
+	return key_view_decode(answer.data, answer.size, ret)
+		       ? CTL_OK
+		       : ctl_fail(CTL_FAILED,
+				  "the leader sent a list of keys that this version of raftctl cannot read");
+}
+
+/* CTL_OK also when the leader's list is no longer the one that `next` was made from. */
+static int propose(struct ctl_call *call, const struct keyring *next)
+{
+	struct kv_answer_body answer;
+	size_t size = keyring_encoded_size(next);
+	if (size > KEYRING_BYTES_MAX)
+		return ctl_fail(CTL_FAILED, "the list would have %zu bytes, and the limit is %zu. Remove keys", size,
+				KEYRING_BYTES_MAX);
+	uint8_t *body = malloc(size);
+	if (body == NULL)
+		return ctl_fail(CTL_FAILED, "out of memory");
+	keyring_encode(next, body);
+	const struct ctl_question question = {
+		.type = KV_REQUEST_CHANGE_KEYS, .body = body, .size = (uint32_t)size, .write = true};
+	int code = ctl_call_leader(call, &question, &answer);
+	free(body);
+	call->wrote = true;
+	if (code == CTL_OK && answer.answer != KV_ANSWER_OK && answer.answer != KV_ANSWER_NOT_FOUND)
+		return ctl_call_refused(&answer);
+	return code;
+}
+
+/* One look at the leader's committed list, and a proposal if that lacks the change. first: NULL, or the list for a log that has none.
+ * *version: the oldest that may be believed; the one with the change when *ret_done is set. */
+static int try_change(struct ctl_call *call, const struct key_change *change, const struct keyring *first,
+		      uint64_t *version, bool *ret_done)
+{
+	struct key_view view = {0};
+	struct keyring *next = NULL;
+	int code = ask_leader(call, &view);
+	if (code != CTL_OK)
+		return code;
+	if (first != NULL && version_of(view.list) == 0) {
+		code = propose(call, first);
+	} else if (version_of(view.list) >= *version) {
+		code = apply_change(view.list, change, &next);
+		*version = version_of(view.list);
+		*ret_done = code == CTL_OK && keyring_digest(next) == keyring_digest(view.list);
+		if (code == CTL_OK && !*ret_done)
+			code = propose(call, next);
+	}
+	(void)keyring_free(next); /* always NULL */
+	key_view_fini(&view);
+	return code;
+}
+
+static bool has_version(const struct key_views *members, uint64_t id, uint64_t version)
+{
+	for (unsigned k = 0; k < members->n; k++)
+		if (members->ids[k] == id)
+			return version_of(members->views[k].list) >= version;
+	return false;
+}
+
+/* Waits for the members that answer, and names those that lack the list afterwards. */
+static void await_members(struct key_list *list, struct ctl_links *links, uint64_t version)
+{
+	const struct config *config = &list->ctl->config;
+	struct key_views *members = &list->members;
+	uint64_t until_us = ctl_now_us() + SETTLE_US;
+	unsigned n_before = members->n;
+	for (bool waits = true; waits && ctl_now_us() < until_us;) {
+		ask_views(links, 0, members);
+		waits = members->n < n_before;
+		for (unsigned k = 0; k < members->n; k++)
+			waits = waits || !has_version(members, members->ids[k], version);
+		if (waits)
+			(void)usleep(PAUSE_US); /* a shorter pause does no harm */
+	}
+	choose_ring(list);
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (!has_version(members, config->members[k].id, version))
+			(void)ctl_fail(CTL_OK,
+				       "member %" PRIu64
+				       " does not have the new list yet. When it is back, it learns it from a member "
+				       "whose key it knows; otherwise run 'raftctl key save' on its host and reload it",
+				       config->members[k].id);
+}
+
+static int change_log(struct key_list *list, const struct key_change *change, const struct keyring *first)
+{
+	struct ctl_links links = {0};
+	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(list->ctl)};
+	uint64_t version = first != NULL ? 1 : version_of(list->ring);
+	bool done = false;
+	if (!key_list_may_change(list, change))
+		return ctl_fail(CTL_FAILED, "this needs the key of an operator or a member, and one that is not being "
+					    "removed. Run the command on the host of a member");
+	int code = ctl_open(list->ctl, 0, &links) == 0 ? CTL_OK : CTL_FAILED;
+	while (code == CTL_OK && !done) {
+		code = try_change(&call, change, first, &version, &done);
+		if (code == CTL_OK && !done && ctl_now_us() >= call.deadline_us)
+			code = ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be. Run the "
+						     "command again");
+		if (code == CTL_OK && !done)
+			(void)usleep(PAUSE_US); /* a shorter pause does no harm */
+	}
+	if (code == CTL_OK)
+		await_members(list, &links, version);
+	ctl_links_close(&links);
+	if (code == CTL_OK && !list->in_log)
+		return ctl_fail(CTL_TIMEOUT,
+				"the list is changed, and then no member answered. Run 'raftctl key show'");
+	if (code == CTL_OK && access(list->path, W_OK) == 0 && key_list_save(list, NULL) != CTL_OK)
+		return ctl_fail(CTL_OK, "the change counts all the same. Later, run 'raftctl key save'");
+	return code;
+}
+
+int key_list_change(struct key_list *list, const struct key_change *change)
+{
+	return list->in_log ? change_log(list, change, NULL) : change_file(list, change);
+}
+
+int key_list_adopt(struct key_list *list, uint64_t id)
+{
+	unsigned k = 0;
+	while (k < list->members.n && list->members.ids[k] != id)
+		k++;
+	if (list->in_log)
+		return ctl_fail(CTL_FAILED, "the list is in the cluster's log already. 'raftctl key add' and 'raftctl "
+					    "key remove' change it");
+	if (k == list->members.n)
+		return ctl_fail(CTL_UNREACHABLE, "member %" PRIu64 " does not answer, or runs an older version", id);
+	uint64_t digest = keyring_digest(list->members.views[k].list);
+	list->ring = list->members.views[k].list;
+	int code = change_log(list, &(struct key_change){0}, list->ring);
+	if (code == CTL_OK && keyring_digest(list->ring) != digest)
+		return ctl_fail(CTL_FAILED, "another list has come into the log meanwhile. Run 'raftctl key show'");
+	return code;
+}
+
+/* The next start of a member ----------------------------------------------------------------------------- */
+
+static void keep_first_mistake(void *arg, const char *line)
+{
+	char *why = arg;
+	if (why[0] == '\0')
+		(void)snprintf(why, KEY_WHY_SIZE, "%.1300s", line);
+}
+
+static void check_accepted(struct ctl *ctl, uint64_t id, const struct key *own, char why[KEY_WHY_SIZE])
+{
+	struct ctl_links links = {0};
+	struct key_views members = {0};
+	struct key cluster;
+	char text[KEY_TEXT_SIZE];
+	bool found = false;
+	if (keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found) == CTL_OK && found &&
+	    ctl->access.why[0] == '\0' && ctl_open(ctl, 0, &links) == 0)
+		ask_views(&links, links.connect_us, &members);
+	for (unsigned k = 0; k < members.n && why[0] == '\0'; k++) {
+		const struct keyring *ring = members.views[k].list;
+		bool has_own = keyring_has(ring, own, KEY_MEMBER, id);
+		if (members.ids[k] != id && (!has_own || !keyring_has(ring, &cluster, KEY_CLUSTER, 0)))
+			(void)snprintf(why, KEY_WHY_SIZE,
+				       "member %" PRIu64 " does not accept %s %s of this host. See 'raftctl key show'",
+				       members.ids[k], has_own ? "the cluster key" : "the member's key",
+				       key_format(has_own ? &cluster : own, text));
+	}
+	forget_views(&members);
+	ctl_links_close(&links);
+}
+
+bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	char path[KEY_PATH_SIZE], name[40];
+	struct keyring *file = NULL;
+	struct transport_keys keys;
+	why[0] = '\0';
+	if (ctl->config.keyed_ports.n_ranges == 0 ||
+	    key_path(ctl->options.config_path, "authorized_keys", path) == NULL)
+		return true;
+	(void)snprintf(name, sizeof name, "member-%" PRIu64 ".key", id);
+	if (keyring_read(path, &file, keep_first_mistake, why) == 0 &&
+	    curve_load(ctl->options.config_path, file, name, true, &keys, why) == 0)
+		check_accepted(ctl, id, &keys.own_public, why);
+	explicit_bzero(&keys, sizeof keys);
+	(void)keyring_free(file); /* always NULL */
+	return why[0] == '\0';
+}

@@ -1,0 +1,195 @@
+"""The procedures of raft-kv(7) that give and take access, word for word on hosts with names. Then exactly the right keys work."""
+
+import os
+import re
+import shutil
+import time
+
+from cluster import slow, wait_for
+from named_hosts import World, manual
+
+UNREACHABLE, FAILED = 3, 4
+FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
+HELD = "feature_level_max = 4\n"
+
+
+def carry_out(world, commands, hosts):
+    """hosts: for each command the number of its host, a list of them, or None to leave it out."""
+    assert len(commands) == len(hosts), commands
+    return [world[k].run(command) for command, on in zip(commands, hosts) if on for k in (on if isinstance(on, list) else [on])]
+
+
+def keep_keys(world):
+    """Copies the private keys of all hosts to host1, as somebody who does not delete them."""
+    for host in world.hosts.values():
+        for path in host.path("/etc/raft/private").glob("*.key"):
+            public = re.search(r"The public key is (\S+)", path.read_text(encoding="ascii"))
+            if public and path.name != "cluster.key":
+                shutil.copy(path, world[1].path(f"/run/{host.name},{path.stem},{public[1].encode().hex()[:16]}"))
+
+
+def expect_access(world, expected):
+    """Of all keys that any host ever had, each running member lets exactly these in: one key for each (host, name)."""
+    keep_keys(world)
+    for member in (host for host in world.hosts.values() if host.member.running()):
+        accepted = []
+        for path in world[1].path("/run").glob("host*"):
+            result = world[1].attempt(f"raftctl --key /run/{path.name} --id {member.k} count -s ''")
+            assert result.returncode == 0 or "refuses the connection" in result.stderr, result
+            accepted += [tuple(path.name.split(",")[:2])] * (result.returncode == 0)
+        assert sorted(accepted) == sorted(expected), f"member {member.k}: {set(accepted) ^ set(expected) or accepted}"
+
+
+def connect_host9(world):
+    carry_out(world, manual("Let users and hosts connect"), [None, 1, 1, 1, 9, 9])
+    wait_for(world[9].writes, 20, "a write from host9")
+    keep_keys(world)
+
+
+def test_access_that_was_taken_away_stays_away(env):
+    """A host goes with all its keys. Neither the old list of a former member nor a member that was off gives anything back."""
+    with World(env) as world:
+        connect_host9(world)
+        make, use = manual("Let an operator in from another computer")
+        world[9].follow(world[9].run(make.replace("alice", '"alice\'s"')))
+        world[9].run(use)
+        alice = next(key for key in world[1].keys()["authorized"] if key["name"] == "alice's")
+        assert (alice["host"], alice["may"]) == ("host9", "do everything"), alice
+        assert time.time() - 60 < alice["added"] <= alice["last_used"] <= time.time(), alice
+        old_list = world[1].path("/etc/raft/authorized_keys").read_bytes()
+        keep_keys(world)
+
+        world[2].member.kill()
+        removal = world[1].attempt(*manual("Take access away"))
+        assert "on host9:\n  /etc/raft/private/bridge.key\n  /etc/raft/private/operator.key\n" in removal.stdout, removal
+        assert "member 2 does not have the new list yet" in removal.stderr and "scp" not in removal.stdout, removal
+        for k in (1, 3):
+            world[k].member.stop()
+        world[2].member.start()
+        for command in ("get -s host9", "dump", "backup /run/all"):
+            early = world[9].attempt(f"raftctl --timeout 500 --key /etc/raft/private/operator.key --id 2 {command}")
+            assert early.returncode != 0 and "here" not in early.stdout, early
+        assert "--key /etc/raft/private/member-2.key" in early.stderr, early
+        assert "here" in world[2].run("raftctl --key /etc/raft/private/member-2.key --id 2 dump")
+        assert world[1].attempt("raftctl --timeout 500 key remove host3").returncode != 0, "there is no leader"
+        for k in (1, 3):
+            world[k].path("/etc/raft/authorized_keys").write_bytes(old_list)
+            world[k].member.start()
+        world.wait_healthy()
+        expect_access(world, FOUNDERS)
+
+
+def test_a_member_joins_and_another_leaves(env):
+    """A member that was off learns the key of a leader that it has never met. The host of a former member keeps only its bridge."""
+    with World(env) as world:
+        keep_keys(world)
+        assert "First remove it from the cluster" in world[1].attempt("raftctl key remove host3").stderr
+        assert "is not on this host" in world[1].attempt("raftctl key new member 2").stderr
+        world[2].member.stop()
+        carry_out(world, manual("Add a member"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
+        wait_for(lambda: world[4].attempt("raftctl health --id 4").returncode == 0, 30, "member 4 to vote")
+        wait_for(lambda: world[1].attempt("raftctl transfer 4").returncode == 0, 30, "member 4 to lead")
+        world[2].member.start()
+        world.wait_healthy()
+        assert "version 2 of the list" in world[2].member.log_since_start()
+
+        said = carry_out(world, manual("Remove a member"), [1, 3, [1, 2, 3, 4], 1])[-1]
+        world[3].member.wait_exit(69)
+        remains = re.findall(r"^  (/etc/\S+)$", said, re.M)
+        assert sorted(map(os.path.basename, remains)) == ["cluster.key", "member-3.key", "operator.key"] and "/var/lib/raft/3" in said, said
+        assert world[3].attempt("raftctl transfer").returncode != 0
+        world[3].run(f"rm {' '.join(remains)}")
+        world[3].follow(world[3].run("raftctl key new bridge"))
+        wait_for(world[3].writes, 20, "a write from host3")
+        joined = {("host4", name) for name in ("bridge", "operator", "member-4")}
+        expect_access(world, FOUNDERS - {("host3", "member-3"), ("host3", "operator")} | joined)
+
+
+@slow
+def test_each_key_is_replaced(env):
+    """Afterwards no old key works, and no bridge trusts the old key of the cluster. A key that a member needs cannot be removed."""
+    with World(env) as world:
+        connect_host9(world)
+        old_cluster = next(key["key"] for key in world[1].keys()["authorized"] if key["role"] == "cluster")
+        for command, k in zip(manual("Replace an access key"), (9, 3, 2, 1), strict=True):
+            said = world[k].run(command)
+            if k < 3:
+                removal = re.search(r"raftctl key remove \S+", said)[0]
+                assert "uses this key" in world[k].attempt(removal).stderr
+                world[2].member.stop()
+                assert world[k].attempt(removal + " --force").returncode in (2, FAILED)
+                assert "member 2 does not answer" in world[3 if k == 2 else 1].attempt(removal).stderr or k == 1
+                world[2].member.start()
+                world.wait_healthy()
+            world[k].follow(said)
+            keep_keys(world)
+        expect_access(world, FOUNDERS | {("host9", "bridge")})
+        for host in world.hosts.values():
+            assert old_cluster not in host.path("/etc/raft/authorized_keys").read_text(encoding="ascii")
+            wait_for(host.writes, 20, f"a write from {host.name}")
+
+
+def test_files_that_differ_wait_for_the_operator(env):
+    """Below level 5 health warns of them, and an outdated one is not worked on. When the level rises, the operator sees them and chooses."""
+    with World(env, HELD) as world:
+        assert "[!]differ" not in world[1].run("raftctl health")
+        for k in (1, 2, 3):
+            os.utime(world[k].path("/etc/raft/authorized_keys"), (1, 1))
+            world[k].run(f"raftctl reload --id {k}")
+        assert "scp -p /etc/raft/authorized_keys" in world[2].run("raftctl init --add host9")
+        world[2].run("scp -rp /etc/raft/hosts/host9/* root@host9:/etc/raft/ && raftctl reload --id 2")
+        assert "access keys: [!]differ" in world[1].run("raftctl health")
+        outdated = world[3].attempt("raftctl key new bridge")
+        assert outdated.returncode == FAILED and "member 2 has a newer one" in outdated.stderr, outdated
+        assert not world[3].path("/etc/raft/private/bridge.key.new").exists()
+
+        world.configure("")
+        for k in (1, 2, 3):
+            world[k].run(f"raftctl reload --id {k}")
+        wait_for(lambda: any("cannot move into the log" in world[k].member.log_since_start() for k in (1, 2, 3)), 20, "the leader to compare")
+        shown, _ = carry_out(world, manual("While the list is not in the log"), [1, 1])
+        assert re.search(r"Member 2 accepts other keys.*\n  only there  client +\S+  host9\n", shown) and "Member 3" not in shown, shown
+        assert world[3].keys()["in_log"] and "[!]differ" not in world[1].run("raftctl health")
+        expect_access(world, FOUNDERS | {("host9", "bridge")})
+
+
+@slow
+def test_new_clusters_keep_the_list(env):
+    """After a recovery and a restore, from a host whose file is old, a removed key stays out and an added one stays in."""
+    with World(env) as world:
+        connect_host9(world)
+        world[1].run("raftctl backup /run/backup")
+        operator = next(key["key"] for key in world[2].keys()["authorized"] if (key["role"], key["host"]) == ("operator", "host3"))
+        world[3].run(f"raftctl key remove {operator}")
+        expected = FOUNDERS - {("host3", "operator")} | {("host9", "bridge")}
+        for k in (1, 2, 3):
+            world[k].run("systemctl stop 'raft@*'")
+        assert world[2].attempt("raftctl key remove host9").returncode == UNREACHABLE, "a change of the file would count for nothing"
+
+        stop, save, put_away, _, restore, start = manual("Restore a backup")
+        carry_out(world, [stop, save, put_away, "mkdir /var/lib/raft/1", restore.replace("FILE", "/run/backup"), start], [1] * 6)
+        wait_for(world[9].writes, 30, "a write to the restored cluster")
+        expect_access(world, expected)
+        world[1].member.stop()
+
+        recover, start = manual("Recover from the loss of a majority")[1:3]
+        carry_out(world, [recover, start], [2, 2])
+        wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
+        world[1].run("raftctl init --from-cluster")
+        expect_access(world, expected)
+
+
+def test_all_keys_are_replaced_at_once(env):
+    """init --keys --force on a stopped cluster: the old list in the log locks nobody out, and lets no old key in."""
+    with World(env) as world:
+        connect_host9(world)
+        for k in (1, 2, 3):
+            world[k].run("systemctl stop 'raft@*'")
+        for line in re.findall(r"^ {5}(scp -rp .*)$", world[1].run("raftctl init --keys --force"), re.M):
+            world[1].run(line)
+        for _ in range(2):
+            for k in (1, 2, 3):
+                world[k].run(f"systemctl restart raft@{k}")
+            world.wait_healthy()
+            assert world[1].keys()["in_log"]
+        expect_access(world, FOUNDERS)
