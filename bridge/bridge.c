@@ -187,10 +187,27 @@ static void on_leased(void *arg, uint64_t lease)
 	lease_file_write(bridge->config.cluster_name, lease);
 }
 
+/* The cluster's log says which keys its members serve with. False: that changes nothing. */
+static bool take_cluster_keys(struct bridge *bridge, const struct kv_membership *membership)
+{
+	struct transport_keys *keys = &bridge->access.keys;
+	size_t size = membership->n_cluster_keys * sizeof keys->cluster_keys[0];
+	if (size == 0 || keys->n_cluster_keys == 0 ||
+	    (keys->n_cluster_keys == membership->n_cluster_keys && memcmp(keys->cluster_keys, membership->cluster_keys, size) == 0))
+		return false;
+	keys->n_cluster_keys = membership->n_cluster_keys;
+	memcpy(keys->cluster_keys, membership->cluster_keys, size);
+	return true;
+}
+
 static void on_learned(void *arg, const struct kv_membership *membership)
 {
-	const struct bridge *bridge = arg;
+	struct bridge *bridge = arg;
 	remember_write(bridge->config.cluster_name, membership);
+	if (!take_cluster_keys(bridge, membership))
+		return;
+	wires_set_keys(bridge->wires);
+	service_log(5, "keys-changed", "the cluster's public keys have changed; it has %u", membership->n_cluster_keys);
 }
 
 static void on_frames(evutil_socket_t fd, short what, void *arg)
@@ -238,16 +255,21 @@ static void on_stop(evutil_socket_t signal_number, short what, void *arg)
 }
 
 /* Reads the keys for the members. Without them the bridge waits for a reload, and tells its clients. Keys that it has are kept when
- * others cannot be read. */
+ * others cannot be read. The cluster's keys are those that it learned, unless authorized_keys has changed since. */
 static void read_keys(struct bridge *bridge)
 {
 	static const char *const names[] = {"bridge.key", NULL};
 	struct access access;
+	struct kv_membership remembered;
+	char path[KEY_PATH_SIZE];
 	bool ready = access_read(&access, bridge->config_path, &bridge->config, names);
 	if (!ready)
 		service_log(3, "key-missing", "cannot use the keys for the members: %s", access.why);
 	if (ready || bridge->access.keys.n_cluster_keys == 0)
 		bridge->access = access;
+	if (key_path(bridge->config_path, "authorized_keys", path) != NULL && remember_is_newer(path) &&
+	    bridge->access.keys.n_cluster_keys > 0 && remember_read(bridge->config.cluster_name, &remembered))
+		(void)take_cluster_keys(bridge, &remembered); /* the caller tells the wires in any case */
 }
 
 static void read_again(struct bridge *bridge)

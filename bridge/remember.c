@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define FILE_NAME "members"
 #define FILE_SIZE_MAX 16384u /* 15 members with the longest endpoints take half of it */
@@ -49,6 +50,16 @@ bool remember_read(const char *cluster_name, struct kv_membership *ret_membershi
 	service_log(5, "memory-ignored", "ignored %s: it is damaged, or of another cluster than %s", path,
 		    cluster_name);
 	return false;
+}
+
+bool remember_is_newer(const char *file)
+{
+	char path[PATH_SIZE];
+	struct stat own, other;
+	if (!find_path("", path) || stat(path, &own) != 0 || stat(file, &other) != 0)
+		return false;
+	return own.st_mtim.tv_sec != other.st_ctim.tv_sec ? own.st_mtim.tv_sec > other.st_ctim.tv_sec
+							  : own.st_mtim.tv_nsec > other.st_ctim.tv_nsec;
 }
 
 static bool write_file(const char *path, const struct kv_frame *frame)

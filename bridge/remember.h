@@ -12,6 +12,8 @@
 
 /* False: nothing was remembered, it is damaged, or of another cluster. */
 bool remember_read(const char *cluster_name, struct kv_membership *ret_membership);
+/* The memory was written after this file last changed or was copied here. */
+bool remember_is_newer(const char *file);
 void remember_write(const char *cluster_name, const struct kv_membership *membership);
 
 #endif

@@ -11,6 +11,7 @@
 #include "daemon/metrics/process.h"
 #include "daemon/replicator/member_keys.h"
 #include "kv/access.h"
+#include "kv/admin.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -116,28 +117,23 @@ static void answer_view(struct server *server, struct client *client, uint64_t i
 	free(view.used_s);
 }
 
-static void answer_cluster_keys(struct server *server, struct client *client, uint64_t id)
+void server_add_cluster_keys(const struct server *server, struct kv_membership *membership)
 {
-	const struct replica_keys *keys = replicator_get_keys(server->replicator);
 	struct key cluster_keys[KEYRING_CLUSTER_KEYS_MAX];
-	size_t size = keyring_cluster_keys(keys->list, cluster_keys) * sizeof(cluster_keys[0]);
-	struct kv_answer_body answer = {.answer =
-						is_in_log(keys) && keys->confirmed ? KV_ANSWER_OK : KV_ANSWER_NOT_FOUND,
-					.number = keyring_stamp(keys->list).version,
-					.term = server->status.term,
-					.data = (const uint8_t *)cluster_keys,
-					.size = (uint32_t)size};
-	clients_answer(&server->clients, client, id, &answer, false);
+	_Static_assert(sizeof(cluster_keys) == sizeof(membership->cluster_keys), "the same keys");
+	if (server->keys == NULL || !is_in_log(replicator_get_keys(server->replicator)))
+		return;
+	unsigned n = keyring_cluster_keys(replicator_get_keys(server->replicator)->list, cluster_keys);
+	membership->n_cluster_keys = (uint8_t)n;
+	memcpy(membership->cluster_keys, cluster_keys, n * sizeof(cluster_keys[0]));
 }
 
 void server_answer_keys(struct server *server, struct client *client, const struct kv_frame_item *item)
 {
-	if (item->size > 1 || (item->size == 1 && item->body[0] != KV_KEYS_CLUSTER))
+	if (item->size != 0)
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BAD_REQUEST, 0, false);
 	else if (server->keys == NULL)
 		refuse(server, client, item->id, "this member has no access keys");
-	else if (item->size == 1)
-		answer_cluster_keys(server, client, item->id);
 	else if (key_view_size(replicator_get_keys(server->replicator)->list) > KV_PAGE_SIZE_MAX)
 		refuse(server, client, item->id, "the list of access keys is too long for an answer");
 	else

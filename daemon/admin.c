@@ -25,14 +25,16 @@ void server_refuse(struct server *server, struct client *client, uint64_t id, co
 	clients_answer(&server->clients, client, id, &answer, false);
 }
 
-static void answer_members(struct server *server, struct client *client, uint64_t id)
+static void answer_members(struct server *server, struct client *client, const struct kv_frame_item *item)
 {
 	struct replicator_membership from;
 	struct kv_membership to;
 	replicator_get_membership(server->replicator, &from);
 	answers_membership(&from, &to);
+	if (item->size == 1 && item->body[0] == KV_MEMBERS_WITH_KEYS)
+		server_add_cluster_keys(server, &to);
 	size_t size = kv_membership_size(&to);
-	uint8_t *data = clients_answer_data(&server->clients, client, id, (uint32_t)size);
+	uint8_t *data = clients_answer_data(&server->clients, client, item->id, (uint32_t)size);
 	if (data != NULL)
 		kv_membership_encode(data, &to);
 }
@@ -136,7 +138,7 @@ bool server_take_admin(struct server *server, struct client *client, const struc
 {
 	switch (item->type) {
 	case KV_REQUEST_MEMBERS:
-		answer_members(server, client, item->id);
+		answer_members(server, client, item);
 		return true;
 	case KV_REQUEST_CHANGE:
 		take_change(server, client, item);

@@ -212,6 +212,8 @@ bool server_may_ask(struct server *server, struct client *client, const struct k
 void server_follow_keys(struct server *server); /* once a turn, after replicator_process: the list may have changed */
 /* What a reload has to say about authorized_keys. */
 const char *server_explain_key_file(const struct server *server);
+struct kv_membership;
+void server_add_cluster_keys(const struct server *server, struct kv_membership *membership);
 void server_answer_keys(struct server *server, struct client *client, const struct kv_frame_item *item);
 void server_change_keys(struct server *server, struct client *client, const struct kv_frame_item *item);
 void server_report_refused(struct server *server); /* once a turn: a connection that was not let in */

@@ -45,9 +45,9 @@ const struct kv_member *kv_membership_find(const struct kv_membership *membershi
 
 size_t kv_membership_size(const struct kv_membership *membership)
 {
-	size_t size = MEMBERSHIP_HEADER_SIZE;
+	size_t size = MEMBERSHIP_HEADER_SIZE + (size_t)membership->n_cluster_keys * KV_CLUSTER_KEY_SIZE;
 
-	raft_assert(membership->count <= KV_MEMBERS_MAX);
+	raft_assert(membership->count <= KV_MEMBERS_MAX && membership->n_cluster_keys <= KV_CLUSTER_KEYS_MAX);
 	for (uint32_t i = 0; i < membership->count; i++)
 		size += MEMBER_HEADER_SIZE + endpoint_size(membership->members[i].peer) +
 			endpoint_size(membership->members[i].client);
@@ -76,10 +76,11 @@ void kv_membership_encode(uint8_t *data, const struct kv_membership *membership)
 
 	raft_assert(membership->count <= KV_MEMBERS_MAX);
 	kv_put_u64(data, membership->index);
-	kv_put_u32(data + 8, membership->committed ? 1 : 0);
+	kv_put_u32(data + 8, (membership->committed ? 1u : 0u) | (uint32_t)membership->n_cluster_keys << 8);
 	kv_put_u32(data + 12, membership->count);
 	for (uint32_t i = 0; i < membership->count; i++)
 		at = encode_member(at, &membership->members[i]);
+	memcpy(at, membership->cluster_keys, (size_t)membership->n_cluster_keys * KV_CLUSTER_KEY_SIZE);
 }
 
 /* Returns the bytes consumed, 0 if these are no member. */
@@ -108,11 +109,13 @@ bool kv_membership_decode(const uint8_t *data, size_t size, struct kv_membership
 
 	if (size < MEMBERSHIP_HEADER_SIZE)
 		return false;
-	uint32_t committed = kv_take_u32(data + 8);
+	uint8_t committed = data[8];
+	membership.n_cluster_keys = data[9];
 	membership.index = kv_take_u64(data);
 	membership.committed = committed == 1;
 	membership.count = kv_take_u32(data + 12);
-	if (committed > 1 || membership.count > KV_MEMBERS_MAX)
+	if (committed > 1 || membership.n_cluster_keys > KV_CLUSTER_KEYS_MAX || kv_take_u16(data + 10) != 0 ||
+	    membership.count > KV_MEMBERS_MAX)
 		return false;
 	for (uint32_t i = 0; i < membership.count; i++) {
 		size_t taken = decode_member(data + at, size - at, &membership.members[i]);
@@ -120,8 +123,9 @@ bool kv_membership_decode(const uint8_t *data, size_t size, struct kv_membership
 			return false;
 		at += taken;
 	}
-	if (at != size)
+	if (size - at != (size_t)membership.n_cluster_keys * KV_CLUSTER_KEY_SIZE)
 		return false;
+	memcpy(membership.cluster_keys, data + at, size - at);
 	*ret_membership = membership;
 	return true;
 }

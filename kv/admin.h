@@ -24,13 +24,19 @@ struct kv_member {
 	char client[KV_ENDPOINT_MAX + 1];
 };
 
-/* Reply to KV_REQUEST_MEMBERS: index u64, committed u8, 3 zero, count u32; then for each member: id u64, incarnation u64,
- * role u8, 3 zero, peer size u16, client size u16, peer, client (unpadded). */
+/* Reply to KV_REQUEST_MEMBERS: index u64, committed u8, number of cluster keys u8, 2 zero, count u32; then for each member: id u64, incarnation u64,
+ * role u8, 3 zero, peer size u16, client size u16, peer, client (unpadded); then the cluster keys. Only a request with the body
+ * KV_MEMBERS_WITH_KEYS gets keys, because older clients refuse them. Older members ignore the body. */
+#define KV_MEMBERS_WITH_KEYS 1u
+#define KV_CLUSTER_KEYS_MAX 2u
+#define KV_CLUSTER_KEY_SIZE 32u
 struct kv_membership {
 	uint64_t index;
 	bool committed;
 	uint32_t count;
 	struct kv_member members[KV_MEMBERS_MAX];
+	uint8_t n_cluster_keys; /* the cluster's public access keys; 0: its log has none */
+	uint8_t cluster_keys[KV_CLUSTER_KEYS_MAX][KV_CLUSTER_KEY_SIZE];
 };
 size_t kv_membership_size(const struct kv_membership *membership);
 void kv_membership_encode(uint8_t *data, const struct kv_membership *membership); /* kv_membership_size bytes */

@@ -44,7 +44,7 @@ enum kv_request_type {
 	KV_REQUEST_LOG = 5, /* body: first index u64, max entries u32, 4 zero. Reply: KV_ANSWER_OK with log entries */
 	KV_REQUEST_TRANSFER = 6, /* body: target member u64 (0: the best). KV_ANSWER_OK when the hand-over has begun */
 	KV_REQUEST_LEADER = 7,	 /* body: empty. Who leads? KV_ANSWER_OK, or KV_ANSWER_NOT_LEADER with the hint */
-	KV_REQUEST_MEMBERS = 8,	 /* body: empty. Reply: KV_ANSWER_OK with an encoded kv_membership (admin.h) */
+	KV_REQUEST_MEMBERS = 8,	 /* body and reply: kv_membership in admin.h */
 	KV_REQUEST_CHANGE = 9,	 /* body: an encoded kv_change (admin.h) */
 	KV_REQUEST_BOOTSTRAP = 10, /* body: empty. Found the cluster on this member: KV_ANSWER_OK or _REFUSED */
 	KV_REQUEST_SNAPSHOT = 11,  /* body: empty. Take a snapshot now: KV_ANSWER_OK when it has begun */
@@ -64,15 +64,13 @@ enum kv_request_type {
 	KV_REQUEST_STORY = 19,	     /* body and reply: story.h */
 	KV_REQUEST_REPLICATION = 20, /* body: empty. Reply: KV_ANSWER_OK as in replication.h, or KV_ANSWER_NOT_LEADER */
 	KV_REQUEST_STEP_TIME = 21, /* body: an encoded kv_time_step (admin.h). KV_ANSWER_OK when it is applied, or _REFUSED */
-	KV_REQUEST_KEYS = 24,  /* body: empty, or the byte KV_KEYS_CLUSTER. Reply: KV_ANSWER_OK with an encoded key_view
-				* (daemon/keys/view.h), or with the cluster's public keys alone, 32 bytes each */
+	KV_REQUEST_KEYS = 24,  /* body: empty. Reply: KV_ANSWER_OK with an encoded key_view (daemon/keys/view.h) */
 	KV_REQUEST_CHANGE_KEYS = 25, /* body: an encoded list of access keys, with the stamp of the list that it was made from.
 				      * KV_ANSWER_OK: appended; _NOT_FOUND: that list was replaced; _REFUSED with a text */
 	KV_REQUEST_USAGE = 28, /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */
 	KV_REQUEST_APPLICATIONS = 29, /* body: empty. Reply: KV_ANSWER_OK with the applications of the cluster */
 };
 #define KV_READ_LEVEL 3u /* feature level from which members answer READ and RANGE */
-#define KV_KEYS_CLUSTER 1u
 #define KV_GET_STALE 1u
 /* Of a GET, READ or RANGE: answer it after the commands that this member has accepted so far. Older members refuse the flag. */
 #define KV_GET_ORDERED 16u

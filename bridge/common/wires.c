@@ -68,9 +68,14 @@ struct wires *wires_free(struct wires *wires)
 	return NULL;
 }
 
-void wires_configure(struct wires *wires)
+void wires_set_keys(struct wires *wires)
 {
 	transport_set_keys(wires->transport, &wires->options.access->keys);
+}
+
+void wires_configure(struct wires *wires)
+{
+	wires_set_keys(wires);
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
 		follow_config(wires, &wires->all[k]);
 }

@@ -23,6 +23,8 @@ struct wires *wires_free(struct wires *wires); /* after the engine; NULL is fine
 struct engine_links wires_links(struct wires *wires);
 /* The configuration or the keys have changed. Connections that are up stay as they are. */
 void wires_configure(struct wires *wires);
+/* Only the keys have changed. It may be called while the engine runs. */
+void wires_set_keys(struct wires *wires);
 
 /* Call wires_receive when the descriptor is readable, or wires_pending is true. Ask that after the engine's turn, before sleeping. */
 int wires_fd(const struct wires *wires);

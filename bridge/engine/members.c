@@ -559,7 +559,8 @@ static void confirm(struct members *members)
 
 static bool is_same(const struct kv_membership *a, const struct kv_membership *b)
 {
-	bool same = a->index == b->index && a->count == b->count;
+	bool same = a->index == b->index && a->count == b->count && a->n_cluster_keys == b->n_cluster_keys &&
+		    memcmp(a->cluster_keys, b->cluster_keys, sizeof a->cluster_keys) == 0;
 	for (uint32_t k = 0; same && k < a->count; k++) {
 		const struct kv_member *one = &a->members[k];
 		const struct kv_member *other = &b->members[k];
@@ -644,8 +645,11 @@ static void ask_membership(struct members *members, int leader, uint64_t now_ms)
 	for (unsigned k = 0; k < members->n; k++) {
 		if (!members->members[k].up || (leader != MEMBERS_NONE && leader != (int)k))
 			continue;
-		if (members_add(members, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS, 0) != NULL &&
-		    members_send(members, k, now_ms) < 0)
+		uint8_t *body = members_add(members, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS, 1);
+		if (body == NULL)
+			continue;
+		body[0] = KV_MEMBERS_WITH_KEYS;
+		if (members_send(members, k, now_ms) < 0)
 			members->wanted = true;
 	}
 }

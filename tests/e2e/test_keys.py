@@ -375,6 +375,27 @@ def test_the_key_of_the_cluster_is_replaced_under_load(env):
 
 
 @slow
+def test_a_bridge_follows_the_key_of_the_cluster(env):
+    """Nobody updates the file on its host. It learns the new key and drops the old one, and knows both after a restart."""
+    with WithKeys(env, n_members=1) as cluster:
+        web, socket = pathlib.Path(cluster.dir, "web"), f"{cluster.dir}/web.sock"
+        shutil.copytree(f"{cluster.dir}/private", web / "private")
+        for name in ("raft.conf", "authorized_keys"):
+            shutil.copy(f"{cluster.dir}/{name}", web)
+        bridge = cluster.make_bridge("web", f"{web}/raft.conf", socket)
+        bridge.command = ["env", f"STATE_DIRECTORY={web}", *bridge.command]
+        cluster.processes.append(bridge)
+        bridge.start()
+        said = cluster.expect("key", "new", "cluster")
+        wait_for(lambda: "it has 2" in bridge.log_since_start(), 20, "the bridge to learn the new key")
+        cluster.follow(said)
+        wait_for(lambda: "it has 1" in bridge.log_since_start(), 20, "the bridge to drop the old key")
+        bridge.stop()
+        bridge.start()
+        words_ok(cluster.connect_to(socket).ask("put", "a", "b"))
+
+
+@slow
 def test_a_running_cluster_gets_keys_under_load(env):
     """It goes over a stage with two ports for each member, and no request fails. At the end the ports without keys are closed."""
     with Cluster(env, n_members=3) as plain:

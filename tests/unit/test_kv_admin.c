@@ -93,7 +93,8 @@ static void test_damaged_memberships_are_refused(void **state)
 		uint8_t value;
 	} changes[] = {
 		{8, 2},	   /* committed: neither yes nor no */
-		{9, 1},	   /* reserved */
+		{9, 1},	   /* a cluster key that does not follow */
+		{10, 1},   /* reserved */
 		{12, 3},   /* more members than bytes */
 		{12, 1},   /* fewer */
 		{12, 16},  /* more than can be */
