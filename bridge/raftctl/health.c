@@ -6,8 +6,8 @@
 #include "backups.h"
 #include "daemon/metrics/json.h"
 #include "key_list.h"
-#include "span.h"
 #include "next_start.h"
+#include "span.h"
 #include "survey.h"
 
 #include <inttypes.h>

@@ -32,9 +32,11 @@ static bool take_view(void *arg, unsigned link, const struct kv_answer_body *ans
 {
 	const struct asking *asking = arg;
 	struct key_views *members = asking->members;
-	if (members->n < RAFT_MEMBERS_MAX && key_view_decode(answer->data, answer->size, &members->views[members->n]))
-		members->ids[members->n++] = asking->links->links[link].member->id;
-	return false;
+	struct key_view *view = &members->views[members->n];
+	if (members->n == RAFT_MEMBERS_MAX || !key_view_decode(answer->data, answer->size, view))
+		return false;
+	members->ids[members->n++] = asking->links->links[link].member->id;
+	return members->one_will_do && view->is_current && version_of(view->list) > 0;
 }
 
 static void forget_views(struct key_views *members)
@@ -481,7 +483,7 @@ static void keep_first_mistake(void *arg, const char *line)
 static void check_accepted(struct ctl *ctl, uint64_t id, const struct key *own, char why[KEY_WHY_SIZE])
 {
 	struct ctl_links links = {0};
-	struct key_views members = {0};
+	struct key_views members = {.one_will_do = true};
 	struct key cluster;
 	char text[KEY_TEXT_SIZE];
 	bool found = false;
@@ -491,7 +493,8 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct key *own, 
 	for (unsigned k = 0; k < members.n && why[0] == '\0'; k++) {
 		const struct keyring *ring = members.views[k].list;
 		bool has_own = keyring_has(ring, own, KEY_MEMBER, id);
-		if (members.ids[k] != id && (!has_own || !keyring_has(ring, &cluster, KEY_CLUSTER, 0)))
+		bool counts = version_of(ring) > 0 ? members.views[k].is_current : members.ids[k] != id;
+		if (counts && (!has_own || !keyring_has(ring, &cluster, KEY_CLUSTER, 0)))
 			(void)snprintf(why, KEY_WHY_SIZE,
 				       "member %" PRIu64 " does not accept %s %s of this host. See 'raftctl key show'",
 				       members.ids[k], has_own ? "the cluster key" : "the member's key",
@@ -506,13 +509,15 @@ bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 	char path[KEY_PATH_SIZE], name[40];
 	struct keyring *file = NULL;
 	struct transport_keys keys;
+	const struct config_member *member = config_find_member(&ctl->config, id);
 	why[0] = '\0';
 	if (ctl->config.keyed_ports.n_ranges == 0 ||
 	    key_path(ctl->options.config_path, "authorized_keys", path) == NULL)
 		return true;
 	(void)snprintf(name, sizeof name, "member-%" PRIu64 ".key", id);
 	if (keyring_read(path, &file, keep_first_mistake, why) == 0 &&
-	    curve_load(ctl->options.config_path, file, name, true, &keys, why) == 0)
+	    curve_load(ctl->options.config_path, file, name, true, &keys, why) == 0 && member != NULL &&
+	    config_is_keyed(&ctl->config, member->peer))
 		check_accepted(ctl, id, &keys.own_public, why);
 	explicit_bzero(&keys, sizeof keys);
 	(void)keyring_free(file); /* always NULL */

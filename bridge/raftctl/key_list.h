@@ -16,7 +16,8 @@ struct key_views {
 	unsigned n;
 	uint64_t ids[RAFT_MEMBERS_MAX];
 	struct key_view views[RAFT_MEMBERS_MAX];
-	bool refused; /* none has answered, and one refuses the keys of this host */
+	bool one_will_do; /* set by the caller: the list in the log of one current member is enough */
+	bool refused;	  /* none has answered, and one refuses the keys of this host */
 };
 
 struct key_list {

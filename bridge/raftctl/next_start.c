@@ -1,7 +1,7 @@
 /* See next_start.h. */
 #include "next_start.h"
+#include "key_list.h"
 
-#include "daemon/transport/curve.h"
 #include "daemon/transport/endpoint.h"
 
 #include <errno.h>
@@ -32,21 +32,6 @@ static int check_endpoint(const char *endpoint)
 	struct endpoint_addresses addresses;
 	int r = endpoint[0] != '\0' ? endpoint_resolve_local(endpoint, &addresses) : 0;
 	return r == -EADDRINUSE ? 0 : r;
-}
-
-static bool check_keys(const char *config_path, uint64_t id, char why[KEY_WHY_SIZE])
-{
-	char path[KEY_PATH_SIZE], name[40];
-	struct keyring *ring = NULL;
-	struct transport_keys keys;
-	if (file.keyed_ports.n_ranges == 0 || key_path(config_path, "authorized_keys", path) == NULL)
-		return true;
-	(void)snprintf(name, sizeof name, "member-%" PRIu64 ".key", id);
-	bool fit = keyring_read(path, &ring, keep_mistake, why) == 0 &&
-		   curve_load(config_path, ring, name, true, &keys, why) == 0;
-	explicit_bzero(&keys, sizeof keys);
-	(void)keyring_free(ring); /* always NULL */
-	return fit;
 }
 
 bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
@@ -86,5 +71,5 @@ bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 		(void)snprintf(why, KEY_WHY_SIZE, "its data are not in %.1000s, which raft.conf names", member->data);
 		return false;
 	}
-	return has_encrypted_key(ctl, id) || check_keys(ctl->options.config_path, id, why);
+	return has_encrypted_key(ctl, id) || key_check_member(ctl, id, why);
 }

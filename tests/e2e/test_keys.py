@@ -269,6 +269,15 @@ def test_all_keys_are_replaced_below_level_5(env):
             rotate(cluster, name, *words)
 
 
+def test_health_finds_a_key_that_the_cluster_would_refuse(env):
+    """The member still runs with its old key. After a restart it would be cut off."""
+    with WithKeys(env, n_members=3) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        shutil.copy(f"{cluster.dir}/private/member-3.key", f"{cluster.dir}/private/member-2.key")
+        result = cluster.raftctl("health")
+        assert result.returncode == NEGATIVE and result.stdout.count(b"does not accept the member's key") == 1, result
+
+
 def test_no_removal_locks_the_operators_out(env):
     """Without any operator's key, the key of a member adds one. An edited file changes nothing, and the journal says so."""
     with WithKeys(env, n_members=3) as cluster:

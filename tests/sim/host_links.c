@@ -362,7 +362,7 @@ static void take_request(struct host *host, unsigned member, struct work *work, 
 {
 	struct replicator_status status;
 	replica_get_status(host->sim->members[member].replica, &status);
-	if (request->size == 0) {
+	if (request->size == 0 || request->type == KV_REQUEST_MEMBERS) {
 		tell_about_itself(host, member, &status, request);
 	} else if (is_unknown(host->sim, member, &status, request)) {
 		refuse(host, member, request, KV_ANSWER_BAD_REQUEST);
