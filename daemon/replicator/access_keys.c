@@ -202,23 +202,56 @@ static struct wire_message keys_message(const struct replica *replica, uint64_t 
 	return wire;
 }
 
+static void add_committed_list(const struct replica *replica, struct wire_message *wire)
+{
+	struct raft_status status;
+	uint64_t index = 0;
+	raft_get_own_status(replica->core, &status);
+	const struct raft_config *committed = committed_config(replica, &status, &index);
+	if (committed == NULL)
+		return;
+	wire->keys.list = committed->keys;
+	wire->keys.size = (uint32_t)committed->keys_size;
+}
+
 /* A member that was away may not know the leader's key, and then gets no log. Any member whose key it knows can tell it the list. */
 void replica_offer_keys(struct replica *replica, uint64_t peer_id)
 {
 	struct replica_peer *peer = replica_find_peer(replica, peer_id);
-	struct raft_status status;
-	uint64_t index = 0;
-	if (replica->keys->file == NULL || peer == NULL || peer->level < RAFT_LEVEL_KEYS || replica_is_former(replica))
+	if (replica->keys->file == NULL || peer == NULL || peer->level < RAFT_LEVEL_KEYS ||
+	    replica->now_us < peer->keys_offer_us || replica_is_former(replica))
 		return;
-	raft_get_own_status(replica->core, &status);
-	const struct raft_config *committed = committed_config(replica, &status, &index);
-	if (committed == NULL || committed->keys_size == 0 || replica->now_us < peer->keys_offer_us)
+	struct wire_message wire = keys_message(replica, peer_id);
+	add_committed_list(replica, &wire);
+	if (wire.keys.size == 0)
 		return;
 	peer->keys_offer_us = replica->now_us + OFFER_US;
-	struct wire_message wire = keys_message(replica, peer_id);
-	wire.keys.list = committed->keys;
-	wire.keys.size = (uint32_t)committed->keys_size;
 	replica_send_wire(replica, &wire);
+}
+
+/* The numbers of questions are odd and differ between the lives of a member. Number 0 of a life asks the leader for its list. */
+static uint64_t question_number(const struct replica *replica, uint64_t count)
+{
+	return (replica->options.seed + 2 * count) | 1;
+}
+
+/* An append may have been on its way since before this member started, and its commit index be old. An answer to a question of this life is
+ * new. */
+static void confirm_list(struct replica *replica, const struct raft_status *status)
+{
+	struct replica_keys *keys = replica->keys;
+	if (replica->level < RAFT_LEVEL_KEYS || !has_all_committed(replica, status))
+		return;
+	keys->confirmed = status->role == RAFT_LEADER || keys->leader_answered;
+	if (keys->confirmed)
+		return;
+	if (replica->now_us >= keys->confirm_us) {
+		struct wire_message wire = keys_message(replica, status->leader);
+		wire.keys.asks = question_number(replica, 0);
+		replica_send_wire(replica, &wire);
+		keys->confirm_us = replica->now_us + replica->options.raft.election_timeout_min_us;
+	}
+	keys->due_us = keys->confirm_us;
 }
 
 static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size)
@@ -242,20 +275,28 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	keys->outdated = true;
 }
 
+/* A member without keys answers, too, with digest 0: it may lead while the others get keys. */
 void replica_on_keys(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_keys *keys = replica->keys;
 	struct replica_peer *peer = replica_find_peer(replica, wire->from);
-	if (keys->file == NULL || peer == NULL)
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	if (wire->keys.asks != 0 && peer != NULL) {
+		struct wire_message answer = keys_message(replica, wire->from);
+		answer.keys.answers = wire->keys.asks;
+		if (status.role == RAFT_LEADER)
+			add_committed_list(replica, &answer);
+		if (status.role == RAFT_LEADER || wire->from == status.leader)
+			replica_send_wire(replica, &answer);
+	}
+	if (keys->file == NULL || (peer == NULL && wire->from != status.leader))
 		return;
 	if (wire->keys.size > 0)
 		hear_list(replica, wire->keys.list, wire->keys.size);
-	if (wire->keys.asks != 0) {
-		struct wire_message answer = keys_message(replica, wire->from);
-		answer.keys.answers = wire->keys.asks;
-		replica_send_wire(replica, &answer);
-	}
-	if (wire->keys.answers == 0 || wire->keys.answers != keys->question)
+	keys->leader_answered |= wire->keys.answers == question_number(replica, 0) && wire->from == status.leader;
+	if (peer == NULL || wire->keys.answers == 0 || wire->keys.answers != keys->question ||
+	    wire->keys.file_digest == 0)
 		return;
 	peer->keys = (struct replica_peer_keys){.question = keys->question, .file_digest = wire->keys.file_digest};
 	memcpy(peer->keys.used.member.bytes, wire->keys.own, KEY_SIZE);
@@ -277,7 +318,7 @@ static void ask(struct replica *replica, const struct raft_config *config)
 	struct replica_keys *keys = replica->keys;
 	if (keys->question != 0 && replica->now_us < answers_due_us(replica) + ANSWERS_US)
 		return;
-	keys->question = (replica->options.seed + 2 * ++keys->n_questions) | 1;
+	keys->question = question_number(replica, ++keys->n_questions);
 	keys->asked_us = replica->now_us;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		struct wire_message wire = keys_message(replica, config->members[k].id);
@@ -462,7 +503,8 @@ int replica_tend_keys(struct replica *replica)
 		keys->due_us = replica->now_us + REPLICA_RETRY_US;
 		return 0;
 	}
-	keys->confirmed = keys->confirmed || has_all_committed(replica, &status);
+	if (!keys->confirmed && keys->uses_log)
+		confirm_list(replica, &status);
 	if (keys->log_has_list || !keys->uses_log || status.role != RAFT_LEADER || status.config_pending)
 		return 0;
 	const struct raft_config *config = replica_config(replica, NULL);

@@ -31,7 +31,9 @@ struct replica_keys {
 	uint64_t generation;	  /* counts the times that `accepted` was replaced */
 	bool log_has_list;	  /* the configuration in force has a list, and it counts here */
 	uint64_t fitting_version; /* of the oldest list seen that has a key of this member; 0: none was seen */
-	bool confirmed;		  /* since its start this member has had everything that a leader had committed */
+	bool confirmed;		  /* `list` is at least as new as the cluster's was when this member started */
+	bool leader_answered;	  /* to the question of this member for its list */
+	uint64_t confirm_us;	  /* that question is not repeated before this time */
 
 	/* What `list` and `accepted` were made from. */
 	bool outdated;

@@ -320,7 +320,8 @@ void sim_keys_check_calm(struct sim *sim)
 		if (!sim->members[k].up || !sim_member_belongs(sim, k))
 			continue;
 		const struct replica_keys *own = replica_get_keys(sim->members[k].replica);
-		if (!own->confirmed || version_of(own->list) != version_of(sim->keys->committed) ||
+		if (!replica_keys_are_current(sim->members[k].replica) ||
+		    version_of(own->list) != version_of(sim->keys->committed) ||
 		    keyring_digest(own->accepted) != keyring_digest(sim->keys->committed))
 			sim_fail(sim, "liveness: member %u has version %" PRIu64 " of the keys, not %" PRIu64, k + 1,
 				 version_of(own->list), version_of(sim->keys->committed));
