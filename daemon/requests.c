@@ -232,7 +232,9 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
 	case KV_REQUEST_RELOAD:
-		return SERVER_WORK_SHARE; /* a page of a mebibyte, or files to read */
+	case KV_REQUEST_KEYS:
+	case KV_REQUEST_CHANGE_KEYS:
+		return SERVER_WORK_SHARE; /* a page of a mebibyte, a list of access keys, or files to read */
 	default:
 		return SMALL_ANSWER_WORK;
 	}
@@ -282,10 +284,7 @@ static void take_item(struct server *server, struct frame_work *work, const stru
 		take_page(server, work, item);
 		break;
 	case KV_REQUEST_CHANGE_KEYS:
-		if (++work->n_pages > SERVER_PAGES_MAX)
-			clients_answer_plain(&server->clients, work->client, item->id, KV_ANSWER_BUSY, 0, false);
-		else
-			server_change_keys(server, work->client, item);
+		server_change_keys(server, work->client, item);
 		break;
 	case KV_REQUEST_TRANSFER:
 		take_transfer(server, work->client, item);

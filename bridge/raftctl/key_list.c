@@ -59,7 +59,7 @@ static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_v
 	if (ctl_call_all(links, &round) != 0)
 		return; /* as if the rest had not answered */
 	for (unsigned k = 0; k < links->n; k++) {
-		any_up = any_up || links->links[k].link.up;
+		any_up = any_up || links->links[k].up;
 		any_refused = any_refused || links->links[k].refused;
 	}
 	members->refused = any_refused && !any_up;
@@ -327,7 +327,7 @@ static int apply_change(const struct keyring *before, const struct key_change *c
 
 static int ask_leader(struct ctl_call *call, struct key_view *ret)
 {
-	const struct ctl_question question = {.type = KV_REQUEST_KEYS, .prepares = true};
+	const struct ctl_question question = {.type = KV_REQUEST_KEYS};
 	struct kv_answer_body answer;
 	int code = ctl_call_leader(call, &question, &answer);
 	if (code != CTL_OK)
