@@ -180,7 +180,7 @@ def test_redis_page(_env):
 def test_journal_page(_env):
     """raft-kv(7) has every event that is logged as a warning or worse, and none that is logged nowhere."""
     code = source("daemon/*.c", "daemon/replicator/*.c", "daemon/service/*.c", "bridge/*.c", "bridge/engine/*.c", "bridge/front/*.c", "bridge/common/*.c")
-    logged = re.findall(r'\b([0-7]),\s*"([a-z-]+)",', code)
+    logged = re.findall(r'\b([0-7]),\s*"([a-z][a-z-]*)",', code)
     everything = set(re.findall(r'"([a-z-]+)"', code))
     section = page("raft-kv.7").split(".Sh WHAT THE JOURNAL SAYS")[1].split("\n.Sh ")[0]
     documented = {event for item in re.findall(r"^\.It Li (.*)$", section, re.M) for event in item.split(" , ")}

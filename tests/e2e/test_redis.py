@@ -153,7 +153,7 @@ def test_a_key_that_was_given_back_leaves_no_time_limit(env):
             holder.ask("RAFT.HOLD", "second", "me")
             holder.send(encode([b"GET", b"page"]) * 12)
             wait_for(lambda: other.ask("EXISTS", "second").content == b"0", 90, "the holder to be cut off")
-            assert [len(former.receive().content) for _ in range(12)] == [900000] * 12
+            assert [len(parse(former.receive()).content) for _ in range(12)] == [900000] * 12
 
 
 def test_a_watch_ends_with_its_connection(env):

@@ -50,12 +50,12 @@ static void drop_all(struct host_items *items)
 static void put_frame(struct host *host, struct host_items *way, uint64_t connection, const uint8_t *frame, size_t size)
 {
 	const struct sim *sim = host->sim;
-	if (host->cut_us > sim->now_us || (!sim->calm && host_below(host, 300) == 0))
+	if (host->cut_us > sim->now_us || host_mishap(host, 300))
 		return;
 	struct host_item *item = add_item(way, frame, size);
 	item->connection = connection;
 	item->at_us = sim->now_us + sim->plan.delay_min_us + host_below(host, sim->plan.delay_spread_us + 1);
-	if (!sim->calm && host_below(host, 1000) == 0)
+	if (host_mishap(host, 1000))
 		item->at_us += host_below(host, 3000000);
 	host_wake(host, item->at_us);
 }
@@ -105,7 +105,7 @@ static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size
 {
 	struct host *host = arg;
 	struct host_link *link = find_link(host, member);
-	if (!link->up || (!host->sim->calm && host_below(host, 500) == 0))
+	if (!link->up || host_mishap(host, 500))
 		return -EAGAIN;
 	put_frame(host, &link->requests, link->connection, frame, size);
 	return 0;
@@ -144,7 +144,7 @@ static void follow_member(struct host *host, unsigned member)
 	bool reachable = sim->members[member].up && !sim->checks->members[member].retired;
 	bool restarted = link->life != sim->members[member].life;
 	if (link->number < 0 || host->cut_us > sim->now_us ||
-	    (link->up ? reachable && !restarted && (sim->calm || host_below(host, 20000) > 0) : !reachable))
+	    (link->up ? reachable && !restarted && !host_mishap(host, 20000) : !reachable))
 		return;
 	if (restarted) {
 		drop_all(&link->requests);
@@ -284,7 +284,7 @@ static void execute_reads(struct host *host, unsigned member, bool leads)
 			continue;
 		if (is_wait(request) && !leads)
 			refuse(host, member, request, KV_ANSWER_NOT_LEADER);
-		else if (host->sim->calm || is_wait(request) || host_below(host, 50) > 0)
+		else if (is_wait(request) || !host_mishap(host, 50))
 			execute(host, member, request);
 	}
 }
@@ -366,7 +366,7 @@ static void take_request(struct host *host, unsigned member, struct work *work, 
 		tell_about_itself(host, member, &status, request);
 	} else if (is_unknown(host->sim, member, &status, request)) {
 		refuse(host, member, request, KV_ANSWER_BAD_REQUEST);
-	} else if (!host->sim->calm && !is_wait(request) && host_below(host, 200) == 0) {
+	} else if (!is_wait(request) && host_mishap(host, 200)) {
 		refuse(host, member, request, status.role == RAFT_LEADER ? KV_ANSWER_BUSY : KV_ANSWER_NOT_LEADER);
 	} else if (request->type == KV_REQUEST_COMMAND) {
 		request->ticket = sim_ticket_write(SIM_HOST_CLIENT + host->number, ++host->ticket);

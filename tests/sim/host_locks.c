@@ -22,6 +22,8 @@
 #define NAME_SIZE 6u /* "lock-0" */
 #define WAIT_MS_MAX 15000u
 #define TOLD_MS 8200u	  /* after the last renewal that counts was handed over, whatever the members' clocks do */
+#define REFUSAL_US 1000000u
+#define REFUSALS_MAX 8u	  /* a bridge whose writes are answered for so long has heard of a change */
 #define NEWS_US 60000000u /* a bridge that can renew its lease hears of a change within this time */
 
 static void name_lock(unsigned lock, uint8_t name[NAME_SIZE])
@@ -33,6 +35,24 @@ static void name_lock(unsigned lock, uint8_t name[NAME_SIZE])
 static bool is_lock(const uint8_t *key, size_t size)
 {
 	return size == NAME_SIZE && memcmp(key, "lock-", NAME_SIZE - 1) == 0;
+}
+
+/* Somebody who knows nothing of locks writes or deletes the key. */
+static void sabotage(struct host *host, unsigned lock)
+{
+	uint8_t bytes[KV_COMMAND_HEADER_SIZE + NAME_SIZE], name[NAME_SIZE];
+	const struct kv_command command = {
+		.operation = host_below(host, 2) == 0 ? KV_PUT : KV_DELETE, .key = name, .key_size = NAME_SIZE};
+	name_lock(lock, name);
+	kv_command_encode(&command, bytes);
+	const struct replicator_command proposal = {bytes, sizeof bytes};
+	sim_protocol_write(host->sim, (unsigned)host_below(host, sim_members(host->sim)), sim_ticket_nobody(),
+			   &proposal, 1);
+}
+
+void host_locks_sabotage(struct host *host)
+{
+	sabotage(host, (unsigned)host_below(host, HOST_LOCKS));
 }
 
 /* Programs --------------------------------------------------------------------------------------------- */
@@ -69,6 +89,11 @@ void host_locker_read(struct host *host, unsigned number)
 			rest(host, locker);
 		} else if (locker->writes) {
 			locker->writes = false;
+			if (strncmp(text, "MISMATCH ", 9) == 0 && locker->changed_us != 0 &&
+			    locker->next_us <= host->sim->now_us) {
+				locker->refusals++;
+				locker->next_us = host->sim->now_us + REFUSAL_US;
+			}
 		} else if (locker->phase == PHASE_ASKED && strncmp(text, "OK ", 3) == 0) {
 			take_token(host, locker, strtoull(text + 3, NULL, 10));
 		} else {
@@ -98,8 +123,8 @@ static bool awaits_news(struct host *host, struct host_locker *locker)
 	if (locker->phase != PHASE_HOLDS || locker->token == sim->hosts->locks[locker->lock].revision)
 		return false;
 	if (locker->changed_us == 0)
-		locker->changed_us = sim->now_us;
-	if (sim->now_us > locker->changed_us + NEWS_US)
+		locker->changed_us = locker->next_us = sim->now_us;
+	if (sim->now_us > locker->changed_us + NEWS_US || locker->refusals > REFUSALS_MAX)
 		sim_fail(sim,
 			 "lock %u has changed since its program got token %" PRIu64 ", and host %u does not say so",
 			 locker->lock, locker->token, host->number);
@@ -115,7 +140,9 @@ static void go_on(struct host *host, struct host_locker *locker, struct host_soc
 		socket->heard_us = sim->now_us;
 	else
 		host_check_patience(host, socket, locker->phase == PHASE_ASKED ? WAIT_MS_MAX : 0);
-	if (is_free && !is_due && host_below(host, 8) == 0) {
+	if (is_free && !sim->silent && host_below(host, 100) == 0)
+		sabotage(host, locker->lock);
+	if (is_free && (!is_due || locker->changed_us != 0) && host_below(host, 8) == 0) {
 		host_say(host, socket, "txn if lock-%u %" PRIu64 " put guarded 1", locker->lock, locker->token);
 		locker->writes = true;
 	}
@@ -143,19 +170,6 @@ void host_locker_step(struct host *host, unsigned number)
 	else if (!sim->silent && (socket->open || socket->client == NULL) &&
 		 (locker->phase == PHASE_HOLDS || locker->next_us <= sim->now_us))
 		ask(host, number, socket);
-}
-
-/* Somebody who knows nothing of locks writes or deletes the key. */
-void host_locks_sabotage(struct host *host)
-{
-	uint8_t bytes[KV_COMMAND_HEADER_SIZE + NAME_SIZE], name[NAME_SIZE];
-	const struct kv_command command = {
-		.operation = host_below(host, 2) == 0 ? KV_PUT : KV_DELETE, .key = name, .key_size = NAME_SIZE};
-	name_lock((unsigned)host_below(host, HOST_LOCKS), name);
-	kv_command_encode(&command, bytes);
-	const struct replicator_command proposal = {bytes, sizeof bytes};
-	sim_protocol_write(host->sim, (unsigned)host_below(host, sim_members(host->sim)), sim_ticket_nobody(),
-			   &proposal, 1);
 }
 
 /* What the members did --------------------------------------------------------------------------------- */

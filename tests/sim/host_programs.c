@@ -312,6 +312,8 @@ static void ask_some(struct host *host, unsigned number)
 static void ask_much(struct host *host, unsigned number)
 {
 	unsigned key = (unsigned)host_below(host, HOST_KEYS);
+	if (host_below(host, 2) == 0) /* else one of so many reads is soon lost or late */
+		host->steady_us = host->sim->now_us + 1000000;
 	ask(host, number, PUT, key, LARGE);
 	for (unsigned k = 0; k < 250; k++)
 		ask(host, number, GET, key, 0);

@@ -80,6 +80,7 @@ struct host_locker {
 	uint64_t token;
 	uint64_t next_us;    /* when it does something else */
 	uint64_t changed_us; /* its key was changed then; 0: not */
+	unsigned refusals;   /* of guarded writes since then, at most one in each REFUSAL_US */
 	bool writes;	     /* a guarded write is unanswered */
 };
 
@@ -95,6 +96,7 @@ struct host {
 	struct kv_membership membership; /* count 0: none */
 	uint64_t paused_us;		 /* until then; 0: it has had a turn since */
 	uint64_t cut_us, down_us;	 /* until then */
+	uint64_t steady_us;		 /* until then host_mishap is false */
 	uint64_t wake_us, step_us;
 	uint64_t ticket;
 	struct host_link links[SIM_MEMBERS_MAX];
@@ -139,6 +141,12 @@ struct sim_hosts {
 static inline uint64_t host_below(const struct host *host, uint64_t bound)
 {
 	return sim_random_below(&host->sim->hosts->random, bound);
+}
+
+/* Whether a small fault happens, which it does once in so many times. */
+static inline bool host_mishap(const struct host *host, uint64_t times)
+{
+	return !host->sim->calm && host->steady_us <= host->sim->now_us && host_below(host, times) == 0;
 }
 
 /* hosts.c */
