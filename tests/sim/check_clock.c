@@ -200,6 +200,30 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 		time->heard_ms = time_ms;
 		time->is_news = true;
 	}
+	if (append->append.n_entries == 0 && time_ms > time->beat.ms)
+		time->beat = (struct sim_beat){.term = append->term, .index = append->append.prev_index, .ms = time_ms};
+}
+
+/* While its log stays as it is, a follower's time does not fall behind a heartbeat that it has taken: older ones come late, or again. */
+static void check_late_heartbeat(struct sim *sim, unsigned number, const struct raft_status *before,
+				 const struct raft_status *after)
+{
+	struct sim_member *member = &sim->members[number];
+	const struct sim_beat beat = member->time.beat, taken = member->time.taken;
+	struct replicator_status status;
+	member->time.beat.ms = 0;
+	if (beat.ms == 0 || member->replica == NULL || sim->counts.time_steps > 0 || after->role == RAFT_LEADER ||
+	    after->leader == RAFT_NO_MEMBER || before->level < RAFT_LEVEL_CLOCK ||
+	    before->hard_state.term != after->hard_state.term || before->commit != after->last_index)
+		return;
+	replica_get_status(member->replica, &status);
+	if (taken.term == after->hard_state.term && taken.index == after->last_index && status.time_ms != 0 &&
+	    status.time_ms < taken.ms)
+		sim_fail(sim, "member %u sets its time back to %" PRIu64 ", and its leader has told it %" PRIu64,
+			 number + 1, status.time_ms, taken.ms);
+	if (beat.term == after->hard_state.term && beat.index == after->last_index && status.time_ms >= beat.ms &&
+	    (beat.ms > taken.ms || beat.term != taken.term))
+		member->time.taken = beat;
 }
 
 static void know(struct sim *sim, unsigned number, uint64_t time_ms)
@@ -220,6 +244,7 @@ void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_sta
 	bool leads_on = before->role == RAFT_LEADER && after->role == RAFT_LEADER && before->level >= RAFT_LEVEL_CLOCK;
 	if (leads_on || (after->leader != RAFT_NO_MEMBER && after->leader == time->from))
 		time->is_known = true;
+	check_late_heartbeat(sim, number, before, after);
 	bool news = time->is_news;
 	time->is_news = false;
 	if (after->role == RAFT_LEADER) {

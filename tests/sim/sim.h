@@ -116,6 +116,11 @@ struct sim_elsewhere {
 	uint64_t promised_us;
 };
 
+/* What a leader's heartbeat has told. */
+struct sim_beat {
+	uint64_t term, index, ms;
+};
+
 /* The time of the cluster as a member may know it since its start. */
 struct sim_time {
 	bool is_known;
@@ -125,6 +130,8 @@ struct sim_time {
 	uint64_t heard_from, heard_term, heard_ms; /* the newest word of a leader … */
 	bool is_news;				   /* … which came in this turn */
 	uint64_t n_steps;			   /* as in its status, when it last made an entry */
+	struct sim_beat beat;			   /* the latest of this turn; 0 ms: none */
+	struct sim_beat taken;			   /* the latest that reached the end of its log */
 };
 
 struct sim_member {
