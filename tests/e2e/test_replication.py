@@ -9,7 +9,7 @@ import subprocess
 
 from cluster import Cluster, wait_for, words_ok
 from scrape import Metrics, get
-from test_keys import WithKeys, public_key
+from test_keys import FILES, WithKeys, public_key
 from test_rolling import Systemd
 
 NEGATIVE = 1
@@ -26,7 +26,7 @@ def use_unknown_key(cluster, k):
 
 def test_a_member_whose_answers_are_lost(env):
     """It follows the leader, and still nothing calls it healthy; no other member is restarted; all ends when it is heard."""
-    with WithKeys(env, n_members=3, raft=SOCKETS) as cluster:
+    with WithKeys(env, n_members=3, raft=SOCKETS | FILES) as cluster:
         cluster.wait_voters(cluster.ids)
         leader = cluster.wait_leader()
         lost, other = cluster.followers(leader)
