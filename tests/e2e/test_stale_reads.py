@@ -144,7 +144,7 @@ def test_member_that_lost_its_data_answers_nothing(env):
             cluster.members[2].start()
             wait_for(lambda: words_value(client.ask("get", b"-s", b"a"))[1] == b"1", 10, "member 2 to be asked")
         alone = cluster.raftctl("--timeout", 500, "get", "-s", "--id", 1, "a")
-        assert alone.returncode == TIMEOUT and b"has not received the data" in alone.stderr, f"{alone}"
+        assert alone.returncode == TIMEOUT and b"not received the data" in alone.stderr, f"{alone}"
         assert cluster.raftctl("get", "-s", "a").stdout == b"1"
         for command in (("dump",), ("backup", f"{cluster.dir}/backup")):
             alone = cluster.raftctl("--timeout", 500, "--id", 1, *command)
