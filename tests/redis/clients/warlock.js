@@ -8,14 +8,17 @@ import { countHits, same } from "./count.js";
 const [path, name] = process.argv.slice(2);
 const client = new Redis(path);
 const warlock = Warlock(redis.createClient({ path }).on("error", (error) => console.error(String(error))));
-const unlock = promisify(warlock.unlock);
+// When the connection breaks during a script, warlock reports no error and returns undefined.
+const answered = (call) => async (...words) => (await call(...words)) ?? Promise.reject(new Error("a script had no reply"));
+const unlock = answered(promisify(warlock.unlock));
+const touch = answered(warlock.touch);
 const lock = (key) => new Promise((resolve, reject) => warlock.lock(key, 10000, (error, release, id) => (error ? reject(error) : resolve(release && id))));
 
 await countHits(client, name, `${name}/n`, async () => {
 	const key = `${name}/${Math.random()}`; // a lock whose reply was lost stays taken
 	const id = await lock(key);
-	same([await lock(key), await warlock.touch(key, "other", 20000), await unlock(key, "other")], [false, 0, 0]);
-	same([await warlock.touch(key, id, 200000), (await client.pttl(`${key}:lock`)) > 10000], ["OK", true]);
+	same([await lock(key), await touch(key, "other", 20000), await unlock(key, "other")], [false, 0, 0]);
+	same([await touch(key, id, 200000), (await client.pttl(`${key}:lock`)) > 10000], ["OK", true]);
 	same([await unlock(key, id), await client.exists(`${key}:lock`)], [1, 0]);
 	return client.incr(`${name}/n`);
 });
