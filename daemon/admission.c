@@ -12,6 +12,11 @@ static struct kv_amount sum(struct kv_amount a, struct kv_amount b)
 	return (struct kv_amount){.keys = a.keys + b.keys, .bytes = a.bytes + b.bytes, .memory = a.memory + b.memory};
 }
 
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
 static bool is_nothing(const struct kv_growth *growth)
 {
 	return growth->most.memory == 0 && !growth->moves;
@@ -67,7 +72,7 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 	return is_too_large(limit, &now) && !kv_store_has_applied(store, command);
 }
 
-/* The reservation of a write is `any`, its growth in any state. */
+/* The reservation of a write is `any`, its growth in any state that the writes in flight can make. */
 static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit,
 				    const struct kv_store *store, const struct kv_command *command,
 				    const struct kv_growth *any)
@@ -91,7 +96,8 @@ static enum admission_verdict judge(const struct admission *admission, const str
 enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,
 				       const struct kv_store *store, const struct kv_command *command, uint64_t now_us)
 {
-	struct kv_growth any = kv_command_growth(NULL, command, limit->prefix, limit->prefix_size);
+	uint64_t largest = larger(admission->older.largest, admission->newer.largest);
+	struct kv_growth any = kv_command_growth_after(store, largest, command, limit->prefix, limit->prefix_size);
 
 	if (is_nothing(&any))
 		return ADMISSION_ACCEPT;
@@ -105,6 +111,7 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 	if (verdict == ADMISSION_ACCEPT) {
 		admission->newer.most = sum(admission->newer.most, any.most);
 		admission->newer.moves |= any.moves;
+		admission->newer.largest = larger(admission->newer.largest, any.largest);
 	}
 	return verdict;
 }

@@ -1,8 +1,8 @@
 /*
  * Whether a leader may accept a write, so that the state stays within a limit. The simulator's members use this too.
  *
- * An accepted write reserves the most that it can add in any state (kv/growth.h) until it is applied. Far from the limit that is all, and no
- * key is looked up. A write whose reservation does not fit is judged by the present state:
+ * An accepted write reserves the most that it can add after the writes in flight (kv/growth.h) until it is applied. Far from the limit that is
+ * all, and only the source of a copy or move is looked up. A write whose reservation does not fit is judged by the present state:
  *
  * - it does not fit that state either: ADMISSION_FULL;
  * - it makes no key larger than it is, or nothing is reserved: it is accepted;

@@ -18,10 +18,11 @@
 #define NODE_SHARE ((sizeof(struct kv_node) + sizeof(struct kv_node) / 4) / KV_NODE_SLOTS_MIN)
 
 struct estimate {
-	const struct kv_store *store; /* NULL: no key is known */
+	const struct kv_store *store;	/* NULL: no key is known */
+	const struct kv_store *sources; /* without `store`: a key with the prefix has the size that it has here, or at most `largest` */
 	const uint8_t *prefix;
 	size_t prefix_size;
-	uint64_t largest;  /* no value is larger that earlier steps wrote, or that a key which is not known has */
+	uint64_t largest;  /* no value is larger that earlier steps or commands wrote */
 	uint64_t computed; /* bytes of values that are not in the command; KV_TOUCHED_SIZE_MAX limits them */
 	struct kv_growth growth;
 };
@@ -50,6 +51,18 @@ static const struct kv_record *find(const struct estimate *estimate, const uint8
 static uint64_t value_size_of(const struct kv_record *record)
 {
 	return record != NULL ? kv_record_value_size(record) : 0;
+}
+
+/* The size of the value that COPY or MOVE reads, unless something has written that key before. */
+static uint64_t source_size(const struct estimate *estimate, const struct kv_step *step)
+{
+	const struct kv_store *store = estimate->store;
+
+	if (store == NULL && has_prefix(estimate, step->argument, step->argument_size))
+		store = estimate->sources;
+	if (store == NULL)
+		return (uint64_t)KV_VALUE_SIZE_MAX;
+	return value_size_of(kv_tree_find(store->tree.root, step->argument, step->argument_size));
 }
 
 /* The nodes and the separator that a key needs in a tree. */
@@ -119,7 +132,7 @@ static uint64_t written_size(const struct estimate *estimate, const struct kv_st
 		return step->first <= (int64_t)KV_VALUE_SIZE_MAX ? (uint64_t)step->first + step->argument_size : 0;
 	case KV_STEP_COPY:
 	case KV_STEP_MOVE:
-		return larger(estimate->largest, value_size_of(find(estimate, step->argument, step->argument_size)));
+		return larger(estimate->largest, source_size(estimate, step));
 	default:
 		return 0;
 	}
@@ -182,8 +195,10 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 		const struct kv_record *record = find(estimate, step.key, step.key_size);
 		uint64_t size = written_size(estimate, &step, record);
 		uint64_t appended = step.operation == KV_STEP_APPEND ? step.argument_size : 0;
+		uint64_t reached = appended > 0 && estimate->store == NULL ? (uint64_t)KV_VALUE_SIZE_MAX : size;
 
-		estimate->largest = smaller(larger(estimate->largest + appended, size), (uint64_t)KV_VALUE_SIZE_MAX);
+		estimate->largest = smaller(larger(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
+		estimate->growth.largest = larger(estimate->growth.largest, smaller(reached, estimate->largest));
 		/* After a move, a key of the state before may be written anew beside the key that it became. */
 		if (estimate->growth.moves) {
 			size = step.operation == KV_STEP_APPEND ? appended : size;
@@ -196,21 +211,34 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 	}
 }
 
+static struct kv_growth add_command(struct estimate *estimate, const struct kv_command *command)
+{
+	if (command->operation == KV_TRANSACTION)
+		add_steps(estimate, command);
+	if ((command->operation == KV_PUT || command->operation == KV_CAS) &&
+	    has_prefix(estimate, command->key, command->key_size)) {
+		estimate->growth.enlarges = add_value(estimate, find(estimate, command->key, command->key_size),
+						      command->key_size, command->value_size);
+		estimate->growth.largest = command->value_size;
+	}
+	return estimate->growth;
+}
+
 struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command,
 				   const uint8_t *prefix, size_t prefix_size)
 {
-	struct estimate estimate = {.store = store,
-				    .prefix = prefix,
-				    .prefix_size = prefix_size,
-				    .largest = store != NULL ? 0 : KV_VALUE_SIZE_MAX};
+	struct estimate estimate = {.store = store, .prefix = prefix, .prefix_size = prefix_size};
 
-	if (command->operation == KV_TRANSACTION)
-		add_steps(&estimate, command);
-	if ((command->operation == KV_PUT || command->operation == KV_CAS) &&
-	    has_prefix(&estimate, command->key, command->key_size))
-		estimate.growth.enlarges = add_value(&estimate, find(&estimate, command->key, command->key_size),
-						     command->key_size, command->value_size);
-	return estimate.growth;
+	return add_command(&estimate, command);
+}
+
+struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before,
+					 const struct kv_command *command, const uint8_t *prefix, size_t prefix_size)
+{
+	struct estimate estimate = {
+		.sources = store, .prefix = prefix, .prefix_size = prefix_size, .largest = largest_before};
+
+	return add_command(&estimate, command);
 }
 
 bool kv_store_has_applied(const struct kv_store *store, const struct kv_command *command)

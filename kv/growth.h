@@ -22,12 +22,17 @@ struct kv_growth {
 	 * may gain digits, although `most` counts them. */
 	bool enlarges;
 	bool moves; /* the command renames a key: the old name may look taken to later writes, and is free */
+	uint64_t largest; /* it makes no value grow beyond this size */
 };
 
 /* The growth of the keys that begin with the prefix, which may be empty.
  * store NULL: the bound holds in every state, and no key is looked up. With a store it is lower, and holds if the command is applied next. */
 struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command,
 				   const uint8_t *prefix, size_t prefix_size);
+/* As without a store, but the bound holds only after commands whose `largest`, for the same prefix, is at most `largest_before`. Only the keys
+ * that are copied or moved are looked up. */
+struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before,
+					 const struct kv_command *command, const uint8_t *prefix, size_t prefix_size);
 
 /* Whether the store has applied this request of a session before. It then has no effect. */
 bool kv_store_has_applied(const struct kv_store *store, const struct kv_command *command);

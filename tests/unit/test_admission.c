@@ -131,8 +131,20 @@ static void new_keys_pay_for_their_nodes(void **state)
 	bench_free(&bench);
 }
 
+/* The socket of an application reaches only its own keys. */
+static bool reads_other_prefix(const struct kv_command *command)
+{
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_step step;
+
+	while (kv_steps_next(&steps, &step))
+		if (step.operation >= KV_STEP_COPY && step.key[0] != step.argument[0])
+			return true;
+	return false;
+}
+
 /* Writes are accepted and applied in any rhythm, and now and then another term begins. */
-static void accepted_writes_never_pass_the_limit(void **state)
+static void write_within(size_t prefix_size, struct kv_amount max)
 {
 	struct bench bench = bench_new();
 	struct admission admission = {.term = 0};
@@ -140,10 +152,11 @@ static void accepted_writes_never_pass_the_limit(void **state)
 	uint64_t last = 0, term = 1;
 	unsigned verdicts[ADMISSION_FULL + 1] = {0};
 
-	(void)state;
 	for (unsigned round = 0; round < 300000; round++) {
-		struct admission_limit limit = {.used = amount_of(bench.store, 0),
-						.max = {5, 6000, ADMISSION_UNLIMITED}};
+		struct admission_limit limit = {.prefix = (const uint8_t *)"a",
+						.prefix_size = prefix_size,
+						.used = amount_of(bench.store, prefix_size),
+						.max = max};
 
 		assert_true(limit.used.keys <= limit.max.keys && limit.used.bytes <= limit.max.bytes);
 		term += pick(100) == 0;
@@ -155,6 +168,10 @@ static void accepted_writes_never_pass_the_limit(void **state)
 			continue;
 		}
 		struct kv_command command = pick_command();
+		if (prefix_size > 0 && reads_other_prefix(&command)) {
+			free_command(&command);
+			continue;
+		}
 		enum admission_verdict verdict = admission_judge(&admission, &limit, bench.store, &command, 1);
 		assert_true(verdict != ADMISSION_WAIT || last > bench.index);
 		verdicts[verdict]++;
@@ -166,8 +183,15 @@ static void accepted_writes_never_pass_the_limit(void **state)
 	for (uint64_t k = bench.index; k < last; k++)
 		free_command(&log[k % IN_FLIGHT_MAX]);
 	for (unsigned k = 0; k <= ADMISSION_FULL; k++)
-		assert_true(verdicts[k] > 10000);
+		assert_true(verdicts[k] > (prefix_size == 0 ? 10000 : 1000));
 	bench_free(&bench);
+}
+
+static void accepted_writes_never_pass_the_limit(void **state)
+{
+	(void)state;
+	write_within(0, (struct kv_amount){5, 6000, ADMISSION_UNLIMITED});
+	write_within(1, (struct kv_amount){ADMISSION_UNLIMITED, 1500, ADMISSION_UNLIMITED});
 }
 
 struct leader {
@@ -214,10 +238,26 @@ static void a_full_store_takes_what_enlarges_nothing(void **state)
 	bench_free(&leader.bench);
 }
 
+/* All other writes of its host would wait behind each copy. */
+static void copies_of_small_values_do_not_wait(void **state)
+{
+	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = MIB};
+	const struct kv_step copy = STEP(KV_STEP_COPY, "b", ARGUMENT("a"));
+
+	(void)state;
+	put(&leader.bench, "a", "1");
+	for (unsigned k = 0; k < 1000; k++)
+		assert_int_equal(offer(&leader, 1, copy), ADMISSION_ACCEPT);
+	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "a", .first = 400000, ARGUMENT("x"))),
+			 ADMISSION_ACCEPT);
+	assert_int_equal(offer(&leader, 1, copy), ADMISSION_WAIT);
+	bench_free(&leader.bench);
+}
+
 static void a_write_that_waits_twice_goes_first(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = MIB, .now_us = 1};
-	const struct kv_step small = STEP(KV_STEP_PUT, "a", ARGUMENT("1")),
+	const struct kv_step small = STEP(KV_STEP_APPEND, "a", ARGUMENT("1")),
 			     copy = STEP(KV_STEP_COPY, "b", ARGUMENT("a"));
 
 	(void)state;
@@ -244,6 +284,7 @@ int main(void)
 		cmocka_unit_test(new_keys_pay_for_their_nodes),
 		cmocka_unit_test(accepted_writes_never_pass_the_limit),
 		cmocka_unit_test(a_full_store_takes_what_enlarges_nothing),
+		cmocka_unit_test(copies_of_small_values_do_not_wait),
 		cmocka_unit_test(a_write_that_waits_twice_goes_first),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
