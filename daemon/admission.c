@@ -59,8 +59,16 @@ static enum admission_verdict let_wait(struct admission *admission, const struct
 	return ADMISSION_WAIT;
 }
 
+/* now: the growth in the present state. */
+static bool needs_no_room(const struct admission_limit *limit, const struct kv_growth *now)
+{
+	return now->most.memory == 0 || (!now->enlarges && limit->used.bytes < limit->counters_below);
+}
+
 static bool is_too_large(const struct admission_limit *limit, const struct kv_growth *growth)
 {
+	if (needs_no_room(limit, growth))
+		return false;
 	return (limit->full && growth->enlarges) || !fits(limit, (struct kv_amount){.keys = 0}, growth->most);
 }
 
@@ -90,7 +98,7 @@ static enum admission_verdict judge(const struct admission *admission, const str
 		return ADMISSION_ACCEPT;
 	/* A write in flight may make a key smaller, and this write larger again. Its reservation keeps that room from others. But after a move
 	 * the value is still there, under another name. */
-	return now.most.memory == 0 && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
+	return needs_no_room(limit, &now) && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 
 enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,

@@ -24,6 +24,7 @@ struct admission_limit {
 	struct kv_amount used;
 	struct kv_amount max; /* ADMISSION_UNLIMITED: this amount has no limit */
 	bool full;	      /* no write that enlarges is accepted, even if it fits */
+	uint64_t counters_below; /* while used.bytes is below this, the digits that numbers may gain need not fit */
 };
 #define ADMISSION_UNLIMITED UINT64_MAX
 

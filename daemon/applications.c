@@ -7,6 +7,9 @@
 #include <string.h>
 
 #define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS) /* one report may be missing */
+/* Counters go on until a quota is passed by a twentieth. Else each one near the quota would be judged alone, and all writes of its host would
+ * wait for that. */
+#define COUNTERS_PARTS 20U
 
 _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV_APPLICATION_NAME_SIZE &&
 		       CONFIG_PREFIX_MAX < KV_APPLICATION_PREFIX_SIZE,
@@ -28,7 +31,8 @@ static void set_quota(struct quota *quota, const struct config_socket *socket, c
 	quota->limit = (struct admission_limit){
 		.prefix = (const uint8_t *)quota->prefix,
 		.prefix_size = strlen(quota->prefix),
-		.max = {.keys = ADMISSION_UNLIMITED, .bytes = socket->max, .memory = ADMISSION_UNLIMITED}};
+		.max = {.keys = ADMISSION_UNLIMITED, .bytes = socket->max, .memory = ADMISSION_UNLIMITED},
+		.counters_below = socket->max + (socket->max / COUNTERS_PARTS)};
 }
 
 bool applications_configure(struct applications *applications, const struct config *config)

@@ -69,6 +69,17 @@ def test_a_quota_has_an_error_of_its_own(env):
         assert redis(f"{cluster.dir}/shop.sock", b"COPY a0 new") == [b":1"]
 
 
+def test_counters_go_on_in_a_full_quota(env):
+    """A pipeline of INCR is not refused and not told "busy" when the quota has no room for another key."""
+    with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
+        path = f"{cluster.dir}/shop.sock"
+        words_ok(shop.ask("put", b"n", b"0"))
+        fill(shop, b"a")
+        wait_for(lambda: redis(path, b"INCR n") == [b":1"], 20, "the level to rise")
+        wait_for(lambda: redis(path, b"APPEND a0 x")[0].startswith(b"-QUOTA "), 60, "the last byte to be taken", interval=0)
+        assert redis(path, *[b"INCR n"] * 1000) == [b":%d" % k for k in range(2, 1002)]
+
+
 def test_operators_see_what_each_application_uses(env):
     """Memory, connections and requests of all hosts: in raftctl status, on the pages, and in the metrics."""
     with Cluster(env, n_members=3, sockets=SOCKETS, **PLACES) as cluster:
