@@ -184,7 +184,7 @@ struct kv_node *kv_node_alloc(uint8_t level, uint16_t skip)
 	struct kv_node *node;
 
 	raft_assert(level < KV_LEVELS_MAX);
-	node = malloc(node_size(level));
+	node = malloc(chunk_usable(node_size(level))); /* pack.c copies all of it */
 	if (node == NULL)
 		return NULL;
 	atomic_init(&node->references, 1);
