@@ -129,6 +129,24 @@ static int ms_until(uint64_t end_ms)
 	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
 }
 
+static bool shows_token(const struct lock *lock, const char *answer)
+{
+	return begins(answer, "VALUE ") && strtoull(answer + 6, NULL, 10) == lock->token;
+}
+
+/* The answer to `hold` may be old, because the bridge or this process was paused. So a read comes before the job. */
+static int confirm_first(struct lock *lock)
+{
+	char *answer = NULL;
+	lock->confirmed_ms = lock->read_ms = job_now_ms();
+	connection_limit(&lock->connection, TERM_AFTER_MS);
+	bool answered = ask(lock, "get", NULL, &answer);
+	connection_limit(&lock->connection, 0);
+	if (answered && shows_token(lock, answer))
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED, "lost %s at once: %s", lock->key, answered ? answer : lock->connection.why);
+}
+
 static void send_read(struct lock *lock)
 {
 	lock->read_in_flight = true;
@@ -152,8 +170,7 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 		uint64_t sent_ms = job_now_ms();
 		if (!ask(lock, "get", NULL, &answer))
 			continue;
-		if (begins(answer, "NOT_FOUND") ||
-		    (begins(answer, "VALUE ") && strtoull(answer + 6, NULL, 10) != lock->token))
+		if (begins(answer, "NOT_FOUND") || (begins(answer, "VALUE ") && !shows_token(lock, answer)))
 			return false;
 		if (begins(answer, "VALUE ") && try(lock, NULL, &answer) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
@@ -262,7 +279,7 @@ static int stay(struct lock *lock)
 		}
 		if (begins(line, "ERR lost "))
 			return give_up(lock, line);
-		if (begins(line, "VALUE ") && strtoull(line + 6, NULL, 10) == lock->token)
+		if (shows_token(lock, line))
 			confirm(lock, lock->read_ms);
 		lock->read_in_flight = false;
 	}
@@ -301,8 +318,9 @@ int ctl_lock(struct ctl *ctl)
 	lock.value = ctl->options.value != NULL ? ctl->options.value : default_value(&lock);
 	void (*on_pipe)(int) = signal(SIGPIPE, SIG_IGN);
 	code = take(&lock);
+	if (code == CTL_OK)
+		code = confirm_first(&lock);
 	if (code == CTL_OK) {
-		lock.confirmed_ms = lock.read_ms = job_now_ms();
 		(void)sigemptyset(&signals);
 		(void)sigaddset(&signals, SIGCHLD);
 		(void)sigaddset(&signals, SIGTERM);

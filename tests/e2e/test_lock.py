@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 from cluster import Cluster, slow, wait_for, words_ok
+from scrape import Metrics
 
 ONCE_A_DAY = pathlib.Path(__file__).resolve().parents[2] / "packaging/examples/locks/once-a-day"
 # A shell that ends on SIGTERM, a program below it, and one that has left its session and its parent. Both programs ignore SIGTERM.
@@ -24,8 +25,9 @@ LOOK_FOR_JOB = 'for pid in $(cat "$0"); do [ ! -e /proc/$pid ] || echo "$pid run
 class Locks:
     """A cluster with a bridge that remembers its lease, and commands of raftctl lock."""
 
-    def __init__(self, env):
-        self.cluster = Cluster(env, n_members=3)
+    def __init__(self, env, metrics=False):
+        self.cluster = Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"} if metrics else None)
+        self.metrics = f"{self.cluster.dir}/bridge.metrics"
         self.running = []
 
     def __enter__(self):
@@ -302,6 +304,21 @@ def test_a_command_has_ended_before_another_host_gets_the_key(env):
         for process, status in zip(here, (3, 128 + 9)):
             _, error = process.communicate(timeout=60)
             assert process.returncode == status and "does not answer" in error, (process.returncode, error)
+
+
+def test_no_command_begins_with_an_old_answer(env):
+    """raftctl is paused while it gets the key and loses it again: the command does not run."""
+    with Locks(env, metrics=True) as locks:
+        begun = pathlib.Path(locks.cluster.dir, "begun")
+        words_ok(locks.client.ask("hold", b"job", b"another"))
+        process = locks.start("job", "--value", "me", "--", "touch", begun)
+        wait_for(lambda: Metrics(locks.metrics).value("raftkv_bridge_holds", state="waiting") == 1, 20, "raftctl to wait for the key")
+        process.send_signal(signal.SIGSTOP)
+        words_ok(locks.client.ask("release", b"job"))
+        locks.wait_held(b"job", b"me")
+        words_ok(locks.client.ask("put", b"job", b"taken away"))
+        process.send_signal(signal.SIGCONT)
+        assert process.wait(20) == 4 and not begun.exists()
 
 
 def expect_alone(successor):
