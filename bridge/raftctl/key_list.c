@@ -480,8 +480,62 @@ static void keep_first_mistake(void *arg, const char *line)
 		(void)snprintf(why, KEY_WHY_SIZE, "%.1300s", line);
 }
 
-static void check_accepted(struct ctl *ctl, uint64_t id, const struct key *own, char why[KEY_WHY_SIZE])
+static bool take_nothing(void *arg, unsigned link, const struct kv_answer_body *answer)
 {
+	(void)arg;
+	(void)link;
+	(void)answer;
+	return false;
+}
+
+/* Members before 0.5 show no list. A connection with the member's key tells whether they know it, and the file here whose it is. */
+static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *file,
+			      const struct transport_keys *keys, char why[KEY_WHY_SIZE])
+{
+	struct access access = ctl->access;
+	struct ctl_links links = {0};
+	char text[KEY_TEXT_SIZE];
+	(void)key_format(&keys->own_public, text);
+	if (!keyring_has(file, &keys->own_public, KEY_MEMBER, id)) {
+		(void)snprintf(why, KEY_WHY_SIZE, "authorized_keys has no line 'member %" PRIu64 "' with its key %s",
+			       id, text);
+		return;
+	}
+	access.keys.own_private = keys->own_private;
+	access.keys.own_public = keys->own_public;
+	struct ctl_round round = {.type = KV_REQUEST_STATUS, .take = take_nothing};
+	int r = ctl_links_open(&access, &ctl->config, 0, &links);
+	round.connect_us = round.answer_us = ctl_now_us() + links.connect_us;
+	if (r == 0)
+		r = ctl_call_all(&links, &round);
+	for (unsigned k = 0; r == 0 && k < links.n; k++) {
+		const struct ctl_link *link = &links.links[k];
+		if (link->refused && link->refusal == TRANSPORT_REFUSAL_KEY && link->member->id != id)
+			(void)snprintf(why, KEY_WHY_SIZE,
+				       "member %" PRIu64 " does not accept the member's key %s of this host. Copy "
+				       "authorized_keys to its host, and reload it",
+				       link->member->id, text);
+	}
+	ctl_links_close(&links);
+	explicit_bzero(&access, sizeof access);
+}
+
+/* A member that is connected has shown no list, and the others do not know of one in the log. */
+static bool has_old_members(const struct ctl_links *links, const struct key_views *members)
+{
+	unsigned n_up = 0;
+	for (unsigned k = 0; k < members->n; k++)
+		if (members->views[k].can_use_log)
+			return false;
+	for (unsigned k = 0; k < links->n; k++)
+		n_up += links->links[k].up;
+	return n_up > members->n;
+}
+
+static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *file, const struct transport_keys *keys,
+			   char why[KEY_WHY_SIZE])
+{
+	const struct key *own = &keys->own_public;
 	struct ctl_links links = {0};
 	struct key_views members = {.one_will_do = true};
 	struct key cluster;
@@ -500,6 +554,8 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct key *own, 
 				       members.ids[k], has_own ? "the cluster key" : "the member's key",
 				       key_format(has_own ? &cluster : own, text));
 	}
+	if (why[0] == '\0' && has_old_members(&links, &members))
+		check_old_members(ctl, id, file, keys, why);
 	forget_views(&members);
 	ctl_links_close(&links);
 }
@@ -518,7 +574,7 @@ bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 	if (keyring_read(path, &file, keep_first_mistake, why) == 0 &&
 	    curve_load(ctl->options.config_path, file, name, true, &keys, why) == 0 && member != NULL &&
 	    config_is_keyed(&ctl->config, member->peer))
-		check_accepted(ctl, id, &keys.own_public, why);
+		check_accepted(ctl, id, file, &keys, why);
 	explicit_bzero(&keys, sizeof keys);
 	(void)keyring_free(file); /* always NULL */
 	return why[0] == '\0';

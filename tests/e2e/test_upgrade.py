@@ -451,6 +451,33 @@ def test_settings_have_the_release_that_brought_them(env):
             assert {key for key in keys if f"] {key}: " not in said} == known, f"0.{number}: {said}"
 
 
+class MixedWithKeys(Mixed):
+    def start(self):
+        assert self.raftctl("init", "--keys").returncode == 0
+        super().start()
+
+
+def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
+    """They show no list. Still health, like the restart of an upgrade, finds a member's key that they would refuse."""
+    with MixedWithKeys(env, release(env, "0.4.0"), env.bin, n_members=3) as cluster:
+        def problems():
+            return [line for line in cluster.tool(env.bin, "health").stdout.decode().splitlines() if "next start" in line]
+
+        cluster.wait_voters(cluster.ids)
+        assert problems() == []
+        assert cluster.raftctl("key", "new", "member", 2).returncode == 0
+        key = pathlib.Path(cluster.dir, "private/member-2.key")
+        os.rename(f"{key}.new", key)
+        (problem,) = problems()
+        assert "does not accept the member's key" in problem, problem
+        for k in (1, 3):
+            assert cluster.raftctl("reload", "--id", k).returncode == 0
+        assert problems() == []
+        key.write_bytes(key.with_name("member-3.key").read_bytes())
+        (problem,) = problems()
+        assert "has no line 'member 2'" in problem, problem
+
+
 def test_tools_say_which_version_is_too_old(env):
     """With members and a bridge of 0.1, lock, watch and watch-cluster name the version, and health calls no member ready."""
     with Mixed(env, release(env, "0.1.0"), env.bin, n_members=3) as cluster:
