@@ -40,9 +40,11 @@ static void check_next_starts(struct ctl *ctl, struct health *health)
 {
 	for (unsigned k = 0; k < health->survey.n_members; k++) {
 		const struct page_member *member = &health->survey.members[k];
-		if (!member->told || !ctl_is_member_here(ctl, member->id) ||
-		    ctl_check_next_start(ctl, member->id, health->cannot_start[k]))
-			health->cannot_start[k][0] = '\0';
+		char *why = health->cannot_start[k];
+		if (!ctl_is_member_here(ctl, member->id) ||
+		    (member->told ? ctl_check_next_start(ctl, member->id, why)
+				  : ctl_check_start_files(ctl, member->id, why)))
+			why[0] = '\0';
 	}
 }
 
@@ -75,6 +77,12 @@ static void print_checks(const struct page_member *member, uint64_t checks)
 	}
 }
 
+static void print_next_start(const struct health *health, unsigned k)
+{
+	if (health->cannot_start[k][0] != '\0')
+		printf("  [-]" NEXT_START_NAME ": %s\n", health->cannot_start[k]);
+}
+
 static void print_text(const struct health *health)
 {
 	static const char *const verdicts[] = {
@@ -87,6 +95,7 @@ static void print_text(const struct health *health)
 		if (!member->told) {
 			printf("member %" PRIu64 ": %s at %s\n", member->id, survey_explain_absence(survey, k),
 			       member->client);
+			print_next_start(health, k);
 			continue;
 		}
 		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->well);
@@ -96,8 +105,7 @@ static void print_text(const struct health *health)
 		if ((member->status.alarms & (KV_ALARM_CLUSTER_TIME | KV_ALARM_HOST_CLOCK)) != 0)
 			printf("  the clock at %s differs from the cluster's time by %s\n", member->client,
 			       ctl_signed_span((int64_t)member->status.clock_ahead_ms).text);
-		if (health->cannot_start[k][0] != '\0')
-			printf("  [-]" NEXT_START_NAME ": %s\n", health->cannot_start[k]);
+		print_next_start(health, k);
 		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}

@@ -54,6 +54,40 @@ static bool has_encrypted_key(const struct ctl *ctl, uint64_t id)
 	return false;
 }
 
+/* A host with the cluster's private key needs authorized_keys, unless raft.conf says that no port uses keys: raftd has the same rule. */
+static bool lacks_key_file(const struct ctl *ctl)
+{
+	char path[KEY_PATH_SIZE], why[KEY_WHY_SIZE];
+	struct key key;
+	if (file.keyed_ports.n_ranges > 0 || file.keyed_ports.is_given)
+		return false;
+	bool has_key = key_read_private(ctl->options.config_path, "cluster.key", &key, why) == 0;
+	explicit_bzero(&key, sizeof key);
+	return has_key || (key_path(ctl->options.config_path, "private/cluster.key.encrypted", path) != NULL &&
+			   access(path, F_OK) == 0);
+}
+
+/* Needs no private key, so it counts for encrypted ones, too. */
+static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
+{
+	char path[KEY_PATH_SIZE];
+	struct keyring *ring = NULL;
+	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL)
+		return true;
+	if (lacks_key_file(ctl)) {
+		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing: copy it from the host of another member", path);
+		return false;
+	}
+	bool is_well = file.keyed_ports.n_ranges == 0 || keyring_read(path, &ring, keep_mistake, why) == 0;
+	(void)keyring_free(ring); /* always NULL */
+	return is_well;
+}
+
+bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	return read_section(ctl, id, why) != NULL && check_key_file(ctl, why);
+}
+
 bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
 	const struct config_member *member = read_section(ctl, id, why);
@@ -71,5 +105,5 @@ bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 		(void)snprintf(why, KEY_WHY_SIZE, "its data are not in %.1000s, which raft.conf names", member->data);
 		return false;
 	}
-	return has_encrypted_key(ctl, id) || key_check_member(ctl, id, why);
+	return check_key_file(ctl, why) && (has_encrypted_key(ctl, id) || key_check_member(ctl, id, why));
 }

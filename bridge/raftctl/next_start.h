@@ -12,4 +12,7 @@ bool ctl_is_member_here(const struct ctl *ctl, uint64_t id);
 /* False: the member would not start, or would start without its data, or the others would refuse it. `why` has the reason. */
 bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
 
+/* The part of that for a member that does not answer: raft.conf and authorized_keys. Without the second, raftctl reaches no member. */
+bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
+
 #endif

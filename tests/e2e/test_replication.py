@@ -116,6 +116,25 @@ def test_a_removed_member_without_a_key_learns_it(env):
         wait_for(lambda: "not in the list, it was removed" in removed.log_since_start(), 15, "the refusal to be explained")
 
 
+def test_a_lost_authorized_keys_is_named(env):
+    """Also where the private keys are encrypted. Even the key of another member is found before anybody stops."""
+    with WithKeys(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        systemd = Systemd(cluster)
+        private, path = f"{cluster.dir}/private", f"{cluster.dir}/authorized_keys"
+        shutil.copy(f"{private}/member-3.key", f"{private}/member-2.key")
+        result = systemd.raftctl("restart", "--rolling")
+        assert result.returncode == NEGATIVE and "does not accept the member's key" in result.stderr, result
+        os.remove(path)
+        for suffix in ("", ".encrypted"):
+            os.rename(f"{private}/cluster.key", f"{private}/cluster.key{suffix}")
+            result = systemd.raftctl("restart", "--rolling")
+            assert result.returncode == NEGATIVE and f"could not start again: {path} is missing" in result.stderr, result
+            health = cluster.raftctl("health")
+            assert health.returncode != 0 and f"[-]next start: {path} is missing" in health.stdout.decode(), health
+        assert systemd.restarted() == []
+
+
 def test_no_member_is_stopped_that_could_not_start_again(env):
     """A key, a section or the data are gone: restart --rolling stops nobody, and health says why."""
     with WithKeys(env, n_members=3) as cluster:
