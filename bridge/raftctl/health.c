@@ -25,7 +25,7 @@ struct health {
 	bool joining[RAFT_MEMBERS_MAX]; /* has no vote yet: the cluster may not bear the loss of another one */
 	char cannot_start[RAFT_MEMBERS_MAX]
 			 [KEY_WHY_SIZE]; /* why a member of this host could not start again; empty: it could */
-	bool keys_differ;		/* the members go by their files authorized_keys, and those differ */
+	enum key_lists keys;
 };
 
 static void find_joining(const struct ctl *ctl, struct health *health)
@@ -109,8 +109,11 @@ static void print_text(const struct health *health)
 		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}
-	if (health->keys_differ)
+	if (health->keys == KEY_LISTS_DIFFER)
 		puts("access keys: [!]differ: the members accept different keys; 'raftctl key show' prints which");
+	if (health->keys == KEY_LISTS_COPY_OUTDATED)
+		puts("access keys: [!]outdated copy: a restore would take the old authorized_keys of this host; run "
+		     "'raftctl key save'");
 }
 
 /* Returns whether the backups are fresh; they are reported only when that is wanted. */
@@ -152,8 +155,10 @@ static bool print_json(const struct health *health, bool with_backups)
 		json_end_object(&json);
 	}
 	json_end_array(&json);
-	if (health->keys_differ)
+	if (health->keys == KEY_LISTS_DIFFER)
 		json_bool(&json, "keys_differ", true);
+	if (health->keys == KEY_LISTS_COPY_OUTDATED)
+		json_bool(&json, "keys_copy_outdated", true);
 	bool fresh = !with_backups || backups_report(survey->config->cluster_name, &json);
 	json_end_object(&json);
 	(void)putchar('\n');
@@ -176,7 +181,8 @@ int ctl_health(struct ctl *ctl)
 			find_joining(ctl, &health);
 			check_next_starts(ctl, &health);
 		}
-		health.keys_differ = with_backups && ctl->config.keyed_ports.n_ranges > 0 && key_lists_differ(&health.survey.links);
+		if (with_backups && ctl->config.keyed_ports.n_ranges > 0)
+			health.keys = key_lists_compare(ctl, &health.survey.links);
 		if (ctl->options.json)
 			fresh = print_json(&health, with_backups);
 		else

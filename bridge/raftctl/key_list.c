@@ -117,13 +117,26 @@ static void survey(struct key_list *list)
 	ctl_links_close(&links);
 }
 
-bool key_lists_differ(struct ctl_links *links)
+static void ignore_mistake(void *arg, const char *line)
 {
-	struct key_views members = {0};
-	ask_views(links, 0, &members);
-	bool differ = views_differ(&members);
-	forget_views(&members);
-	return differ;
+	(void)arg;
+	(void)line;
+}
+
+enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links)
+{
+	struct key_list list = {0};
+	enum key_lists result = KEY_LISTS_AGREE;
+	ask_views(links, 0, &list.members);
+	choose_ring(&list);
+	if (views_differ(&list.members))
+		result = KEY_LISTS_DIFFER;
+	else if (list.in_log && key_path(ctl->options.config_path, "authorized_keys", list.path) != NULL &&
+		 keyring_read(list.path, &list.file, ignore_mistake, NULL) == 0 && keyfiles_has_members(list.file) &&
+		 keyring_digest(list.file) != keyring_digest(list.ring))
+		result = KEY_LISTS_COPY_OUTDATED;
+	key_list_close(&list);
+	return result;
 }
 
 /* Which private key is used ------------------------------------------------------------------------------ */

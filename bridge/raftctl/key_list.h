@@ -59,8 +59,13 @@ int key_list_save(struct key_list *list, bool *ret_changed) __attribute__((warn_
 /* key_list_open and key_list_save, for a cluster with or without keys. */
 int key_list_refresh(struct ctl *ctl) __attribute__((warn_unused_result));
 
-/* Asks the members of these links that are connected. True: they go by files, and not all have the same keys. */
-bool key_lists_differ(struct ctl_links *links);
+enum key_lists {
+	KEY_LISTS_AGREE,
+	KEY_LISTS_DIFFER,	 /* the members go by files, and not all have the same keys */
+	KEY_LISTS_COPY_OUTDATED, /* authorized_keys of this host has other keys than the list in the log */
+};
+/* Asks the members of these links that are connected. */
+enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links);
 
 /* False: member `id` of this host would not start with the keys that are here now, or the others would refuse it; `why` has the reason. */
 bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);

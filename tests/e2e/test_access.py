@@ -179,6 +179,22 @@ def test_new_clusters_keep_the_list(env):
         expect_access(world, expected)
 
 
+def test_an_outdated_copy_is_found(env):
+    """health warns of it. After a recovery, a member with an empty directory needs the new copy to know the key of the leader."""
+    with World(env) as world:
+        assert "[!]outdated copy" not in world[3].run("raftctl health")
+        world[2].follow(world[2].run("raftctl key new member 2"))
+        assert "[!]outdated copy" not in world[2].run("raftctl health") and "[!]outdated copy" in world[3].run("raftctl health")
+        for k in (1, 2, 3):
+            world[k].run("systemctl stop 'raft@*'")
+        recover, start, put_away, start_empty, add = manual("Recover from the loss of a majority")[1:6]
+        carry_out(world, [recover, start], [2, 2])
+        wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
+        carry_out(world, [put_away, "mkdir /var/lib/raft/3", "raftctl key save", start_empty, add], [3, 3, 3, 3, 2])
+        world.wait_healthy(3)
+        assert "[!]outdated copy" not in world[3].run("raftctl health")
+
+
 def test_all_keys_are_replaced_at_once(env):
     """init --keys --force on a stopped cluster: the old list in the log locks nobody out, and lets no old key in."""
     with World(env) as world:

@@ -202,7 +202,8 @@ def test_alarms_page(_env):
     assert checks and alarms
     section = page("raft-kv.7").split(".Sh ALARMS")[1].split("\n.Sh ")[0]
     documented = {name for item in re.findall(r"^\.It Li (.*)$", section, re.M) for name in item.split(" , ")}
-    expect_same("checks and alarms", documented - {"unreachable", "backups: [-]too old", "access keys: [!]differ", "[-]vote", "[-]next start"}, checks | alarms)
+    expect_same("checks and alarms", documented - {"unreachable", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
+                                                   "[-]vote", "[-]next start"}, checks | alarms)
 
 
 class Completion:
