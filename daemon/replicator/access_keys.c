@@ -119,6 +119,28 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 	return 0;
 }
 
+/* A leader's commit index covers everything that was ever committed once it has reached an entry of the leader's own term. */
+static bool has_all_committed(const struct replica *replica, const struct raft_status *status)
+{
+	return status->leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
+	       raft_term_at(replica->core, status->commit) == status->hard_state.term &&
+	       (status->role == RAFT_LEADER || status->commit >= replica->applying->leader_commit);
+}
+
+/* A cluster below level 5 has no list in its log. A copy of one is left from a former cluster, and no leader would ever confirm it. */
+static void forget_former_lists(struct replica *replica, const struct raft_status *status)
+{
+	struct replica_keys *keys = replica->keys;
+	const struct raft_config *config = replica_config(replica, NULL);
+	if (config == NULL || config->identity != 0 || (version_of(keys->file) == 0 && keys->heard == NULL) ||
+	    !has_all_committed(replica, status))
+		return;
+	if (keys->file != NULL)
+		keyring_set_stamp(keys->file, (struct key_stamp){0});
+	keys->heard = keyring_free(keys->heard);
+	keys->outdated = true;
+}
+
 /* 0 or -ENOMEM. Cheap while no configuration comes, goes or is committed. */
 static int follow_log(struct replica *replica, const struct raft_status *status)
 {
@@ -128,6 +150,7 @@ static int follow_log(struct replica *replica, const struct raft_status *status)
 	const struct raft_config *newest = replica_config(replica, &newest_index);
 	const struct raft_config *committed = committed_config(replica, status, &committed_index);
 	uint64_t newest_term = newest_index != committed_index ? raft_term_at(replica->core, newest_index) : 0;
+	forget_former_lists(replica, status);
 	if (!keys->outdated && keys->newest_index == newest_index && keys->newest_term == newest_term &&
 	    keys->committed_index == committed_index)
 		return 0;
@@ -143,14 +166,6 @@ static int follow_log(struct replica *replica, const struct raft_status *status)
 	keys->newest_term = newest_term;
 	keys->committed_index = committed_index;
 	return r;
-}
-
-/* A leader's commit index covers everything that was ever committed once it has reached an entry of the leader's own term. */
-static bool has_all_committed(const struct replica *replica, const struct raft_status *status)
-{
-	return status->leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
-	       raft_term_at(replica->core, status->commit) == status->hard_state.term &&
-	       (status->role == RAFT_LEADER || status->commit >= replica->applying->leader_commit);
 }
 
 bool replica_keys_are_current(const struct replica *replica)

@@ -294,6 +294,25 @@ def test_no_removal_locks_the_operators_out(env):
         cluster.expect("transfer")
 
 
+def test_a_new_cluster_below_level_5_serves_with_a_copied_list(env):
+    """The data are deleted, and authorized_keys is a copy from the former log. With a member missing, the level cannot rise."""
+    with WithKeys(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.expect("key", "save")
+        for k in cluster.ids:
+            cluster.members[k].stop()
+            cluster.wipe(k)
+        for k in (1, 2):
+            cluster.members[k].start(wait=False)
+        wait_for(lambda: cluster.raftctl("bootstrap", "--id", 1).returncode == 0, 20, "the founding")
+        wait_for(lambda: cluster.raftctl("--timeout", 1000, "put", "a", "b").returncode == 0, 20, "a write")
+        assert cluster.status()["feature_level"] < 5
+        assert "authorized_keys was read again" in cluster.expect("reload", "--id", 1)
+        assert not json.loads(cluster.expect("key", "show", "--json"))["in_log"]
+        cluster.members[3].start()
+        wait_for(lambda: json.loads(cluster.expect("key", "show", "--json"))["in_log"], 20, "the list to move into the log")
+
+
 class WithManyKeys(WithKeys):
     """Its file has more keys than the log can hold."""
 
