@@ -96,6 +96,8 @@ const char *access_explain(const struct access *access, enum transport_refusal r
 			"member: raftctl key add %s %s NAME",
 			getenv("CREDENTIALS_DIRECTORY") != NULL
 				? " If the host has got a new key, run 'systemctl restart raft-bridge'."
+			: strcmp(access->role, "operator") == 0
+				? " If only this key was removed, 'raftctl key save' makes raftctl use another one."
 				: "",
 			access->role, key_format(&access->keys.own_public, text));
 		break;

@@ -194,6 +194,11 @@ def test_an_outdated_copy_is_found(env):
         world.wait_healthy(3)
         assert "[!]outdated copy" not in world[3].run("raftctl health")
 
+        operator = next(key["key"] for key in world[2].keys()["authorized"] if (key["role"], key["host"]) == ("operator", "host3"))
+        world[2].run(f"raftctl key remove {operator}")
+        assert "'raftctl key save'" in world[3].attempt("raftctl reload --id 3").stderr, "the copy there still has the key"
+        world[3].run("raftctl key save && raftctl reload --id 3")
+
 
 def test_all_keys_are_replaced_at_once(env):
     """init --keys --force on a stopped cluster: the old list in the log locks nobody out, and lets no old key in."""
