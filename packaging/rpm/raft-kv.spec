@@ -184,8 +184,29 @@ exit 0
 
 %changelog
 * Fri Dec 25 2026 raft-kv authors <raft-kv@example.org> - 0.5.0-1
-- Feature level 5 begins when all members run 0.5. From then on 0.4 refuses the
-  data directories
+- Feature level 5 begins when all members run 0.5. From then on 0.4 refuses
+  the data directories
+- From level 5 on the access keys are in the log: raftctl key changes them on
+  all members, and editing authorized_keys has no effect
+- The cluster's time follows the clocks of a majority; raftctl time shows and
+  corrects it. After a restore or recovery, writes with a time to live are
+  refused until a majority of the configured members runs
+- Writes cannot pass store_max, and expensive requests do not stall a member.
+  A store is full 5 %%, at most 2 MiB, below store_max
+- An application can have a quota (max in its socket's section). raftctl
+  status shows what each one uses
+- raftctl lock ends the whole job before another host gets the key. A job that
+  has lost its lock gets SIGKILL after 1.5 seconds
+- raftctl backup writes into pipes and cloud storage. --keep deletes only
+  backups with the cluster's identity, so none from below level 5
+- What the leader sees of each member decides in status, health, rolling
+  restarts and alerts
+- Redis clients: PUBLISH reaches all hosts and needs a majority. The scripts
+  of common rate limiters and locks run. More commands work in transactions
+- libreplicator: commands and reads on any member, configuration in code.
+  Programs built for 0.1 and 0.2 run again
+- No function of the C library is replaced, so builds with clang work; single
+  requests are slower. local_sockets has no effect
 
 * Sun Dec 20 2026 raft-kv authors <raft-kv@example.org> - 0.4.0-1
 - Locks and registration of services: a key that is there as long as a client's
