@@ -133,13 +133,13 @@ def readme_steps():
 
 def start(hosts, wrong=None):
     """README.md, "Three hosts"; wrong: a mistake in the address of the second host."""
-    *steps, enable = readme_steps()
+    *steps, restart, enable = readme_steps()
     assert len(steps) == 4 and enable.endswith("raft@1"), steps
     right = hosts[1].address
     hosts[1].address = wrong or right  # for scp
     follow(hosts, hosts[0], [step.replace(right, hosts[1].address) for step in steps])
     hosts[1].address = right
-    on_each(hosts, lambda host: follow(hosts, host, [enable.replace("raft@1", f"raft@{host.k}")]))
+    on_each(hosts, lambda host: follow(hosts, host, [restart, enable.replace("raft@1", f"raft@{host.k}")]))
 
 
 def is_healthy(host):
