@@ -262,11 +262,13 @@ static char *ask_bridge(struct client *client)
 {
 	const struct ctl_options *options = &client->ctl->options;
 	uint64_t end_us = ctl_deadline_us(client->ctl);
+	/* Of status, CTL_UNREACHABLE says that no member answers. Here nobody could ask them. */
+	enum ctl_exit without_bridge = strcmp(client->command, "status") == 0 ? CTL_FAILED : CTL_UNREACHABLE;
 	char *line;
 	do {
 		connection_close(&client->connection);
 		if (!connection_open(&client->connection, options->config_path))
-			return give_up(client, ctl_fail(CTL_UNREACHABLE, "%s", client->connection.why));
+			return give_up(client, ctl_fail(without_bridge, "%s", client->connection.why));
 		/* Without --timeout the bridge decides how long a request may take. Its answer says whether something was written. */
 		connection_limit(&client->connection,
 				 options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);

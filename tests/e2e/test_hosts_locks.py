@@ -8,6 +8,7 @@ SLOW = True  # all tests here
 TOGETHER = "packages"
 EXAMPLES = "/usr/share/doc/raft-kv/examples"
 JOB = "#!/bin/sh\nexec sleep infinity\n"
+STUBBORN_JOB = "#!/bin/sh\ntrap '' TERM\nwhile [ -e /usr/local/bin/scheduler ]; do sleep 1; done\n"
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n"
 TAKEN_OVER_S = 30  # a host that died has its keys for ten seconds
 
@@ -104,7 +105,7 @@ def test_a_job_has_ended_when_its_host_is_cut_off(_env):
     """The host of scheduler.service loses its network. Its job ignores SIGTERM, and still has ended before another host runs it."""
     hosts = healthy()
     for host in hosts:
-        host.path("/usr/local/bin/scheduler").write_text("#!/bin/sh\ntrap '' TERM\nsleep infinity\n", encoding="ascii")
+        host.path("/usr/local/bin/scheduler").write_text(STUBBORN_JOB, encoding="ascii")
         host.run("chmod", "+x", "/usr/local/bin/scheduler")
         install_unit(host, "scheduler.service")
     on_each(hosts, lambda host: host.systemctl("start", "scheduler"))
@@ -112,6 +113,7 @@ def test_a_job_has_ended_when_its_host_is_cut_off(_env):
     first.set_link("down")
     wait_job(hosts, other_than=first)
     first.set_link("up")
+    on_each(hosts, lambda host: host.path("/usr/local/bin/scheduler").unlink())
     on_each(hosts, lambda host: host.systemctl("stop", "scheduler"))
     healthy()
 

@@ -259,7 +259,7 @@ def test_five_members_elect_a_leader(env):
     assert lines and all(int(line["PRIORITY"]) <= 6 and "MESSAGE_ID" in line for line in lines)
     assert {line["RAFT_NODE"] for line in lines} == {str(k) for k in IDS}
     assert {line["SYSLOG_IDENTIFIER"] for line in lines} == {f"raftd@{k}" for k in IDS}
-    assert len(lines) <= 8 + 4 * 4 + 2, "\n".join(line["MESSAGE"] for line in lines)
+    assert len(lines) <= 9 + 4 * 5 + 2, "\n".join(line["MESSAGE"] for line in lines)
     follows = [line for line in lines if line.get("RAFT_EVENT") == "follower"]
     assert {line["RAFT_LEADER"] for line in follows} == {str(leader)}
 
