@@ -149,8 +149,7 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 		return;
 	}
 	replica_send_wire(replica, &wire);
-	if (read->leased) /* otherwise the round has brought the commit index */
-		add_reader(replica, asker.member);
+	add_reader(replica, asker.member); /* a round, if there was one, may not have gone to that member */
 }
 
 /* Both ------------------------------------------------------------------------------------------------- */

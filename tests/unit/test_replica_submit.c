@@ -63,6 +63,24 @@ static void a_follower_does_not_wait_for_a_heartbeat(void **state)
 	}
 }
 
+/* A round for reads goes to a quorum only, so it does not bring every member the commit index. */
+static void a_read_outside_the_quorum_does_not_wait_for_a_heartbeat(void **state)
+{
+	struct replica_cluster *cluster = founded();
+	(void)state;
+	for (unsigned id = 2; id <= 3; id++) {
+		struct node *node = cluster_node(cluster, id);
+		for (unsigned k = 0; k < 20; k++) {
+			assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+			cluster_run_ms(cluster, 7);
+			assert_int_equal(replica_submit_read(node->replica, 1, cluster->now_us), 0);
+			cluster_run_ms(cluster, 10);
+			assert_int_equal(node->n_readable, k + 1);
+		}
+	}
+	cluster_free(cluster);
+}
+
 /* The leader dies before the command arrives, after it has appended it, after it has committed it … */
 static void a_command_outlives_its_leader_once(void **state)
 {
@@ -306,6 +324,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_follower_does_not_wait_for_a_heartbeat),
+		cmocka_unit_test(a_read_outside_the_quorum_does_not_wait_for_a_heartbeat),
 		cmocka_unit_test(a_command_outlives_its_leader_once),
 		cmocka_unit_test(only_a_command_that_has_left_is_unknown),
 		cmocka_unit_test(a_member_that_is_behind_sends_nothing_yet),
