@@ -168,6 +168,7 @@ static int taking_begin(struct replica *replica)
 		taking_end(replica);
 		return r == -ENOMEM || r > 0 ? 0 : r;
 	}
+	taking->index = index;
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
 	taking->read_all = taking->wanted = false;
@@ -240,12 +241,13 @@ static int taking_feed(struct replica *replica)
 }
 
 /* Up to where the log is no longer needed: the older of the two newest snapshots. Starting from that one would lead over
- * the log behind it, so when that is damaged, the newest. The newest also when room is short and this frees a segment. */
+ * the log behind it, so when that is damaged, the newest. The newest also when room is short: that frees a segment, or the
+ * older snapshot's room for the next one, which does. */
 static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest;
 	uint64_t known = replica->taking->known_index;
-	bool needs_room = storage_needs_compaction(replica->storage, known);
+	bool needs_room = storage_needs_compaction(replica->storage, replica->applying->applied);
 	bool has_newest =
 		(needs_room || replica->damage->until != 0) && storage_snapshot_newest(replica->storage, &newest);
 	bool skips_damage = has_newest && replica->damage->until != 0 && newest.index >= replica->damage->at;
@@ -302,7 +304,7 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 		return;
 	}
 	replica->taking->n_taken++;
-	replica->taking->known_index = progress->index;
+	replica->taking->known_index = replica->taking->index;
 	replica->taking->no_room = false;
 	replica->taking->retry_us = replica->now_us; /* the next one is due when there is enough new log, not before */
 	replica_log_about(replica, (struct replica_about){.index = newest.index}, 6, "snapshot-durable",

@@ -24,6 +24,7 @@ struct replica_taking {
 	} log_size;
 	uint64_t moved_us; /* when the snapshot last made progress, or the log began to wait for one */
 	uint64_t n_taken;
+	uint64_t index;	      /* of the last snapshot that was begun */
 	uint64_t known_index; /* of the last snapshot that this process has written, or loaded (snapshot_install.c) */
 };
 

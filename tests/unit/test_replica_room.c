@@ -502,12 +502,42 @@ static void a_disk_that_the_log_has_filled_gets_free(void **state)
 	}
 }
 
+/* Both snapshots are of entries in the first segment, so that neither frees one. The disk has no room for a third. */
+static void the_older_snapshot_makes_room_for_the_next(void **state)
+{
+	struct replica_cluster *cluster = cluster_new(1);
+	struct node *node = cluster_node(cluster, 1);
+	unsigned n_taken = 0;
+	(void)state;
+	cluster->filling = SEGMENT;
+	cluster->options.snapshot_log_bytes = 2 * SEGMENT;
+	memory_disk_set_capacity(node->disk, 5 * SEGMENT + 3 * SEGMENT / 4);
+	cluster_start_all(cluster);
+	assert_int_equal(cluster_elect(cluster), 1);
+	for (unsigned k = 0; k < 2; k++) {
+		cluster_write(cluster, 1, 4, 10);
+		assert_int_equal(replica_snapshot(node->replica), 0);
+		cluster_run_ms(cluster, 200);
+	}
+	for (unsigned k = 0; k < 8000 && n_taken < 10 * SEGMENT / 4000; k++) {
+		n_taken += cluster_propose(cluster, 1, 4, 1000) == 0;
+		cluster_run_ms(cluster, 5);
+	}
+	assert_int_equal(n_taken, 10 * SEGMENT / 4000);
+	cluster_kill(cluster, 1);
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	cluster_run_ms(cluster, 3000);
+	assert_int_equal(node->n_applied, 8 + 4 * n_taken);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(elects_and_reads_with_all_disks_full),
 		cmocka_unit_test(full_leader_hands_over),
 		cmocka_unit_test(a_disk_that_the_log_has_filled_gets_free),
+		cmocka_unit_test(the_older_snapshot_makes_room_for_the_next),
 		cmocka_unit_test(full_follower_names_the_leader),
 		cmocka_unit_test(full_leader_hands_over_when_large_entries_do_not_fit),
 		cmocka_unit_test(full_follower_is_not_ready),
