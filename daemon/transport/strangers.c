@@ -219,12 +219,14 @@ static void hang_up(int fd)
 }
 
 /* Works on a copy of the descriptor, which stays the same socket after its cookie was compared. */
-static void close_stranger(const struct stranger *stranger)
+static void close_connection(int original, uint64_t cookie)
 {
-	int copy = fcntl(stranger->fd, F_DUPFD_CLOEXEC, 0);
-	int fd = copy >= 0 ? copy : stranger->fd; /* there may be no free descriptor */
+	if (cookie == 0 || cookie_of(original) != cookie)
+		return; /* it may be a file by now, whose locks end when a copy is closed */
+	int copy = fcntl(original, F_DUPFD_CLOEXEC, 0);
+	int fd = copy >= 0 ? copy : original; /* there may be no free descriptor */
 
-	if (cookie_of(fd) == stranger->cookie)
+	if (cookie_of(fd) == cookie)
 		hang_up(fd);
 	if (copy >= 0)
 		(void)close(copy); /* nothing was written */
@@ -236,7 +238,7 @@ static void close_unwanted(struct strangers *strangers)
 
 	for (unsigned k = 0; k < strangers->n; k++) {
 		if (strangers->list[k].unwanted)
-			close_stranger(&strangers->list[k]);
+			close_connection(strangers->list[k].fd, strangers->list[k].cookie);
 		else
 			strangers->list[n++] = strangers->list[k];
 	}
@@ -372,6 +374,11 @@ void strangers_note_frame(struct strangers *strangers, uint64_t connection, int 
 		return;
 	heard->connection = connection;
 	atomic_store(&heard->cookie, cookie_of(fd));
+}
+
+void strangers_hang_up(struct strangers *strangers, int fd)
+{
+	close_connection(fd, atomic_load(&heard_slot(strangers, fd)->cookie));
 }
 
 int strangers_report_fd(const struct strangers *strangers)

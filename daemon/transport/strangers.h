@@ -44,6 +44,8 @@ void strangers_stop(struct strangers *strangers);
 
 /* A frame has come from the connection with this number, not 0, and this descriptor. */
 void strangers_note_frame(struct strangers *strangers, uint64_t connection, int fd);
+/* Ends the connection of the frame that was noted last, unless the descriptor has become another socket since its first frame. */
+void strangers_hang_up(struct strangers *strangers, int fd);
 
 int strangers_report_fd(const struct strangers *strangers); /* readable while a report waits */
 bool strangers_take_report(struct strangers *strangers, struct stranger_report *ret);

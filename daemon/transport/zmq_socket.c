@@ -22,7 +22,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <sys/socket.h>
 #include <unistd.h>
 #include <zmq.h>
 
@@ -417,10 +416,7 @@ const struct key *zmq_socket_sender_key(struct zmq_socket *socket)
 void zmq_socket_hang_up(struct zmq_socket *socket)
 {
 	raft_assert(socket->has_received);
-	int fd = zmq_msg_get(&socket->received, ZMQ_SRCFD);
-	/* libzmq notices the end. If the connection has ended already and another one has its number, that one connects again. */
-	if (fd >= 0)
-		(void)shutdown(fd, SHUT_RDWR);
+	strangers_hang_up(zmq_socket_strangers(socket), zmq_msg_get(&socket->received, ZMQ_SRCFD));
 }
 
 uint64_t zmq_socket_bad_messages(const struct zmq_socket *socket)

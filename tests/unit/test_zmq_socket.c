@@ -6,6 +6,8 @@
 #include "tests/unit/zmq_fixture.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -426,6 +428,47 @@ static void test_nobody_there_means_no_queue_when_immediate(void **state)
 	zmq_context_free(context);
 }
 
+static int find_other_end(int fd)
+{
+	struct sockaddr_in own = {0};
+	socklen_t size = sizeof(own);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&own, &size), 0);
+	for (int other = 0; other < 1024; other++) {
+		struct sockaddr_in6 peer = {0}; /* the port is at the same place in both families */
+		size = sizeof(peer);
+		if (getpeername(other, (struct sockaddr *)&peer, &size) == 0 && peer.sin6_family != AF_UNIX &&
+		    peer.sin6_port == own.sin_port)
+			return other;
+	}
+	return -1;
+}
+
+/* The connection of a frame has ended, and the program has a socket of its own under that number. */
+static void test_hanging_up_spares_the_next_user_of_the_descriptor(void **state)
+{
+	(void)state;
+	struct pair pair;
+	int own[2];
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, own), 0);
+	pair_open(&pair);
+	int fd = raw_connect(pair.port);
+	assert_true(raw_handshake(fd, NULL, 0));
+	assert_true(raw_frame(fd, 0, "last", 4));
+	assert_takes(pair.router, "last");
+	int accepted = find_other_end(fd);
+	assert_true(accepted >= 0);
+	close(fd);
+	for (int64_t deadline = now_ms() + DEADLINE_MS; fcntl(accepted, F_GETFD) >= 0; sched_yield())
+		assert_true(now_ms() < deadline);
+	assert_int_equal(dup2(own[0], accepted), accepted);
+	zmq_socket_hang_up(pair.router);
+	assert_int_equal(send(accepted, "x", 1, MSG_NOSIGNAL), 1);
+	close(accepted);
+	close(own[0]);
+	close(own[1]);
+	pair_close(&pair);
+}
+
 static void test_an_answer_reaches_the_asker_or_fails_with_unreachable(void **state)
 {
 	(void)state;
@@ -578,6 +621,7 @@ int main(void)
 		cmocka_unit_test(test_a_full_queue_refuses_at_once_and_recovers),
 		cmocka_unit_test(test_a_queue_of_one_never_refuses_what_it_has_room_for),
 		cmocka_unit_test(test_nobody_there_means_no_queue_when_immediate),
+		cmocka_unit_test(test_hanging_up_spares_the_next_user_of_the_descriptor),
 		cmocka_unit_test(test_an_answer_reaches_the_asker_or_fails_with_unreachable),
 		cmocka_unit_test(test_links_go_down_and_up_with_the_other_side),
 		cmocka_unit_test(test_something_else_on_the_port_is_no_link),
