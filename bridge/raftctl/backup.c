@@ -266,7 +266,7 @@ static int copy_out(FILE *from, FILE *to, const char *path)
 
 static int backup_stream(struct ctl *ctl, FILE *to, const char *path)
 {
-	struct kv_backup_header header;
+	struct kv_backup_header header = {0};
 	if (isatty(fileno(to)))
 		return ctl_fail(CTL_FAILED, "%s is a terminal. Name a file, or write into a pipe", path);
 	int fd = memfd_create("backup", MFD_CLOEXEC);

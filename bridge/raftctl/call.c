@@ -239,7 +239,7 @@ int ctl_call_keys(struct ctl_call *call, const struct request_call *request,
 	struct ctl_links *links = call->links;
 	struct request_call limited = *request;
 	struct search search;
-	struct ctl_event event;
+	struct ctl_event event = {0};
 	int code = CTL_OK;
 	start(&search, call, NULL);
 	while (code == CTL_OK && !search.connected) {
@@ -281,7 +281,7 @@ int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_i
 {
 	static const struct ctl_question question = {.type = KV_REQUEST_LEADER};
 	const struct timespec pause = {.tv_nsec = PACE_US * 1000L};
-	struct kv_answer_body answer;
+	struct kv_answer_body answer = {0};
 	int code;
 	while ((code = ctl_call_leader(call, &question, &answer)) == CTL_OK) {
 		*ret_id = call->links->links[call->link].member->id;

@@ -190,14 +190,19 @@ size_t resp_glob_prefix(const uint8_t *pattern, size_t size, uint8_t *buf, size_
 	return n;
 }
 
+static bool is_one_of(uint8_t byte, const char *set)
+{
+	return memchr(set, byte, strlen(set)) != NULL;
+}
+
 bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size)
 {
 	const uint8_t *bytes = pattern->data;
 	size_t at = 0, n = 0;
 	for (; at < pattern->size && bytes[at] != '*'; at++) {
 		bool is_single = bytes[at] == '[' && at + 2 < pattern->size && bytes[at + 2] == ']' &&
-				 memchr("]^\\", bytes[at + 1], 3) == NULL; /* [x] is how some programs quote x */
-		if (n == KV_KEY_SIZE_MAX || (!is_single && memchr("?[\\", bytes[at], 3) != NULL))
+				 !is_one_of(bytes[at + 1], "]^\\"); /* [x] is how some programs quote x */
+		if (n == KV_KEY_SIZE_MAX || (!is_single && is_one_of(bytes[at], "?[\\")))
 			return false;
 		buf[n++] = bytes[at + is_single];
 		at += is_single ? 2 : 0;

@@ -24,6 +24,7 @@ log_event(const struct replica *replica, struct replicator_event *event, const c
 		replica->options.log_0_1(replica->machine_arg, event->level, event->name, text);
 	else
 		replica->machine->log(replica->machine_arg, event);
+	event->text = NULL;
 }
 
 void replica_log(const struct replica *replica, int level, const char *event, const char *format, ...)

@@ -64,6 +64,7 @@ static void put_frame(struct host *host, struct host_items *way, uint64_t connec
 static struct host_item *take_frame(struct host *host, struct host_items *way)
 {
 	struct host_item *item = TAILQ_FIRST(way);
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 	if (item != NULL && item->at_us > host->sim->now_us) {
 		host_wake(host, item->at_us);
 		return NULL;
