@@ -192,7 +192,7 @@ size_t resp_glob_prefix(const uint8_t *pattern, size_t size, uint8_t *buf, size_
 
 static bool is_one_of(uint8_t byte, const char *set)
 {
-	return memchr(set, byte, strlen(set)) != NULL;
+	return byte != 0 && strchr(set, byte) != NULL;
 }
 
 bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size)
