@@ -455,7 +455,9 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 	uint8_t *hello = calloc(1, BYTES);
 	assert_non_null(hello);
 	memcpy(hello, header, sizeof header);
+	assert_int_equal(setenv("ASAN_OPTIONS", "quarantine_size_mb=4", 1), 0); /* or it keeps 256 MB of freed memory */
 	start_raftd(host);
+	assert_int_equal(unsetenv("ASAN_OPTIONS"), 0);
 	caller_open(host, CLIENT, true, &client);
 	wait_leader(&client);
 	size_t before = resident(host->raftd);
@@ -465,7 +467,6 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 		assert_true(raw_write(fds[k], greeting, sizeof greeting));
 		(void)raw_write(fds[k], hello, BYTES); /* it may be closed meanwhile */
 	}
-	/* A third of what was sent: a program with a sanitizer keeps freed memory. */
 	assert_in_range(resident(host->raftd), 0, before + CONNECTIONS * BYTES / 3);
 	for (unsigned k = 0; k < CONNECTIONS; k++)
 		close(fds[k]);
