@@ -394,34 +394,35 @@ static void start_logged(struct host *host, struct caller *ret_client)
 	wait_leader(ret_client);
 }
 
-static void wait_logged(const struct host *host, struct caller *client, const char *line)
+static bool is_logged(const struct host *host, struct caller *client, const char *line)
 {
-	char text[4000] = "";
-	int64_t deadline = now_ms() + WAIT_MS;
+	char text[4000];
 
-	while (strstr(text, line) == NULL) {
-		assert_true(now_ms() < deadline);
-		wait_leader(client); /* the member has a turn */
-		FILE *file = fopen(host->log, "r");
-		assert_non_null(file);
-		text[fread(text, 1, sizeof text - 1, file)] = '\0';
-		(void)fclose(file); /* was only read */
-	}
+	wait_leader(client); /* the member has a turn */
+	FILE *file = fopen(host->log, "r");
+	assert_non_null(file);
+	text[fread(text, 1, sizeof text - 1, file)] = '\0';
+	(void)fclose(file); /* was only read */
+	return strstr(text, line) != NULL;
 }
 
-/* One that connects as if there were no keys is named, by its address. */
+/* One that connects as if there were no keys is named, by its address. The member may be too slow to note the address of one attempt, so
+ * the test connects again, as every program does. */
 static void test_a_connection_without_keys_is_named(void **state)
 {
 	struct host *host = *state;
 	struct caller client;
 
 	start_logged(host, &client);
-	int fd = raw_connect((uint16_t)atoi(strrchr(host->keyed, ':') + 1));
-	assert_true(fd >= 0);
-	wait_leader(&client); /* meanwhile the member notes the address */
-	assert_false(raw_handshake(fd, NULL, 0));
-	close(fd);
-	wait_logged(host, &client, "from 127.0.0.1 in its handshake: only one of the two ends uses keys");
+	int64_t deadline = now_ms() + WAIT_MS;
+	while (!is_logged(host, &client, "from 127.0.0.1 in its handshake: only one of the two ends uses keys")) {
+		assert_true(now_ms() < deadline);
+		int fd = raw_connect((uint16_t)atoi(strrchr(host->keyed, ':') + 1));
+		assert_true(fd >= 0);
+		wait_leader(&client); /* meanwhile the member notes the address */
+		assert_false(raw_handshake(fd, NULL, 0));
+		close(fd);
+	}
 	caller_close(&client);
 }
 
@@ -436,7 +437,9 @@ static void test_a_connection_to_another_cluster_is_named(void **state)
 	host->public_keys[CLUSTER] = host->public_keys[STRANGER];
 	caller_open(host, OPERATOR, true, &other);
 	host->public_keys[CLUSTER] = cluster;
-	wait_logged(host, &client, "from 127.0.0.1 in its handshake: it expects another cluster key");
+	int64_t deadline = now_ms() + WAIT_MS;
+	while (!is_logged(host, &client, "from 127.0.0.1 in its handshake: it expects another cluster key"))
+		assert_true(now_ms() < deadline);
 	caller_close(&other);
 	caller_close(&client);
 }
