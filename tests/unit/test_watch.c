@@ -588,7 +588,8 @@ static void a_large_value_is_told_to_few_at_once(void **state)
 	struct watch *all[READERS];
 	unsigned told = 0, behind = 0;
 	(void)state;
-	struct watches *watches = watches_new(NULL, 2000);
+	begin_world(0);
+	struct watches *watches = world->watches;
 	const struct watch_wish wish = {
 		.events = &events, .arg = &told, .prefix = (const uint8_t *)"k", .prefix_size = 1};
 	for (unsigned k = 0; k < READERS; k++) {
@@ -603,6 +604,8 @@ static void a_large_value_is_told_to_few_at_once(void **state)
 	assert_in_range(told, 1, 64);
 	assert_int_equal(told + behind, READERS);
 	watches_free(watches);
+	forget_log();
+	free(world);
 }
 
 static void few_prefixes_cover_all(void **state)
