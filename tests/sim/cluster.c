@@ -76,11 +76,11 @@ struct replica_options sim_member_options(const struct sim *sim, unsigned member
 
 /* Turns ----------------------------------------------------------------------------------------------- */
 
-/* At this time of its own clock at the latest. */
+/* At this time of its own clock at the latest. An earlier wake-up stays, also one that is due now and has not happened yet. */
 static void wake_at(struct sim *sim, unsigned number, uint64_t deadline)
 {
 	struct sim_member *member = &sim->members[number];
-	if (deadline == UINT64_MAX || (member->wake_us > sim_clock_us(sim, number) && member->wake_us <= deadline))
+	if (deadline == UINT64_MAX || (member->wake_us != 0 && member->wake_us <= deadline))
 		return;
 	member->wake_us = deadline;
 	sim_schedule(sim, sim_clock_until(sim, number, deadline),
