@@ -35,6 +35,7 @@ struct sim_keys {
 	struct keyring *wanted;	   /* a change that the leader was not ready for; NULL: none */
 	unsigned attempts;
 	uint64_t n_made;
+	bool saved; /* on all hosts, in the calm */
 	struct host hosts[SIM_MEMBERS_MAX];
 };
 
@@ -178,10 +179,14 @@ static void note_committed(struct sim *sim, unsigned member, const struct keyrin
 	}
 }
 
+static void save_if_first_is_replaced(struct sim *sim);
+
 void sim_keys_turn(struct sim *sim, unsigned member)
 {
 	if (sim->keys == NULL)
 		return;
+	if (sim->calm && member == 0)
+		save_if_first_is_replaced(sim);
 	struct host *host = &sim->keys->hosts[member];
 	const struct replica_keys *own = replica_get_keys(sim->members[member].replica);
 	if (own->generation == host->generation && own->confirmed == host->current)
@@ -312,6 +317,18 @@ void sim_keys_calm(struct sim *sim)
 	if (sim->keys != NULL && version_of(sim->keys->committed) > 0 &&
 	    (!can_learn_from_first(sim) || sim->plan.trial != SIM_TRIAL_NONE))
 		save_list(sim, sim_members(sim));
+}
+
+/* A member tells others only the list of its log, and a new directory gets no log before there is a leader. A damaged directory may be
+ * set aside as late as in the calm. */
+static void save_if_first_is_replaced(struct sim *sim)
+{
+	struct sim_keys *keys = sim->keys;
+	if (keys->saved || version_of(keys->committed) == 0 ||
+	    sim->members[0].incarnation == sim->committed.incarnations[0])
+		return;
+	keys->saved = true;
+	save_list(sim, sim_members(sim));
 }
 
 void sim_keys_check_calm(struct sim *sim)
