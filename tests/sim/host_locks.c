@@ -6,6 +6,7 @@
  * - of all writes with a token, none takes effect after one with a higher token;
  * - while a program believes that it holds a key, and its host runs, no bridge takes the key or removes it. Only the saboteur does, and then
  *   the program is told;
+ * - no bridge changes a key that the saboteur has put: it is on no lease;
  * - the store ends no lease before the bridge has told its programs that their keys are lost, unless the host is paused or the members'
  *   clocks are wrong.
  */
@@ -205,6 +206,9 @@ static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_
 {
 	uint64_t before = sim->hosts->locks[lock].revision;
 	sim->hosts->locks[lock].revision = revision;
+	if (command->session != 0 && before != 0 && before == sim->hosts->locks[lock].spoilt)
+		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which somebody else has put", index,
+			 lock);
 	if (command->session == 0 && command->operation != KV_EXPIRE)
 		sim->hosts->locks[lock].spoilt = index;
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
