@@ -12,6 +12,7 @@
  */
 #include "hosts_internal.h"
 
+#include "bridge/resp/internal.h"
 #include "check.h"
 #include "daemon/base/assert.h"
 
@@ -56,16 +57,24 @@ static uint32_t find_value(const struct sim *sim, const char **text)
 	return (uint32_t)number;
 }
 
+/* Which of the programs' keys was changed, or CHANNEL; a zero byte: none. All of Redis's messages have the key "!" in the log. */
+static char key_digit(const struct model_change *change)
+{
+	if (change->kind == KV_EVENT_MESSAGE && change->key_size == 1 && change->key[0] == '!')
+		return '0' + CHANNEL;
+	return change->key_size == 3 && memcmp(change->key, "h/", 2) == 0 ? (char)change->key[2] : '\0';
+}
+
 void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_command *command)
 {
 	struct sim_hosts *hosts = sim->hosts;
 	size_t n, before = hosts->n_changes;
 	const struct model_change *changes = model_changes(sim->checks->model, &n);
 	hosts->n_changes = n;
-	if (n == before || changes[n - 1].key_size != 3 || memcmp(changes[n - 1].key, "h/", 2) != 0)
+	char key = n > before ? key_digit(&changes[n - 1]) : '\0';
+	if (key == '\0')
 		return;
-	const char *text =
-		memmem(command->value, command->value_size, (char[]){'<', (char)changes[n - 1].key[2], ':'}, 3);
+	const char *text = memmem(command->value, command->value_size, (char[]){'<', key, ':'}, 3);
 	raft_assert(text != NULL);
 	uint32_t number = find_value(sim, &text);
 	struct host_value *value = &hosts->values[number];
@@ -202,7 +211,8 @@ static void take_answer(struct sim *sim, struct host_program *program, const cha
 		take_write(sim, program, op, text);
 	} else if (op->kind == SUBSCRIBE) {
 		program->begun = true;
-		program->told = sim->checks->modelled;
+		/* One that found no leader in time is confirmed all the same, and begins when there is one. */
+		program->told = sim->now_us < program->timeout_us ? sim->checks->modelled : UINT64_MAX;
 	} else {
 		take_read(sim, program, op, text);
 	}
@@ -330,6 +340,8 @@ static void listen_now(struct host *host, unsigned number)
 	}
 	ask(host, number, program->redis ? SUBSCRIBE : WATCH, 0, 0);
 	program->listens = true;
+	uint64_t timeout_ms = host->timeout_ms < RESP_TIMEOUT_MS ? host->timeout_ms : RESP_TIMEOUT_MS;
+	program->timeout_us = host->sim->now_us + timeout_ms * 990; /* the host's clock may be fast */
 	program->next_us = host->sim->now_us + host_below(host, 8000000);
 }
 
@@ -355,6 +367,17 @@ static void go_on(struct host *host, unsigned number)
 		ask_some(host, number); /* this ends a watch */
 }
 
+static bool has_subscriber(const struct sim *sim)
+{
+	for (unsigned k = 0; k < sim->plan.hosts; k++)
+		for (unsigned n = 0; n < HOST_PROGRAMS; n++) {
+			const struct host *host = &sim->hosts->hosts[k];
+			if (host->sockets[n].open && host->programs[n].redis && host->programs[n].begun)
+				return true;
+		}
+	return false;
+}
+
 void host_program_step(struct host *host, unsigned number)
 {
 	struct host_program *program = &host->programs[number];
@@ -373,6 +396,10 @@ void host_program_step(struct host *host, unsigned number)
 		host_close(host, socket);
 	else if (waits)
 		host_check_patience(host, socket, 0);
-	if (socket->open && !sim->silent && program->next_us <= sim->now_us && unanswered < 40)
+	if (!socket->open || sim->silent || unanswered >= 40)
+		return;
+	if (program->next_us <= sim->now_us)
 		go_on(host, number);
+	else if (program->redis && !program->listens && has_subscriber(sim))
+		ask(host, number, PUBLISH, 0, 1); /* a short gap shows only if a message falls into it */
 }

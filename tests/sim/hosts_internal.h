@@ -67,6 +67,7 @@ struct host_program {
 	uint64_t read_at[HOST_KEYS]; /* the same when each key was last read */
 	uint64_t written;	     /* its newest value that has taken effect */
 	bool listens;		     /* it watches, or subscribes */
+	uint64_t timeout_us;	     /* its request for that cannot time out earlier */
 	bool begun;		     /* it was told where that begins */
 	uint64_t told;		     /* all changes or messages up to this entry */
 	bool told_exactly;	     /* … and none after it */
