@@ -54,7 +54,7 @@ def write_requests_of_0_3(client, name):
 
 
 def write(cluster, version):
-    level = {"0.1": None, "0.2": 2, "0.3": 3}.get(version, 4)
+    level = {"0.1": None, "0.2": 2, "0.3": 3, "0.4": 4}.get(version, 5)
     new = level is not None and level >= 3
     holders = []
     if new:
@@ -62,6 +62,10 @@ def write(cluster, version):
     for name in (b"before", b"after"):
         with Connection(cluster.socket) as client:
             write_keys(client, name)
+            if new and level >= 5:
+                with Connection(cluster.socket) as redis:
+                    redis.send(b"PUBLISH news hello\r\n")
+                    assert redis.receive_line().startswith(b":")
             if new:
                 write_requests_of_0_3(client, name)
             if new and level >= 4:
