@@ -38,7 +38,7 @@ static void apply_submitted(struct replica *replica, uint64_t index, const struc
 	struct raft_entry command = raft_entry_untagged(*entry);
 	if (command.type == RAFT_ENTRY_COMMAND)
 		replica->machine->apply(replica->machine_arg, index, command.time_ms, command.data, command.size,
-					replica_take_submitted_ticket(replica, entry));
+					replica_take_submitted_ticket(replica, index, entry));
 }
 
 /* Applies some of the committed entries. *ret_over: the machine has applied enough for this turn. */

@@ -148,6 +148,7 @@ static bool is_impossible(const struct replica *replica, const struct wire_messa
 		return wire->read.index > RAFT_INDEX_MAX;
 	case WIRE_HASHES:
 		return wire->hashes.first_index > RAFT_INDEX_MAX;
+	case WIRE_SUBMIT_REFUSAL:
 	case WIRE_READ_REQUEST:
 	case WIRE_VOTE_REQUEST:
 	case WIRE_VOTE_REPLY:
@@ -214,6 +215,9 @@ static int replica_take_frame(struct replica *replica, const struct transport_ev
 	case WIRE_SUBMIT:
 	case WIRE_READ_REQUEST:
 		return replica_on_submission(replica, &wire);
+	case WIRE_SUBMIT_REFUSAL:
+		replica_on_submit_refusal(replica, &wire);
+		return 0;
 	case WIRE_READ_REPLY:
 		replica_on_read_reply(replica, &wire);
 		return 0;

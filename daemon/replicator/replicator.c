@@ -108,6 +108,8 @@ const char *replicator_result_name(int result)
 		return "diverged state";
 	case REPLICATOR_E_LEVEL:
 		return "a newer version is needed";
+	case REPLICATOR_E_APPLIED:
+		return "applied within a snapshot";
 	case REPLICATOR_E_TIMEOUT:
 		return "no leader served it in time";
 	}

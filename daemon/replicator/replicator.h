@@ -61,6 +61,7 @@ enum replicator_result {
 	REPLICATOR_E_DIVERGED = 15,   /* this member's state differs from the others': stop, keep the directory */
 	REPLICATOR_E_LEVEL = 16,      /* the data directory, or the cluster, needs a newer program than this one */
 	REPLICATOR_E_TIMEOUT = 17,    /* definite: no leader has served the submitted request in time */
+	REPLICATOR_E_APPLIED = 18,    /* the submitted command has taken effect: it came here within a snapshot */
 };
 const char *replicator_result_name(int result);
 
@@ -95,7 +96,8 @@ struct replicator_machine {
 	 * After a restart the commands since the newest snapshot are applied again, with ticket 0. */
 	void (*apply)(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket);
 	/* REPLICATOR_E_UNKNOWN: the command may take effect, once, without its ticket. Only of submitted commands,
-	 * REPLICATOR_E_TIMEOUT: it never takes effect. */
+	 * REPLICATOR_E_TIMEOUT: it never takes effect; REPLICATOR_E_APPLIED: it has, and the state that was just restored
+	 * contains it. */
 	void (*dropped)(void *arg, uint64_t ticket, int why);
 	/* The read with this ticket may be answered from the state now: it is linearizable (dissertation, section 6.4). */
 	void (*readable)(void *arg, uint64_t ticket);

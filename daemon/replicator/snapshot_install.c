@@ -21,6 +21,7 @@
 #include "snapshot_meta.h"
 #include "snapshot_take.h"
 #include "start.h"
+#include "submit.h"
 #include "update.h"
 
 #include "../storage/snapshots.h"
@@ -153,6 +154,7 @@ static int restoring_end(struct replica *replica)
 	if (r == 0) {
 		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
 		replica->applying->applied_ms = restoring->time_ms;
+		replica->submitted->applied_runs = restoring->runs;
 		replica->taking->known_index = restoring->index;
 	}
 	return r;
@@ -203,7 +205,7 @@ static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t len,
 		     struct replica_restoring *restoring)
 {
-	if (!snapshot_meta_decode(bytes, len, &restoring->time_ms, &restoring->config))
+	if (!snapshot_meta_decode_with_runs(bytes, len, &restoring->time_ms, &restoring->runs, &restoring->config))
 		return REPLICA_E_REFUSED;
 	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
 }
@@ -418,7 +420,7 @@ static int install(struct replica *replica, struct replica_receiving received)
  * takes as well. */
 static int finish(struct replica *replica, const struct raft_event *event)
 {
-	uint64_t index = event->snapshot.index;
+	uint64_t index = event->snapshot.index, applied_before = replica->applying->applied;
 	struct raft_status status;
 	int r = restoring_end(replica);
 	if (r != 0)
@@ -436,6 +438,7 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	replica_log_about(replica, (struct replica_about){.index = index}, 5, "snapshot-installed",
 			  "installed the snapshot of entry %llu, term %llu", (unsigned long long)index,
 			  (unsigned long long)event->snapshot.term);
+	replica_answer_installed(replica, applied_before);
 	return 0;
 }
 

@@ -5,6 +5,7 @@
 #include "../storage/snapshots.h"
 #include "replica_internal.h"
 #include "snapshot_ahead.h"
+#include "snapshot_meta.h"
 
 /* A snapshot of the leader on its way to this disk. */
 struct replica_receiving {
@@ -26,6 +27,7 @@ struct replica_restoring {
 	uint64_t term;
 	uint64_t config_index;
 	uint64_t time_ms; /* of its last entry */
+	struct snapshot_runs runs;
 	struct raft_config config;
 	struct replica_receiving received; /* where it came from; index 0: from the own disk, at the start */
 	struct replica_ahead ahead;	   /* what the state machine had of it before */

@@ -14,6 +14,7 @@
 #include "journal.h"
 #include "snapshot_install.h"
 #include "snapshot_meta.h"
+#include "submit.h"
 
 #include "../storage/snapshots.h"
 
@@ -143,7 +144,9 @@ bool replica_log_waits_in_vain(const struct replica *replica)
 	       replica->now_us - replica->taking->moved_us > replica->options.raft.election_timeout_max_us;
 }
 
-_Static_assert(SNAPSHOT_META_SIZE_MAX + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <= REPLICA_SNAPSHOT_SLICE,
+_Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE +
+			       RAFT_CONFIG_KEYS_MAX <=
+		       (size_t)REPLICA_SNAPSHOT_SLICE,
 	       "the buffer for a slice holds the meta data");
 
 /* 0 also when there is no memory or no room for it now, or what was received of one is still being removed: it is tried again
@@ -161,7 +164,8 @@ static int taking_begin(struct replica *replica)
 	taking->buf = malloc(REPLICA_SNAPSHOT_SLICE);
 	begin.config = taking->buf; /* free until the first slice is read; the storage copies it */
 	if (taking->buf != NULL)
-		begin.config_size = snapshot_meta_encode(replica->applying->applied_ms, config, taking->buf);
+		begin.config_size = snapshot_meta_encode_with_runs(
+			replica->applying->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
 	taking->snapshot = taking->buf != NULL ? replica->machine->snapshot_take(replica->machine_arg) : NULL;
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {

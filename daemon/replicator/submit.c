@@ -2,8 +2,8 @@
  * Commands and reads on any member: the side of the member that was asked. README.md, "Requests on any member", has the reasoning.
  *
  * A command is sent to the leader of one term only, as often as needed; that leader appends it at most once (submit_leader.c). This member
- * recognises it by its tag when it applies the log. When it applies an entry of a later term first, the command can never be committed.
- * Only then is it sent to the next leader.
+ * recognises it by its tag when it applies the log, or by the runs in a snapshot. When it applies an entry of a later term first, the
+ * command can never be committed. Only then is it sent to the next leader.
  *
  * What this must not know: what a command means.
  */
@@ -12,7 +12,6 @@
 #include "apply.h"
 #include "journal.h"
 #include "message.h"
-#include "snapshot_install.h"
 #include "submit_leader.h"
 
 #include "daemon/base/assert.h"
@@ -174,10 +173,32 @@ static uint64_t retry_time_us(const struct replica *replica, unsigned n_retries)
 	return replica->now_us + (replica->options.raft.election_timeout_min_us << doublings);
 }
 
-uint64_t replica_take_submitted_ticket(struct replica *replica, const struct raft_entry *entry)
+/* The position of that run; runs->n if it is not there. */
+static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
+{
+	uint32_t k = 0;
+	while (k < runs->n && runs->at[k].run != run)
+		k++;
+	return k;
+}
+
+/* Moves the run to the front. A new one may push the last one out. */
+static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint64_t index)
+{
+	uint32_t k = find_run(runs, tag.run);
+	if (k == SNAPSHOT_RUNS_MAX)
+		k--;
+	else if (k == runs->n)
+		runs->n++;
+	memmove(runs->at + 1, runs->at, k * sizeof *runs->at);
+	runs->at[0] = (struct snapshot_run){.run = tag.run, .number = tag.number, .index = index};
+}
+
+uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, const struct raft_entry *entry)
 {
 	struct replica_submitted *submitted = replica->submitted;
 	struct submit_tag tag = submit_tag_read(entry);
+	note_applied(&submitted->applied_runs, tag, index);
 	if (submitted->n_exposed == 0 || tag.run != submitted->run || tag.number != submitted->first_command)
 		return 0;
 	submitted->n_retries = 0;
@@ -185,18 +206,45 @@ uint64_t replica_take_submitted_ticket(struct replica *replica, const struct raf
 	return pop_command(submitted);
 }
 
+/* A leader skips no command that this member waits for: all of them up to the run's newest are in the snapshot, and no others. */
+void replica_answer_installed(struct replica *replica, uint64_t applied_before)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	const struct snapshot_runs *runs = &submitted->applied_runs;
+	uint32_t k = find_run(runs, submitted->run);
+	uint64_t newest = k < runs->n ? runs->at[k].number : 0;
+	while (submitted->n_exposed > 0 && submitted->first_command <= newest)
+		replica->machine->dropped(replica->machine_arg, pop_command(submitted), REPLICATOR_E_APPLIED);
+	bool may_be_forgotten = k == SNAPSHOT_RUNS_MAX && runs->at[k - 1].index > applied_before;
+	while (may_be_forgotten && submitted->n_exposed > 0)
+		drop_command(replica);
+}
+
+/* All frames that this member has sent carry a lower count, so the leader appends none of them any more. */
+void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	uint64_t next = wire->submit_refusal.next;
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	if (wire->submit_refusal.run != submitted->run || wire->from != status.leader ||
+	    wire->term != submitted->term || wire->submit_refusal.refusals <= submitted->refusals)
+		return;
+	submitted->refusals = wire->submit_refusal.refusals;
+	uint64_t n_appended = next > submitted->first_command ? next - submitted->first_command : 0;
+	if (submitted->n_exposed > n_appended)
+		submitted->n_exposed = (size_t)n_appended;
+}
+
 /* Draws the conclusions from what the state machine has got. */
 static void follow_state(struct replica *replica)
 {
 	struct replica_submitted *submitted = replica->submitted;
 	uint64_t term = raft_term_at(replica->core, replica->applying->applied);
-	/* A snapshot does not say which commands are in it. */
-	while (submitted->n_installed != replica->installing->n_installed && submitted->n_exposed > 0)
-		drop_command(replica);
-	submitted->n_installed = replica->installing->n_installed;
 	if (term == submitted->term)
 		return;
 	submitted->term = term;
+	submitted->refusals = 0;
 	submitted->n_exposed = submitted->n_sent = 0;
 	submitted->sent_bytes = 0;
 	submitted->n_retries = 0;
@@ -273,7 +321,7 @@ static uint64_t find_leader(const struct replica *replica)
 	raft_get_own_status(replica->core, &status);
 	if (status.hard_state.term != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
-	/* A member that lacks committed entries may get a snapshot next, which would hide the outcome of its commands. */
+	/* A member that lacks committed entries may get a snapshot next, and then has no index for its commands. */
 	if (status.role != RAFT_LEADER && status.last_index < replica->applying->leader_commit)
 		return RAFT_NO_MEMBER;
 	return status.leader;
@@ -311,12 +359,15 @@ static int send_commands(struct replica *replica, uint64_t leader)
 {
 	struct replica_submitted *submitted = replica->submitted;
 	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
+	if (submitted->n_sent > submitted->n_exposed)
+		return replica->failed; /* refused: the next retry sends them again */
 	while (submitted->n_sent < submitted->commands.count && submitted->sent_bytes < window) {
 		struct wire_message wire = replica_wire_message(replica, WIRE_SUBMIT, leader);
 		uint64_t bytes;
 		wire.term = submitted->term;
 		wire.submit.oldest = submitted->first_command;
 		wire.submit.applied = replica->applying->applied;
+		wire.submit.refusals = submitted->refusals;
 		wire.submit.n_entries = collect_batch(replica, &bytes);
 		wire.submit.entries = replica->entries;
 		if (deliver(replica, &wire) != 0)

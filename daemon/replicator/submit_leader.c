@@ -2,8 +2,8 @@
  * Commands and reads on any member: the leader's side. submit.c has the other side.
  *
  * A leader appends only commands that were sent for its own term, each at most once, and in the order of their numbers. It needs only its
- * memory for that, because a leader that restarts never leads that term again. It does not answer commands: the sender finds them in the
- * log, and repeats what is missing there.
+ * memory for that, because a leader that restarts never leads that term again. It answers only to refuse: the sender finds its commands in
+ * the log, and repeats what is missing there.
  */
 #include "submit_leader.h"
 
@@ -63,18 +63,45 @@ static struct replica_run *find_slot(struct replica_submitters *submitters, uint
 	return oldest;
 }
 
+static uint64_t *refusals_of(struct replica *replica, uint64_t member)
+{
+	return &replica->submitters->refusals[member % REPLICA_RUNS_MAX];
+}
+
+/* The frame left before its sender knew of the newest refusal. This member's own commands are never on their way. */
+static bool is_refused(struct replica *replica, const struct wire_message *wire)
+{
+	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
+}
+
+/* Refuses this frame, and all with the same count that may still arrive. Returns why. */
+static int refuse(struct replica *replica, const struct wire_message *wire, uint64_t next, int why)
+{
+	if (wire->from == wire->to)
+		return why;
+	if (!is_refused(replica, wire))
+		++*refusals_of(replica, wire->from);
+	struct wire_message refusal = replica_wire_message(replica, WIRE_SUBMIT_REFUSAL, wire->from);
+	refusal.term = wire->term;
+	refusal.submit_refusal.run = submit_tag_read(&wire->submit.entries[0]).run;
+	refusal.submit_refusal.next = next;
+	refusal.submit_refusal.refusals = *refusals_of(replica, wire->from);
+	replica_send_wire(replica, &refusal);
+	return why;
+}
+
 static int append_submitted(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitters *submitters = replica->submitters;
 	struct submit_tag first = submit_tag_read(&wire->submit.entries[0]);
 	struct raft_status status;
 	int r = replica_admit(replica, &status);
-	if (r != 0)
-		return r;
-	if (wire->term != status.hard_state.term)
+	if (r == REPLICATOR_E_NOT_LEADER || wire->term != status.hard_state.term)
 		return REPLICATOR_E_NOT_LEADER;
-	if (submitters->term != status.hard_state.term)
+	if (submitters->term != status.hard_state.term) {
 		memset(submitters->runs, 0, sizeof submitters->runs);
+		memset(submitters->refusals, 0, sizeof submitters->refusals);
+	}
 	submitters->term = status.hard_state.term;
 
 	struct replica_run *slot = find_slot(submitters, first.run);
@@ -84,10 +111,14 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
+	if (first.number + wire->submit.n_entries <= next)
+		return 0;
+	if (r == 0 && is_refused(replica, wire))
+		r = REPLICATOR_E_BUSY;
+	if (r != 0)
+		return refuse(replica, wire, next, r);
 	if (first.number > next)
 		return REPLICATOR_E_NOT_READY; /* an earlier frame is missing */
-	if (next - first.number >= wire->submit.n_entries)
-		return 0;
 	uint32_t n_old = (uint32_t)(next - first.number), n = wire->submit.n_entries - n_old;
 	struct raft_entry *entries = replica->entries + n_old;
 	uint64_t time_ms = replica_clock_now_ms(replica);
@@ -98,7 +129,7 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 	}
 	r = replica_append_commands(replica, &status, entries, n);
 	if (r != 0)
-		return r;
+		return r > 0 ? refuse(replica, wire, next, r) : r;
 	bool waits_already = is_known && slot->told_index < slot->last_index;
 	*slot = (struct replica_run){.run = first.run,
 				     .member = wire->from,
@@ -165,7 +196,7 @@ int replica_on_submission(struct replica *replica, const struct wire_message *wi
 {
 	if (replica_find_member(replica, wire->from) == NULL || replica_is_foreign(replica, wire))
 		return 0;
-	/* A refusal is not answered: the sender repeats the request. */
+	/* The sender repeats a request that was not taken. */
 	return replica_serve_submission(replica, wire) < 0 ? replica->failed : 0;
 }
 

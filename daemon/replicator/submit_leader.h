@@ -17,8 +17,9 @@ struct replica_run {
 };
 
 struct replica_submitters {
-	uint64_t term; /* of the runs */
+	uint64_t term; /* of the runs and the refusals */
 	struct replica_run runs[REPLICA_RUNS_MAX];
+	uint64_t refusals[REPLICA_RUNS_MAX]; /* by member id, modulo their number: never forgotten within a term */
 	struct pending_queue askers; /* one for each submitted read in replica_requests.reads, in the same order */
 	bool some_wait;		     /* a member waits to hear of a commit */
 	uint32_t n_readers;
@@ -30,7 +31,7 @@ void replica_submitters_fini(struct replica *replica);
 /* The entries of a WIRE_SUBMIT are commands of one run, with consecutive numbers. */
 bool replica_is_submission(const struct wire_message *wire);
 /* A WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST; also this member's own. 0: it is taken, or was before.
- * Otherwise nothing was done. */
+ * Otherwise nothing was appended. */
 int replica_serve_submission(struct replica *replica, const struct wire_message *wire)
 	__attribute__((warn_unused_result));
 /* Such a frame has arrived. Returns why this member must stop, or 0. */

@@ -44,7 +44,8 @@
 #define ENDPOINT_SIZE 208u
 #define CLOCK_QUESTION_SIZE 24u
 #define CLOCK_ANSWER_SIZE 32u
-#define SUBMIT_SIZE 24u /* and the entries */
+#define SUBMIT_SIZE 32u /* and the entries */
+#define SUBMIT_REFUSAL_SIZE 24u
 #define READ_SIZE 24u
 #define HASHES_SIZE 16u /* and the hashes */
 #define KEYS_SIZE 96u /* and the list */
@@ -194,6 +195,8 @@ static int body_size(uint8_t type)
 		return CLOCK_ANSWER_SIZE;
 	case WIRE_SUBMIT:
 		return SUBMIT_SIZE;
+	case WIRE_SUBMIT_REFUSAL:
+		return SUBMIT_REFUSAL_SIZE;
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
 		return READ_SIZE;
@@ -287,6 +290,7 @@ static uint8_t *encode_submit(uint8_t *at, const struct wire_message *message)
 	put_u64(at, message->submit.oldest);
 	put_u64(at + 8, message->submit.applied);
 	put_u64(at + 16, message->submit.n_entries);
+	put_u64(at + 24, message->submit.refusals);
 	at += SUBMIT_SIZE;
 	for (uint32_t k = 0; k < message->submit.n_entries; k++)
 		at = encode_entry(at, &message->submit.entries[k]);
@@ -406,6 +410,11 @@ static uint8_t *encode_body(uint8_t *at, const struct wire_message *message)
 		return at + CLOCK_ANSWER_SIZE;
 	case WIRE_SUBMIT:
 		return encode_submit(at, message);
+	case WIRE_SUBMIT_REFUSAL:
+		put_u64(at, message->submit_refusal.run);
+		put_u64(at + 8, message->submit_refusal.next);
+		put_u64(at + 16, message->submit_refusal.refusals);
+		return at + SUBMIT_REFUSAL_SIZE;
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
 		put_u64(at, message->read.run);
@@ -709,6 +718,7 @@ static int decode_submit(const uint8_t *body, const uint8_t *end, struct raft_en
 
 	message->submit.oldest = get_u64(body);
 	message->submit.applied = get_u64(body + 8);
+	message->submit.refusals = get_u64(body + 24);
 	message->submit.n_entries = (uint32_t)n;
 	message->submit.entries = entries;
 	return n > 0 ? decode_entries(body + SUBMIT_SIZE, end, n, entries, max_entries) : WIRE_E_FORMAT;
@@ -809,6 +819,11 @@ static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entr
 		return decode_clock_answer(body, message);
 	case WIRE_SUBMIT:
 		return decode_submit(body, end, entries, max_entries, message);
+	case WIRE_SUBMIT_REFUSAL:
+		message->submit_refusal.run = get_u64(body);
+		message->submit_refusal.next = get_u64(body + 8);
+		message->submit_refusal.refusals = get_u64(body + 16);
+		return WIRE_OK;
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
 		message->read.run = get_u64(body);

@@ -45,6 +45,7 @@ enum wire_type {
 	WIRE_READ_REPLY = 17,   /* leader: this entry */
 	WIRE_HASHES = 18,       /* in tests of programs: the hashes of my state after these entries */
 	WIRE_KEYS = 19,	      /* which access keys the sender uses, and the newest list that it knows */
+	WIRE_SUBMIT_REFUSAL = 20, /* leader: I append nothing more of what you have sent so far */
 };
 
 struct wire_message {
@@ -128,7 +129,13 @@ struct wire_message {
 			uint64_t applied; /* up to this index the log has none of the commands that it waits for */
 			uint32_t n_entries;		  /* at least 1 */
 			const struct raft_entry *entries; /* as in an append */
+			uint64_t refusals;		  /* of the newest refusal that the sender knows; 0: none */
 		} submit;
+		struct {
+			uint64_t run;
+			uint64_t next;	   /* the commands from this number on are not in the log */
+			uint64_t refusals; /* frames with a lower count are not appended any more */
+		} submit_refusal;
 		struct {
 			uint64_t run, number; /* chosen by the member that asks */
 			uint64_t index;	      /* of a reply */

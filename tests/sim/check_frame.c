@@ -215,6 +215,7 @@ static bool promises_term(const struct wire_message *message)
 	case WIRE_SUBMIT:
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
+	case WIRE_SUBMIT_REFUSAL:
 	case WIRE_HASHES:
 	case WIRE_KEYS:
 		return false;
@@ -295,6 +296,11 @@ void sim_check_frame(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 	case WIRE_READ_REPLY:
 	case WIRE_HASHES:
 		sim_submitters_sent(sim, from);
+		break;
+	case WIRE_SUBMIT_REFUSAL:
+		sim_check_leads(sim, from, message.term);
+		sim_submitters_sent(sim, from);
+		sim->counts.submit_refusals++;
 		break;
 	case WIRE_KEYS:
 	case WIRE_SNAPSHOT_REQUEST:

@@ -256,6 +256,7 @@ void sim_leases_sent(struct sim *sim, unsigned from, unsigned to, const struct w
 	case WIRE_CLOCK_QUESTION:
 	case WIRE_CLOCK_ANSWER:
 	case WIRE_SUBMIT:
+	case WIRE_SUBMIT_REFUSAL:
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
 	case WIRE_HASHES:

@@ -5,6 +5,7 @@
  * Must not know what the storage believes.
  */
 #include "check.h"
+#include "submitters.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/snapshot.h"
@@ -15,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define META_TIME_SIZE 8u /* what the replica puts in front of the configuration */
+#define META_TIME_SIZE 8u /* what the replica puts in front of the runs and the configuration */
 
 bool sim_snapshot_parse_name(const char *name, uint64_t *ret_index)
 {
@@ -60,8 +61,9 @@ static void check_meta(struct sim *sim, unsigned member, const struct snapshot_h
 	uint64_t time_ms;
 	raft_assert(config != NULL);
 	size_t size = raft_config_encode(&config->config, bytes);
-	if (header->config_index != config->index || found->payload_size != META_TIME_SIZE + size ||
-	    memcmp(found->payload + META_TIME_SIZE, bytes, size) != 0)
+	size_t at = META_TIME_SIZE + sim_submitters_check_runs(sim, header->index, found->payload, found->payload_size);
+	if (header->config_index != config->index || found->payload_size != at + size ||
+	    memcmp(found->payload + at, bytes, size) != 0)
 		sim_fail(sim,
 			 "member %u: the snapshot of entry %" PRIu64
 			 " has another configuration than that of entry %" PRIu64,

@@ -221,6 +221,8 @@ struct sim_fault {
 	X(histories_short)   /* watchers that asked a member for what it cannot tell */                                \
 	X(watchers_restored) /* that asked a restored cluster */                                                       \
 	X(submitted_elsewhere) /* commands that a member other than the leader has answered */                         \
+	X(submitted_in_snapshot)                                                                                       \
+	X(submit_refusals)                                                                                             \
 	X(submitted_unknown)                                                                                           \
 	SIM_FAULT_COUNTERS(X)
 

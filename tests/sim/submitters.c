@@ -3,13 +3,16 @@
  * second copy: each has a number, and is looked for in all that members apply.
  *
  * What must hold: a command is applied at one index at most; those of one process in their order; a refused one never. Each request gets one
- * answer, in order. "Unknown" needs a timeout or a snapshot. A read sees all that was committed before it was submitted.
+ * answer, in order. "Unknown" needs a timeout, or a snapshot that may have forgotten the process. "Applied" needs a snapshot that contains
+ * the command. A read sees all that was committed before it was submitted.
  */
 #include "submitters.h"
 
 #include "check.h"
 #include "cluster_internal.h"
 #include "fault_steps.h"
+
+#include "daemon/replicator/snapshot_meta.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -41,6 +44,7 @@ struct process {
 struct sim_submitters {
 	struct request *requests; /* by number, from 1 */
 	uint64_t n, capacity;
+	uint64_t n_processes; /* so far */
 	struct process processes[SIM_MEMBERS_MAX];
 };
 
@@ -73,6 +77,7 @@ static struct process *find_process(struct sim *sim, unsigned member, struct sim
 	if (process->life != sim->members[member].life) {
 		*process = (struct process){.life = sim->members[member].life,
 					    .timeout_us = timeouts_us[sim_random_below(random, 5)]};
+		sim->submitters->n_processes++;
 		replica_set_submit_timeout(sim->members[member].replica, process->timeout_us);
 	}
 	return process;
@@ -209,6 +214,16 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 	return has_ticket;
 }
 
+static void check_in_snapshot(struct sim *sim, const struct request *request, uint32_t number)
+{
+	struct replicator_status status = get_status(sim, request->member);
+	if (request->is_read || status.installed == request->installed || request->index == 0 ||
+	    request->index > status.applied)
+		sim_fail(sim, "submitted request %u is called applied, and is in no snapshot of member %u", number,
+			 request->member + 1);
+	sim->counts.submitted_in_snapshot++;
+}
+
 bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, int why)
 {
 	struct request *request = take_answer(sim, member, ticket);
@@ -216,8 +231,13 @@ bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, i
 		return false;
 	uint64_t timeout_us = sim->submitters->processes[member].timeout_us;
 	bool is_late = timeout_us != 0 && sim_clock_us(sim, member) >= request->submitted_us + timeout_us;
-	bool is_hidden = why == REPLICATOR_E_UNKNOWN && get_status(sim, member).installed > request->installed;
+	bool is_hidden = why == REPLICATOR_E_UNKNOWN && get_status(sim, member).installed > request->installed &&
+			 sim->submitters->n_processes >= SNAPSHOT_RUNS_MAX;
 	sim_note(sim, "%u drops request %u: %s", member + 1, (uint32_t)ticket, replicator_result_name(why));
+	if (why == REPLICATOR_E_APPLIED) {
+		check_in_snapshot(sim, request, (uint32_t)ticket);
+		return true;
+	}
 	if (!is_late && !is_hidden)
 		sim_fail(sim, "member %u gives up submitted request %u without a reason", member + 1, (uint32_t)ticket);
 	request->is_refused = why != REPLICATOR_E_UNKNOWN;
@@ -235,6 +255,28 @@ bool sim_submitters_readable(struct sim *sim, unsigned member, uint64_t ticket)
 			 "member %u answers a submitted read before entry %" PRIu64 ", which was committed by then",
 			 member + 1, request->index);
 	return request != NULL;
+}
+
+static bool is_submitted_entry(const struct sim_submitters *all, uint64_t index)
+{
+	for (uint64_t number = 1; number <= all->n; number++)
+		if (!all->requests[number].is_read && all->requests[number].index == index)
+			return true;
+	return false;
+}
+
+size_t sim_submitters_check_runs(struct sim *sim, uint64_t index, const uint8_t *meta, size_t len)
+{
+	struct snapshot_runs runs;
+	struct raft_config config;
+	uint64_t time_ms;
+	if (!snapshot_meta_decode_with_runs(meta, len, &time_ms, &runs, &config) || runs.n == 0)
+		return 0;
+	for (uint32_t k = 0; k < runs.n; k++)
+		if (runs.at[k].index > index || !is_submitted_entry(sim->submitters, runs.at[k].index))
+			sim_fail(sim, "the snapshot of entry %" PRIu64 " names a submitted command that is not in it",
+				 index);
+	return 2 + runs.n * sizeof *runs.at;
 }
 
 void sim_submitters_check_calm(struct sim *sim)

@@ -13,6 +13,8 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 			    uint64_t ticket);
 bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, int why);
 bool sim_submitters_readable(struct sim *sim, unsigned member, uint64_t ticket);
+/* Checks the runs in the meta data of the snapshot of that entry, and returns how many bytes they take. */
+size_t sim_submitters_check_runs(struct sim *sim, uint64_t index, const uint8_t *meta, size_t len);
 void sim_submitters_check_calm(struct sim *sim);
 
 #endif

@@ -83,6 +83,10 @@ static void describe_frame(const struct sim_event *event, char *text, size_t siz
 		(void)snprintf(text, size, "submit %u commands for term %" PRIu64 ", oldest %" PRIu64,
 			       m.submit.n_entries, m.term, m.submit.oldest);
 		return;
+	case WIRE_SUBMIT_REFUSAL:
+		(void)snprintf(text, size, "refusal %" PRIu64 " of commands from %" PRIu64 " on",
+			       m.submit_refusal.refusals, m.submit_refusal.next);
+		return;
 	case WIRE_READ_REQUEST:
 		(void)snprintf(text, size, "read request %" PRIu64, m.read.number);
 		return;

@@ -114,6 +114,8 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 					 .term = near(rogue, status.term)};
 	if (below(rogue, 4) == 0)
 		message->type = (uint8_t)(WIRE_SUBMIT + below(rogue, 4));
+	if (below(rogue, 32) == 0)
+		message->type = WIRE_SUBMIT_REFUSAL;
 	switch ((enum wire_type)message->type) {
 	case WIRE_VOTE_REQUEST:
 		message->vote_request.last_index = near(rogue, status.last_index);
@@ -186,6 +188,10 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 		break;
 	case WIRE_SUBMIT:
 		draw_submission(rogue, message, &status);
+		break;
+	case WIRE_SUBMIT_REFUSAL:
+		message->submit_refusal.next = near(rogue, 1);
+		message->submit_refusal.refusals = near(rogue, 1);
 		break;
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:

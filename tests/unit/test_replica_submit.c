@@ -193,28 +193,162 @@ static void a_frame_for_an_earlier_term_adds_nothing(void **state)
 	cluster_free(cluster);
 }
 
-static void a_command_in_a_snapshot_is_unknown_and_not_repeated(void **state)
+/* Member 2 submits a command that reaches the leader, and then one that does not. It hears nothing of either. */
+static uint64_t submit_two_and_cut(struct replica_cluster *cluster)
 {
-	struct replica_cluster *cluster = founded();
-	struct node *node = cluster_node(cluster, 2);
-	(void)state;
-	replica_set_submit_timeout(node->replica, 0);
+	replica_set_submit_timeout(cluster_node(cluster, 2)->replica, 0);
 	submit(cluster, 2);
 	cluster_run_ms(cluster, 1);
-	node->cut = true;
+	cluster_node(cluster, 2)->cut = true;
+	return submit(cluster, 2);
+}
+
+/* Adds three commands. Afterwards member 2 needs a snapshot from either of the others. */
+static void compact_others(struct replica_cluster *cluster)
+{
 	for (unsigned k = 0; k < 3; k++) {
 		assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 		cluster_run_ms(cluster, 200);
 		assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+		assert_int_equal(replica_snapshot(cluster_node(cluster, 3)->replica), 0);
 		cluster_run_ms(cluster, 200);
 	}
-	uint64_t ticket = submit(cluster, 2); /* it stays here until the snapshot is installed */
-	node->cut = false;
-	cluster_run_ms(cluster, 3000);
+}
+
+static void a_snapshot_says_which_commands_are_applied(void **state)
+{
+	(void)state;
+	for (unsigned restart = 0; restart < 2; restart++) {
+		struct replica_cluster *cluster = founded();
+		struct node *node = cluster_node(cluster, 2);
+		uint64_t ticket = submit_two_and_cut(cluster);
+		compact_others(cluster);
+		if (restart) { /* the next snapshots know it only from the ones that were loaded */
+			for (unsigned id = 1; id <= 3; id += 2) {
+				cluster_kill(cluster, id);
+				assert_int_equal(cluster_start(cluster, id), 0);
+			}
+			cluster_run_ms(cluster, 3000);
+			if (cluster_leader(cluster) == 3)
+				assert_int_equal(
+					replica_transfer(cluster_node(cluster, 3)->replica, 1, cluster->now_us), 0);
+			cluster_run_ms(cluster, 1000);
+			compact_others(cluster);
+		}
+		node->cut = false;
+		cluster_run_ms(cluster, 3000);
+		assert_int_equal(node->last_dropped, REPLICATOR_E_APPLIED);
+		assert_int_equal(node->n_dropped, 1);
+		assert_int_equal(node->last_ticket, ticket);
+		expect_applied(cluster, 5 + 3 * restart);
+		cluster_free(cluster);
+	}
+}
+
+/* A snapshot has room for 64 runs. */
+static void a_snapshot_that_has_forgotten_the_run_repeats_nothing(void **state)
+{
+	(void)state;
+	for (unsigned n_others = 63; n_others <= 64; n_others++) {
+		struct replica_cluster *cluster = founded();
+		struct node *node = cluster_node(cluster, 2);
+		submit_two_and_cut(cluster);
+		cluster_run_ms(cluster, 20);
+		for (unsigned k = 0; k < n_others; k++)
+			arrives(cluster, cluster_status(cluster, 1).term, 1000000 + k,
+				cluster_status(cluster, 1).applied);
+		compact_others(cluster);
+		node->cut = false;
+		cluster_run_ms(cluster, 3000);
+		bool is_known = n_others == 63;
+		assert_int_equal(node->last_dropped, is_known ? REPLICATOR_E_APPLIED : REPLICATOR_E_UNKNOWN);
+		expect_applied(cluster, 4 + n_others + is_known);
+		cluster_free(cluster);
+	}
+}
+
+/* The followers' disks hang, and the leader has as much uncommitted as it may. Returns how many commands that is. */
+static unsigned make_busy(struct replica_cluster *cluster)
+{
+	unsigned n = 0;
+	cluster_node(cluster, 2)->log_step_ms = cluster_node(cluster, 3)->log_step_ms = 1000000007;
+	for (uint32_t size = 10000; size > 0; size /= 10)
+		for (; cluster_propose(cluster, 1, 1, size) == 0; n++)
+			cluster_run_ms(cluster, 1);
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), REPLICATOR_E_BUSY);
+	return n;
+}
+
+static void end_busy(struct replica_cluster *cluster)
+{
+	cluster_node(cluster, 2)->log_step_ms = cluster_node(cluster, 3)->log_step_ms = 0;
+	cluster_run_ms(cluster, 2000);
+}
+
+/* The first command is in the log before the leader is busy, and the last one still has time afterwards. */
+static void a_busy_leader_refuses_what_it_has_not_appended(void **state)
+{
+	struct replica_cluster *cluster = founded();
+	struct node *node = cluster_node(cluster, 2);
+	(void)state;
+	node->log_step_ms = cluster_node(cluster, 3)->log_step_ms = 1000000007;
+	submit(cluster, 2);
+	cluster_run_ms(cluster, 500);
+	unsigned n = make_busy(cluster);
+	submit(cluster, 2);
+	cluster_run_ms(cluster, 4600);
 	assert_int_equal(node->n_dropped, 1);
 	assert_int_equal(node->last_dropped, REPLICATOR_E_UNKNOWN);
+	uint64_t ticket = submit(cluster, 2);
+	cluster_run_ms(cluster, 500);
+	assert_int_equal(node->n_dropped, 2);
+	assert_int_equal(node->last_dropped, REPLICATOR_E_TIMEOUT);
+	end_busy(cluster);
 	assert_int_equal(node->last_ticket, ticket);
-	expect_applied(cluster, 5);
+	expect_applied(cluster, n + 2);
+	cluster_free(cluster);
+}
+
+static void a_late_copy_of_a_refused_frame_adds_nothing(void **state)
+{
+	struct replica_cluster *cluster = founded();
+	struct replicator_status before = cluster_status(cluster, 1);
+	(void)state;
+	unsigned n = make_busy(cluster);
+	arrives(cluster, before.term, 7, before.applied);
+	end_busy(cluster);
+	arrives(cluster, before.term, 7, before.applied);
+	cluster_run_ms(cluster, 200);
+	expect_applied(cluster, n);
+	cluster_free(cluster);
+}
+
+/* All disks are full, so the leader cannot hand over. Then one follower gets room. */
+static void a_full_leader_refuses(void **state)
+{
+	struct replica_cluster *cluster = founded();
+	(void)state;
+	for (unsigned id = 1; id <= 3; id++)
+		memory_disk_set_capacity(cluster_node(cluster, id)->disk, 0);
+	for (unsigned k = 0; k < 400 && cluster_propose(cluster, 1, 4, 1000) != REPLICATOR_E_DISK_FULL; k++)
+		cluster_run_ms(cluster, 5);
+	cluster_run_ms(cluster, 1500);
+	struct node *node = cluster_node(cluster, 2);
+	memory_disk_set_capacity(node->disk, UINT64_MAX);
+	cluster_run_ms(cluster, 1000);
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), REPLICATOR_E_DISK_FULL);
+	uint64_t n = node->n_applied;
+	replica_set_submit_timeout(node->replica, 500000);
+	submit(cluster, 2);
+	cluster_run_ms(cluster, 600);
+	assert_int_equal(node->last_dropped, REPLICATOR_E_TIMEOUT);
+	for (unsigned id = 1; id <= 3; id++)
+		memory_disk_set_capacity(cluster_node(cluster, id)->disk, UINT64_MAX);
+	cluster_run_ms(cluster, 2000);
+	uint64_t ticket = submit(cluster, 2);
+	cluster_run_ms(cluster, 400);
+	assert_int_equal(node->last_ticket, ticket);
+	expect_applied(cluster, n + 1);
 	cluster_free(cluster);
 }
 
@@ -330,7 +464,11 @@ int main(void)
 		cmocka_unit_test(a_member_that_is_behind_sends_nothing_yet),
 		cmocka_unit_test(old_frames_of_forgotten_runs_add_nothing),
 		cmocka_unit_test(a_frame_for_an_earlier_term_adds_nothing),
-		cmocka_unit_test(a_command_in_a_snapshot_is_unknown_and_not_repeated),
+		cmocka_unit_test(a_snapshot_says_which_commands_are_applied),
+		cmocka_unit_test(a_snapshot_that_has_forgotten_the_run_repeats_nothing),
+		cmocka_unit_test(a_busy_leader_refuses_what_it_has_not_appended),
+		cmocka_unit_test(a_late_copy_of_a_refused_frame_adds_nothing),
+		cmocka_unit_test(a_full_leader_refuses),
 		cmocka_unit_test(requests_wait_for_the_feature_level),
 		cmocka_unit_test(what_waits_is_bounded),
 		cmocka_unit_test(the_log_shows_a_plain_command),

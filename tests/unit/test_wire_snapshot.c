@@ -303,6 +303,7 @@ static int decode_submit(uint64_t n, uint32_t size, struct wire_message *ret)
 	add(&frame, 5, 8);
 	add(&frame, 1000, 8);
 	add(&frame, n, 8);
+	add(&frame, 3, 8);
 	add(&frame, 9, 8); /* the entry: term, time, size, type, data */
 	add(&frame, 0, 8);
 	add(&frame, size, 4);
@@ -317,12 +318,29 @@ static int decode_submit(uint64_t n, uint32_t size, struct wire_message *ret)
 	return r;
 }
 
+static void test_submit_refusal(void **state)
+{
+	(void)state;
+	struct frame frame;
+	struct wire_message got;
+	begin(&frame, 20);
+	add(&frame, 4711, 8);
+	add(&frame, 6, 8);
+	add(&frame, 3, 8);
+	seal(&frame);
+	assert_int_equal(wire_decode(frame.at, frame.len, NULL, 0, &got), WIRE_OK);
+	assert_true(got.submit_refusal.run == 4711 && got.submit_refusal.next == 6 && got.submit_refusal.refusals == 3);
+	assert_same(&frame, &got);
+	free(frame.at);
+}
+
 static void test_submit(void **state)
 {
 	(void)state;
 	struct wire_message got;
 	assert_int_equal(decode_submit(1, 16, &got), WIRE_OK);
 	assert_true(got.submit.oldest == 5 && got.submit.applied == 1000 && got.submit.n_entries == 1);
+	assert_int_equal(got.submit.refusals, 3);
 	assert_int_equal(decode_submit(1, 15, &got), WIRE_E_FORMAT); /* shorter than a tag */
 	assert_int_equal(decode_submit(0, 16, &got), WIRE_E_FORMAT);
 	assert_int_equal(decode_submit(((uint64_t)1 << 32) + 1, 16, &got), WIRE_E_LIMIT);
@@ -379,6 +397,7 @@ int main(void)
 		cmocka_unit_test(test_checkpoint),
 		cmocka_unit_test(test_endpoint),
 		cmocka_unit_test(test_submit),
+		cmocka_unit_test(test_submit_refusal),
 		cmocka_unit_test(test_read_reply_and_hashes),
 		cmocka_unit_test(test_the_next_type_is_unknown),
 	};

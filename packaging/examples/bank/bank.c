@@ -7,6 +7,7 @@
  * Each line of the input gets one answer, which begins with the number of that line:
  *
  *     move FROM TO AMOUNT    ok INDEX | poor INDEX | refused: WHY | unknown
+ *                           applied                          ok or poor: it came here within a snapshot
  *     balance ACCOUNT        balance AMOUNT | refused: WHY
  *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member
  *     remove ID              the same
@@ -39,6 +40,8 @@ static void refuse(void *arg, uint64_t ticket, int why)
 	(void)arg;
 	if (why == REPLICATOR_E_UNKNOWN)
 		printf("%" PRIu64 " unknown\n", ticket);
+	else if (why == REPLICATOR_E_APPLIED)
+		printf("%" PRIu64 " applied\n", ticket);
 	else
 		printf("%" PRIu64 " refused: %s\n", ticket, replicator_result_name(why));
 }

@@ -15,7 +15,7 @@ import cffi  # type: ignore
 
 ACCOUNTS, OPENING = 16, 1000000
 COMMAND, STATE = struct.Struct("<3Q"), struct.Struct(f"<{ACCOUNTS}Q")
-E_UNKNOWN, ADD, REMOVE, MESSAGE_MAX = 5, 1, 2, 8192
+E_UNKNOWN, E_APPLIED, ADD, REMOVE, MESSAGE_MAX = 5, 18, 1, 2, 8192
 
 # What this program uses of replicator.h. The library keeps these layouts.
 ffi = cffi.FFI()
@@ -79,7 +79,8 @@ def answer(line: int, text: str) -> None:
 
 
 def refuse(line: int, why: int) -> None:
-    answer(line, "unknown" if why == E_UNKNOWN else f"refused: {from_c(lib.replicator_result_name(why))}")
+    words = {E_UNKNOWN: "unknown", E_APPLIED: "applied"}
+    answer(line, words.get(why, f"refused: {from_c(lib.replicator_result_name(why))}"))
 
 
 class Bank:
