@@ -202,7 +202,11 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 		watch_enlist(watches, watch, (enum watch_state)watch->state);
 		return;
 	}
-	watch->refused = watch->unknown = 0;
+	bool has_moved = page.position.after != before || page.position.skip != skip;
+	if (has_moved)
+		watch->refused = watch->unknown = 0;
+	else if (give_up(watches, watch, now_ms))
+		return; /* the others have refused, and this member gets no entries */
 	while (kv_watch_event_decode(&page, &event))
 		if (is_told(watch, &event))
 			watch_tell(watches, watch, &event);
@@ -216,7 +220,7 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 	else
 		watch_go_on(watches, watch, now_ms);
 	/* The member has not applied what the stream has brought. */
-	if (watch->state != WATCH_FOLLOWING && page.position.after == before && page.position.skip == skip)
+	if (watch->state != WATCH_FOLLOWING && !has_moved)
 		watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
 }
 
