@@ -206,7 +206,8 @@ static int report(const struct client *client, const char *error)
 		const char *begin;
 		enum ctl_exit code;
 	} rows[] = {{"ERR bad_request ", CTL_USAGE}, {"ERR too_big ", CTL_USAGE}, {"ERR no_quorum ", CTL_TIMEOUT},
-		    {"ERR unknown ", CTL_TIMEOUT},   {"ERR busy ", CTL_TIMEOUT},  {"ERR ", CTL_FAILED}};
+		    {"ERR unknown ", CTL_TIMEOUT},   {"ERR busy ", CTL_TIMEOUT},  {"ERR quota ", CTL_FAILED},
+		    {"ERR ", CTL_FAILED}};
 	if (error != NULL && strcmp(client->command, "txn") == 0 && begins(error, rows[0].begin))
 		return refuse_steps(client->ctl, error + strlen(rows[0].begin));
 	if (client->deleted > 0)
