@@ -119,7 +119,8 @@ class Bank:
 
     def snapshot_take(self, _arg: Any) -> Any:
         self.outgoing = STATE.pack(*self.balances)
-        return ffi.cast("void *", 1)  # the library takes one snapshot at a time, so any pointer but NULL will do  # type: ignore[arg-type]  # the stubs of cffi lack this use
+        # The library takes one snapshot at a time, so any pointer but NULL will do.
+        return ffi.cast("void *", 1)  # type: ignore[arg-type]
 
     def snapshot_read(self, _arg: Any, _snapshot: Any, buf: Any, capacity: int) -> int:
         piece, self.outgoing = self.outgoing[:capacity], self.outgoing[capacity:]
