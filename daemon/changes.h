@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A page ends after so many entries or bytes of the log, or so much work, whatever it has found: a client must not hold up the others. */
+/* A page of changes ends at the first of these limits, even if it is empty, so that one client cannot hold up the others. */
 #define CHANGES_WORK_MAX 500u /* in the units of kv_store_effort */
 #define CHANGES_ENTRIES_MAX 4096u
 #define CHANGES_LOG_BYTES_MAX (1024u * 1024u)

@@ -77,7 +77,7 @@ static void add_bytes(struct estimate *estimate, uint64_t bytes)
 	estimate->growth.most.memory += bytes;
 }
 
-/* Returns whether the key is new, or the value is larger than the record's. */
+/* Adds a written value to the estimate. True: the write creates the key or makes its value larger. */
 static bool add_value(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint64_t value_size)
 {
 	if (record == NULL) {

@@ -134,7 +134,7 @@ struct engine_member {
 };
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms);
 uint64_t engine_leader_id(const struct engine *engine); /* 0: none is known */
-void engine_want_leader(struct engine *engine);		/* from now on it is looked for as if a request waited */
+void engine_want_leader(struct engine *engine);		/* from now on the engine looks for a leader, also without requests */
 /* Sends one request at once, and does not repeat it. id: below 2^61, for `replied`. False: it was not sent. */
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
 		uint64_t now_ms);

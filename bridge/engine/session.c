@@ -53,7 +53,7 @@ struct session {
 	uint64_t send_again_ms;	 /* a frame could not be handed over; 0: none */
 
 	bool others_wait;	    /* for a leader, besides the session's requests */
-	struct deadlines deadlines; /* of all requests that wait for an answer */
+	struct deadlines deadlines; /* one deadline for each unanswered request */
 	struct read_table table;
 	struct read_queue reads;
 	struct read_queue stale;
@@ -280,7 +280,7 @@ static void session_answer_problem(struct session *session, struct request *requ
 				   const char *text)
 {
 	if (request->answer != ANSWER_NONE)
-		return; /* it was answered at its deadline */
+		return; /* the request got its answer at its deadline */
 	if (request->total > 0) {
 		error = LINE_E_UNKNOWN;
 		text = "some of the keys were deleted, and others not; send the request again";
@@ -988,7 +988,7 @@ static void hold_read(struct read_queue *queue, struct request *request, uint8_t
 	request->cause = queue->record.refusal = cause;
 	reads_again(queue, request);
 	if (queue->hold_until_ms > now_ms)
-		return; /* others of the same frame were rejected too */
+		return; /* the queue is already paused, by another rejection from the same frame */
 	queue->hold_until_ms = now_ms + queue->pace_ms;
 	queue->pace_ms = queue->pace_ms * 2 < HOLD_MS_MAX ? queue->pace_ms * 2 : HOLD_MS_MAX;
 }

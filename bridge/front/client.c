@@ -493,7 +493,7 @@ static bool reserve_input(struct client *client, size_t size)
 	struct clients *clients = client->clients;
 	size_t before = client->in.capacity > SHARED_REST_MAX ? client->in.capacity : 0;
 	bool grows = client->in.capacity - client->in.at - client->in.len < size;
-	/* What one turn's reading leaves is always kept: it is not more than SHARED_SIZE. */
+	/* An empty input buffer may grow above the limit: it keeps the rest of one read, at most SHARED_SIZE bytes. */
 	if (grows && client->in.len > 0 && clients->input_bytes >= INPUT_BYTES_MAX)
 		return false;
 	if (!buffer_reserve(clients->options.pool, &client->in, size))

@@ -57,7 +57,7 @@ static pid_t read_parent(pid_t pid)
 	return name_end != NULL && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, NULL, 10) : 0;
 }
 
-/* The numbers in the /proc of another pid namespace would name other processes here. */
+/* False: /proc belongs to another pid namespace, and signals to its process ids would hit the wrong processes. */
 static bool proc_is_ours(void)
 {
 	char text[32] = "";
@@ -154,7 +154,7 @@ static bool reap_children(struct keeper *keeper)
 	return pid == 0;
 }
 
-/* Sends the signals that are due. Returns the milliseconds until the next ones are. */
+/* Sends SIGTERM or SIGKILL to the job if its deadline has passed. Returns the milliseconds until the next deadline. */
 static int enforce_deadlines(struct keeper *keeper)
 {
 	const struct job_deadlines *deadlines = &keeper->options.deadlines;

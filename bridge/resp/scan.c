@@ -71,7 +71,7 @@ static struct kv_range *set_pattern(struct resp_call *call, const struct line_wo
 	return range;
 }
 
-/* In a transaction the range is a step. `prefix`: of its keys. */
+/* Inside MULTI a range request becomes a step of the transaction. All keys of the range begin with `prefix`. */
 static void finish_range(struct resp_call *call, struct line_word prefix, enum resp_form form)
 {
 	const struct kv_range *range = &call->resp->range;

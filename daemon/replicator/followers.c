@@ -69,7 +69,7 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 	struct replicator_follower seen = replica_see_follower(replica, progress, replica->now_us);
 	bool is_silent = seen.state == REPLICATOR_FOLLOWER_SILENT;
 	uint64_t missing_us = is_silent ? seen.silence_us : seen.lag_us;
-	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent; /* its first copy of the data may take long */
+	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent; /* a new member may need long to copy the data */
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
 		replica_log_about(replica, about, 4, "follower-missing", "member %llu has %s for %llu s%s. %s",

@@ -344,7 +344,7 @@ static void follow_keys(struct replicator *replicator)
 		transport_set_keys(replicator->transport, &replicator->keys->zmq);
 }
 
-/* Takes the list of authorized_keys; NULL: there was no memory for it. */
+/* `file` is the list of keys from authorized_keys; NULL: there was no memory for that list. */
 static int set_keys(struct replicator *replicator, struct keyring *file)
 {
 	int r = file != NULL ? replica_set_keys(replicator->replica, file, &replicator->keys->own) : -ENOMEM;

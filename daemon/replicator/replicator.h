@@ -291,7 +291,7 @@ struct replicator_metrics {
 	unsigned n_peers;
 	struct replicator_peer_metrics peers[RAFT_MEMBERS_MAX]; /* in the order of the status */
 	bool snapshot_no_room; /* the last snapshot found no room on the disk: the log grows until there is some */
-	struct replicator_follower followers[RAFT_MEMBERS_MAX]; /* in the order of peers; all zero unless it leads */
+	struct replicator_follower followers[RAFT_MEMBERS_MAX]; /* followers[k] describes peers[k]; all zero unless this member leads */
 	uint64_t submitted_bytes, submitted_bytes_max; /* of commands without an answer; full means REPLICATOR_E_BUSY */
 	uint64_t submitted_reads, submitted_reads_max; /* reads without an answer; full means REPLICATOR_E_BUSY */
 };

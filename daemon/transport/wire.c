@@ -327,7 +327,7 @@ static uint8_t *encode_keys(uint8_t *at, const struct wire_message *message)
 	put_u64(at + 88, message->keys.size);
 	at += KEYS_SIZE;
 	if (padded > 0) {
-		put_u64(at + padded - 8, 0); /* the padding; the list goes over the rest of it */
+		put_u64(at + padded - 8, 0); /* zeroes the last word for padding; the list overwrites its first bytes */
 		memcpy(at, message->keys.list, message->keys.size);
 	}
 	return at + padded;

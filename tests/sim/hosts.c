@@ -17,7 +17,7 @@
 #define STEP_US 40000u /* from one step of the programs to the next, and up to as much again */
 #define LINE_MAX_SIZE 9000u
 #define TURNS_MAX 10000u /* without any time passing */
-#define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* one more answer or page of changes may follow the limit */
+#define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may pass its limit by one answer or page of changes */
 #define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)   /* a buffer is up to twice as large as its content */
 
 static struct host *current; /* whose bridge is being run */

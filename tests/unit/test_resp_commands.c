@@ -783,7 +783,7 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written, use several\r\n");
 }
 
-/* The texts of scripts belong to their libraries. So the script gets a name, as if it had been loaded. */
+/* Runs a known script by a made-up name, because this project has no copy of the script's text. */
 static void expect_script(struct resp_world *world, enum script script, const char *words, const char *reply)
 {
 	char request[128];
