@@ -1,4 +1,4 @@
-/* See monitor.h. Names and meanings are also in daemon/metrics/README.md; a test compares the two. */
+/* See monitor.h. daemon/metrics/README.md lists the names; a test compares the two. */
 #include "bridge/monitor.h"
 
 #include "bridge/clock.h"

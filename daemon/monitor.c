@@ -1,6 +1,6 @@
 /*
  * What raftd measures about itself, for Prometheus. Facts that are one number for the whole member come from kv/facts.def; this file
- * has the others: numbers with labels, histograms, and what only monitoring needs. Names and meanings are also in
+ * has the others: numbers with labels, histograms, and what only monitoring needs. The names are also in
  * daemon/metrics/README.md; a test compares the two.
  *
  * Rendered only when somebody asks. What this must not know: HTTP, who asks.

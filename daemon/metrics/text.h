@@ -21,7 +21,7 @@ enum metrics_type { METRICS_GAUGE, METRICS_COUNTER, METRICS_HISTOGRAM };
 struct metrics_family {
 	const char *name;
 	enum metrics_type type;
-	const char *help; /* one line, for people; also the text in the tables of README.md */
+	const char *help; /* one line, for people */
 };
 
 struct metrics_text {

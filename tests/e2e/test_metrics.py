@@ -25,14 +25,16 @@ def where(cluster, k):
 
 
 def documented(section):
-    """{name: (type, meaning)} of one section of the table in the README."""
+    """{name: type} of the metrics that one section of the README lists. The README says that the end of a name gives the type."""
     with open(f"{TOP}/daemon/metrics/README.md", encoding="utf-8") as file:
         text = file.read().split(f"\n## {section}\n")[1].split("\n## ")[0]
-    return {name: (kind, meaning) for name, kind, meaning in re.findall(r"\| `(\w+)` \| (\w+) \| (.*) \|", text)}
+    names = re.findall(r"`((?:raftkv|process)_\w+)`", text)
+    return {name: "counter" if name.endswith("_total") else "histogram" if name.endswith("_duration_seconds") else "gauge" for name in names}
 
 
 def check_names(env, metrics):
-    """Prometheus' own tool has nothing to say against them."""
+    """Every metric is explained, and Prometheus' own tool has nothing to say against them."""
+    assert all(metrics.helps.get(name) for name in metrics.types), "a metric has no HELP line"
     result = subprocess.run(
         [f"{TOP}/tests/promtool", f"{TOP}/build/promtool", "check", "metrics"],
         input=metrics.text.encode(),
@@ -59,13 +61,10 @@ def test_every_metric_is_documented_and_named_by_the_rules(env):
         table = documented("raftd")
         metrics = Metrics(where(cluster, leader))
         check_names(env, metrics)
-        assert {name: (metrics.types[name], metrics.helps[name]) for name in metrics.types} == table
+        assert metrics.types == table
         follower = Metrics(where(cluster, cluster.followers(leader)[0]))
         check_names(env, follower)
         assert set(follower.types) < set(table), "a follower shows what only a leader knows"
-        for name, kind in metrics.types.items():
-            assert re.match("raftkv_|process_", name), name
-            assert name.endswith("_total") == (kind == "counter"), name
 
 
 def test_alerts_for_prometheus(env):
@@ -177,7 +176,7 @@ def test_the_bridge_tells_what_its_clients_do(env):
             metrics = Metrics(place)
             check_names(env, metrics)
             check_histogram(metrics, "raftkv_bridge_loop_turn_duration_seconds")
-            assert {name: (metrics.types[name], metrics.helps[name]) for name in metrics.types} == documented("raft-bridge")
+            assert metrics.types == documented("raft-bridge")
             assert metrics.value("raftkv_bridge_connections") == 2
             assert metrics.value("raftkv_bridge_requests_total", kind="write") == 20
             assert metrics.value("raftkv_bridge_requests_total", kind="read") >= 20
