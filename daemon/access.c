@@ -4,7 +4,7 @@
  *
  * What this must not know: what the requests do.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/keys/view.h"

@@ -1,5 +1,5 @@
 /* See account.h. */
-#include "account.h"
+#include "daemon/account.h"
 
 #include <stdbool.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  * The member's own endpoints before they are opened: can this host listen there, and can other hosts reach them? Installers of Debian and
  * Ubuntu write the host's own name with the address 127.0.1.1 into /etc/hosts: then nobody else reaches a member by that name.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "daemon/transport/endpoint.h"
 #include "daemon/transport/lookup.h"

@@ -2,8 +2,8 @@
  * What operators ask of a member: the membership and its changes, founding, snapshots, backups. What this must not know:
  * elections, the disk.
  */
-#include "answers.h"
-#include "server.h"
+#include "daemon/answers.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "kv/admin.h"

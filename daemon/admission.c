@@ -1,5 +1,5 @@
 /* See admission.h. */
-#include "admission.h"
+#include "daemon/admission.h"
 
 #include "daemon/base/hash.h"
 

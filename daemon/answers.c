@@ -1,5 +1,5 @@
 /* See answers.h. */
-#include "answers.h"
+#include "daemon/answers.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"

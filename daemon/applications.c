@@ -1,5 +1,5 @@
 /* See applications.h. */
-#include "applications.h"
+#include "daemon/applications.h"
 
 #include "kv/range.h"
 

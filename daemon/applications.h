@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_APPLICATIONS_H
 #define RAFT_KV_APPLICATIONS_H
 
-#include "admission.h"
+#include "daemon/admission.h"
 
 #include "daemon/config/config.h"
 #include "kv/applications.h"

@@ -1,5 +1,5 @@
 /* See callers.h. */
-#include "callers.h"
+#include "daemon/callers.h"
 
 #define HERE_US 11000000u /* twice the time between two questions of a bridge for the membership */
 #define LOST_US 2000000u  /* a client that still asks after this time does not reach the leader */

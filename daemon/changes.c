@@ -1,5 +1,5 @@
 /* See changes.h. */
-#include "changes.h"
+#include "daemon/changes.h"
 
 #include "daemon/base/assert.h"
 

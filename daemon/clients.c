@@ -1,5 +1,5 @@
 /* See clients.h. */
-#include "clients.h"
+#include "daemon/clients.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,5 +1,5 @@
 /* Keys that are due, and a cluster's time that is wrong: the leader proposes to remove them, and to step it. expiry.c says when. */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "kv/admin.h"
 

@@ -1,5 +1,5 @@
 /* See expiry.h. */
-#include "expiry.h"
+#include "daemon/expiry.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"

@@ -2,7 +2,7 @@
  * Is this member well? One list of checks, for /healthz and /readyz and for `raftctl health`. What this must not know: who
  * asks.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "kv/admin.h"
 

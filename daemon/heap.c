@@ -5,7 +5,7 @@
  * faults, which was a third of the time of loading it. Looking for a key then waits for the processor's table of pages. A heap
  * that has become large therefore grows by 16 MiB, and asks for huge pages. A small one stays as it is: huge pages would double what an idle member takes.
  */
-#include "heap.h"
+#include "daemon/heap.h"
 
 #include <malloc.h>
 #include <stddef.h>

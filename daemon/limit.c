@@ -4,8 +4,8 @@
  * the alarms, and tells the journal. It also packs a heap with many holes, and notices a state that the host cannot hold.
  * This file must not know clients.
  */
-#include "heap.h"
-#include "server.h"
+#include "daemon/heap.h"
+#include "daemon/server.h"
 
 #include "daemon/service/memory.h"
 #include "daemon/service/service.h"

@@ -1,7 +1,7 @@
 /*
  * The store as the replicator's state machine: commands are applied here, and their clients answered. Its snapshots and its hash: state.c.
  */
-#include "reads.h"
+#include "daemon/reads.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"

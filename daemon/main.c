@@ -2,8 +2,8 @@
  * raftd: one member of the cluster as a service. Options, configuration, the libevent loop, signals, watchdog and the
  * orderly stop. What a request means is in requests.c, what a member does in daemon/replicator.
  */
-#include "heap.h"
-#include "server.h"
+#include "daemon/heap.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/replicator/member_keys.h"

@@ -2,7 +2,7 @@
  * What the service manager is told: how far a start has come, the status line, that the loop turns; and what it asks:
  * to read the configuration again. main.c has the signals and calls this. What this must not know: clients, the disk.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"

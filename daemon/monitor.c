@@ -5,7 +5,7 @@
  *
  * Rendered only when somebody asks. What this must not know: HTTP, who asks.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/metrics/process.h"

@@ -2,7 +2,7 @@
  * Whether this member could start again with its files as they are now. They are read only when somebody asks and one has changed.
  * Under systemd the private keys are copies from the start: raftctl checks the real ones on the member's host.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "daemon/replicator/member_keys.h"
 

@@ -1,8 +1,8 @@
 /*
  * The cluster as this member sees it, for the page in a browser: all about itself, and of the other members what a member knows of them.
  */
-#include "answers.h"
-#include "server.h"
+#include "daemon/answers.h"
+#include "daemon/server.h"
 
 #include "daemon/metrics/process.h"
 #include "daemon/page/page.h"

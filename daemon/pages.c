@@ -1,8 +1,8 @@
 /*
  * The long answers: a member's status, a page of its store, of its store's bytes, of its log.
  */
-#include "answers.h"
-#include "server.h"
+#include "daemon/answers.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/metrics/process.h"

@@ -2,7 +2,7 @@
  * Reads: gets, transactions that write nothing, ranges and changes. The reads of a frame wait together until the replicator says that they
  * are confirmed. They are answered in pieces, so that no turn gets too long and no slow client holds up the others.
  */
-#include "reads.h"
+#include "daemon/reads.h"
 
 #include "daemon/base/assert.h"
 #include "kv/range.h"

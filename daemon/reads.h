@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_READS_H
 #define RAFT_KV_READS_H
 
-#include "server.h"
+#include "daemon/server.h"
 
 /* The reads of a frame make one batch of each kind. */
 enum read_kind { READ_LINEARIZABLE, READ_ORDERED /* KV_GET_ORDERED */, READ_STALE, READ_KINDS };

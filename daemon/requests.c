@@ -2,7 +2,7 @@
  * What clients ask: frames of requests in, proposals and reads to the replicator. Commands are answered in machine.c, reads in reads.c.
  * What this must not know: the loop, the disk, elections.
  */
-#include "reads.h"
+#include "daemon/reads.h"
 
 #include "daemon/metrics/process.h"
 #include "daemon/service/service.h"

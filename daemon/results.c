@@ -1,7 +1,7 @@
 /*
  * What the replicator's results mean for those who asked: one row for each. Tickets and elections are not known here.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include <errno.h>
 

@@ -9,14 +9,14 @@
 #ifndef RAFT_KV_SERVER_H
 #define RAFT_KV_SERVER_H
 
-#include "account.h"
-#include "admission.h"
-#include "applications.h"
-#include "callers.h"
-#include "changes.h"
-#include "clients.h"
-#include "expiry.h"
-#include "timing.h"
+#include "daemon/account.h"
+#include "daemon/admission.h"
+#include "daemon/applications.h"
+#include "daemon/callers.h"
+#include "daemon/changes.h"
+#include "daemon/clients.h"
+#include "daemon/expiry.h"
+#include "daemon/timing.h"
 #include "daemon/base/role.h"
 #include "daemon/config/config.h"
 #include "daemon/config/watch.h"

@@ -2,8 +2,8 @@
  * The store as the replicator's state machine, as far as it is written out and loaded whole: snapshots. Commands are
  * applied in machine.c, where their clients are answered.
  */
-#include "heap.h"
-#include "server.h"
+#include "daemon/heap.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"

@@ -2,7 +2,7 @@
  * What happened lately, for those who look at the cluster: a short list of the journal's lines about elections, alarms and members, and
  * since when the leader leads. What this must not know: who looks.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "daemon/metrics/process.h"
 

@@ -1,5 +1,5 @@
 /* See wait.h. */
-#include "wait.h"
+#include "daemon/wait.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/replicator/replicator.h"

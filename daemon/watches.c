@@ -1,7 +1,7 @@
 /*
  * Clients that watch keys: changes.c finds what they are told.
  */
-#include "server.h"
+#include "daemon/server.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/metrics/process.h"

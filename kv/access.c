@@ -1,7 +1,7 @@
 /* See access.h. A new type of request is a row here; without one it is for operators. */
-#include "access.h"
+#include "kv/access.h"
 
-#include "request.h"
+#include "kv/request.h"
 
 #include <stddef.h>
 

@@ -19,7 +19,7 @@
 #ifndef KV_COMMAND_H
 #define KV_COMMAND_H
 
-#include "limits.h"
+#include "kv/limits.h"
 
 #include "daemon/base/entry.h"
 

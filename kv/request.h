@@ -20,9 +20,9 @@
 #ifndef KV_REQUEST_H
 #define KV_REQUEST_H
 
-#include "command.h"
-#include "facts.h"
-#include "store.h"
+#include "kv/command.h"
+#include "kv/facts.h"
+#include "kv/store.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -15,7 +15,7 @@
 #ifndef KV_STORE_H
 #define KV_STORE_H
 
-#include "command.h"
+#include "kv/command.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -12,7 +12,7 @@
 #ifndef KV_TRANSACTION_H
 #define KV_TRANSACTION_H
 
-#include "command.h"
+#include "kv/command.h"
 
 #include "daemon/base/entry.h"
 

@@ -4,11 +4,11 @@
  *
  * The header has the checksum of all that follows it. So a backup for a pipe is collected in memory first.
  */
-#include "raftctl.h"
-#include "backups.h"
-#include "call.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/backups.h"
+#include "bridge/raftctl/call.h"
 #include "daemon/base/hash.h"
-#include "data.h"
+#include "bridge/raftctl/data.h"
 
 #include "kv/backup.h"
 

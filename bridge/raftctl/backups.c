@@ -1,7 +1,7 @@
 /* See backups.h. */
-#include "backups.h"
+#include "bridge/raftctl/backups.h"
 
-#include "fail.h"
+#include "bridge/raftctl/fail.h"
 
 #include "daemon/base/assert.h"
 #include "kv/backup.h"

@@ -2,9 +2,9 @@
  * See call.h. The engine finds the leader and repeats requests for keys. An operator's question has no number in a session, and this file
  * asks it again: at most one copy is in flight.
  */
-#include "call.h"
+#include "bridge/raftctl/call.h"
 
-#include "fail.h"
+#include "bridge/raftctl/fail.h"
 
 #include "bridge/base/key_space.h"
 #include "bridge/engine/engine.h"

@@ -5,7 +5,7 @@
 #ifndef RAFTCTL_CALL_H
 #define RAFTCTL_CALL_H
 
-#include "links.h"
+#include "bridge/raftctl/links.h"
 
 struct request_call;
 

@@ -3,9 +3,9 @@
  *
  * It is a client of the bridge on this host. When the bridge restarts, it goes on after the last position that it was told.
  */
-#include "raftctl.h"
-#include "connection.h"
-#include "items.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/connection.h"
+#include "bridge/raftctl/items.h"
 
 #include "bridge/common/line.h"
 

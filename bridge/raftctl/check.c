@@ -1,6 +1,6 @@
 /* raftctl check: verifies every byte of a stopped member's directory, and changes nothing. */
-#include "raftctl.h"
-#include "data.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/data.h"
 
 #include "daemon/storage/check.h"
 

@@ -1,5 +1,5 @@
 /* See compare.h. */
-#include "compare.h"
+#include "bridge/raftctl/compare.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,5 +1,5 @@
 /* See connection.h. */
-#include "connection.h"
+#include "bridge/raftctl/connection.h"
 
 #include "bridge/common/line.h"
 #include "daemon/config/config.h"

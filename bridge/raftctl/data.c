@@ -1,7 +1,7 @@
 /* See data.h. */
-#include "data.h"
+#include "bridge/raftctl/data.h"
 
-#include "links.h"
+#include "bridge/raftctl/links.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/replicator/snapshot_meta.h"

@@ -7,7 +7,7 @@
 
 #include "daemon/storage/storage.h"
 #include "kv/store.h"
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 
 /* The id of the member that the directory of --data belongs to: that of --id, or of the member with this directory in raft.conf.
  * 0: there is none; this was reported. */

@@ -2,8 +2,8 @@
  * Finds out who the members are. The cluster's log decides that, not the configuration file, so the members of the file are
  * asked first. When none answers in time, the file's members are used.
  */
-#include "raftctl.h"
-#include "call.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
 
 #include "bridge/common/membership.h"
 

@@ -4,10 +4,10 @@
  * All pages are of one state. The member keeps it while it goes on working. If it could not, or was restarted, everything is read
  * again. Nothing is printed before the dump is complete.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "data.h"
-#include "words.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/data.h"
+#include "bridge/raftctl/words.h"
 
 #include "daemon/base/assert.h"
 #include "kv/backup.h"

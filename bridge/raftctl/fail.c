@@ -1,5 +1,5 @@
 /* See fail.h. */
-#include "fail.h"
+#include "bridge/raftctl/fail.h"
 
 #include <stdarg.h>
 #include <stdio.h>

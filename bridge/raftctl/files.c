@@ -1,6 +1,6 @@
 /* See files.h. */
-#include "files.h"
-#include "fail.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/fail.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,13 +2,13 @@
  * raftctl health: prints the checks of /healthz and /readyz for every member, or for the one of --id. It asks the client endpoint, so it
  * needs no metrics_listen.
  */
-#include "raftctl.h"
-#include "backups.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/backups.h"
 #include "daemon/metrics/json.h"
-#include "key_list.h"
-#include "next_start.h"
-#include "span.h"
-#include "survey.h"
+#include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/next_start.h"
+#include "bridge/raftctl/span.h"
+#include "bridge/raftctl/survey.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,10 +1,10 @@
 /* See hostfiles.h. */
-#include "hostfiles.h"
-#include "fail.h"
-#include "files.h"
-#include "key_list.h"
-#include "keyfiles.h"
-#include "raftctl.h"
+#include "bridge/raftctl/hostfiles.h"
+#include "bridge/raftctl/fail.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/keyfiles.h"
+#include "bridge/raftctl/raftctl.h"
 
 #include "daemon/base/assert.h"
 

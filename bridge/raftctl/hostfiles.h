@@ -5,7 +5,7 @@
 #ifndef RAFTCTL_HOSTFILES_H
 #define RAFTCTL_HOSTFILES_H
 
-#include "places.h"
+#include "bridge/raftctl/places.h"
 
 #include "daemon/config/config.h"
 #include "daemon/keys/keys.h"

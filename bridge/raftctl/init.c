@@ -2,14 +2,14 @@
  * raftctl init: writes a raft.conf, for a new cluster or from the members of a running one. The text and its comments come from the
  * sample, or from the file that is there. The new file is checked as raftd would before it gets its name.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "files.h"
-#include "hostfiles.h"
-#include "key_list.h"
-#include "places.h"
-#include "ports.h"
-#include "refresh.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/hostfiles.h"
+#include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/places.h"
+#include "bridge/raftctl/ports.h"
+#include "bridge/raftctl/refresh.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/config/scan.h"

@@ -1,15 +1,15 @@
 /*
  * raftctl init for a cluster that exists: keys for its members (--keys), and the files of one more host (--add).
  */
-#include "raftctl.h"
-#include "files.h"
-#include "hostfiles.h"
-#include "key.h"
-#include "keyfiles.h"
-#include "places.h"
-#include "ports.h"
-#include "refresh.h"
-#include "stage.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/hostfiles.h"
+#include "bridge/raftctl/key.h"
+#include "bridge/raftctl/keyfiles.h"
+#include "bridge/raftctl/places.h"
+#include "bridge/raftctl/ports.h"
+#include "bridge/raftctl/refresh.h"
+#include "bridge/raftctl/stage.h"
 
 #include "bridge/common/membership.h"
 #include "daemon/base/assert.h"

@@ -1,5 +1,5 @@
 /* See items.h. */
-#include "items.h"
+#include "bridge/raftctl/items.h"
 
 #include "daemon/base/assert.h"
 

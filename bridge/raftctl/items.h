@@ -5,8 +5,8 @@
 #define RAFTCTL_ITEMS_H
 
 #include "daemon/metrics/json.h"
-#include "raftctl.h"
-#include "words.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/words.h"
 
 #include "kv/store.h"
 

@@ -1,7 +1,7 @@
 /* See job.h. */
-#include "job.h"
+#include "bridge/raftctl/job.h"
 
-#include "fail.h"
+#include "bridge/raftctl/fail.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -2,10 +2,10 @@
  * raftctl key: the access keys of a cluster. A list says who may connect (key_list.h), and private/ has the keys of this host. A command
  * prints the steps that remain after it.
  */
-#include "key.h"
-#include "data.h"
-#include "keyfiles.h"
-#include "places.h"
+#include "bridge/raftctl/key.h"
+#include "bridge/raftctl/data.h"
+#include "bridge/raftctl/keyfiles.h"
+#include "bridge/raftctl/places.h"
 
 #include <inttypes.h>
 #include <stdio.h>

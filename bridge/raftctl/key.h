@@ -2,7 +2,7 @@
 #ifndef RAFTCTL_KEY_H
 #define RAFTCTL_KEY_H
 
-#include "key_list.h"
+#include "bridge/raftctl/key_list.h"
 
 /* Takes a role and what belongs to it from the arguments: "member" and an id, "client" … Moves *at behind them. */
 int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret) __attribute__((warn_unused_result));

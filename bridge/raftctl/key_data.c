@@ -1,7 +1,7 @@
 /* The list of access keys in the data directory of a stopped member. See key_list.h. */
-#include "data.h"
-#include "key_list.h"
-#include "keyfiles.h"
+#include "bridge/raftctl/data.h"
+#include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/keyfiles.h"
 
 #include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"

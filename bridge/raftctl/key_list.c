@@ -1,7 +1,7 @@
 /* See key_list.h. */
-#include "key_list.h"
-#include "call.h"
-#include "keyfiles.h"
+#include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/keyfiles.h"
 
 #include "daemon/transport/curve.h"
 

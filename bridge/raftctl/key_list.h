@@ -5,7 +5,7 @@
 #ifndef RAFTCTL_KEY_LIST_H
 #define RAFTCTL_KEY_LIST_H
 
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 
 #include "daemon/keys/view.h"
 

@@ -2,10 +2,10 @@
  * raftctl key new: a private key for this host. One that exists stays in use until the operator moves the new one into its place: the
  * members must know the new key before.
  */
-#include "key.h"
-#include "files.h"
-#include "keyfiles.h"
-#include "places.h"
+#include "bridge/raftctl/key.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/keyfiles.h"
+#include "bridge/raftctl/places.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,6 +1,6 @@
 /* raftctl key remove: takes away one key, all keys of a name or a host, or what a host had because of a member. */
-#include "key.h"
-#include "places.h"
+#include "bridge/raftctl/key.h"
+#include "bridge/raftctl/places.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* raftctl key show: who may connect, and the keys of this host. */
-#include "key.h"
+#include "bridge/raftctl/key.h"
 #include "daemon/metrics/json.h"
-#include "keyfiles.h"
+#include "bridge/raftctl/keyfiles.h"
 
 #include <dirent.h>
 #include <errno.h>

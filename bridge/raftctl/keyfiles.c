@@ -1,7 +1,7 @@
 /* See keyfiles.h. */
-#include "keyfiles.h"
-#include "fail.h"
-#include "files.h"
+#include "bridge/raftctl/keyfiles.h"
+#include "bridge/raftctl/fail.h"
+#include "bridge/raftctl/files.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/curve.h"

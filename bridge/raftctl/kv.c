@@ -3,10 +3,10 @@
  * answer is printed. An engine in this process answers it. For users who cannot read an access key of this host, the bridge does,
  * also for status.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "connection.h"
-#include "items.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/connection.h"
+#include "bridge/raftctl/items.h"
 
 #include "bridge/line/line_protocol.h"
 

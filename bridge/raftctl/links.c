@@ -1,7 +1,7 @@
 /* See links.h. */
-#include "links.h"
+#include "bridge/raftctl/links.h"
 
-#include "fail.h"
+#include "bridge/raftctl/fail.h"
 
 #include "bridge/common/membership.h"
 #include "bridge/common/wires.h"

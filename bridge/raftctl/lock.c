@@ -7,9 +7,9 @@
  * The key lasts ten seconds and is renewed every three. So after a read that finds the key, no other host gets it for seven seconds, whatever
  * happens to the bridge or the network. raftctl reads the key all the time, and each answer moves the deadlines of the job.
  */
-#include "raftctl.h"
-#include "connection.h"
-#include "job.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/connection.h"
+#include "bridge/raftctl/job.h"
 
 #include "bridge/common/line.h"
 

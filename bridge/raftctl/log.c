@@ -7,10 +7,10 @@
  * another, as in a txn of the line protocol. A lease has its number, 0 if it is opened, and how long it lasts. Entries are printed as they
  * are read; those that are not committed yet may be replaced later.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "data.h"
-#include "words.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/data.h"
+#include "bridge/raftctl/words.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/storage.h"

@@ -2,9 +2,9 @@
  * raftctl member, bootstrap, snapshot, reload. The leader is asked for a change of the members. The change is done when the leader
  * shows it as committed.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "replication.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/replication.h"
 #include "daemon/metrics/json.h"
 
 #include "kv/admin.h"

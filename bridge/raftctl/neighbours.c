@@ -2,8 +2,8 @@
  * Before a new cluster is made: looks for a running member that has data of the old one. A member that does not answer is
  * not found.
  */
-#include "raftctl.h"
-#include "call.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
 
 #include <inttypes.h>
 #include <string.h>

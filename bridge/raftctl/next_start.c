@@ -1,6 +1,6 @@
 /* See next_start.h. */
-#include "next_start.h"
-#include "key_list.h"
+#include "bridge/raftctl/next_start.h"
+#include "bridge/raftctl/key_list.h"
 
 #include "daemon/transport/endpoint.h"
 

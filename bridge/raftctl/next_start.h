@@ -4,7 +4,7 @@
 #ifndef RAFTCTL_NEXT_START_H
 #define RAFTCTL_NEXT_START_H
 
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 
 /* The member has its data directory and its address on this host, and this user may look at its files. */
 bool ctl_is_member_here(const struct ctl *ctl, uint64_t id);

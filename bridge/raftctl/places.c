@@ -1,7 +1,7 @@
 /* See places.h. */
-#include "places.h"
-#include "files.h"
-#include "raftctl.h"
+#include "bridge/raftctl/places.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/raftctl.h"
 
 #include "daemon/base/assert.h"
 

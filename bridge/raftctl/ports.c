@@ -1,5 +1,5 @@
 /* See ports.h. */
-#include "ports.h"
+#include "bridge/raftctl/ports.h"
 
 #include "daemon/base/assert.h"
 

@@ -4,7 +4,7 @@
  *
  * Options stand before the command, right after it, or after all its arguments. `--` stands before a key that begins with '-'.
  */
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 
 #include "kv/limits.h"
 

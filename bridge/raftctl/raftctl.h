@@ -7,8 +7,8 @@
 #ifndef RAFTCTL_H
 #define RAFTCTL_H
 
-#include "fail.h"
-#include "links.h"
+#include "bridge/raftctl/fail.h"
+#include "bridge/raftctl/links.h"
 
 #include "daemon/config/config.h"
 #include "kv/admin.h"

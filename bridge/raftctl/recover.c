@@ -5,10 +5,10 @@
  * Acknowledged writes may be missing, because other members may have had more. Entries that were never committed may be
  * included. Nobody can know which: hence --yes.
  */
-#include "raftctl.h"
-#include "data.h"
-#include "key_list.h"
-#include "replace.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/data.h"
+#include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/replace.h"
 
 #include "daemon/base/untagged.h"
 #include "daemon/replicator/snapshot_meta.h"

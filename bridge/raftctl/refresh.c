@@ -1,5 +1,5 @@
 /* See refresh.h. */
-#include "refresh.h"
+#include "bridge/raftctl/refresh.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/config/scan.h"

@@ -1,8 +1,8 @@
 /* See replace.h. */
-#include "replace.h"
+#include "bridge/raftctl/replace.h"
 
-#include "data.h"
-#include "fail.h"
+#include "bridge/raftctl/data.h"
+#include "bridge/raftctl/fail.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* See replication.h. */
-#include "replication.h"
+#include "bridge/raftctl/replication.h"
 
-#include "call.h"
+#include "bridge/raftctl/call.h"
 
 static bool take_status(void *arg, unsigned link, const struct kv_answer_body *answer)
 {

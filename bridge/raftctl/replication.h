@@ -4,7 +4,7 @@
 #ifndef RAFTCTL_REPLICATION_H
 #define RAFTCTL_REPLICATION_H
 
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 
 #include "kv/replication.h"
 

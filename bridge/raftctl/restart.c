@@ -3,12 +3,12 @@
  * cluster keeps a majority without it (rolling.h decides). The next one follows when it is up to date again. A leader hands over
  * when it stops. The first problem ends the command; members that were not restarted keep running.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "next_start.h"
-#include "replication.h"
-#include "systemctl.h"
-#include "rolling.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/next_start.h"
+#include "bridge/raftctl/replication.h"
+#include "bridge/raftctl/systemctl.h"
+#include "bridge/raftctl/rolling.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"

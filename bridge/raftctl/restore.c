@@ -4,9 +4,9 @@
  *
  * The whole file is read and checked before anything is written.
  */
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 #include "daemon/base/hash.h"
-#include "data.h"
+#include "bridge/raftctl/data.h"
 
 #include "kv/backup.h"
 #include "kv/snapshot_stream.h"

@@ -1,5 +1,5 @@
 /* See rolling.h. */
-#include "rolling.h"
+#include "bridge/raftctl/rolling.h"
 
 #include "daemon/base/assert.h"
 

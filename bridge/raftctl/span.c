@@ -1,5 +1,5 @@
 /* See span.h. */
-#include "span.h"
+#include "bridge/raftctl/span.h"
 
 #include <inttypes.h>
 #include <stdio.h>

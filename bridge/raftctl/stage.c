@@ -1,6 +1,6 @@
 /* See stage.h. */
-#include "stage.h"
-#include "ports.h"
+#include "bridge/raftctl/stage.h"
+#include "bridge/raftctl/ports.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/config/scan.h"

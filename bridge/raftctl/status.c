@@ -1,12 +1,12 @@
 /*
  * raftctl status: asks every member for itself and puts the answers side by side, as a table or as one JSON object.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "ports.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/ports.h"
 #include "daemon/metrics/json.h"
-#include "span.h"
-#include "survey.h"
+#include "bridge/raftctl/span.h"
+#include "bridge/raftctl/survey.h"
 
 #include "daemon/base/assert.h"
 

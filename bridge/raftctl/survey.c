@@ -1,7 +1,7 @@
 /* See survey.h. */
-#include "survey.h"
+#include "bridge/raftctl/survey.h"
 
-#include "call.h"
+#include "bridge/raftctl/call.h"
 
 /* A member that is connected may take this much longer to answer: its host may be busy. */
 #define ANSWER_US 500000u

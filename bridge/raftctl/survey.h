@@ -4,10 +4,10 @@
 #ifndef RAFTCTL_SURVEY_H
 #define RAFTCTL_SURVEY_H
 
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 #include "daemon/base/role.h"
-#include "links.h"
-#include "replication.h"
+#include "bridge/raftctl/links.h"
+#include "bridge/raftctl/replication.h"
 
 #include "daemon/page/members.h"
 

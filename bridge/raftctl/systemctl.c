@@ -1,10 +1,10 @@
 /*
  * systemctl as a child with its stdout in a pipe; see systemctl.h. When the pipe ends, it has, too.
  */
-#include "systemctl.h"
+#include "bridge/raftctl/systemctl.h"
 
-#include "raftctl.h"
-#include "links.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/links.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,5 +1,5 @@
 /* See terminal.h. */
-#include "terminal.h"
+#include "bridge/raftctl/terminal.h"
 
 #include <stdbool.h>
 #include <stdlib.h>

@@ -3,10 +3,10 @@
  *
  * No program can tell whether time has passed unnoticed or the date was wrong, and deadlines need opposite treatment. So the operator says it.
  */
-#include "raftctl.h"
-#include "call.h"
-#include "span.h"
-#include "survey.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/span.h"
+#include "bridge/raftctl/survey.h"
 
 #include <inttypes.h>
 #include <stdio.h>

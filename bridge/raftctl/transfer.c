@@ -1,6 +1,6 @@
 /* raftctl transfer: hands the leadership over. */
-#include "raftctl.h"
-#include "call.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/call.h"
 
 #include <stdio.h>
 

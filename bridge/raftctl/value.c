@@ -1,7 +1,7 @@
 /*
  * Values on the command line of put and txn. "-" stands for standard input, which has the bytes of one value.
  */
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 
 #include <errno.h>
 #include <stdio.h>

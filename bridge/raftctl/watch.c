@@ -6,8 +6,8 @@
  * seconds of them. In place of that it is asked once a second for the events that it has seen. Polling costs each member a small request,
  * and nothing while nobody watches.
  */
-#include "raftctl.h"
-#include "watch_show.h"
+#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/watch_show.h"
 
 #include "daemon/base/role.h"
 

@@ -1,6 +1,6 @@
 /* See watch_show.h. */
-#include "watch_show.h"
-#include "terminal.h"
+#include "bridge/raftctl/watch_show.h"
+#include "bridge/raftctl/terminal.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/metrics/json.h"

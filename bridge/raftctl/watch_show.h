@@ -5,7 +5,7 @@
 #ifndef RAFTCTL_WATCH_SHOW_H
 #define RAFTCTL_WATCH_SHOW_H
 
-#include "raftctl.h"
+#include "bridge/raftctl/raftctl.h"
 #include "kv/story.h"
 
 struct watch_show {

@@ -1,10 +1,10 @@
 /*
  * Prints words in the grammar of the line protocol; see words.h.
  */
-#include "words.h"
+#include "bridge/raftctl/words.h"
 
 #include "bridge/common/line.h"
-#include "fail.h"
+#include "bridge/raftctl/fail.h"
 
 #include "daemon/base/assert.h"
 

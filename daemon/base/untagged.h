@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_UNTAGGED_H
 #define RAFT_KV_UNTAGGED_H
 
-#include "entry.h"
+#include "daemon/base/entry.h"
 
 /* The entry as programs see it: a submitted command is a command, without its tag. */
 static inline struct raft_entry raft_entry_untagged(struct raft_entry entry)

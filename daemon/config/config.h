@@ -12,7 +12,7 @@
 #ifndef RAFT_KV_CONFIG_H
 #define RAFT_KV_CONFIG_H
 
-#include "../base/entry.h"
+#include "daemon/base/entry.h"
 
 #include <stdbool.h>
 #include <stddef.h>

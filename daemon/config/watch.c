@@ -1,5 +1,5 @@
 /* See watch.h. */
-#include "watch.h"
+#include "daemon/config/watch.h"
 
 #include <sys/stat.h>
 

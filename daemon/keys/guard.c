@@ -1,8 +1,8 @@
 /* See guard.h. */
-#include "guard.h"
+#include "daemon/keys/guard.h"
 
-#include "../base/assert.h"
-#include "reports.h"
+#include "daemon/base/assert.h"
+#include "daemon/keys/reports.h"
 
 #include <pthread.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_KEYS_GUARD_H
 #define RAFT_KV_KEYS_GUARD_H
 
-#include "keys.h"
+#include "daemon/keys/keys.h"
 
 #define KEY_ADDRESS_SIZE 48u
 

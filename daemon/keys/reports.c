@@ -1,5 +1,5 @@
 /* See reports.h. */
-#include "reports.h"
+#include "daemon/keys/reports.h"
 
 #include <stdio.h>
 #include <string.h>

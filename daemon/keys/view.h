@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_KEYS_VIEW_H
 #define RAFT_KV_KEYS_VIEW_H
 
-#include "keys.h"
+#include "daemon/keys/keys.h"
 
 struct key_view {
 	struct key member_key, cluster_key; /* the public halves of those that the member uses */

@@ -4,7 +4,7 @@
  *
  * Must not know: who watches.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 static struct raft_beat *newest(struct raft *core)
 {

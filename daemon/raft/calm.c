@@ -14,7 +14,7 @@
  *
  * Must not know: how elections work.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 static uint64_t spread_us(const struct raft_options *options)
 {

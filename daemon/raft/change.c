@@ -5,7 +5,7 @@
  *
  * Must not know: who asks for a change, or why.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 #define LAG_TIMEOUTS 4u /* election timeouts: a voter that is behind for longer stores nothing at present */
 

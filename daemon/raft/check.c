@@ -3,7 +3,7 @@
  * cannot be, with configurations that are none, or that contradict what is committed. Bytes from the network end here (daemon/README.md, rule 8: no
  * input can crash a process), so nothing in this file asserts on what a message says.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 #define RAFT_ROUND_MAX                                                                                                 \
 	(UINT64_MAX / 4) /* a follower that heard of a higher one would answer no real one in this term */

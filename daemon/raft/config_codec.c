@@ -1,8 +1,8 @@
 /*
  * Configurations as values and as bytes; see config_codec.h.
  */
-#include "config_codec.h"
-#include "../base/assert.h"
+#include "daemon/raft/config_codec.h"
+#include "daemon/base/assert.h"
 
 #include <string.h>
 

@@ -7,7 +7,7 @@
  *
  * Must not know: what a configuration means for anybody.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 #include <errno.h>
 #include <string.h>

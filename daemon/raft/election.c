@@ -12,7 +12,7 @@
  *
  * Must not know: how entries are replicated.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 void raft_reset_election_timer(struct raft *core)
 {

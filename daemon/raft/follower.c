@@ -7,7 +7,7 @@
  *
  * Must not know: what the leader does with the answers.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 static uint64_t acknowledged(const struct raft *core)
 {

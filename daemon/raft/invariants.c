@@ -4,7 +4,7 @@
  *
  * Changes nothing.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 static void get_progress(const struct raft *core, const struct raft_peer *peer, struct raft_progress *progress)
 {

@@ -9,7 +9,7 @@
  *
  * Must not know: how a follower stores entries, and what is in them.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 void raft_append_own(struct raft *core, const uint32_t *sizes, uint32_t n)
 {

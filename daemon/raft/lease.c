@@ -24,7 +24,7 @@
  *
  * Must not know: what the members' configuration files say, which clock the time comes from.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /*
  * The core's life around its steps: made from what recovery found, compacted, freed.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 #include <errno.h>
 

@@ -1,8 +1,8 @@
 /*
  * Term runs and running totals of sizes; see log.h. Knows nothing of who appends and why.
  */
-#include "log.h"
-#include "../base/assert.h"
+#include "daemon/raft/log.h"
+#include "daemon/base/assert.h"
 
 #include <errno.h>
 #include <string.h>

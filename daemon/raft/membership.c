@@ -9,7 +9,7 @@
  *
  * Must not know: how a change is proposed (change.c), how entries travel.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 /* Does the log go to it? */
 bool raft_peer_replicates(const struct raft_peer *peer)

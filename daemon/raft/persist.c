@@ -5,7 +5,7 @@
  * The reference is dissertation section 3.8: term, vote and entries are on stable storage before anybody hears of
  * them. Disks and their order of completion are the caller's; it confirms in order.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 bool raft_hard_durable(const struct raft *core)
 {

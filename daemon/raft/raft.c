@@ -5,7 +5,7 @@
  * A step has three parts. prepare() may refuse and reserves memory, but changes nothing that shows. apply()
  * cannot fail. finish() numbers the write, emits messages if term and vote are durable, and names the deadline.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 #include <errno.h>
 #include <string.h>

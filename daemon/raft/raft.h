@@ -39,8 +39,8 @@
 #ifndef RAFT_KV_RAFT_H
 #define RAFT_KV_RAFT_H
 
-#include "../base/role.h"
-#include "config_codec.h"
+#include "daemon/base/role.h"
+#include "daemon/raft/config_codec.h"
 
 #include <stdbool.h>
 #include <stddef.h>

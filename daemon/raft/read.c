@@ -12,7 +12,7 @@
  *
  * Must not know: what is read, and when it is applied.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 #include <errno.h>
 #include <string.h>

@@ -6,7 +6,7 @@
  *
  * Must not know: how much room there is.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 static const struct raft_write_need nothing = {.any = false};
 static const struct raft_write_need hard_state = {.any = true};

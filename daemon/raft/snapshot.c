@@ -4,7 +4,7 @@
  *
  * Must not know: what is in a snapshot, how it travels, where it is stored.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 /* What the peer needs next is compacted away. It gets heartbeats that begin at the base: one of them fits when the snapshot
  * is installed, or if the peer had those entries after all. */

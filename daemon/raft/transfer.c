@@ -4,7 +4,7 @@
  *
  * Must not know: who asks for a transfer, or why.
  */
-#include "internal.h"
+#include "daemon/raft/internal.h"
 
 static bool heard_lately(const struct raft *core, const struct raft_peer *peer)
 {

@@ -1,14 +1,14 @@
 /* See access_keys.h. */
-#include "access_keys.h"
+#include "daemon/replicator/access_keys.h"
 
-#include "apply.h"
-#include "change.h"
-#include "former.h"
-#include "journal.h"
-#include "level.h"
-#include "membership.h"
-#include "message.h"
-#include "peers.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/change.h"
+#include "daemon/replicator/former.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/peers.h"
 
 #include <errno.h>
 #include <inttypes.h>

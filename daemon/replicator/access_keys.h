@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_REPLICA_ACCESS_KEYS_H
 #define RAFT_KV_REPLICA_ACCESS_KEYS_H
 
-#include "../keys/keys.h"
+#include "daemon/keys/keys.h"
 
 #define RAFT_LEVEL_KEYS 5u /* the first feature level whose configurations can have a list of access keys */
 

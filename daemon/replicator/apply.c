@@ -1,14 +1,14 @@
 /* Committed entries into the state machine, a bounded number in each turn of the loop. */
-#include "apply.h"
+#include "daemon/replicator/apply.h"
 
-#include "damage.h"
-#include "divergence.h"
-#include "every_entry.h"
-#include "journal.h"
-#include "requests.h"
-#include "snapshot_ahead.h"
-#include "snapshot_install.h"
-#include "submit.h"
+#include "daemon/replicator/damage.h"
+#include "daemon/replicator/divergence.h"
+#include "daemon/replicator/every_entry.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/requests.h"
+#include "daemon/replicator/snapshot_ahead.h"
+#include "daemon/replicator/snapshot_install.h"
+#include "daemon/replicator/submit.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/untagged.h"

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_APPLY_H
 #define RAFT_KV_REPLICA_APPLY_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_applying {
 	uint64_t commit;

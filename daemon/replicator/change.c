@@ -1,11 +1,11 @@
 /* Changes of the membership: those that operators ask for, and the one way to the core for all of them. */
-#include "change.h"
+#include "daemon/replicator/change.h"
 
-#include "former.h"
-#include "journal.h"
-#include "membership.h"
-#include "room.h"
-#include "update.h"
+#include "daemon/replicator/former.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/room.h"
+#include "daemon/replicator/update.h"
 
 #include <errno.h>
 #include <string.h>

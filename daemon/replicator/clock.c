@@ -11,13 +11,13 @@
  *
  * What this must not know: who reads the time.
  */
-#include "clock.h"
+#include "daemon/replicator/clock.h"
 
-#include "clock_poll.h"
-#include "journal.h"
-#include "level.h"
+#include "daemon/replicator/clock_poll.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_CLOCK_H
 #define RAFT_KV_REPLICA_CLOCK_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
 

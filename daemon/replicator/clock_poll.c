@@ -7,14 +7,14 @@
  *
  * What this must not know: how the time is counted and carried (clock.c).
  */
-#include "clock_poll.h"
+#include "daemon/replicator/clock_poll.h"
 
-#include "level.h"
-#include "membership.h"
-#include "message.h"
-#include "peers.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/peers.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #define POLL_US 2000000u
 #define URGENT_POLL_US 100000u /* while the time is unknown, and at first while it is provisional */

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_CLOCK_POLL_H
 #define RAFT_KV_REPLICA_CLOCK_POLL_H
 
-#include "clock.h"
+#include "daemon/replicator/clock.h"
 
 /* A member's newest answer. */
 struct replica_reading {

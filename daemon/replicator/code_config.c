@@ -1,7 +1,7 @@
 /* See code_config.h. The struct is written as the text of a raft.conf, so that both have one reader and the same rules. */
-#include "code_config.h"
+#include "daemon/replicator/code_config.h"
 
-#include "../transport/endpoint.h"
+#include "daemon/transport/endpoint.h"
 
 #include <inttypes.h>
 #include <stdio.h>

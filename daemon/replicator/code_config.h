@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_REPLICATOR_CODE_CONFIG_H
 #define RAFT_KV_REPLICATOR_CODE_CONFIG_H
 
-#include "../config/config.h"
-#include "replicator.h"
+#include "daemon/config/config.h"
+#include "daemon/replicator/replicator.h"
 
 /* As config_read: 0, or not 0 after each mistake was handed to `report`. */
 int code_config_read(const struct replicator_config *given, struct config *ret_config,

@@ -7,12 +7,12 @@
  * change them. So a member without a leader that cannot connect to others tries the endpoints of the log and of the file in turn. The new
  * leader puts those at which members answer into the log.
  */
-#include "config_file.h"
+#include "daemon/replicator/config_file.h"
 
-#include "change.h"
-#include "connections.h"
-#include "journal.h"
-#include "membership.h"
+#include "daemon/replicator/change.h"
+#include "daemon/replicator/connections.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
 
 #include <string.h>
 

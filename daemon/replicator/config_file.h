@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_CONFIG_FILE_H
 #define RAFT_KV_REPLICA_CONFIG_FILE_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_config_file {
 	uint64_t difference_us; /* the file is compared with the configuration in force then; UINT64_MAX: never */

@@ -3,17 +3,17 @@
  *
  * Each pair of members has two connections, one for each direction. So a member that receives frames must also know where to answer.
  */
-#include "connections.h"
+#include "daemon/replicator/connections.h"
 
-#include "config_file.h"
-#include "followers.h"
-#include "former.h"
-#include "journal.h"
-#include "membership.h"
-#include "message.h"
-#include "peers.h"
+#include "daemon/replicator/config_file.h"
+#include "daemon/replicator/followers.h"
+#include "daemon/replicator/former.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/peers.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_CONNECTIONS_H
 #define RAFT_KV_REPLICA_CONNECTIONS_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_connections {
 	bool unconnected;	 /* not all members could be connected to */

@@ -7,10 +7,10 @@
  * be damaged; the first does not wait for that, for whoever needs it may be needed to commit. Entries that are not applied
  * yet it cannot do without: then it stops, and heals from the others when it is started again (start.c).
  */
-#include "damage.h"
+#include "daemon/replicator/damage.h"
 
-#include "apply.h"
-#include "journal.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/journal.h"
 
 #include <errno.h>
 #include <string.h>

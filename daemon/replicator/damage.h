@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_DAMAGE_H
 #define RAFT_KV_REPLICA_DAMAGE_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* Entries that are applied need no log once a snapshot holds them. Both are 0 without damage. */
 struct replica_damage {

@@ -4,10 +4,10 @@
  *
  * What this must not know: how the way is measured.
  */
-#include "distance.h"
+#include "daemon/replicator/distance.h"
 
-#include "journal.h"
-#include "peers.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/peers.h"
 
 #include <stdio.h>
 

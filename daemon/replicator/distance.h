@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_DISTANCE_H
 #define RAFT_KV_REPLICA_DISTANCE_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_distance {
 	uint64_t look_us; /* when the round trips are compared with the timeouts again */

@@ -12,15 +12,15 @@
  *
  * What this must not know: what the state is.
  */
-#include "divergence.h"
+#include "daemon/replicator/divergence.h"
 
-#include "apply.h"
-#include "journal.h"
-#include "message.h"
-#include "new_directory.h"
-#include "peers.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/new_directory.h"
+#include "daemon/replicator/peers.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include <inttypes.h>
 

@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_REPLICA_DIVERGENCE_H
 #define RAFT_KV_REPLICA_DIVERGENCE_H
 
-#include "peers.h"
-#include "replica_internal.h"
+#include "daemon/replicator/peers.h"
+#include "daemon/replicator/replica_internal.h"
 
 #define REPLICA_CHECKPOINTS 64u /* remembered: some heartbeats' worth of entries under the heaviest load */
 struct replica_divergence {

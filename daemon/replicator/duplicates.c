@@ -5,10 +5,10 @@
  * A member has one connection to this one, and opens another only after that is closed. So two processes are running when two
  * connections both bring frames some seconds after the newer one began.
  */
-#include "duplicates.h"
+#include "daemon/replicator/duplicates.h"
 
-#include "journal.h"
-#include "peers.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/peers.h"
 
 #include <stdio.h>
 

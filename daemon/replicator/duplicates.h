@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_DUPLICATES_H
 #define RAFT_KV_REPLICA_DUPLICATES_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_duplicates {
 	uint64_t id; /* the last member as which two processes ran; 0: none */

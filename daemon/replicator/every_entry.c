@@ -4,13 +4,13 @@
  * Each member sends its hashes to all others, and compares those that it gets with its own. Of two members, the one that applies an entry
  * first has its own hash when the other's arrives. It stops if they differ, whoever is right: divergence.c has the vote that production needs.
  */
-#include "every_entry.h"
+#include "daemon/replicator/every_entry.h"
 
-#include "apply.h"
-#include "journal.h"
-#include "membership.h"
-#include "message.h"
-#include "new_directory.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/new_directory.h"
 
 #include <endian.h>
 #include <errno.h>

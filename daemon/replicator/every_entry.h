@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_EVERY_ENTRY_H
 #define RAFT_KV_REPLICA_EVERY_ENTRY_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* The first two only if replica->every_entry is set. */
 void replica_note_hash(struct replica *replica);   /* after each entry that was applied */

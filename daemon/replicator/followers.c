@@ -5,9 +5,9 @@
  * The follower learns the verdict without a frame of its own. Once a second a leader announces its endpoint to the members that it does
  * not hear (connections.c). One announcement is usual after a start or an election; two in a row mean that answers get lost.
  */
-#include "followers.h"
+#include "daemon/replicator/followers.h"
 
-#include "journal.h"
+#include "daemon/replicator/journal.h"
 
 #define LOOK_US 250000u
 #define SILENT_US 1000000u    /* and an election timeout: a busy follower answers within this time */

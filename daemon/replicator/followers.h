@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_FOLLOWERS_H
 #define RAFT_KV_REPLICA_FOLLOWERS_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_follower {
 	uint64_t id;	      /* 0: the slot is free */

@@ -7,15 +7,15 @@
  * reach the core, and it is told the index of this configuration. From that it learns what it is: it serves nobody and takes no part in
  * elections until an operator has put its data away. So its followers have no leader, look for one, and are told as well.
  */
-#include "former.h"
+#include "daemon/replicator/former.h"
 
-#include "apply.h"
-#include "journal.h"
-#include "membership.h"
-#include "peers.h"
-#include "receive.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/peers.h"
+#include "daemon/replicator/receive.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #define FAR (RAFT_RECOVERY_GAP / 2) /* both clusters may have grown since */
 #define CERTAIN_US 1000000u	    /* one stray message proves nothing */

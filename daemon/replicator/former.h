@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_FORMER_H
 #define RAFT_KV_REPLICA_FORMER_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_former {
 	/* Signs that the cluster was recovered without this member. */

@@ -1,18 +1,18 @@
 /*
  * How a cluster begins: once, and with members that are all known to be blank, or because an operator says so.
  */
-#include "founding.h"
+#include "daemon/replicator/founding.h"
 
-#include "clock_poll.h"
-#include "connections.h"
-#include "journal.h"
-#include "level.h"
-#include "membership.h"
-#include "peers.h"
-#include "room.h"
-#include "update.h"
+#include "daemon/replicator/clock_poll.h"
+#include "daemon/replicator/connections.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/peers.h"
+#include "daemon/replicator/room.h"
+#include "daemon/replicator/update.h"
 
-#include "../storage/snapshots.h"
+#include "daemon/storage/snapshots.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_FOUNDING_H
 #define RAFT_KV_REPLICA_FOUNDING_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_founding {
 	uint64_t number;	  /* in the hellos of the founder: a member that repeats it is blank now */

@@ -1,5 +1,5 @@
 /* Lines for the journal: journal.h. */
-#include "journal.h"
+#include "daemon/replicator/journal.h"
 
 #include <stdarg.h>
 #include <stdio.h>

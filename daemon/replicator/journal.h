@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_JOURNAL_H
 #define RAFT_KV_REPLICA_JOURNAL_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* level: as in syslog(3). event: the name that raft.catalog explains. */
 void replica_log(const struct replica *replica, int level, const char *event, const char *format, ...)

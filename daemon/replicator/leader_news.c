@@ -1,7 +1,7 @@
 /* See leader_news.h. */
-#include "leader_news.h"
+#include "daemon/replicator/leader_news.h"
 
-#include "membership.h"
+#include "daemon/replicator/membership.h"
 
 #include <string.h>
 

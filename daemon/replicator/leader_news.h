@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_LEADER_NEWS_H
 #define RAFT_KV_REPLICA_LEADER_NEWS_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_leader_news {
 	struct replicator_member told; /* id 0: the owner knows of no leader */

@@ -10,16 +10,16 @@
  *
  * What this must not know: what a level allows. Who adds a feature looks at replica->level.
  */
-#include "level.h"
+#include "daemon/replicator/level.h"
 
-#include "change.h"
-#include "clock_poll.h"
-#include "journal.h"
-#include "membership.h"
-#include "peers.h"
-#include "receive.h"
+#include "daemon/replicator/change.h"
+#include "daemon/replicator/clock_poll.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/peers.h"
+#include "daemon/replicator/receive.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_REPLICA_LEVEL_H
 #define RAFT_KV_REPLICA_LEVEL_H
 
-#include "receive.h"
-#include "replica_internal.h"
+#include "daemon/replicator/receive.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_levels {
 	uint64_t look_us;	    /* when this member next asks others, or tells the leader; UINT64_MAX: no need */

@@ -1,9 +1,9 @@
 /* See member_keys.h. */
-#include "member_keys.h"
+#include "daemon/replicator/member_keys.h"
 
-#include "../base/assert.h"
-#include "../transport/curve.h"
-#include "replicator.h"
+#include "daemon/base/assert.h"
+#include "daemon/transport/curve.h"
+#include "daemon/replicator/replicator.h"
 
 #include <errno.h>
 #include <inttypes.h>

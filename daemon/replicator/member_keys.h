@@ -7,10 +7,10 @@
 #ifndef RAFT_KV_MEMBER_KEYS_H
 #define RAFT_KV_MEMBER_KEYS_H
 
-#include "../config/config.h"
-#include "../keys/guard.h"
-#include "../transport/transport.h"
-#include "access_keys.h"
+#include "daemon/config/config.h"
+#include "daemon/keys/guard.h"
+#include "daemon/transport/transport.h"
+#include "daemon/replicator/access_keys.h"
 
 struct member_keys {
 	char *config_path; /* NULL: the program has given the keys as texts */

@@ -5,21 +5,21 @@
  * configured members that all are blank, so that it founds the cluster (founding.c). They tell a leader that a member has come back with an
  * empty directory (new_directory.c).
  */
-#include "membership.h"
+#include "daemon/replicator/membership.h"
 
-#include "access_keys.h"
-#include "config_file.h"
-#include "connections.h"
-#include "former.h"
-#include "founding.h"
-#include "journal.h"
-#include "level.h"
-#include "message.h"
-#include "new_directory.h"
-#include "other_founding.h"
-#include "peers.h"
+#include "daemon/replicator/access_keys.h"
+#include "daemon/replicator/config_file.h"
+#include "daemon/replicator/connections.h"
+#include "daemon/replicator/former.h"
+#include "daemon/replicator/founding.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/new_directory.h"
+#include "daemon/replicator/other_founding.h"
+#include "daemon/replicator/peers.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #define HELLO_US 200000u	 /* a member that no configuration names says hello this often */
 #define NOT_A_MEMBER_US 1000000u /* a stranger is answered this often at most */

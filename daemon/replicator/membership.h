@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_MEMBERSHIP_H
 #define RAFT_KV_REPLICA_MEMBERSHIP_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_membership {
 	uint64_t hello_us; /* the next hello is due then; UINT64_MAX: this member needs none */

@@ -1,17 +1,17 @@
 /*
  * Between the core's messages and the wire's: the one place that knows both.
  */
-#include "message.h"
+#include "daemon/replicator/message.h"
 
-#include "clock.h"
-#include "damage.h"
-#include "former.h"
-#include "journal.h"
-#include "level.h"
-#include "reach.h"
-#include "receive.h"
+#include "daemon/replicator/clock.h"
+#include "daemon/replicator/damage.h"
+#include "daemon/replicator/former.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/reach.h"
+#include "daemon/replicator/receive.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_REPLICA_MESSAGE_H
 #define RAFT_KV_REPLICA_MESSAGE_H
 
-#include "../transport/wire.h"
-#include "replica_internal.h"
+#include "daemon/transport/wire.h"
+#include "daemon/replicator/replica_internal.h"
 
 void replica_send(struct replica *replica, const struct raft_message *message);
 void replica_send_wire(struct replica *replica, const struct wire_message *wire);

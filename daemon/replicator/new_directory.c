@@ -6,16 +6,16 @@
  * too. A mistake would take the vote of a voter that lacks nothing. So the leader begins a new number for appends after the hello, and
  * waits for an answer to that number. README.md, "A member with a new directory", has all conditions.
  */
-#include "new_directory.h"
+#include "daemon/replicator/new_directory.h"
 
-#include "change.h"
-#include "journal.h"
-#include "level.h"
-#include "membership.h"
-#include "peers.h"
-#include "receive.h"
+#include "daemon/replicator/change.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/peers.h"
+#include "daemon/replicator/receive.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_NEW_DIRECTORY_H
 #define RAFT_KV_REPLICA_NEW_DIRECTORY_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* True: the message comes from a data directory that is not the member's. An answer from there counts for nothing. */
 bool replica_is_foreign(struct replica *replica, const struct wire_message *wire);

@@ -1,5 +1,5 @@
 /* See old_status.h. Fields were inserted twice, where they should have been appended. */
-#include "old_status.h"
+#include "daemon/replicator/old_status.h"
 
 #include <string.h>
 

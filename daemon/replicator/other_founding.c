@@ -11,14 +11,14 @@
  * A founding whose voters are a majority of the configuration file's members goes on. Every other one takes no writes and no reads, so that
  * nothing is acknowledged that vanishes when the operator has decided which one to keep.
  */
-#include "other_founding.h"
+#include "daemon/replicator/other_founding.h"
 
-#include "former.h"
-#include "journal.h"
-#include "membership.h"
-#include "message.h"
+#include "daemon/replicator/former.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/message.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #define CERTAIN_US 1000000u /* one stray message proves nothing: it has to show again after this time, or later */
 #define KEPT_US 15000000u   /* and is over when it has not shown for this long */

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_OTHER_FOUNDING_H
 #define RAFT_KV_REPLICA_OTHER_FOUNDING_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_other_founding {
 	uint64_t leader_incarnation; /* of the directory that the last leader's entries came from */

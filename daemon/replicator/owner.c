@@ -1,5 +1,5 @@
 /* See owner.h. */
-#include "owner.h"
+#include "daemon/replicator/owner.h"
 
 #include <dirent.h>
 #include <fcntl.h>

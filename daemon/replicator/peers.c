@@ -1,7 +1,7 @@
 /* The table of the other members. */
-#include "peers.h"
+#include "daemon/replicator/peers.h"
 
-#include "membership.h"
+#include "daemon/replicator/membership.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,9 +2,9 @@
 #ifndef RAFT_KV_REPLICA_PEERS_H
 #define RAFT_KV_REPLICA_PEERS_H
 
-#include "access_keys.h"
-#include "clock_poll.h"
-#include "replica_internal.h"
+#include "daemon/replicator/access_keys.h"
+#include "daemon/replicator/clock_poll.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* The hash of the state after an entry. */
 struct replica_checkpoint {

@@ -1,5 +1,5 @@
 /* See pending.h. */
-#include "pending.h"
+#include "daemon/replicator/pending.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,5 +1,5 @@
 /* See promise.h; README.md has the bytes. */
-#include "promise.h"
+#include "daemon/replicator/promise.h"
 
 #include "daemon/base/hash.h"
 

@@ -8,7 +8,7 @@
 #ifndef RAFT_KV_PROMISE_H
 #define RAFT_KV_PROMISE_H
 
-#include "../storage/disk.h"
+#include "daemon/storage/disk.h"
 
 #include <stdint.h>
 

@@ -6,11 +6,11 @@
  * Each hand-over raises the number of clients that reach the leader, so it ends. Where no member is better than this one it stays, and the
  * clients' own messages name the endpoint that they cannot reach.
  */
-#include "reach.h"
+#include "daemon/replicator/reach.h"
 
-#include "journal.h"
-#include "peers.h"
-#include "update.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/peers.h"
+#include "daemon/replicator/update.h"
 
 #define COUNT_KEPT_US 3000000u	 /* a number that is not repeated is forgotten */
 #define SERVED_KEPT_US 12000000u /* clients that reach the leader ask it for something every few seconds */

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_REACH_H
 #define RAFT_KV_REPLICA_REACH_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* The clients that the owner counts. */
 struct replica_reach {

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_RECEIVE_H
 #define RAFT_KV_REPLICA_RECEIVE_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* Something that another member says, and that this member believes only after it was repeated. */
 struct replica_claim {

@@ -7,10 +7,10 @@
 #ifndef RAFT_KV_REPLICA_H
 #define RAFT_KV_REPLICA_H
 
-#include "../raft/raft.h"
-#include "../storage/storage.h"
-#include "../transport/transport.h"
-#include "replicator.h"
+#include "daemon/raft/raft.h"
+#include "daemon/storage/storage.h"
+#include "daemon/transport/transport.h"
+#include "daemon/replicator/replicator.h"
 
 struct replica_options {
 	uint64_t cluster;

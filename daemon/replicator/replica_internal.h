@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_REPLICA_INTERNAL_H
 #define RAFT_KV_REPLICA_INTERNAL_H
 
-#include "replica.h"
+#include "daemon/replicator/replica.h"
 
 struct wire_message; /* ../transport/wire.h */
 

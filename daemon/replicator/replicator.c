@@ -2,18 +2,18 @@
  * The embeddable replicator in a real process: configuration, descriptors, clocks and randomness around a replica.
  * What a member does is in replica.c; here is only when and with what.
  */
-#include "replicator.h"
+#include "daemon/replicator/replicator.h"
 
-#include "code_config.h"
+#include "daemon/replicator/code_config.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 #include "daemon/config/config.h"
 #include "daemon/transport/curve.h"
 #include "daemon/transport/wire.h"
-#include "member_keys.h"
-#include "old_status.h"
-#include "owner.h"
-#include "replica.h"
+#include "daemon/replicator/member_keys.h"
+#include "daemon/replicator/old_status.h"
+#include "daemon/replicator/owner.h"
+#include "daemon/replicator/replica.h"
 
 #include <errno.h>
 #include <pthread.h>

@@ -2,19 +2,19 @@
  * What the owner asks for: proposals, reads, a hand-over. Each becomes one step of the core. Its ticket waits in a queue until the entry is
  * applied, the read is confirmed, or the leadership is lost.
  */
-#include "requests.h"
+#include "daemon/replicator/requests.h"
 
-#include "apply.h"
-#include "clock.h"
-#include "former.h"
-#include "other_founding.h"
-#include "pending.h"
-#include "room.h"
-#include "snapshot_take.h"
-#include "submit_leader.h"
-#include "update.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/clock.h"
+#include "daemon/replicator/former.h"
+#include "daemon/replicator/other_founding.h"
+#include "daemon/replicator/pending.h"
+#include "daemon/replicator/room.h"
+#include "daemon/replicator/snapshot_take.h"
+#include "daemon/replicator/submit_leader.h"
+#include "daemon/replicator/update.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_REPLICA_REQUESTS_H
 #define RAFT_KV_REPLICA_REQUESTS_H
 
-#include "pending.h"
-#include "replica_internal.h"
+#include "daemon/replicator/pending.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_requests {
 	struct pending_queue runs;  /* struct pending_run */

@@ -15,11 +15,11 @@
  * long for a segment file while the others commit them: it refuses every write then, and nothing else would show that the disk
  * hangs.
  */
-#include "room.h"
+#include "daemon/replicator/room.h"
 
-#include "journal.h"
-#include "snapshot_take.h"
-#include "update.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/snapshot_take.h"
+#include "daemon/replicator/update.h"
 
 #define MORE_THAN_ANY ((uint64_t)1 << 40) /* bytes: no segment has so much room, no event needs it */
 #define PATIENCE 4u			  /* election timeouts that a follower without room waits longer than others */

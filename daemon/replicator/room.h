@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_ROOM_H
 #define RAFT_KV_REPLICA_ROOM_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_room {
 	uint64_t tick_held_us; /* no tick before: there would be no room for its write */

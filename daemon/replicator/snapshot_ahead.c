@@ -4,12 +4,12 @@
  * The state machine gets each block as soon as it is verified, before the disk has it. Installing the snapshot reads and verifies
  * the file as always, and feeds only what the state machine does not have yet.
  */
-#include "snapshot_ahead.h"
+#include "daemon/replicator/snapshot_ahead.h"
 
-#include "apply.h"
-#include "snapshot_install.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/snapshot_install.h"
 
-#include "../storage/snapshots.h"
+#include "daemon/storage/snapshots.h"
 
 static bool begin(struct replica *replica, const struct storage_received_block *block)
 {

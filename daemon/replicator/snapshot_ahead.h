@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_SNAPSHOT_AHEAD_H
 #define RAFT_KV_REPLICA_SNAPSHOT_AHEAD_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_ahead {
 	uint64_t index; /* of the snapshot; 0: the state machine is not being loaded */

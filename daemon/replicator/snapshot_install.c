@@ -10,22 +10,22 @@
  *
  * What this must not know: what the bytes mean.
  */
-#include "snapshot_install.h"
+#include "daemon/replicator/snapshot_install.h"
 
-#include "apply.h"
-#include "clock.h"
-#include "journal.h"
-#include "level.h"
-#include "message.h"
-#include "room.h"
-#include "snapshot_meta.h"
-#include "snapshot_take.h"
-#include "start.h"
-#include "submit.h"
-#include "update.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/clock.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/room.h"
+#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/replicator/snapshot_take.h"
+#include "daemon/replicator/start.h"
+#include "daemon/replicator/submit.h"
+#include "daemon/replicator/update.h"
 
-#include "../storage/snapshots.h"
-#include "../transport/wire.h"
+#include "daemon/storage/snapshots.h"
+#include "daemon/transport/wire.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,10 +2,10 @@
 #ifndef RAFT_KV_REPLICA_SNAPSHOT_INSTALL_H
 #define RAFT_KV_REPLICA_SNAPSHOT_INSTALL_H
 
-#include "../storage/snapshots.h"
-#include "replica_internal.h"
-#include "snapshot_ahead.h"
-#include "snapshot_meta.h"
+#include "daemon/storage/snapshots.h"
+#include "daemon/replicator/replica_internal.h"
+#include "daemon/replicator/snapshot_ahead.h"
+#include "daemon/replicator/snapshot_meta.h"
 
 /* A snapshot of the leader on its way to this disk. */
 struct replica_receiving {

@@ -1,5 +1,5 @@
 /* See snapshot_meta.h. */
-#include "snapshot_meta.h"
+#include "daemon/replicator/snapshot_meta.h"
 
 #include <endian.h>
 #include <string.h>

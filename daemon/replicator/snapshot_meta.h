@@ -10,7 +10,7 @@
 #ifndef RAFT_KV_REPLICATOR_SNAPSHOT_META_H
 #define RAFT_KV_REPLICATOR_SNAPSHOT_META_H
 
-#include "../raft/config_codec.h"
+#include "daemon/raft/config_codec.h"
 
 #define SNAPSHOT_META_HEADER_SIZE 8u
 #define SNAPSHOT_META_SIZE_MAX (SNAPSHOT_META_HEADER_SIZE + RAFT_CONFIG_SIZE_MAX) /* without access keys and runs */

@@ -8,16 +8,16 @@
  *
  * What this must not know: what the bytes mean.
  */
-#include "snapshot_send.h"
+#include "daemon/replicator/snapshot_send.h"
 
-#include "journal.h"
-#include "level.h"
-#include "message.h"
-#include "peers.h"
-#include "snapshot_take.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/peers.h"
+#include "daemon/replicator/snapshot_take.h"
 
-#include "../storage/snapshots.h"
-#include "../transport/wire.h"
+#include "daemon/storage/snapshots.h"
+#include "daemon/transport/wire.h"
 
 #include <errno.h>
 #include <stdlib.h>

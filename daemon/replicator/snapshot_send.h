@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_REPLICA_SNAPSHOT_SEND_H
 #define RAFT_KV_REPLICA_SNAPSHOT_SEND_H
 
-#include "../storage/snapshots.h"
-#include "replica_internal.h"
+#include "daemon/storage/snapshots.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* The file that other members are being sent. */
 struct replica_sending {

@@ -7,16 +7,16 @@
  *
  * What this must not know: what the bytes mean.
  */
-#include "snapshot_take.h"
+#include "daemon/replicator/snapshot_take.h"
 
-#include "apply.h"
-#include "damage.h"
-#include "journal.h"
-#include "snapshot_install.h"
-#include "snapshot_meta.h"
-#include "submit.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/damage.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/snapshot_install.h"
+#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/replicator/submit.h"
 
-#include "../storage/snapshots.h"
+#include "daemon/storage/snapshots.h"
 
 #include "daemon/base/assert.h"
 

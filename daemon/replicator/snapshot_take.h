@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_SNAPSHOT_TAKE_H
 #define RAFT_KV_REPLICA_SNAPSHOT_TAKE_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* Bytes of a snapshot that are produced or loaded in one call of replica_process. Heartbeats wait for this long at most. */
 #define REPLICA_SNAPSHOT_SLICE (256u * 1024u)

@@ -2,17 +2,17 @@
  * From what the storage recovered to a member that can take its first step: the snapshot loaded, the core told of every
  * entry behind it.
  */
-#include "start.h"
+#include "daemon/replicator/start.h"
 
-#include "apply.h"
-#include "clock.h"
-#include "journal.h"
-#include "level.h"
-#include "promise.h"
-#include "snapshot_install.h"
-#include "snapshot_meta.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/clock.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/promise.h"
+#include "daemon/replicator/snapshot_install.h"
+#include "daemon/replicator/snapshot_meta.h"
 
-#include "../transport/wire.h"
+#include "daemon/transport/wire.h"
 
 #include "daemon/base/assert.h"
 

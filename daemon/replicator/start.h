@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_START_H
 #define RAFT_KV_REPLICA_START_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* Before anything is promised, and before anything else happens to the directory. Results and message as replicator_new. */
 int replica_begin_promises(struct replica *replica, char *message) __attribute__((warn_unused_result));

@@ -1,11 +1,11 @@
 /* What keys keep out: connections of strangers, frames in another member's name, and this member's own connections. */
-#include "strangers.h"
+#include "daemon/replicator/strangers.h"
 
-#include "journal.h"
-#include "receive.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/receive.h"
 
-#include "../keys/guard.h"
-#include "../transport/wire.h"
+#include "daemon/keys/guard.h"
+#include "daemon/transport/wire.h"
 
 void replica_note_refused(const struct replica *replica, const struct transport_event *refused)
 {

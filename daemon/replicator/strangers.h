@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_STRANGERS_H
 #define RAFT_KV_REPLICA_STRANGERS_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 void replica_note_refused(const struct replica *replica, const struct transport_event *refused);
 void replica_note_closed(const struct replica *replica, const struct transport_event *closed);

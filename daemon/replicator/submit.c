@@ -7,12 +7,12 @@
  *
  * What this must not know: what a command means.
  */
-#include "submit.h"
+#include "daemon/replicator/submit.h"
 
-#include "apply.h"
-#include "journal.h"
-#include "message.h"
-#include "submit_leader.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/submit_leader.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,9 +2,9 @@
 #ifndef RAFT_KV_REPLICA_SUBMIT_H
 #define RAFT_KV_REPLICA_SUBMIT_H
 
-#include "pending.h"
-#include "replica_internal.h"
-#include "snapshot_meta.h"
+#include "daemon/replicator/pending.h"
+#include "daemon/replicator/replica_internal.h"
+#include "daemon/replicator/snapshot_meta.h"
 
 #include <endian.h>
 #include <string.h>

@@ -5,16 +5,16 @@
  * memory for that, because a leader that restarts never leads that term again. It answers only to refuse: the sender finds its commands in
  * the log, and repeats what is missing there.
  */
-#include "submit_leader.h"
+#include "daemon/replicator/submit_leader.h"
 
-#include "clock.h"
-#include "membership.h"
-#include "message.h"
-#include "new_directory.h"
-#include "requests.h"
-#include "room.h"
-#include "submit.h"
-#include "update.h"
+#include "daemon/replicator/clock.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/new_directory.h"
+#include "daemon/replicator/requests.h"
+#include "daemon/replicator/room.h"
+#include "daemon/replicator/submit.h"
+#include "daemon/replicator/update.h"
 
 /* Requests for reads that wait for a round. More are ignored, and their senders repeat them. */
 #define ASKERS_MAX 16384u

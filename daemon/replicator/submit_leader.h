@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_REPLICA_SUBMIT_LEADER_H
 #define RAFT_KV_REPLICA_SUBMIT_LEADER_H
 
-#include "pending.h"
-#include "replica_internal.h"
+#include "daemon/replicator/pending.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* One more than there can be members: the run that makes room for a new one has ended. */
 #define REPLICA_RUNS_MAX (RAFT_MEMBERS_MAX + 1u)

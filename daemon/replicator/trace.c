@@ -1,8 +1,8 @@
 /* Lines in the journal for what the core reports about elections, leaders and the log. */
-#include "trace.h"
+#include "daemon/replicator/trace.h"
 
-#include "journal.h"
-#include "membership.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/membership.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_TRACE_H
 #define RAFT_KV_REPLICA_TRACE_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_trace {
 	uint64_t n_elections;

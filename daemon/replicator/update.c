@@ -3,16 +3,16 @@
  * write, send what rests on nothing that is not durable, note the commit index, mark reads. Applying comes later, in apply.c, so that no
  * callback of the state machine runs while an update is being carried out.
  */
-#include "update.h"
+#include "daemon/replicator/update.h"
 
-#include "apply.h"
-#include "level.h"
-#include "membership.h"
-#include "message.h"
-#include "requests.h"
-#include "snapshot_send.h"
-#include "trace.h"
-#include "writes.h"
+#include "daemon/replicator/apply.h"
+#include "daemon/replicator/level.h"
+#include "daemon/replicator/membership.h"
+#include "daemon/replicator/message.h"
+#include "daemon/replicator/requests.h"
+#include "daemon/replicator/snapshot_send.h"
+#include "daemon/replicator/trace.h"
+#include "daemon/replicator/writes.h"
 
 #include "daemon/base/assert.h"
 

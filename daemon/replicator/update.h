@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_UPDATE_H
 #define RAFT_KV_REPLICA_UPDATE_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 /* entries: those that the event appends, NULL if there are none. ret_index: of the first appended entry; may be NULL. Returns the core's
  * result, or a negative errno. An errno of the disk is also kept in replica->failed. */

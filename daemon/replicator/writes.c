@@ -1,12 +1,12 @@
 /*
  * The writes of the core. It is told when they are durable, because only then it may let others rely on them.
  */
-#include "writes.h"
+#include "daemon/replicator/writes.h"
 
-#include "clock.h"
-#include "journal.h"
-#include "room.h"
-#include "update.h"
+#include "daemon/replicator/clock.h"
+#include "daemon/replicator/journal.h"
+#include "daemon/replicator/room.h"
+#include "daemon/replicator/update.h"
 
 #include "daemon/base/assert.h"
 

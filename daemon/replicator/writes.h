@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_REPLICA_WRITES_H
 #define RAFT_KV_REPLICA_WRITES_H
 
-#include "replica_internal.h"
+#include "daemon/replicator/replica_internal.h"
 
 struct replica_writes {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */

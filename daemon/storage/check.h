@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_STORAGE_CHECK_H
 #define RAFT_KV_STORAGE_CHECK_H
 
-#include "storage.h"
+#include "daemon/storage/storage.h"
 
 enum storage_finding {
 	STORAGE_FINDING_NOTE,	/* left behind by a crash or a transfer under way: the next start deals with it */

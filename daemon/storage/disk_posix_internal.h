@@ -9,7 +9,7 @@
 #ifndef RAFT_KV_DISK_POSIX_INTERNAL_H
 #define RAFT_KV_DISK_POSIX_INTERNAL_H
 
-#include "disk.h"
+#include "daemon/storage/disk.h"
 
 #include <pthread.h>
 #include <semaphore.h>

@@ -8,8 +8,8 @@
 #ifndef RAFT_KV_STORAGE_FORMAT_H
 #define RAFT_KV_STORAGE_FORMAT_H
 
-#include "../base/entry.h"
-#include "storage.h"
+#include "daemon/base/entry.h"
+#include "daemon/storage/storage.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -17,12 +17,12 @@
 #ifndef RAFT_KV_STORAGE_INTERNAL_H
 #define RAFT_KV_STORAGE_INTERNAL_H
 
-#include "disk.h"
-#include "format.h"
-#include "log_cache.h"
-#include "log_index.h"
-#include "snapshot.h"
-#include "snapshots.h"
+#include "daemon/storage/disk.h"
+#include "daemon/storage/format.h"
+#include "daemon/storage/log_cache.h"
+#include "daemon/storage/log_index.h"
+#include "daemon/storage/snapshot.h"
+#include "daemon/storage/snapshots.h"
 
 #define SEGMENT_SIZE_LEAST 16384u /* what the format can live with; configurations keep to STORAGE_SEGMENT_SIZE_MIN */
 #define SPARES_MAX 4u		  /* files kept for reuse; more are removed */

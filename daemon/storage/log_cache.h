@@ -8,7 +8,7 @@
 #ifndef RAFT_KV_STORAGE_LOG_CACHE_H
 #define RAFT_KV_STORAGE_LOG_CACHE_H
 
-#include "../base/entry.h"
+#include "daemon/base/entry.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_STORAGE_RECOVERY_H
 #define RAFT_KV_STORAGE_RECOVERY_H
 
-#include "internal.h"
+#include "daemon/storage/internal.h"
 
 enum file_kind { FILE_SEGMENT, FILE_SNAPSHOT, FILE_PART, FILE_SPARE, FILE_TEMPORARY };
 

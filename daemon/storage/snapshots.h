@@ -12,7 +12,7 @@
 #ifndef RAFT_KV_SNAPSHOTS_H
 #define RAFT_KV_SNAPSHOTS_H
 
-#include "storage.h"
+#include "daemon/storage/storage.h"
 
 struct storage_snapshot_info {
 	uint64_t index; /* of the last entry in it */

@@ -1,8 +1,8 @@
 /* See curve.h. libzmq makes pairs in a text form of its own, Z85. */
-#include "curve.h"
+#include "daemon/transport/curve.h"
 
-#include "../base/assert.h"
-#include "zmq_context.h"
+#include "daemon/base/assert.h"
+#include "daemon/transport/zmq_context.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_CURVE_H
 #define RAFT_KV_CURVE_H
 
-#include "../keys/keys.h"
+#include "daemon/keys/keys.h"
 
 struct transport_keys;
 

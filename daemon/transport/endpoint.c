@@ -1,7 +1,7 @@
 /* See endpoint.h. */
-#include "endpoint.h"
+#include "daemon/transport/endpoint.h"
 
-#include "../base/assert.h"
+#include "daemon/base/assert.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* See lookup.h. The thread owns struct lookup: it frees it when it has seen that the socket is gone. */
-#include "lookup.h"
+#include "daemon/transport/lookup.h"
 
-#include "../base/assert.h"
+#include "daemon/base/assert.h"
 
 #include <errno.h>
 #include <pthread.h>

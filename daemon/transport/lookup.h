@@ -10,7 +10,7 @@
 #ifndef RAFT_KV_LOOKUP_H
 #define RAFT_KV_LOOKUP_H
 
-#include "endpoint.h"
+#include "daemon/transport/endpoint.h"
 
 #include <stdbool.h>
 

@@ -1,10 +1,10 @@
 /* See strangers.h. */
-#include "strangers.h"
+#include "daemon/transport/strangers.h"
 
-#include "../base/assert.h"
-#include "../keys/reports.h"
-#include "zap.h"
-#include "zmq_context_internal.h"
+#include "daemon/base/assert.h"
+#include "daemon/keys/reports.h"
+#include "daemon/transport/zap.h"
+#include "daemon/transport/zmq_context_internal.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_TRANSPORT_STRANGERS_H
 #define RAFT_KV_TRANSPORT_STRANGERS_H
 
-#include "../keys/guard.h"
+#include "daemon/keys/guard.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -9,8 +9,8 @@
 #ifndef RAFT_KV_TRANSPORT_H
 #define RAFT_KV_TRANSPORT_H
 
-#include "../base/entry.h"
-#include "../keys/keys.h"
+#include "daemon/base/entry.h"
+#include "daemon/keys/keys.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -6,10 +6,10 @@
  *
  * What this must not know: sockets, Raft, whether a message makes sense.
  */
-#include "wire.h"
+#include "daemon/transport/wire.h"
 
-#include "../base/assert.h"
-#include "../base/hash.h"
+#include "daemon/base/assert.h"
+#include "daemon/base/hash.h"
 
 #include <endian.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 #ifndef RAFT_KV_WIRE_H
 #define RAFT_KV_WIRE_H
 
-#include "../base/entry.h"
+#include "daemon/base/entry.h"
 
 #include <stdbool.h>
 #include <stddef.h>

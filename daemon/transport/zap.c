@@ -1,8 +1,8 @@
 /* See zap.h. */
-#include "zap.h"
+#include "daemon/transport/zap.h"
 
-#include "../base/assert.h"
-#include "zmq_context_internal.h"
+#include "daemon/base/assert.h"
+#include "daemon/transport/zmq_context_internal.h"
 
 #include <errno.h>
 #include <pthread.h>

@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_ZAP_H
 #define RAFT_KV_ZAP_H
 
-#include "../keys/keys.h"
+#include "daemon/keys/keys.h"
 
 /* The domain of a ROUTER's endpoints. A domain keeps peers of ZMTP 1 and 2 out, whether this thread runs or not. With them, libzmq
  * 4.3.4 aborts: a connection that comes while a ROUTER is being closed, and says anything but 0xFF, is enough. */

@@ -4,10 +4,10 @@
  *
  * What this must not know: what a socket sends or receives, when it connects again.
  */
-#include "zmq_context_internal.h"
+#include "daemon/transport/zmq_context_internal.h"
 
-#include "../base/assert.h"
-#include "zap.h"
+#include "daemon/base/assert.h"
+#include "daemon/transport/zap.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_ZMQ_CONTEXT_H
 #define RAFT_KV_ZMQ_CONTEXT_H
 
-#include "transport.h"
+#include "daemon/transport/transport.h"
 
 #include <stdbool.h>
 

@@ -6,8 +6,8 @@
 #ifndef RAFT_KV_ZMQ_CONTEXT_INTERNAL_H
 #define RAFT_KV_ZMQ_CONTEXT_INTERNAL_H
 
-#include "zmq_context.h"
-#include "zmq_socket.h"
+#include "daemon/transport/zmq_context.h"
+#include "daemon/transport/zmq_socket.h"
 
 #include <pthread.h>
 #include <stdint.h>

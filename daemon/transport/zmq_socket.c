@@ -9,14 +9,14 @@
  * (max_command_delay), whereas reading ZMQ_EVENTS always does: so a send that fails is tried once more behind a
  * reading of ZMQ_EVENTS, or it would be refused for a queue that has room.
  */
-#include "zmq_socket.h"
+#include "daemon/transport/zmq_socket.h"
 
-#include "../base/assert.h"
-#include "endpoint.h"
-#include "lookup.h"
-#include "strangers.h"
-#include "zap.h"
-#include "zmq_context_internal.h"
+#include "daemon/base/assert.h"
+#include "daemon/transport/endpoint.h"
+#include "daemon/transport/lookup.h"
+#include "daemon/transport/strangers.h"
+#include "daemon/transport/zap.h"
+#include "daemon/transport/zmq_context_internal.h"
 
 #include <errno.h>
 #include <stdlib.h>

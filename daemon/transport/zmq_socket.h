@@ -11,7 +11,7 @@
 #ifndef RAFT_KV_ZMQ_SOCKET_H
 #define RAFT_KV_ZMQ_SOCKET_H
 
-#include "zmq_context.h"
+#include "daemon/transport/zmq_context.h"
 
 #include <stdbool.h>
 #include <stddef.h>

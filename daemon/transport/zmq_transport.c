@@ -7,14 +7,14 @@
  * ZeroMQ's descriptors do not repeat themselves, and a send may take their signal away. A socket therefore counts as ready from its
  * signal or its last send until it was found empty.
  */
-#include "transport.h"
+#include "daemon/transport/transport.h"
 
-#include "../base/assert.h"
-#include "../keys/guard.h"
-#include "endpoint.h"
-#include "strangers.h"
-#include "wire.h"
-#include "zmq_context_internal.h"
+#include "daemon/base/assert.h"
+#include "daemon/keys/guard.h"
+#include "daemon/transport/endpoint.h"
+#include "daemon/transport/strangers.h"
+#include "daemon/transport/wire.h"
+#include "daemon/transport/zmq_context_internal.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
  * A store executes them, so their answers are written, too. Nothing that is too big is kept. Some requests have to wait, and some are
  * skipped before they are complete.
  */
-#include "../unit/resp_world.h"
+#include "tests/unit/resp_world.h"
 
 #include "bridge/resp/protocol.h"
 #include "daemon/base/assert.h"

@@ -2,7 +2,7 @@
  * What must hold after every turn of a member (paper, figure 3), checked from outside the code under test, and at the end of
  * a run. check.h says where the rest is.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

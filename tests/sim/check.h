@@ -29,8 +29,8 @@
 #ifndef RAFT_KV_SIM_CHECK_H
 #define RAFT_KV_SIM_CHECK_H
 
-#include "model.h"
-#include "sim.h"
+#include "tests/sim/model.h"
+#include "tests/sim/sim.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/raft/config_codec.h"

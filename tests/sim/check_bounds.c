@@ -2,7 +2,7 @@
  * Bounded queues and memory: what a member holds back for others, for its disk
  * and in its caches has limits, whatever the clients and the network do.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/storage/snapshots.h"
 #include "daemon/transport/wire.h"

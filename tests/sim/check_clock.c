@@ -3,7 +3,7 @@
  * raises the cluster to RAFT_LEVEL_CLOCK. A leader that knows the time counts on from it, whatever the wall clocks show. From
  * RAFT_LEVEL_MAJORITY_TIME on no entry is dated later than the clocks of a majority have ever been, so no key goes before that.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/transport/wire.h"
 

@@ -2,7 +2,7 @@
  * Commitment from outside: a leader commits what a majority of platters holds and only through an entry of its own term (paper,
  * section 5.4.2 and figure 8), everybody else only what a leader has committed, and every later leader has all of it.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

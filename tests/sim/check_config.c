@@ -4,7 +4,7 @@
  *
  * Must not know what the core believes is in force.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

@@ -5,7 +5,7 @@
  *
  * Judged by what members were handed and what they sent. Must not know how they keep account of it.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

@@ -4,7 +4,7 @@
  *
  * Must not know where entries come from.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/untagged.h"

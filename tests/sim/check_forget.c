@@ -2,7 +2,7 @@
  * What no log leads back to any more can be forgotten: a run of any length needs little memory. Logs are compacted by the members
  * themselves, so this follows the one that lags behind most.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include <string.h>
 

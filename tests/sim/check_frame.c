@@ -4,9 +4,9 @@
  *
  * A leader may send entries before its own sync has returned; its term is durable even so.
  */
-#include "check.h"
-#include "submitters.h"
-#include "durable.h"
+#include "tests/sim/check.h"
+#include "tests/sim/submitters.h"
+#include "tests/sim/durable.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

@@ -13,7 +13,7 @@
  * A read that is stale for want of this shows only if somebody writes and somebody reads in just the right moment, and a leader that
  * should not be there only if an election falls into it. The rules can be seen at any time.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

@@ -4,8 +4,8 @@
  * have promised to keep. A cluster bears that as long as whatever this record promised is promised by others as well: by a majority
  * without this member, in every configuration that may come to be in force.
  */
-#include "check.h"
-#include "durable.h"
+#include "tests/sim/check.h"
+#include "tests/sim/durable.h"
 
 #include <inttypes.h>
 

@@ -5,7 +5,7 @@
  *
  * Must not know how the members remember either.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/transport/wire.h"
 

@@ -2,7 +2,7 @@
  * A member is connected to all that its newest configuration names, as soon as it has followed that; where it could not be, it tries
  * again. Whoever is not cannot be answered, and that may not show before just these two are needed.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include <inttypes.h>
 

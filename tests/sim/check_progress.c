@@ -4,7 +4,7 @@
  * another member has really said is never called impossible), and to the cluster when its disk hangs. All without looking into
  * it: from what it took, what it was handed, what it reports as bad, and what its disk does.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

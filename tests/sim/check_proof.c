@@ -4,7 +4,7 @@
  *
  * Judged by the platter, when everything that the disk was asked for is done. Must not know when the storage would write it.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #define PATIENCE_US 1500000u /* a tenth of a second, of a clock that may drift, and a slow disk */
 

@@ -8,7 +8,7 @@
  *
  * Must not know rounds: how a leader tells one answer from another is its own affair.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

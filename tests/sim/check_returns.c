@@ -12,7 +12,7 @@
  *
  * Must not know how leaders keep account of it.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

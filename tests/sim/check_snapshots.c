@@ -2,7 +2,7 @@
  * A snapshot of a member's store does not change while the store goes on: one is held for a while, and walked at both
  * ends.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

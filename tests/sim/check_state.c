@@ -2,7 +2,7 @@
  * States of the store: all members have the same after the same entry, whether they applied everything before or began with a
  * snapshot.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

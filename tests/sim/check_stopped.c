@@ -2,7 +2,7 @@
  * A member that must stop has stopped: whatever it is asked until its process ends, it says why, and does nothing. So does its log
  * when the disk has failed.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/storage/snapshots.h"
 

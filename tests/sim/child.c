@@ -1,5 +1,5 @@
 /* See child.h. The result lies in shared memory, what the process says on its standard channels in a file without a name. */
-#include "child.h"
+#include "tests/sim/child.h"
 
 #include "daemon/base/assert.h"
 

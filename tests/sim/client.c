@@ -5,7 +5,7 @@
  *
  * What a client may see is checked in client_request.c.
  */
-#include "client.h"
+#include "tests/sim/client.h"
 
 #include "daemon/base/assert.h"
 

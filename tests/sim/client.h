@@ -6,9 +6,9 @@
 #ifndef RAFT_KV_SIM_CLIENT_H
 #define RAFT_KV_SIM_CLIENT_H
 
-#include "model.h"
-#include "sim.h"
-#include "transfers.h"
+#include "tests/sim/model.h"
+#include "tests/sim/sim.h"
+#include "tests/sim/transfers.h"
 
 #include "kv/command.h"
 

@@ -5,10 +5,10 @@
  * A write is decided when it, or another one in its place, is applied. It has certainly failed when the log is committed
  * beyond every place at which any member ever appended it, and nobody will send it again.
  */
-#include "client.h"
+#include "tests/sim/client.h"
 
-#include "check.h"
-#include "history.h"
+#include "tests/sim/check.h"
+#include "tests/sim/history.h"
 
 #include "daemon/base/assert.h"
 #include "kv/command.h"

@@ -6,13 +6,13 @@
  * had been told of when the request was invoked. Everything goes into the history as well, which is checked without this
  * witness.
  */
-#include "client.h"
+#include "tests/sim/client.h"
 
 #include "daemon/base/assert.h"
-#include "history.h"
+#include "tests/sim/history.h"
 #include "kv/command.h"
 #include "kv/limits.h"
-#include "transactions.h"
+#include "tests/sim/transactions.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Members' clocks, from the world's time and back. */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,10 +2,10 @@
  * Members of the simulated cluster: start, crash, turns, death in the middle of a turn. Who of them belongs to the cluster: membership.c.
  * What clients and operators ask of them: member_requests.c.
  */
-#include "cluster_internal.h"
-#include "keys.h"
-#include "machine.h"
-#include "watchers.h"
+#include "tests/sim/cluster_internal.h"
+#include "tests/sim/keys.h"
+#include "tests/sim/machine.h"
+#include "tests/sim/watchers.h"
 
 #include "daemon/base/assert.h"
 #include "kv/pack.h"

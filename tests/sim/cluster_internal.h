@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_SIM_CLUSTER_INTERNAL_H
 #define RAFT_KV_SIM_CLUSTER_INTERNAL_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 /* cluster.c: after a call of the replica that returned r. The work that the call has left is done at once, as the daemon's loop does. A slow
  * member has no time for it yet. */

@@ -3,7 +3,7 @@
  * can be; where there is a checksum, it may be that of the wrong bytes. There is one way to write each of them, so what a decoder
  * takes must be what the encoder makes of it again; everything else has to be refused.
  */
-#include "codec.h"
+#include "tests/sim/codec.h"
 
 #include "daemon/base/assert.h"
 #include "kv/admin.h"

@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_SIM_CODEC_H
 #define RAFT_KV_SIM_CODEC_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 enum sim_codec {
 	SIM_CODEC_NONE, /* an empty body */

@@ -6,7 +6,7 @@
  * Nothing may be forgotten silently: a copy either opens with all that the member had promised and all of its log, or is refused for
  * what is wrong with it, and then nothing in it was changed.
  */
-#include "copies.h"
+#include "tests/sim/copies.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/check.h"

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_SIM_COPIES_H
 #define RAFT_KV_SIM_COPIES_H
 
-#include "copy_disk.h"
+#include "tests/sim/copy_disk.h"
 
 #include "daemon/storage/storage.h"
 

@@ -4,9 +4,9 @@
  *
  * The newest record is left alone: damage to it looks like a write that was torn.
  */
-#include "copies.h"
+#include "tests/sim/copies.h"
 
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/format.h"

@@ -1,5 +1,5 @@
 /* See copy_disk.h. */
-#include "copy_disk.h"
+#include "tests/sim/copy_disk.h"
 
 #include "daemon/base/assert.h"
 

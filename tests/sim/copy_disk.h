@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_SIM_COPY_DISK_H
 #define RAFT_KV_SIM_COPY_DISK_H
 
-#include "platter.h"
+#include "tests/sim/platter.h"
 
 struct copy_file {
 	char name[PLATTER_NAME_MAX];

@@ -2,9 +2,9 @@
  * A member's disk: jobs in two lanes that take time, fail, stall and find no room, over files that a crash leaves in any
  * legal state (platter.c). disk_internal.h says what is in which file.
  */
-#include "check.h"
-#include "disk_internal.h"
-#include "durable.h"
+#include "tests/sim/check.h"
+#include "tests/sim/disk_internal.h"
+#include "tests/sim/durable.h"
 
 #include "daemon/base/assert.h"
 

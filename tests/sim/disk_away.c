@@ -4,8 +4,8 @@
  *
  * Must not know what members make of it.
  */
-#include "disk_internal.h"
-#include "durable.h"
+#include "tests/sim/disk_internal.h"
+#include "tests/sim/durable.h"
 
 #include "daemon/base/assert.h"
 

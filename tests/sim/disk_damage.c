@@ -2,9 +2,9 @@
  * Damage to what was written: rot, and records and pieces of snapshots that the disk puts elsewhere. In half of the cases it
  * hits where it hurts most.
  */
-#include "check.h"
-#include "disk_internal.h"
-#include "durable.h"
+#include "tests/sim/check.h"
+#include "tests/sim/disk_internal.h"
+#include "tests/sim/durable.h"
 
 #include "daemon/replicator/promise.h"
 #include "daemon/storage/format.h"

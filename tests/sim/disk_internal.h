@@ -11,7 +11,7 @@
 #ifndef RAFT_KV_SIM_DISK_INTERNAL_H
 #define RAFT_KV_SIM_DISK_INTERNAL_H
 
-#include "platter.h"
+#include "tests/sim/platter.h"
 
 #include <string.h>
 

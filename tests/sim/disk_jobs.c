@@ -1,9 +1,9 @@
 /*
  * What a job does to the files, what it does when it fails, and what a crash leaves of it.
  */
-#include "check.h"
-#include "disk_internal.h"
-#include "durable.h"
+#include "tests/sim/check.h"
+#include "tests/sim/disk_internal.h"
+#include "tests/sim/durable.h"
 
 #include <errno.h>
 #include <stdio.h>

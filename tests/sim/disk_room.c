@@ -3,7 +3,7 @@
  * disk gives up files that the member keeps for this, as disk.h says. Somebody else may take what that frees, but for the last of them:
  * a member that has made its reserve never stops for lack of room.
  */
-#include "disk_internal.h"
+#include "tests/sim/disk_internal.h"
 
 #include <stdio.h>
 

@@ -2,9 +2,9 @@
  * See durable.h. The same chain of records as recovery reads, followed as it is written. Must not know what the storage
  * believes.
  */
-#include "durable.h"
+#include "tests/sim/durable.h"
 
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

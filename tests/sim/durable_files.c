@@ -4,8 +4,8 @@
  *
  * Must not know what the storage believes.
  */
-#include "check.h"
-#include "submitters.h"
+#include "tests/sim/check.h"
+#include "tests/sim/submitters.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/snapshot.h"

@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_SIM_FAULT_STEPS_H
 #define RAFT_KV_SIM_FAULT_STEPS_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 /* The leader of the newest term; sim_members() when there is none. */
 unsigned sim_fault_leader(const struct sim *sim);

@@ -5,9 +5,9 @@
  * A fault makes its choices from its own numbers and the state of the world, never from a shared generator, so that leaving one
  * fault out changes the others little. By convention a says which, b how, c how long.
  */
-#include "check.h"
-#include "fault_steps.h"
-#include "watchers.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fault_steps.h"
+#include "tests/sim/watchers.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,9 +2,9 @@
  * Faults that bring about one situation each, in which a bug shows that chance alone hardly ever meets: what has to come together
  * for it comes together here. Must not know what members make of it.
  */
-#include "check.h"
-#include "durable.h"
-#include "fault_steps.h"
+#include "tests/sim/check.h"
+#include "tests/sim/durable.h"
+#include "tests/sim/fault_steps.h"
 
 #include "daemon/transport/wire.h"
 

@@ -1,5 +1,5 @@
 /* Faults of disks that cost no data: jobs that stall or fail, no room. What may cost some is in faults_loss.c. */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #define MILLISECOND 1000u
 #define SECOND 1000000u

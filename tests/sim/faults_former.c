@@ -6,7 +6,7 @@
  * other one, and so it has to bear that. The former one has forgotten nothing that it ever promised: where a configuration still
  * names it nothing is lost at all, elsewhere it counts for nothing until it is taken in in its turn.
  */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
 

@@ -2,7 +2,7 @@
  * A log that begins anew behind a snapshot and then stays as it is: a follower is cut off until its leader's log does not lead to it any
  * more, and when it comes back the snapshot that it gets is all that there is, for no client asks for anything.
  */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #define MILLISECOND 1000u
 #define SECOND 1000000u

@@ -2,7 +2,7 @@
  * Faults in several steps, around the leader: one that is deposed while a minority, or late answers, let it believe that it
  * leads, and clients go on asking it; logs of several lengths and terms; a leader whose disk is behind when it dies.
  */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #define MILLISECOND 1000u
 #define BURST_SIZE_MAX 8192u

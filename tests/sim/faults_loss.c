@@ -2,7 +2,7 @@
  * Faults that may cost a member its data, and how many of them the cluster bears: an intact majority of the voters, of every
  * configuration that may be in force, remains.
  */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 /* The directory that the configuration counts on is not there any more, or may be damaged. */
 static bool is_gone(const struct sim *sim, const struct sim_view *view, unsigned number)

@@ -1,5 +1,5 @@
 /* Changes of the membership, at the worst moment, within what the data bear: faults_loss.c. */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #include "kv/admin.h"
 

@@ -1,5 +1,5 @@
 /* Faults of the network: links are cut and open again, connections seem to come and go, frames come that nobody sent now. */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #define MILLISECOND 1000u
 #define SECOND 1000000u

@@ -4,7 +4,7 @@
  * While it moves a member is reached at both places. The old one goes when those who follow the log know the new one; who was away
  * knows only the old one when it comes back.
  */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #include "kv/admin.h"
 

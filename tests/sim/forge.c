@@ -3,8 +3,8 @@
  * be, or that contradict what is committed. They come from a program with a bug. A member refuses each, counts it, and nothing
  * that it holds has changed: that is up to the other checks.
  */
-#include "check.h"
-#include "fault_steps.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/raft/config_codec.h"

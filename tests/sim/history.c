@@ -2,13 +2,13 @@
  * The clients' requests, from the simulator's numbers to the checker's bytes. It must not know members, faults, or how a
  * history is checked.
  */
-#include "history.h"
+#include "tests/sim/history.h"
 
 #include "daemon/base/assert.h"
-#include "model.h"
-#include "sim.h"
+#include "tests/sim/model.h"
+#include "tests/sim/sim.h"
 #include "tests/linearizability/history_file.h"
-#include "transfers.h"
+#include "tests/sim/transfers.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,15 +2,15 @@
  * See hosts.h. Frames between a bridge and a member keep their order; some are lost, and connections break. The member does with them what
  * raftd does. It executes a read some time after it was confirmed, and sometimes after a later one, as a busy raftd does.
  */
-#include "hosts_internal.h"
+#include "tests/sim/hosts_internal.h"
 
-#include "check.h"
-#include "watchers.h"
+#include "tests/sim/check.h"
+#include "tests/sim/watchers.h"
 
 #include "daemon/answers.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"
-#include "operator.h"
+#include "tests/sim/operator.h"
 
 #include <errno.h>
 #include <stdlib.h>

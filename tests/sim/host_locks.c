@@ -10,11 +10,11 @@
  * - the store ends no lease before the bridge has told its programs that their keys are lost, unless the host is paused or the members'
  *   clocks are wrong.
  */
-#include "hosts_internal.h"
+#include "tests/sim/hosts_internal.h"
 
 #include "bridge/engine/stats.h"
-#include "check.h"
-#include "fault_steps.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fault_steps.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -10,10 +10,10 @@
  *   older than that of the read before it, and has no later write of the connection to one of its keys;
  * - a watch tells every change, once and in order; a subscription does the same with messages, from its confirmation on.
  */
-#include "hosts_internal.h"
+#include "tests/sim/hosts_internal.h"
 
 #include "bridge/resp/internal.h"
-#include "check.h"
+#include "tests/sim/check.h"
 #include "daemon/base/assert.h"
 
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* See hosts.h: the loop of a bridge, what it asks of the system, and its faults. */
-#include "hosts_internal.h"
+#include "tests/sim/hosts_internal.h"
 
 #include "bridge/base/memory.h"
 #include "bridge/clock.h"

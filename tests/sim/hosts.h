@@ -9,8 +9,8 @@
 #ifndef RAFT_KV_SIM_HOSTS_H
 #define RAFT_KV_SIM_HOSTS_H
 
-#include "model.h"
-#include "sim.h"
+#include "tests/sim/model.h"
+#include "tests/sim/sim.h"
 
 #include "kv/request.h"
 

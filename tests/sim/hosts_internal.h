@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_SIM_HOSTS_INTERNAL_H
 #define RAFT_KV_SIM_HOSTS_INTERNAL_H
 
-#include "hosts.h"
+#include "tests/sim/hosts.h"
 
 #include "bridge/base/buffer.h"
 #include "bridge/engine/engine.h"

@@ -1,8 +1,8 @@
 /* See jobs.h. */
-#include "jobs.h"
+#include "tests/sim/jobs.h"
 
-#include "child.h"
-#include "shrink.h"
+#include "tests/sim/child.h"
+#include "tests/sim/shrink.h"
 
 #include "daemon/base/assert.h"
 

@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_SIM_JOBS_H
 #define RAFT_KV_SIM_JOBS_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define SIM_JOBS_MAX 256u
 

@@ -5,10 +5,10 @@
  * What must hold: the cluster never removes a key that one of its members uses; a member that calls its list current knows every change
  * that was committed before its start; and in the calm all members accept each other and have the same list.
  */
-#include "keys.h"
+#include "tests/sim/keys.h"
 
-#include "cluster_internal.h"
-#include "fault_steps.h"
+#include "tests/sim/cluster_internal.h"
+#include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/replicator/access_keys.h"

@@ -2,7 +2,7 @@
 #ifndef SIM_KEYS_H
 #define SIM_KEYS_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 void sim_keys_new(struct sim *sim);
 void sim_keys_free(struct sim *sim);

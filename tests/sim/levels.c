@@ -5,9 +5,9 @@
  * directory that holds something newer, which must be refused. So a level that is raised too early, or is forgotten, shows as a
  * member that is handed what its program does not know.
  */
-#include "check.h"
-#include "fault_steps.h"
-#include "hosts.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fault_steps.h"
+#include "tests/sim/hosts.h"
 
 #include "daemon/base/assert.h"
 

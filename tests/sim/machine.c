@@ -1,6 +1,6 @@
 /* A member's state machine: it applies entries, and answers the clients whose requests they are. Its snapshots: machine_snapshots.c. */
-#include "machine.h"
-#include "submitters.h"
+#include "tests/sim/machine.h"
+#include "tests/sim/submitters.h"
 
 #include "daemon/base/assert.h"
 

@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_SIM_MACHINE_H
 #define RAFT_KV_SIM_MACHINE_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "kv/snapshot_stream.h"
 

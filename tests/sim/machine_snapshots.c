@@ -2,7 +2,7 @@
  * Snapshots of members' states, as raftd makes and loads them; and a fault: one of them that is written as it should be and
  * holds no state.
  */
-#include "machine.h"
+#include "tests/sim/machine.h"
 
 #include "daemon/base/assert.h"
 #include "kv/snapshot_format.h"

@@ -1,8 +1,8 @@
 /* raft-sim: options. One run happens in this process, so that a debugger sees it; many runs each in a process of its own. */
-#include "jobs.h"
+#include "tests/sim/jobs.h"
 
 #include "daemon/config/config.h"
-#include "history.h"
+#include "tests/sim/history.h"
 
 #include <getopt.h>
 #include <inttypes.h>

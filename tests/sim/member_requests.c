@@ -1,7 +1,7 @@
 /* Requests of clients and operators to a member. */
-#include "check.h"
-#include "cluster_internal.h"
-#include "machine.h"
+#include "tests/sim/check.h"
+#include "tests/sim/cluster_internal.h"
+#include "tests/sim/machine.h"
 
 #include "kv/range.h"
 

@@ -1,5 +1,5 @@
 /* Who belongs to the simulated cluster: what the members' logs say, and what of it is committed. */
-#include "cluster_internal.h"
+#include "tests/sim/cluster_internal.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,6 +1,6 @@
 /* See model.h. Transactions are in model_steps.c. Keys, sessions and kept replies are plain lists that are searched from one end. There may be thousands of keys, and
  * names are long: a search compares hashes first. */
-#include "model_internal.h"
+#include "tests/sim/model_internal.h"
 
 #include "daemon/base/assert.h"
 #include "kv/command.h"

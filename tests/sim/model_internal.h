@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_SIM_MODEL_INTERNAL_H
 #define RAFT_KV_SIM_MODEL_INTERNAL_H
 
-#include "model.h"
+#include "tests/sim/model.h"
 
 struct model_key {
 	uint64_t hash; /* of the name */

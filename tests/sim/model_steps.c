@@ -2,7 +2,7 @@
  * Transactions, deadlines and leases of the model, written from kv/transaction.h alone. Limits on bytes are not here: no client of a
  * simulation reaches them. Nor are decimal fractions, which none sends.
  */
-#include "model_internal.h"
+#include "tests/sim/model_internal.h"
 
 #include "daemon/base/assert.h"
 #include "kv/limits.h"

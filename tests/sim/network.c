@@ -2,9 +2,9 @@
  * Frames between members: lost, doubled, late, corrupted, cut off, held back by a cut link until it opens again, dropped by a
  * full queue, and sent again long after; and what the transports say about connections, late or not at all.
  */
-#include "durable.h"
-#include "keys.h"
-#include "sim.h"
+#include "tests/sim/durable.h"
+#include "tests/sim/keys.h"
+#include "tests/sim/sim.h"
 
 #include "daemon/base/assert.h"
 

@@ -4,10 +4,10 @@
  *
  * All of it is what raftctl does, in the frames that it sends. What operators do with files is in operator_files.c.
  */
-#include "operator.h"
+#include "tests/sim/operator.h"
 
-#include "check.h"
-#include "fault_steps.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
 #include "kv/admin.h"

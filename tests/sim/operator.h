@@ -5,8 +5,8 @@
 #ifndef RAFT_KV_SIM_OPERATOR_H
 #define RAFT_KV_SIM_OPERATOR_H
 
-#include "codec.h"
-#include "protocol.h"
+#include "tests/sim/codec.h"
+#include "tests/sim/protocol.h"
 
 #include "kv/admin.h"
 

@@ -2,7 +2,7 @@
  * What operators ask members to do: changes of the membership, possible and impossible ones, hand-over, founding. In the bodies
  * that raftctl sends. What may be asked without danger to the data is up to faults_members.c.
  */
-#include "operator.h"
+#include "tests/sim/operator.h"
 
 #include "daemon/base/assert.h"
 #include "kv/admin.h"

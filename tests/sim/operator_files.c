@@ -2,11 +2,11 @@
  * What operators do with files: a backup is loaded and compared, copies of it that were damaged or made up are refused, a
  * stopped member's directory is checked as `raftctl check` does before the member is started again.
  */
-#include "operator.h"
+#include "tests/sim/operator.h"
 
-#include "check.h"
-#include "codec.h"
-#include "watchers.h"
+#include "tests/sim/check.h"
+#include "tests/sim/codec.h"
+#include "tests/sim/watchers.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/check.h"

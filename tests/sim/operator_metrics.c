@@ -2,9 +2,9 @@
  * What a monitor asks a member, its metrics, and its log from before the beginning. Compared with what the checks know, and with what
  * else the member says.
  */
-#include "operator.h"
+#include "tests/sim/operator.h"
 
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include <inttypes.h>
 

@@ -2,9 +2,9 @@
  * Operators that watch members: what is wrong with one, which program it runs, who answers its beats as a leader and how soon. What
  * they saw last time must still be so.
  */
-#include "operator.h"
+#include "tests/sim/operator.h"
 
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "kv/admin.h"

@@ -5,8 +5,8 @@
  *
  * Must not know whether the answers are right: operator.c looks at them.
  */
-#include "operator.h"
-#include "watchers.h"
+#include "tests/sim/operator.h"
+#include "tests/sim/watchers.h"
 
 #include "daemon/answers.h"
 #include "daemon/base/assert.h"

@@ -1,9 +1,9 @@
 /* Drawing, copying, writing and reading plans. Knows nothing of the world in which a plan is carried out. */
-#include "plan.h"
+#include "tests/sim/plan.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/config/config.h"
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Files above a platter: see platter.h. */
-#include "platter.h"
+#include "tests/sim/platter.h"
 
 #include "daemon/base/assert.h"
 

@@ -12,7 +12,7 @@
 #ifndef RAFT_KV_SIM_PLATTER_H
 #define RAFT_KV_SIM_PLATTER_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "daemon/storage/disk.h"
 

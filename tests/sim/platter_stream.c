@@ -2,7 +2,7 @@
  * Files that grow: pieces are added to the page cache, and a sync at the end makes them durable. Until then a power cut leaves
  * any length between the two, and each sector old or new; platter.h says the rest.
  */
-#include "platter.h"
+#include "tests/sim/platter.h"
 
 #include "daemon/base/assert.h"
 

@@ -4,7 +4,7 @@
  *
  * The simulator's own knowledge is promised_us: how long promises may be that were given, and may not be over.
  */
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -4,10 +4,10 @@
  *
  * Must not know what requests mean, nor what answers may be: client_request.c does.
  */
-#include "hosts.h"
-#include "protocol.h"
+#include "tests/sim/hosts.h"
+#include "tests/sim/protocol.h"
 
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 

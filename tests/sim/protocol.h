@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_SIM_PROTOCOL_H
 #define RAFT_KV_SIM_PROTOCOL_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "kv/request.h"
 

@@ -5,7 +5,7 @@
  * The recovered member must lead and take writes all the time, whatever majority the others are. They must say what they are and serve
  * nobody. Then their directories are emptied and they are added: all vote.
  */
-#include "copy_disk.h"
+#include "tests/sim/copy_disk.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/replicator/snapshot_meta.h"

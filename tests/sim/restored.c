@@ -5,9 +5,9 @@
  *
  * A watcher that knows exactly the state of the backup is told every change since. Any other is told that the member cannot tell.
  */
-#include "watchers.h"
+#include "tests/sim/watchers.h"
 
-#include "operator.h"
+#include "tests/sim/operator.h"
 
 #include "daemon/base/assert.h"
 #include "kv/snapshot_stream.h"

@@ -6,9 +6,9 @@
  * It waits for no answer. Whatever comes of its requests is compared with the model when they are applied (sessions.c); no other
  * client reads its keys.
  */
-#include "fault_steps.h"
-#include "rogue.h"
-#include "transactions.h"
+#include "tests/sim/fault_steps.h"
+#include "tests/sim/rogue.h"
+#include "tests/sim/transactions.h"
 
 #include "daemon/base/assert.h"
 #include "kv/limits.h"

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_SIM_ROGUE_H
 #define RAFT_KV_SIM_ROGUE_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 void sim_rogue_new(struct sim *sim);
 void sim_rogue_free(struct sim *sim);

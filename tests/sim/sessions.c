@@ -3,9 +3,9 @@
  * applied once to the model as well, and what a member's store answers and
  * holds afterwards must be what the model says.
  */
-#include "check.h"
-#include "hosts.h"
-#include "rogue.h"
+#include "tests/sim/check.h"
+#include "tests/sim/hosts.h"
+#include "tests/sim/rogue.h"
 
 #include "daemon/base/assert.h"
 

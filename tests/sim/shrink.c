@@ -1,5 +1,5 @@
 /* See shrink.h. Delta debugging: a change is kept when the run still fails in the same way. */
-#include "shrink.h"
+#include "tests/sim/shrink.h"
 
 #include <stdlib.h>
 #include <string.h>

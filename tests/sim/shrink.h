@@ -3,7 +3,7 @@
 #ifndef RAFT_KV_SIM_SHRINK_H
 #define RAFT_KV_SIM_SHRINK_H
 
-#include "child.h"
+#include "tests/sim/child.h"
 
 struct sim_shrink {
 	struct sim_plan plan; /* in: of a run that failed; out: the smallest found. Owned by the caller */

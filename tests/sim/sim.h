@@ -50,8 +50,8 @@
 #include "kv/command.h"
 #include "kv/pins.h"
 #include "kv/store.h"
-#include "durable.h"
-#include "plan.h"
+#include "tests/sim/durable.h"
+#include "tests/sim/plan.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -6,7 +6,7 @@
  *
  * Everything here was really sent, by this sender to this receiver; it only arrives late. Must not know what members do with it.
  */
-#include "check.h"
+#include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

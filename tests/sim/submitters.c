@@ -6,11 +6,11 @@
  * answer, in order. "Unknown" needs a timeout, or a snapshot that may have forgotten the process. "Applied" needs a snapshot that contains
  * the command. A read sees all that was committed before it was submitted.
  */
-#include "submitters.h"
+#include "tests/sim/submitters.h"
 
-#include "check.h"
-#include "cluster_internal.h"
-#include "fault_steps.h"
+#include "tests/sim/check.h"
+#include "tests/sim/cluster_internal.h"
+#include "tests/sim/fault_steps.h"
 
 #include "daemon/replicator/snapshot_meta.h"
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_SIM_SUBMITTERS_H
 #define RAFT_KV_SIM_SUBMITTERS_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 void sim_submitters_new(struct sim *sim);
 void sim_submitters_free(struct sim *sim);

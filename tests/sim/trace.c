@@ -1,5 +1,5 @@
 /* Every event becomes part of the history's hash, a frame with its bytes; as text only when somebody reads along. */
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/wire.h"

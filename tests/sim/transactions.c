@@ -1,5 +1,5 @@
 /* See transactions.h. */
-#include "transactions.h"
+#include "tests/sim/transactions.h"
 
 #include "daemon/base/assert.h"
 

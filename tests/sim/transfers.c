@@ -1,7 +1,7 @@
 /* See transfers.h. */
-#include "transfers.h"
+#include "tests/sim/transfers.h"
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "daemon/base/assert.h"
 #include "kv/transaction.h"

@@ -2,7 +2,7 @@
  * Trials: after all other faults one stays for a while. The others must elect a leader, keep it and serve the clients all the
  * time; a cluster that is merely safe does not pass. Then that fault ends, too, and the calm follows.
  */
-#include "fault_steps.h"
+#include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
 

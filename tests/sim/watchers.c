@@ -3,11 +3,11 @@
  * something. Whoever answers, and whatever has happened to that member: the page has each change of these keys up to its end, in order, or it
  * says that the member cannot tell.
  */
-#include "watchers.h"
+#include "tests/sim/watchers.h"
 
-#include "check.h"
-#include "fault_steps.h"
-#include "operator.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fault_steps.h"
+#include "tests/sim/operator.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"

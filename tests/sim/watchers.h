@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_SIM_WATCHERS_H
 #define RAFT_KV_SIM_WATCHERS_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "daemon/changes.h"
 

@@ -1,5 +1,5 @@
 /* Virtual time, randomness, the queue of events, and the history's hash. */
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,5 +1,5 @@
 /* See bridge_fixture.h. */
-#include "bridge_fixture.h"
+#include "tests/unit/bridge_fixture.h"
 #include "kv/growth.h"
 
 #include <errno.h>

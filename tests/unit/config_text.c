@@ -1,4 +1,4 @@
-#include "config_text.h"
+#include "tests/unit/config_text.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /*
  * Judges small histories by trying every order, and knows none of the checker's ideas.
  */
-#include "every_order.h"
+#include "tests/unit/every_order.h"
 
 #include "daemon/base/assert.h"
 

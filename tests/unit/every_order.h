@@ -2,7 +2,7 @@
 #ifndef TESTS_EVERY_ORDER_H
 #define TESTS_EVERY_ORDER_H
 
-#include "histories.h"
+#include "tests/unit/histories.h"
 
 #define EVERY_ORDER_OPS_MAX 6u
 

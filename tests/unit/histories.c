@@ -1,5 +1,5 @@
 /* See histories.h. */
-#include "histories.h"
+#include "tests/unit/histories.h"
 
 #include <stdio.h>
 #include <stdlib.h>

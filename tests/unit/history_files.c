@@ -1,4 +1,4 @@
-#include "history_files.h"
+#include "tests/unit/history_files.h"
 
 #include <dirent.h>
 #include <setjmp.h>

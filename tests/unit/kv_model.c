@@ -1,4 +1,4 @@
-#include "kv_model.h"
+#include "tests/unit/kv_model.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * See raft_cluster.h. The members' logs here hold real entries (term, value), so that what the core only counts can be
  * compared between members.
  */
-#include "raft_cluster_internal.h"
+#include "tests/unit/raft_cluster_internal.h"
 
 #include <string.h>
 

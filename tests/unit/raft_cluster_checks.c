@@ -1,7 +1,7 @@
 /*
  * What is checked after every step of every member; see raft_cluster.h.
  */
-#include "raft_cluster_internal.h"
+#include "tests/unit/raft_cluster_internal.h"
 
 static bool disk_holds(const struct rc_node *node, uint64_t incarnation, uint64_t index, const struct rc_entry *entry)
 {

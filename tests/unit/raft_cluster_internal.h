@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_TESTS_RAFT_CLUSTER_INTERNAL_H
 #define RAFT_KV_TESTS_RAFT_CLUSTER_INTERNAL_H
 
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include "daemon/base/assert.h"
 

@@ -1,7 +1,7 @@
 /*
  * Configurations, lost disks and snapshots; see raft_cluster.h.
  */
-#include "raft_cluster_internal.h"
+#include "tests/unit/raft_cluster_internal.h"
 
 #include <string.h>
 

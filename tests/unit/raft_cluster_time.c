@@ -1,7 +1,7 @@
 /*
  * The network, the passing of time, and what is true of the whole cluster; see raft_cluster.h.
  */
-#include "raft_cluster_internal.h"
+#include "tests/unit/raft_cluster_internal.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /*
  * See raft_script.h.
  */
-#include "raft_script.h"
+#include "tests/unit/raft_script.h"
 #include "daemon/base/assert.h"
 
 #include <string.h>

@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_TESTS_RAFT_SCRIPT_H
 #define RAFT_KV_TESTS_RAFT_SCRIPT_H
 
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #define RC_SCRIPT_ENTRIES_MAX 8u
 

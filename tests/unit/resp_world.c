@@ -1,5 +1,5 @@
 /* See resp_world.h. */
-#include "resp_world.h"
+#include "tests/unit/resp_world.h"
 
 #include "daemon/base/assert.h"
 #include "kv/facts.h"

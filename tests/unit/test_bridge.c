@@ -1,5 +1,5 @@
 /* raft-bridge as a process: the conversation, the order of answers, bounds, the end. */
-#include "bridge_fixture.h"
+#include "tests/unit/bridge_fixture.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,7 +1,7 @@
 /*
  * raft-bridge and the members that it was not told of: those that join, move, or are found again after a restart.
  */
-#include "bridge_fixture.h"
+#include "tests/unit/bridge_fixture.h"
 
 #include <errno.h>
 #include <setjmp.h>

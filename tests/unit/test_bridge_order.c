@@ -1,5 +1,5 @@
 /* raft-bridge as a process: the order of requests that a client sends without waiting for answers. */
-#include "bridge_fixture.h"
+#include "tests/unit/bridge_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* raft-bridge as a process: how much time requests have that wait for each other, and for a leader. */
-#include "bridge_fixture.h"
+#include "tests/unit/bridge_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

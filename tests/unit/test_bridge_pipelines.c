@@ -3,7 +3,7 @@
  * asked. Every request has one answer, in order, and every answer fits the writes before it and none after. KV_TEST_SEED=N repeats the choices, not
  * the times.
  */
-#include "bridge_fixture.h"
+#include "tests/unit/bridge_fixture.h"
 
 #include <errno.h>
 #include <setjmp.h>

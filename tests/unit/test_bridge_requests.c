@@ -1,5 +1,5 @@
 /* raft-bridge as a process: ranges, deadlines and transactions in the line protocol. */
-#include "bridge_fixture.h"
+#include "tests/unit/bridge_fixture.h"
 
 #include <limits.h>
 #include <setjmp.h>

@@ -2,7 +2,7 @@
  * The strict reader of raft.conf: every way in which iniparser 4.1 is known to crash or to lie, and every rule of config.h.
  * Each case says which line it expects and what the message must hold.
  */
-#include "config_text.h"
+#include "tests/unit/config_text.h"
 #include "daemon/config/mistake.h"
 
 #include <setjmp.h>

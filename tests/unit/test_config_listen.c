@@ -2,7 +2,7 @@
  * Where metrics are served: what metrics_listen takes, what it refuses and in which words, and which member gets which
  * value. And the sockets of members for bridges of their host.
  */
-#include "config_text.h"
+#include "tests/unit/config_text.h"
 #include "daemon/config/parse.h"
 
 #include <setjmp.h>

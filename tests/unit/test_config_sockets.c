@@ -1,7 +1,7 @@
 /*
  * Sections [socket NAME] of raft.conf: what they may hold, what they get by default, and how two files differ in them.
  */
-#include "config_text.h"
+#include "tests/unit/config_text.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /*
  * Histories as text, with operations of several steps, ranges and deadlines: malformed lines are named, and what is written can be read.
  */
-#include "history_files.h"
+#include "tests/unit/history_files.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

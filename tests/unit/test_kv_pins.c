@@ -3,7 +3,7 @@
  */
 #include "kv/pins.h"
 
-#include "kv_world.h"
+#include "tests/unit/kv_world.h"
 
 static void put(struct world *world)
 {

@@ -4,7 +4,7 @@
  * test_kv_snapshot_small.c compiles this file once more over small nodes. Damaged and forged streams are in
  * test_kv_snapshot_refused.c.
  */
-#include "kv_world.h"
+#include "tests/unit/kv_world.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -44,7 +44,7 @@ static void *failing_realloc(void *block, size_t size)
 #undef calloc
 #undef realloc
 
-#include "kv_world.h"
+#include "tests/unit/kv_world.h"
 
 /* A stream whose parts are where these say. */
 enum {

@@ -4,7 +4,7 @@
  * The random comparison prints its seed; KV_TEST_SEED in the environment repeats one. test_kv_store_small.c compiles
  * this file once more over small nodes, so that the same keys make a high tree.
  */
-#include "kv_model.h"
+#include "tests/unit/kv_model.h"
 
 #include <pthread.h>
 #include <setjmp.h>

@@ -4,8 +4,8 @@
  */
 #include "kv/backup.h"
 
-#include "kv_steps.h"
-#include "kv_world.h"
+#include "tests/unit/kv_steps.h"
+#include "tests/unit/kv_world.h"
 
 #include <glob.h>
 

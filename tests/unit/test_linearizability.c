@@ -2,7 +2,7 @@
  * The linearizability checker: known good and known bad histories, its verdict beside that of a checker which tries every order,
  * large histories, and what it does with malformed files.
  */
-#include "history_files.h"
+#include "tests/unit/history_files.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* A leader's beats: what begins one, whose answers count for it, what is kept of them. Through raft.h only. */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

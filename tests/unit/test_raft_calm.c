@@ -1,5 +1,5 @@
 /* An idle leader's heartbeats: less often, and no election comes sooner, or later, for it. Through raft.h only. */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

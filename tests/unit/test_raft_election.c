@@ -2,7 +2,7 @@
  * Claims about elections: terms, votes, PreVote, stickiness, CheckQuorum, and that nothing leaves before it is durable.
  * Each test says which part of the paper or which trap it stands for. It knows the core only through raft.h.
  */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * Claims about leases: reads without a round, and the promises that they rest on (dissertation, section 6.4.1). It
  * knows the core only through raft.h.
  */
-#include "raft_script.h"
+#include "tests/unit/raft_script.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * Claims about members that leave, are removed while they lead, or come back with an empty disk (dissertation, section
  * 4.2). It knows the core only through raft.h.
  */
-#include "raft_script.h"
+#include "tests/unit/raft_script.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,7 +3,7 @@
  * changed when, what is in force, who counts, how a cluster begins and how members join. It knows the core only through
  * raft.h.
  */
-#include "raft_script.h"
+#include "tests/unit/raft_script.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

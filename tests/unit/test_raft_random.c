@@ -7,7 +7,7 @@
  *
  *     test_raft_random [FIRST_SEED [N]]     other seeds, or one that failed
  */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 #include "daemon/base/assert.h"
 
 #include <inttypes.h>

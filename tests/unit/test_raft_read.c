@@ -2,7 +2,7 @@
  * Claims about linearizable reads: ReadIndex and its rounds (dissertation, section 6.4). It knows the core only
  * through raft.h.
  */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

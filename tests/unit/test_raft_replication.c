@@ -2,7 +2,7 @@
  * Claims about replication: what is appended, removed, acknowledged and committed, and how much is under way
  * (paper, section 5.3 and 5.4.2). It knows the core only through raft.h.
  */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

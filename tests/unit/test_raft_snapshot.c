@@ -2,7 +2,7 @@
  * Claims about the end of the log's reach: a follower that needs what is compacted away, and what an installed snapshot
  * does to a log (paper, section 7). It knows the core only through raft.h.
  */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * Claims about leadership that leaves on purpose: transfer (dissertation, section 3.10) and the leader with a hung disk.
  * It knows the core only through raft.h.
  */
-#include "raft_cluster.h"
+#include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Redis's commands: what a client sends, and every byte of what it gets. A store answers at once. redis-server 7.0 gives the same replies. */
-#include "resp_world.h"
+#include "tests/unit/resp_world.h"
 
 #include "bridge/resp/scripts.h"
 

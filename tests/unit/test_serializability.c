@@ -2,8 +2,8 @@
  * The linearizability checker on operations of several steps, ranges and deadlines: known good and bad histories, its verdict
  * beside that of trying every order, and large histories.
  */
-#include "every_order.h"
-#include "history_files.h"
+#include "tests/unit/every_order.h"
+#include "tests/unit/history_files.h"
 
 #include <inttypes.h>
 #include <stdio.h>
