@@ -53,7 +53,7 @@ endif
 
 # What is built ----------------------------------------------------------------------------------------
 
-KV         := $(wildcard kv/*.c)
+KV         := $(wildcard kv/*/*.c)
 RAFT       := $(wildcard daemon/raft/*.c)
 STORAGE    := $(wildcard daemon/storage/*.c)
 TRANSPORT  := $(wildcard daemon/transport/*.c)
@@ -319,7 +319,7 @@ tidy:
 	clang-tidy --quiet $(SOURCES) -- -std=gnu11 $(ALL_CPPFLAGS)
 
 format:
-	clang-format -i $(SOURCES) $(wildcard kv/*.h daemon/*.h daemon/*/*.h bridge/*.h bridge/*/*.h tests/*/*.h)
+	clang-format -i $(SOURCES) $(wildcard kv/*/*.h daemon/*.h daemon/*/*.h bridge/*.h bridge/*/*.h tests/*/*.h)
 
 # install, deb, rpm
 include packaging/packages.mk

@@ -1,11 +1,11 @@
 /*
- * See remember.h. The file holds what a member would answer when asked for the membership: one frame of kv/request.h, whose
+ * See remember.h. The file holds what a member would answer when asked for the membership: one frame of kv/protocol/request.h, whose
  * checksum and cluster tell whether it can be used.
  */
 #include "bridge/remember.h"
 
 #include "daemon/service/service.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_BRIDGE_REMEMBER_H
 #define RAFT_KV_BRIDGE_REMEMBER_H
 
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <stdbool.h>
 

@@ -7,7 +7,7 @@
 
 #include "bridge/engine/engine.h"
 #include "bridge/front/client.h"
-#include "kv/applications.h"
+#include "kv/protocol/applications.h"
 
 #define USAGE_QUESTION_ID 0U /* for engine_ask */
 

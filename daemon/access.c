@@ -1,5 +1,5 @@
 /*
- * Who may ask this member for what, by the key that a frame comes with. kv/access.h has the table. Without keys everybody may ask for
+ * Who may ask this member for what, by the key that a frame comes with. kv/protocol/access.h has the table. Without keys everybody may ask for
  * everything, and nothing here costs anything.
  *
  * What this must not know: what the requests do.
@@ -10,8 +10,8 @@
 #include "daemon/keys/view.h"
 #include "daemon/metrics/process.h"
 #include "daemon/replicator/member_keys.h"
-#include "kv/access.h"
-#include "kv/admin.h"
+#include "kv/protocol/access.h"
+#include "kv/protocol/admin.h"
 
 #include <inttypes.h>
 #include <stdio.h>

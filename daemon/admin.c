@@ -6,7 +6,7 @@
 #include "daemon/server.h"
 
 #include "daemon/base/assert.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /*
  * Whether a leader may accept a write, so that the state stays within a limit. The simulator's members use this too.
  *
- * An accepted write reserves the most that it can add after the writes in flight (kv/growth.h) until it is applied. Far from the limit that is
+ * An accepted write reserves the most that it can add after the writes in flight (kv/store/growth.h) until it is applied. Far from the limit that is
  * all, and only the source of a copy or move is looked up. A write whose reservation does not fit is judged by the present state:
  *
  * - it does not fit that state either: ADMISSION_FULL;
@@ -15,7 +15,7 @@
 #ifndef RAFT_KV_ADMISSION_H
 #define RAFT_KV_ADMISSION_H
 
-#include "kv/growth.h"
+#include "kv/store/growth.h"
 
 /* The keys that begin with a prefix, what they take in the applied state, and what they may take. */
 struct admission_limit {

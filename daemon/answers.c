@@ -25,7 +25,7 @@ void answers_status(const struct replicator_status *status, const struct replica
 	*ret_answer = (struct kv_member_status){
 #define MEMBER_FACT(name, shown, metric, meaning, value) .name = (value),
 #define RAFTD_FACT(name, shown, metric, meaning, value)
-#include "kv/facts.def"
+#include "kv/protocol/facts.def"
 	};
 }
 
@@ -142,7 +142,7 @@ static bool measure_item(void *arg, const struct kv_item *item)
 {
 	struct measure *measure = arg;
 	const struct kv_item shown = shown_item(item, measure->flags);
-	size_t size = kv_dump_item_size(&shown);
+	size_t size = kv_item_size(&shown);
 	measure->more = measure->count > 0 && measure->size + size > measure->size_max;
 	if (measure->more)
 		return false;
@@ -157,8 +157,8 @@ static bool write_item(void *arg, const struct kv_item *item)
 	if (writing->left == 0)
 		return false;
 	const struct kv_item shown = shown_item(item, writing->flags);
-	kv_dump_item_encode(writing->cursor, &shown);
-	writing->cursor += kv_dump_item_size(&shown);
+	kv_item_encode(writing->cursor, &shown);
+	writing->cursor += kv_item_size(&shown);
 	writing->left--;
 	return true;
 }

@@ -8,12 +8,12 @@
 #define RAFT_KV_ANSWERS_H
 
 #include "daemon/replicator/replicator.h"
-#include "kv/admin.h"
-#include "kv/replication.h"
-#include "kv/request.h"
-#include "kv/store.h"
+#include "kv/protocol/admin.h"
+#include "kv/protocol/replication.h"
+#include "kv/protocol/request.h"
+#include "kv/store/store.h"
 
-/* The facts of the replicator and of the store (MEMBER_FACT in kv/facts.def). Those of the process are 0, for the caller to add. */
+/* The facts of the replicator and of the store (MEMBER_FACT in kv/protocol/facts.def). Those of the process are 0, for the caller to add. */
 void answers_status(const struct replicator_status *status, const struct replicator_metrics *metrics,
 		    const struct kv_store *store, struct kv_member_status *ret_answer);
 

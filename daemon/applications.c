@@ -1,7 +1,7 @@
 /* See applications.h. */
 #include "daemon/applications.h"
 
-#include "kv/range.h"
+#include "kv/store/range.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 #include "daemon/admission.h"
 
 #include "daemon/config/config.h"
-#include "kv/applications.h"
+#include "kv/protocol/applications.h"
 
 #define APPLICATIONS_BRIDGES_MAX 128U /* with more bridges, the oldest report is dropped */
 

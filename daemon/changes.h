@@ -1,6 +1,6 @@
 /*
  * Answers to clients that want to know of changes of keys: pages that are read from the log, and the requests that wait for a change. The
- * simulator's members use this too. kv/watch.h has the bytes.
+ * simulator's members use this too. kv/protocol/watch.h has the bytes.
  *
  * A member does nothing for this while nobody watches. When entries were applied, one pass over them finds the waiting requests that want one
  * of the changes.
@@ -11,8 +11,8 @@
 #define RAFT_KV_CHANGES_H
 
 #include "daemon/base/entry.h"
-#include "kv/store.h"
-#include "kv/watch.h"
+#include "kv/store/store.h"
+#include "kv/protocol/watch.h"
 
 #include <stdbool.h>
 #include <stddef.h>

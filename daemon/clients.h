@@ -8,7 +8,7 @@
 #define RAFT_KV_CLIENTS_H
 
 #include "daemon/transport/transport.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /* Keys that are due, and a cluster's time that is wrong: the leader proposes to remove them, and to step it. expiry.c says when. */
 #include "daemon/server.h"
 
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <stdlib.h>
 

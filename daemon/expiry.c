@@ -3,7 +3,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 /* A proposal is refused while a queue or the disk is full. */
 #define RETRY_MS 20u

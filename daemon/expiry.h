@@ -1,6 +1,6 @@
 /*
  * When the leader proposes the command that removes keys whose deadline has passed or whose lease has ended. While a lease exists the leader
- * writes an entry a second: lease time counts the steps between entries (kv/lease.h). The simulator's members use this too.
+ * writes an entry a second: lease time counts the steps between entries (kv/store/lease.h). The simulator's members use this too.
  *
  * Each command removes a limited number of keys, so that a turn of the loop stays short. While more keys are due, the next commands are under
  * way before the first is applied: the members remove keys without waiting for the disk and the network. While clients write, only one is: their
@@ -12,8 +12,8 @@
 #define RAFT_KV_EXPIRY_H
 
 #include "daemon/replicator/replicator.h"
-#include "kv/command.h"
-#include "kv/store.h"
+#include "kv/store/command.h"
+#include "kv/store/store.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,7 +4,7 @@
  */
 #include "daemon/server.h"
 
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #define SAME_BIT(name)                                                                                                 \
 	_Static_assert((int)KV_CHECK_##name == (int)REPLICATOR_CHECK_##name, "clients get the library's bits")

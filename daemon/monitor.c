@@ -1,5 +1,5 @@
 /*
- * What raftd measures about itself, for Prometheus. Facts that are one number for the whole member come from kv/facts.def; this file
+ * What raftd measures about itself, for Prometheus. Facts that are one number for the whole member come from kv/protocol/facts.def; this file
  * has the others: numbers with labels, histograms, and what only monitoring needs. The names are also in
  * daemon/metrics/README.md; a test compares the two.
  *
@@ -66,7 +66,7 @@ static void render_facts(const struct view *view)
 #define GAUGE_SIGNED_MS(name) name, METRICS_GAUGE, SIGNED_MILLISECONDS
 #define COUNTER(name) name, METRICS_COUNTER, NUMBER
 #define FACT(name, shown, metric, meaning, value) {metric, meaning},
-#include "kv/facts.def"
+#include "kv/protocol/facts.def"
 	};
 
 	for (unsigned k = 0; k < KV_FACTS; k++) {

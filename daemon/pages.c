@@ -6,7 +6,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/metrics/process.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <endian.h>
 #include <stdlib.h>
@@ -27,7 +27,7 @@ void server_get_facts(struct server *server, struct replicator_metrics *ret_metr
 	answers_status(&server->status, metrics, server->store, ret_facts);
 #define MEMBER_FACT(name, shown, metric, meaning, value)
 #define RAFTD_FACT(name, shown, metric, meaning, value) ret_facts->name = (value);
-#include "kv/facts.def"
+#include "kv/protocol/facts.def"
 }
 
 void server_answer_status(struct server *server, struct client *client, uint64_t id)

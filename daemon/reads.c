@@ -5,8 +5,8 @@
 #include "daemon/reads.h"
 
 #include "daemon/base/assert.h"
-#include "kv/range.h"
-#include "kv/transaction.h"
+#include "kv/store/range.h"
+#include "kv/store/transaction.h"
 
 #include <string.h>
 

@@ -6,8 +6,8 @@
 
 #include "daemon/metrics/process.h"
 #include "daemon/service/service.h"
-#include "kv/access.h"
-#include "kv/transaction.h"
+#include "kv/protocol/access.h"
+#include "kv/store/transaction.h"
 
 #include <errno.h>
 #include <stdlib.h>

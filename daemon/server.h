@@ -25,11 +25,11 @@
 #include "daemon/replicator/replicator.h"
 #include "daemon/service/service.h"
 #include "daemon/transport/endpoint.h"
-#include "kv/pack.h"
-#include "kv/pins.h"
-#include "kv/snapshot_stream.h"
-#include "kv/store.h"
-#include "kv/story.h"
+#include "kv/store/pack.h"
+#include "kv/store/pins.h"
+#include "kv/store/snapshot_stream.h"
+#include "kv/store/store.h"
+#include "kv/protocol/story.h"
 
 #include <event2/event.h>
 
@@ -314,7 +314,7 @@ int server_open_metrics(struct server *server);
 /* pages.c */
 /* By the log; by the configuration file while there is no cluster. */
 unsigned server_count_members(const struct server *server);
-/* Refreshes server->status; all that kv/facts.def lists, and what is counted beyond it. */
+/* Refreshes server->status; all that kv/protocol/facts.def lists, and what is counted beyond it. */
 void server_get_facts(struct server *server, struct replicator_metrics *ret_metrics,
 		      struct kv_member_status *ret_facts);
 void server_answer_status(struct server *server, struct client *client, uint64_t id);

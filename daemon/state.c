@@ -7,7 +7,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"
-#include "kv/snapshot_stream.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/metrics/process.h"
-#include "kv/range.h"
+#include "kv/store/range.h"
 
 #include <stdlib.h>
 

@@ -6,8 +6,8 @@
 #define RAFT_KV_BRIDGE_CALL_H
 
 #include "bridge/common/line.h"
-#include "kv/range.h"
-#include "kv/transaction.h"
+#include "kv/store/range.h"
+#include "kv/store/transaction.h"
 
 #include <stdbool.h>
 #include <stddef.h>

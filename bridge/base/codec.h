@@ -9,7 +9,7 @@
 
 #include "bridge/base/buffer.h"
 #include "bridge/base/call.h"
-#include "kv/changes.h"
+#include "kv/store/changes.h"
 
 #include <stdbool.h>
 #include <stddef.h>

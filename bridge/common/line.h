@@ -7,8 +7,8 @@
 #ifndef RAFT_KV_LINE_H
 #define RAFT_KV_LINE_H
 
-#include "kv/limits.h"
-#include "kv/transaction.h"
+#include "kv/store/limits.h"
+#include "kv/store/transaction.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -7,8 +7,8 @@
 #define RAFT_KV_COMMON_MEMBERSHIP_H
 
 #include "daemon/config/config.h"
-#include "kv/admin.h"
-#include "kv/request.h"
+#include "kv/protocol/admin.h"
+#include "kv/protocol/request.h"
 
 #include <stdbool.h>
 

@@ -16,9 +16,9 @@
 
 #include "bridge/base/call.h"
 #include "bridge/base/pool.h"
-#include "kv/admin.h"
-#include "kv/changes.h"
-#include "kv/request.h"
+#include "kv/protocol/admin.h"
+#include "kv/store/changes.h"
+#include "kv/protocol/request.h"
 
 struct engine;
 struct stream;

@@ -4,8 +4,8 @@
 #include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
-#include "kv/bytes.h"
-#include "kv/command.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/command.h"
 
 #define HOLDS_LEASE_MS 10000u
 #define HOLDS_RENEW_MS 3000u /* from one renewal to the next */

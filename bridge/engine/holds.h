@@ -3,7 +3,7 @@
  * it at a time. Its revision is the token: a write on the condition that the key still has this revision is safe whatever happened to the
  * client meanwhile.
  *
- * All holds of a bridge hang on one lease of the store (kv/lease.h). The bridge renews it while somebody holds or waits. It tells its clients
+ * All holds of a bridge hang on one lease of the store (kv/store/lease.h). The bridge renews it while somebody holds or waits. It tells its clients
  * that their keys are lost before the lease can end, unless it was paused itself.
  *
  * Clients of one bridge get a key in the order in which they asked. A client that comes back after a restart of the bridge gets the key that it
@@ -18,8 +18,8 @@
 #include "bridge/common/line.h"
 #include "bridge/engine/deadlines.h"
 #include "bridge/engine/stats.h"
-#include "kv/changes.h"
-#include "kv/transaction.h"
+#include "kv/store/changes.h"
+#include "kv/store/transaction.h"
 
 #include <stdbool.h>
 #include <stddef.h>

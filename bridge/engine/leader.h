@@ -9,7 +9,7 @@
 #define RAFT_KV_BRIDGE_LEADER_H
 
 #include "daemon/base/entry.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <stdbool.h>
 #include <stdint.h>

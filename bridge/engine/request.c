@@ -4,7 +4,7 @@
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
-#include "kv/command.h"
+#include "kv/store/command.h"
 
 #include <string.h>
 

@@ -12,7 +12,7 @@
 #include "bridge/engine/deadlines.h"
 #include "bridge/engine/window.h"
 #include "daemon/base/assert.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <stdbool.h>
 #include <stddef.h>

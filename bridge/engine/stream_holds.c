@@ -3,7 +3,7 @@
 
 #include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
-#include "kv/bytes.h"
+#include "daemon/base/bytes.h"
 
 #include <string.h>
 

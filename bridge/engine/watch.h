@@ -11,8 +11,8 @@
 #define RAFT_KV_BRIDGE_WATCH_H
 
 #include "bridge/common/line.h"
-#include "kv/changes.h"
-#include "kv/request.h"
+#include "kv/store/changes.h"
+#include "kv/protocol/request.h"
 
 #include <stdbool.h>
 #include <stddef.h>

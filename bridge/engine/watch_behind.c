@@ -8,7 +8,7 @@
 
 #include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
-#include "kv/range.h"
+#include "kv/store/range.h"
 
 #include <string.h>
 

@@ -8,7 +8,7 @@
 #include "bridge/engine/members.h"
 #include "bridge/engine/request.h"
 #include "bridge/engine/watch.h"
-#include "kv/watch.h"
+#include "kv/protocol/watch.h"
 
 #include <sys/queue.h>
 

@@ -17,7 +17,7 @@
 #ifndef RAFT_KV_WINDOW_H
 #define RAFT_KV_WINDOW_H
 
-#include "kv/limits.h"
+#include "kv/store/limits.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -10,7 +10,7 @@
 
 #include "bridge/engine/engine.h"
 #include "bridge/resp/resp.h"
-#include "kv/applications.h"
+#include "kv/protocol/applications.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,7 +2,7 @@
 #include "bridge/front/lease_file.h"
 
 #include "daemon/service/service.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <errno.h>
 #include <inttypes.h>

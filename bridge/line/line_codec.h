@@ -5,7 +5,7 @@
 #define RAFT_KV_BRIDGE_LINE_CODEC_H
 
 #include "bridge/base/key_space.h"
-#include "kv/changes.h"
+#include "kv/store/changes.h"
 
 /* What the last call points to. Zero-initialise it. */
 struct line_codec {

@@ -10,7 +10,7 @@
 #include "daemon/base/hash.h"
 #include "bridge/raftctl/data.h"
 
-#include "kv/backup.h"
+#include "kv/protocol/backup.h"
 
 #include <endian.h>
 #include <errno.h>

@@ -4,7 +4,7 @@
 #include "bridge/raftctl/fail.h"
 
 #include "daemon/base/assert.h"
-#include "kv/backup.h"
+#include "kv/protocol/backup.h"
 
 #include <dirent.h>
 #include <errno.h>

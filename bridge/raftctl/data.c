@@ -6,7 +6,7 @@
 #include "daemon/base/assert.h"
 #include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
-#include "kv/snapshot_stream.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <dirent.h>
 #include <errno.h>

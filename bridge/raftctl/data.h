@@ -6,7 +6,7 @@
 #define RAFTCTL_DATA_H
 
 #include "daemon/storage/storage.h"
-#include "kv/store.h"
+#include "kv/store/store.h"
 #include "bridge/raftctl/raftctl.h"
 
 /* The id of the member that the directory of --data belongs to: that of --id, or of the member with this directory in raft.conf.

@@ -10,7 +10,7 @@
 #include "bridge/raftctl/words.h"
 
 #include "daemon/base/assert.h"
-#include "kv/backup.h"
+#include "kv/protocol/backup.h"
 
 #include <errno.h>
 #include <stdbool.h>

@@ -8,7 +8,7 @@
 #include "bridge/raftctl/raftctl.h"
 #include "bridge/raftctl/words.h"
 
-#include "kv/store.h"
+#include "kv/store/store.h"
 
 struct ctl_items {
 	struct ctl_words words;

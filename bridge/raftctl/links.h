@@ -8,7 +8,7 @@
 #include "bridge/base/buffer.h"
 #include "bridge/common/access.h"
 #include "daemon/config/config.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <stdbool.h>
 #include <stddef.h>

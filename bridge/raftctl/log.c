@@ -14,7 +14,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/storage.h"
-#include "kv/transaction.h"
+#include "kv/store/transaction.h"
 
 #include <inttypes.h>
 #include <stdio.h>

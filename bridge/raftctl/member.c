@@ -7,8 +7,8 @@
 #include "bridge/raftctl/replication.h"
 #include "daemon/metrics/json.h"
 
-#include "kv/admin.h"
-#include "kv/facts.h"
+#include "kv/protocol/admin.h"
+#include "kv/protocol/facts.h"
 
 #include <inttypes.h>
 #include <stdio.h>

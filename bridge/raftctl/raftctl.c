@@ -6,7 +6,7 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
-#include "kv/limits.h"
+#include "kv/store/limits.h"
 
 #include <getopt.h>
 #include <limits.h>

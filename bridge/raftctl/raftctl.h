@@ -11,7 +11,7 @@
 #include "bridge/raftctl/links.h"
 
 #include "daemon/config/config.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -13,7 +13,7 @@
 #include "daemon/base/untagged.h"
 #include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
-#include "kv/snapshot_stream.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -6,7 +6,7 @@
 #ifndef RAFTCTL_REFRESH_H
 #define RAFTCTL_REFRESH_H
 
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <stdbool.h>
 #include <stddef.h>

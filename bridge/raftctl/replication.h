@@ -6,7 +6,7 @@
 
 #include "bridge/raftctl/raftctl.h"
 
-#include "kv/replication.h"
+#include "kv/protocol/replication.h"
 
 struct ctl_replication {
 	struct kv_replication table; /* empty: the leader has not told */

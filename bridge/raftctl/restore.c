@@ -8,8 +8,8 @@
 #include "daemon/base/hash.h"
 #include "bridge/raftctl/data.h"
 
-#include "kv/backup.h"
-#include "kv/snapshot_stream.h"
+#include "kv/protocol/backup.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <errno.h>
 #include <fcntl.h>

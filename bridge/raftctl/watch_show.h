@@ -6,7 +6,7 @@
 #define RAFTCTL_WATCH_SHOW_H
 
 #include "bridge/raftctl/raftctl.h"
-#include "kv/story.h"
+#include "kv/protocol/story.h"
 
 struct watch_show {
 	bool json;

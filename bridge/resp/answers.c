@@ -3,8 +3,8 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
-#include "kv/facts.h"
-#include "kv/number.h"
+#include "kv/protocol/facts.h"
+#include "kv/store/number.h"
 
 #include <stdio.h>
 #include <string.h>

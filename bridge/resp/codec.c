@@ -7,7 +7,7 @@
 #include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* The table of commands (commands.def), how one is found, and what COMMAND says of it. */
 #include "bridge/resp/internal.h"
 
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
 
 #include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,8 +7,8 @@
 #include "bridge/resp/protocol.h"
 #include "bridge/resp/resp.h"
 #include "bridge/resp/topics.h"
-#include "kv/range.h"
-#include "kv/transaction.h"
+#include "kv/store/range.h"
+#include "kv/store/transaction.h"
 
 #include <sys/queue.h>
 

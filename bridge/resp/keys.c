@@ -1,7 +1,7 @@
 /* Commands on keys, whatever their values: DEL, EXPIRE, TTL, RENAME and their family. */
 #include "bridge/resp/options.h"
 
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <string.h>
 

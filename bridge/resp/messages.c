@@ -2,14 +2,14 @@
  * PUBLISH, and all that subscribers are sent: published messages, Redis's notifications of keys, and changes with revision and value. All three
  * are events of the log, so every host sends them once and in the same order.
  *
- * A message is a KV_STEP_PUBLISH: the size of the channel u16, the channel, the text. A muted message (kv/transaction.h) is no event. It
+ * A message is a KV_STEP_PUBLISH: the size of the channel u16, the channel, the text. A muted message (kv/store/transaction.h) is no event. It
  * reaches only the subscribers of this bridge, when its request is answered. The session mutes messages that an older cluster refuses.
  */
 #include "bridge/resp/internal.h"
 
 #include "bridge/base/key_space.h"
-#include "kv/bytes.h"
-#include "kv/changes.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/changes.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* See options.h. The errors are those of Redis 7.0. */
 #include "bridge/resp/options.h"
 
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 bool resp_integer(struct resp_call *call, const struct line_word *word, int64_t *ret_number)
 {

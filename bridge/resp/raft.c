@@ -5,8 +5,8 @@
 #include "bridge/resp/options.h"
 
 #include "bridge/base/key_space.h"
-#include "kv/changes.h"
-#include "kv/number.h"
+#include "kv/store/changes.h"
+#include "kv/store/number.h"
 
 /* Requests ------------------------------------------------------------------------------------------------- */
 

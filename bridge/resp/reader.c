@@ -3,7 +3,7 @@
 
 #include "bridge/base/memory.h"
 #include "daemon/base/assert.h"
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <string.h>
 

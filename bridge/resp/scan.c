@@ -7,8 +7,8 @@
 #include "bridge/base/memory.h"
 #include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
-#include "kv/bytes.h"
-#include "kv/number.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/number.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
  */
 #include "bridge/resp/scripts.h"
 
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <string.h>
 

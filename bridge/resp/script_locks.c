@@ -1,7 +1,7 @@
 /* See scripts.h: the scripts of locks and caches. Most compare the value of a key with a token. */
 #include "bridge/resp/scripts.h"
 
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Commands on values: GET, SET, INCR and their family. */
 #include "bridge/resp/options.h"
 
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 /* Reading -------------------------------------------------------------------------------------------------- */
 

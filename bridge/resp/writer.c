@@ -2,7 +2,7 @@
 #include "bridge/resp/protocol.h"
 
 #include "daemon/base/assert.h"
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /*
- * Roles of a member in Raft, and their names. The numbers travel between programs (kv/facts.def): never change one.
+ * Roles of a member in Raft, and their names. The numbers travel between programs (kv/protocol/facts.def): never change one.
  */
 #ifndef RAFT_KV_ROLE_H
 #define RAFT_KV_ROLE_H

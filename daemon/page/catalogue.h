@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_PAGE_CATALOGUE_H
 #define RAFT_KV_PAGE_CATALOGUE_H
 
-#include "kv/story.h"
+#include "kv/protocol/story.h"
 
 #define CATALOGUE_TITLE_MAX 160u /* with the final NUL, as the next one */
 #define CATALOGUE_ADVICE_MAX 1600u

@@ -6,9 +6,9 @@
 #define RAFT_KV_PAGE_MEMBERS_H
 
 #include "daemon/metrics/json.h"
-#include "kv/applications.h"
-#include "kv/facts.h"
-#include "kv/replication.h"
+#include "kv/protocol/applications.h"
+#include "kv/protocol/facts.h"
+#include "kv/protocol/replication.h"
 
 struct page_member {
 	uint64_t id;

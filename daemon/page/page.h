@@ -7,7 +7,7 @@
 
 #include "daemon/metrics/endpoint.h"
 #include "daemon/page/members.h"
-#include "kv/story.h"
+#include "kv/protocol/story.h"
 
 struct page_state {
 	uint64_t member; /* whose page it is; 0: a bridge's */

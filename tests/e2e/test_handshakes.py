@@ -16,7 +16,7 @@ MIB = 1024 * 1024
 COUNT = 1500  # strangers at one port
 STRANGERS_MAX = 512  # daemon/transport/strangers.h: for members and for clients each
 COMMAND_SIZE = 4_000_000  # fits the frames of both ports
-REQUEST_LEADER = 7  # kv/request.h
+REQUEST_LEADER = 7  # kv/protocol/request.h
 
 
 def count_descriptors(pid):

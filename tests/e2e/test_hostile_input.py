@@ -14,7 +14,7 @@ from cluster import Cluster, Skip, words_ok, words_value
 from kvclient import Connection
 
 CONNECTIONS_TO_STRINGS = 20  # strings that share a connection where that is possible
-REQUEST_LEADER = 7  # kv/request.h
+REQUEST_LEADER = 7  # kv/protocol/request.h
 RSS_GROWTH_MAX = 64 * 1024 * 1024
 WORDS = [
     b"put",

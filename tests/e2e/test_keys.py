@@ -153,7 +153,7 @@ def test_a_reload_among_reads_harms_nobody(env):
     xxh3 = zmtp.load_xxh3()
     if xxh3 is None:
         raise Skip("libxxhash cannot be loaded")
-    get, reload = (2, b"\0" * 8 + b"hello"), (13, b"")  # kv/request.h
+    get, reload = (2, b"\0" * 8 + b"hello"), (13, b"")  # kv/protocol/request.h
     with WithKeys(env, n_members=1) as cluster:
         words_ok(cluster.connect().ask("put", "hello", "world"))
         private = pathlib.Path(f"{cluster.dir}/private/operator.key").read_text(encoding="ascii").splitlines()

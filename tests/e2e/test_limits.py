@@ -13,7 +13,7 @@ from kvclient import ask_all, join
 from scrape import Metrics
 
 FAILED = 4  # of raftctl
-REQUEST_LEADER = 7  # kv/request.h
+REQUEST_LEADER = 7  # kv/protocol/request.h
 XXH3 = zmtp.load_xxh3()
 KEY_MAX = 1024
 VALUE_MAX = 1024 * 1024

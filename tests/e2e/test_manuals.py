@@ -196,7 +196,7 @@ def test_journal_fields_in_the_page(_env):
 
 def test_alarms_page(_env):
     """raft-kv(7) has every check and every alarm that raftctl health may report, and no others."""
-    facts = source("kv/facts.h")
+    facts = source("kv/protocol/facts.h")
     checks = {f"[-]{name}" for name in re.findall(r'\bCHECK\(\w+, "([^":]+):', facts)}
     alarms = {f"[!]{name}" for name in re.findall(r'\bALARM\(\w+, "(\w+)"', facts)}
     assert checks and alarms

@@ -184,5 +184,5 @@ def test_make_with_blanks_in_paths(_env):
     """make run takes a DIR with a blank, and the tree may lie below a folder with one."""
     last = dry_make("run", "DIR=my data")[-1]
     assert shlex.split(last)[-2:] == ["--dir", "my data"], last
-    last = dry_make("CURDIR=/my trees/raft-kv", "build/obj/kv/ring.o")[-1]
+    last = dry_make("CURDIR=/my trees/raft-kv", "build/obj/kv/store/ring.o")[-1]
     assert "-ffile-prefix-map=/my trees/raft-kv=." in shlex.split(last), last

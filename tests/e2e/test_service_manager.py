@@ -17,7 +17,7 @@ from scrape import Metrics, get
 WATCHDOG_S = 1.0
 
 
-GET, LEADER = 2, 7  # kv/request.h
+GET, LEADER = 2, 7  # kv/protocol/request.h
 
 
 class Manager:

@@ -1,6 +1,6 @@
 """Just enough of ZeroMQ's wire protocol (ZMTP 3.0, NULL mechanism) to send bad frames to a port: a DEALER by hand.
 
-And the frame of kv/request.h, so that hostile contents can arrive behind a good checksum.
+And the frame of kv/protocol/request.h, so that hostile contents can arrive behind a good checksum.
 """
 
 import ctypes
@@ -77,7 +77,7 @@ def load_xxh3():
 
 
 def client_frame(xxh3, cluster, items, n_items=None, kind=KIND_REQUESTS):
-    """A frame of requests (kv/request.h): items are (id, type, body). The count may lie; the checksum is right."""
+    """A frame of requests (kv/protocol/request.h): items are (id, type, body). The count may lie; the checksum is right."""
     parts = []
     for number, kind_of_item, data in items:
         parts.append(struct.pack("<QB3xI", number, kind_of_item, len(data)) + data + b"\0" * (-len(data) % 8))

@@ -1,10 +1,10 @@
 /*
- * Fuzzes the steps of transactions (kv/transaction.h): no bytes may crash the decoder or the store that runs them, and what the store
+ * Fuzzes the steps of transactions (kv/store/transaction.h): no bytes may crash the decoder or the store that runs them, and what the store
  * answers can be decoded.
  */
 #include "daemon/base/assert.h"
-#include "kv/snapshot_stream.h"
-#include "kv/transaction.h"
+#include "kv/store/snapshot_stream.h"
+#include "kv/store/transaction.h"
 
 #include <stdlib.h>
 #include <string.h>

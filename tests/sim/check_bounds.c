@@ -6,7 +6,7 @@
 
 #include "daemon/storage/snapshots.h"
 #include "daemon/transport/wire.h"
-#include "kv/limits.h"
+#include "kv/store/limits.h"
 
 #include <inttypes.h>
 

@@ -10,7 +10,7 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/transfers.h"
 
-#include "kv/command.h"
+#include "kv/store/command.h"
 
 #define REQUESTS_MAX 16u
 

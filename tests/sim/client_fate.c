@@ -11,7 +11,7 @@
 #include "tests/sim/history.h"
 
 #include "daemon/base/assert.h"
-#include "kv/command.h"
+#include "kv/store/command.h"
 
 #include <stdlib.h>
 

@@ -10,8 +10,8 @@
 
 #include "daemon/base/assert.h"
 #include "tests/sim/history.h"
-#include "kv/command.h"
-#include "kv/limits.h"
+#include "kv/store/command.h"
+#include "kv/store/limits.h"
 #include "tests/sim/transactions.h"
 
 #include <inttypes.h>

@@ -8,8 +8,8 @@
 #include "tests/sim/watchers.h"
 
 #include "daemon/base/assert.h"
-#include "kv/pack.h"
-#include "kv/snapshot_stream.h"
+#include "kv/store/pack.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <errno.h>
 #include <stdlib.h>

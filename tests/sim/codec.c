@@ -6,11 +6,11 @@
 #include "tests/sim/codec.h"
 
 #include "daemon/base/assert.h"
-#include "kv/admin.h"
-#include "kv/backup.h"
-#include "kv/bytes.h"
-#include "kv/request.h"
-#include "kv/watch.h"
+#include "kv/protocol/admin.h"
+#include "kv/protocol/backup.h"
+#include "daemon/base/bytes.h"
+#include "kv/protocol/request.h"
+#include "kv/protocol/watch.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -124,8 +124,8 @@ static size_t again_dump_page(const uint8_t *bytes, size_t size, uint8_t *ret)
 	kv_dump_page_encode(ret, &page);
 	size_t at = KV_DUMP_PAGE_HEADER_SIZE;
 	while (kv_dump_item_decode(&page, &item)) {
-		kv_dump_item_encode(ret + at, &item);
-		at += kv_dump_item_size(&item);
+		kv_item_encode(ret + at, &item);
+		at += kv_item_size(&item);
 	}
 	return at;
 }

@@ -25,7 +25,7 @@ REASONS = [
     ("memory never runs out", "", "", r"ENOMEM|out_of_memory|retry_memory_us =|no memory"),
     ("memory never runs out", "", r"raft_new|chunk_new", r"return NULL"),
     ("names for people", "", r"\w+_name", r"return|case|default|switch|const char"),
-    ("names for people", "kv/facts.c", "kv_check_text", "unknown check"),
+    ("names for people", "kv/protocol/facts.c", "kv_check_text", "unknown check"),
     ("raftctl reads a stopped member's log", "daemon/storage", "", "read_only|EROFS"),
     ("only a real disk has a descriptor", "daemon/storage", "storage_fd", ""),
     ("files of a newer version", "daemon/storage", "", "NEWER|newer version|E_VERSION"),
@@ -42,14 +42,14 @@ REASONS += [
     (NO_MEMORY, "daemon/raft/life.c", "raft_new", "raft_free"),
     (NO_MEMORY, "kv/", "kv_(store_snapshot|record_alloc|node_alloc|ring_alloc|pins_take)", "return NULL"),
     (NO_MEMORY, "kv/", "kv_(store_load|snapshot_stream)_new", r"return|free\("),
-    (NO_MEMORY, "kv/frame.c", "reserve|kv_frame_add", "return (false|NULL)"),  # nor is a frame full
-    (NO_MEMORY, "kv/session.c", "grow_slots|kv_sessions_restore", "return false"),
-    (NO_MEMORY, "kv/snapshot_load.c", "complete_session|take_session|take_record|take_record_bytes", "KV_LOAD_MEMORY"),
-    (NO_MEMORY, "kv/tree_build.c", "alloc_branch|begin|open_leaf|kv_tree_builder_append", "return false|unref"),
-    (NO_MEMORY, "kv/pins.c", "seek", "KV_PINS_MEMORY"),
-    (TOO_MUCH, "kv/session.c", "kv_sessions_admit", "KV_WINDOW_FULL"),  # 65536 requests in one session
-    (TOO_MUCH, "kv/pins.c", "kv_pins_expire", "drop"),  # 100000 entries
-    (TOO_MUCH, "kv/pins.c", "kv_pins_read", "return r"),  # 4 MiB passed over
+    (NO_MEMORY, "kv/protocol/frame.c", "reserve|kv_frame_add", "return (false|NULL)"),  # nor is a frame full
+    (NO_MEMORY, "kv/store/session.c", "grow_slots|kv_sessions_restore", "return false"),
+    (NO_MEMORY, "kv/store/snapshot_load.c", "complete_session|take_session|take_record|take_record_bytes", "KV_LOAD_MEMORY"),
+    (NO_MEMORY, "kv/store/tree_build.c", "alloc_branch|begin|open_leaf|kv_tree_builder_append", "return false|unref"),
+    (NO_MEMORY, "kv/store/pins.c", "seek", "KV_PINS_MEMORY"),
+    (TOO_MUCH, "kv/store/session.c", "kv_sessions_admit", "KV_WINDOW_FULL"),  # 65536 requests in one session
+    (TOO_MUCH, "kv/store/pins.c", "kv_pins_expire", "drop"),  # 100000 entries
+    (TOO_MUCH, "kv/store/pins.c", "kv_pins_read", "return r"),  # 4 MiB passed over
     (TOO_MUCH, "daemon/raft/log.c", "raft_log_fit", "n_max"),  # 8192 entries in a message
     (TOO_MUCH, "daemon/raft/config_codec.c", "raft_config_set", "return false"),  # 15 members
     (NOT_ASKED, "daemon/raft/change.c", "new_voter_is_ready", "return false"),
@@ -70,8 +70,8 @@ REASONS += [
     (RARE, "daemon/raft/membership.c", "adopt_role", "raft_become_follower"),  # a snapshot takes a candidate's vote
     (RARE, "daemon/raft/snapshot.c", "raft_on_snapshot", "core->commit = index"),  # the log had all of it
     (RARE, "daemon/raft/transfer.c", "raft_on_timeout_now", "return"),  # whoever is to lead has a disk that stalls
-    (RARE, "kv/tree.c", "even_out", r"right->records\[0\]"),  # restarts build trees anew before inner nodes differ so much
-    ("loading a state takes no simulated time: nobody can look meanwhile", "kv/facts.c", "kv_check_text", "RECOVERED|state: "),
+    (RARE, "kv/store/tree.c", "even_out", r"right->records\[0\]"),  # restarts build trees anew before inner nodes differ so much
+    ("loading a state takes no simulated time: nobody can look meanwhile", "kv/protocol/facts.c", "kv_check_text", "RECOVERED|state: "),
     ("a founding entry is committed when it comes", "daemon/raft/membership.c", "raft_adopt_config", "become_stranger"),
     ("all members of a run have the same timeouts: tests/unit", "daemon/raft/lease.c", "raft_lease_on_reply", "promise_us ="),
 ]

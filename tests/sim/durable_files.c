@@ -9,7 +9,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/snapshot.h"
-#include "kv/snapshot_stream.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <inttypes.h>
 #include <stdio.h>

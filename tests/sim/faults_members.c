@@ -1,7 +1,7 @@
 /* Changes of the membership, at the worst moment, within what the data bear: faults_loss.c. */
 #include "tests/sim/fault_steps.h"
 
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #define MILLISECOND 1000u
 #define SECOND 1000000u

@@ -6,7 +6,7 @@
  */
 #include "tests/sim/fault_steps.h"
 
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <string.h>
 

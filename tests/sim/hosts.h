@@ -12,7 +12,7 @@
 #include "tests/sim/model.h"
 #include "tests/sim/sim.h"
 
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #define SIM_HOSTS_MAX 3u
 #define SIM_HOST_CLIENT 64u /* their numbers as clients, in tickets and events, begin here */

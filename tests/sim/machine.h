@@ -6,7 +6,7 @@
 
 #include "tests/sim/sim.h"
 
-#include "kv/snapshot_stream.h"
+#include "kv/store/snapshot_stream.h"
 
 struct machine {
 	struct sim *sim;

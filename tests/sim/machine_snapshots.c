@@ -5,7 +5,7 @@
 #include "tests/sim/machine.h"
 
 #include "daemon/base/assert.h"
-#include "kv/snapshot_format.h"
+#include "kv/store/snapshot_format.h"
 
 #include <errno.h>
 #include <stdlib.h>

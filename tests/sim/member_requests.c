@@ -3,7 +3,7 @@
 #include "tests/sim/cluster_internal.h"
 #include "tests/sim/machine.h"
 
-#include "kv/range.h"
+#include "kv/store/range.h"
 
 void sim_member_transfer(struct sim *sim, unsigned number, uint64_t target)
 {

@@ -3,7 +3,7 @@
 #include "tests/sim/model_internal.h"
 
 #include "daemon/base/assert.h"
-#include "kv/command.h"
+#include "kv/store/command.h"
 
 #include <stdlib.h>
 #include <string.h>

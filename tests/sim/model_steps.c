@@ -1,12 +1,12 @@
 /*
- * Transactions, deadlines and leases of the model, written from kv/transaction.h alone. Limits on bytes are not here: no client of a
+ * Transactions, deadlines and leases of the model, written from kv/store/transaction.h alone. Limits on bytes are not here: no client of a
  * simulation reaches them. Nor are decimal fractions, which none sends.
  */
 #include "tests/sim/model_internal.h"
 
 #include "daemon/base/assert.h"
-#include "kv/limits.h"
-#include "kv/transaction.h"
+#include "kv/store/limits.h"
+#include "kv/store/transaction.h"
 
 #include <inttypes.h>
 #include <stdio.h>

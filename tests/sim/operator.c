@@ -10,7 +10,7 @@
 #include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <endian.h>
 #include <inttypes.h>

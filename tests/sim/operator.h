@@ -8,7 +8,7 @@
 #include "tests/sim/codec.h"
 #include "tests/sim/protocol.h"
 
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #define SIM_PAGE_BYTES 4096u /* of a page, unless one item is larger */
 #define SIM_DISTORTIONS 4u   /* of each body */

@@ -5,8 +5,8 @@
 #include "tests/sim/operator.h"
 
 #include "daemon/base/assert.h"
-#include "kv/admin.h"
-#include "kv/bytes.h"
+#include "kv/protocol/admin.h"
+#include "daemon/base/bytes.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -10,10 +10,10 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/storage/check.h"
-#include "kv/backup.h"
-#include "kv/bytes.h"
-#include "kv/snapshot_format.h"
-#include "kv/snapshot_stream.h"
+#include "kv/protocol/backup.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/snapshot_format.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

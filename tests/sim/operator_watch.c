@@ -7,7 +7,7 @@
 #include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -10,7 +10,7 @@
 
 #include "daemon/answers.h"
 #include "daemon/base/assert.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <endian.h>
 #include <stdlib.h>

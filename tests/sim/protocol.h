@@ -1,5 +1,5 @@
 /*
- * Frames between clients and members, as kv/request.h describes them: protocol.c makes and reads them for clients, operator.c
+ * Frames between clients and members, as kv/protocol/request.h describes them: protocol.c makes and reads them for clients, operator.c
  * for operators. Nobody else includes it.
  */
 #ifndef RAFT_KV_SIM_PROTOCOL_H
@@ -7,7 +7,7 @@
 
 #include "tests/sim/sim.h"
 
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 /* Completes the frame, which may be damaged on its way then. False: whoever gets it refuses it. */
 bool sim_protocol_send(struct sim *sim, struct kv_frame *frame, uint8_t kind);

@@ -10,7 +10,7 @@
 #include "tests/sim/operator.h"
 
 #include "daemon/base/assert.h"
-#include "kv/snapshot_stream.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -11,7 +11,7 @@
 #include "tests/sim/transactions.h"
 
 #include "daemon/base/assert.h"
-#include "kv/limits.h"
+#include "kv/store/limits.h"
 
 #include <stdlib.h>
 #include <string.h>

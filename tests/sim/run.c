@@ -11,7 +11,7 @@
 #include "tests/sim/watchers.h"
 
 #include "daemon/base/assert.h"
-#include "kv/admin.h"
+#include "kv/protocol/admin.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -9,8 +9,8 @@
 
 #include "daemon/base/assert.h"
 
-#include "kv/command.h"
-#include "kv/limits.h"
+#include "kv/store/command.h"
+#include "kv/store/limits.h"
 
 #include <inttypes.h>
 

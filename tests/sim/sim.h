@@ -47,9 +47,9 @@
 #include "daemon/changes.h"
 #include "daemon/expiry.h"
 #include "daemon/replicator/replica.h"
-#include "kv/command.h"
-#include "kv/pins.h"
-#include "kv/store.h"
+#include "kv/store/command.h"
+#include "kv/store/pins.h"
+#include "kv/store/store.h"
 #include "tests/sim/durable.h"
 #include "tests/sim/plan.h"
 

@@ -7,7 +7,7 @@
 
 #include "tests/sim/sim.h"
 
-#include "kv/transaction.h"
+#include "kv/store/transaction.h"
 
 #define SIM_STEPS_SIZE_MAX 2048u
 #define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* some keys have one that no run reaches */

@@ -4,7 +4,7 @@
 #include "tests/sim/sim.h"
 
 #include "daemon/base/assert.h"
-#include "kv/transaction.h"
+#include "kv/store/transaction.h"
 
 void sim_transfer_draw(struct sim_random *random, const uint64_t *known, uint64_t keys, uint64_t *next_value,
 		       struct sim_transfer *ret_transfer)

@@ -28,7 +28,7 @@ struct sim_transfer {
 /* known: the revision that the client saw last of each key. */
 void sim_transfer_draw(struct sim_random *random, const uint64_t *known, uint64_t keys, uint64_t *next_value,
 		       struct sim_transfer *ret_transfer);
-/* As steps of kv/transaction.h. Returns the size. */
+/* As steps of kv/store/transaction.h. Returns the size. */
 uint32_t sim_transfer_encode(const struct sim_transfer *transfer, uint8_t ret_steps[SIM_TRANSFER_SIZE_MAX]);
 
 #endif

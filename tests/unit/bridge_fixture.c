@@ -1,6 +1,6 @@
 /* See bridge_fixture.h. */
 #include "tests/unit/bridge_fixture.h"
-#include "kv/growth.h"
+#include "kv/store/growth.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,10 +7,10 @@
 #define RAFT_KV_TESTS_BRIDGE_FIXTURE_H
 
 #include "daemon/transport/zmq_socket.h"
-#include "kv/admin.h"
-#include "kv/range.h"
-#include "kv/request.h"
-#include "kv/store.h"
+#include "kv/protocol/admin.h"
+#include "kv/store/range.h"
+#include "kv/protocol/request.h"
+#include "kv/store/store.h"
 
 #include <stdbool.h>
 #include <stddef.h>

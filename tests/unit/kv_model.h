@@ -2,7 +2,7 @@
 #ifndef TESTS_KV_MODEL_H
 #define TESTS_KV_MODEL_H
 
-#include "kv/store.h"
+#include "kv/store/store.h"
 
 #define KV_MODEL_KEY_SIZE_MAX 48u
 #define KV_MODEL_ITEMS_MAX 8192u

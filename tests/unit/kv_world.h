@@ -5,8 +5,8 @@
 #ifndef TESTS_KV_WORLD_H
 #define TESTS_KV_WORLD_H
 
-#include "kv/snapshot_stream.h"
-#include "kv/transaction.h"
+#include "kv/store/snapshot_stream.h"
+#include "kv/store/transaction.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

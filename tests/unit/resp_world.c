@@ -2,7 +2,7 @@
 #include "tests/unit/resp_world.h"
 
 #include "daemon/base/assert.h"
-#include "kv/facts.h"
+#include "kv/protocol/facts.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #include "bridge/base/key_space.h"
 #include "bridge/engine/request.h"
 #include "bridge/resp/resp.h"
-#include "kv/store.h"
+#include "kv/store/store.h"
 
 struct resp_world {
 	struct pool pool;

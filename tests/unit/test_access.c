@@ -4,8 +4,8 @@
  */
 #include "daemon/transport/curve.h"
 #include "daemon/transport/zmq_socket.h"
-#include "kv/access.h"
-#include "kv/request.h"
+#include "kv/protocol/access.h"
+#include "kv/protocol/request.h"
 #include "tests/unit/zmtp_raw.h"
 
 #include <setjmp.h>

@@ -1,10 +1,10 @@
 /*
- * The growth of commands (kv/growth.h) and what a leader makes of it (daemon/admission.h): random writes against what they really add.
+ * The growth of commands (kv/store/growth.h) and what a leader makes of it (daemon/admission.h): random writes against what they really add.
  */
 #include "daemon/admission.c"
 
-#include "kv/node.h"
-#include "kv/range.h"
+#include "kv/store/node.h"
+#include "kv/store/range.h"
 #include "tests/unit/kv_steps.h"
 
 #define MIB (UINT64_C(1) << 20)

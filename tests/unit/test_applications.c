@@ -1,8 +1,8 @@
 /*
- * Quotas and reports of applications (daemon/applications.h), and their rows (kv/applications.h).
+ * Quotas and reports of applications (daemon/applications.h), and their rows (kv/protocol/applications.h).
  */
 #include "daemon/applications.h"
-#include "kv/range.h"
+#include "kv/store/range.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -5,7 +5,7 @@
 #include "bridge/engine/holds.h"
 #include "tests/unit/kv_steps.h"
 
-#include "kv/bytes.h"
+#include "daemon/base/bytes.h"
 
 #define WRITES_MAX 64u
 #define CLIENTS 8u

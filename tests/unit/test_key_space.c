@@ -2,7 +2,7 @@
 #include "bridge/base/key_space.h"
 #include "bridge/line/line_codec.h"
 #include "bridge/engine/request.h"
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

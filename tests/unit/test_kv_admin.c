@@ -1,10 +1,10 @@
 /*
- * Bodies of the operators' requests (kv/admin.h): golden bytes by the tables, round trips, and that no truncation and no
+ * Bodies of the operators' requests (kv/protocol/admin.h): golden bytes by the tables, round trips, and that no truncation and no
  * impossible field is taken.
  */
-#include "kv/admin.h"
-#include "kv/facts.h"
-#include "kv/replication.h"
+#include "kv/protocol/admin.h"
+#include "kv/protocol/facts.h"
+#include "kv/protocol/replication.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /*
- * The head of a backup (kv/backup.h): read back, and every damaged bit noticed.
+ * The head of a backup (kv/protocol/backup.h): read back, and every damaged bit noticed.
  */
-#include "kv/backup.h"
+#include "kv/protocol/backup.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,11 +1,11 @@
 /*
- * Changes that are read from the log and the store's notes (kv/changes.h), checked against the store itself: a copy of the keys that is
+ * Changes that are read from the log and the store's notes (kv/store/changes.h), checked against the store itself: a copy of the keys that is
  * kept up to date by events alone is the same as the store after every entry.
  */
-#include "kv/watch.h"
-#include "kv/bytes.h"
-#include "kv/changes.h"
-#include "kv/snapshot_stream.h"
+#include "kv/protocol/watch.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/changes.h"
+#include "kv/store/snapshot_stream.h"
 #include "tests/unit/kv_steps.h"
 
 #include <limits.h>

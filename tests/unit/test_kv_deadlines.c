@@ -3,7 +3,7 @@
  */
 #include "tests/unit/kv_steps.h"
 
-#include "kv/bytes.h"
+#include "daemon/base/bytes.h"
 
 #include <xxhash.h>
 

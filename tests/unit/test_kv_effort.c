@@ -5,7 +5,7 @@
  * The test starts itself under valgrind with the argument "count". PRICES=1 prints the table.
  */
 #include "daemon/base/assert.h"
-#include "kv/pack.h"
+#include "kv/store/pack.h"
 #include "tests/unit/kv_steps.h"
 
 #include <unistd.h>

@@ -1,7 +1,7 @@
 /*
- * What each step of a transaction does to the store (kv/execute.c), as clients of Redis and of the line protocol rely on it.
+ * What each step of a transaction does to the store (kv/store/execute.c), as clients of Redis and of the line protocol rely on it.
  */
-#include "kv/growth.h"
+#include "kv/store/growth.h"
 #include "tests/unit/kv_steps.h"
 
 #include <xxhash.h>

@@ -3,8 +3,8 @@
  */
 #include "tests/unit/kv_steps.h"
 
-#include "kv/bytes.h"
-#include "kv/limits.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/limits.h"
 
 static struct kv_reply lease(struct bench *bench, uint64_t id, uint32_t lasts_ms)
 {

@@ -1,8 +1,8 @@
 /*
- * What the store does with its memory between commands: packing (kv/pack.h) and freeing piece by piece (kv/garbage.h).
+ * What the store does with its memory between commands: packing (kv/store/pack.h) and freeing piece by piece (kv/store/garbage.h).
  */
-#include "kv/garbage.h"
-#include "kv/pack.h"
+#include "kv/store/garbage.h"
+#include "kv/store/pack.h"
 #include "tests/unit/kv_steps.h"
 
 #include <malloc.h>

@@ -1,7 +1,7 @@
 /*
- * Numbers as text (kv/number.h): which texts are numbers, and sums to the last digit.
+ * Numbers as text (kv/store/number.h): which texts are numbers, and sums to the last digit.
  */
-#include "kv/number.h"
+#include "kv/store/number.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /*
- * Snapshots kept between the pages of a dump (kv/pins.h): found by their index, few, and not for ever.
+ * Snapshots kept between the pages of a dump (kv/store/pins.h): found by their index, few, and not for ever.
  */
-#include "kv/pins.h"
+#include "kv/store/pins.h"
 
 #include "tests/unit/kv_world.h"
 

@@ -1,6 +1,6 @@
 /* Pages of ranges: against a plain walk through all keys, at the limits, and what malformed bytes do. */
-#include "kv/range.h"
-#include "kv/request.h"
+#include "kv/store/range.h"
+#include "kv/protocol/request.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /*
- * Frames, bodies and pages between clients and members (kv/request.h): golden bytes, round trips, and that neither a
+ * Frames, bodies and pages between clients and members (kv/protocol/request.h): golden bytes, round trips, and that neither a
  * truncation nor a mutation is taken for the original or makes a decoder read outside of its bytes.
  */
-#include "kv/request.h"
+#include "kv/protocol/request.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -639,8 +639,8 @@ static void dump_page_round_trips_and_refuses_the_rest(void **state)
 
 	(void)state;
 	kv_dump_page_encode(data, &page);
-	kv_dump_item_encode(data + KV_DUMP_PAGE_HEADER_SIZE, &items[0]);
-	kv_dump_item_encode(data + KV_DUMP_PAGE_HEADER_SIZE + KV_DUMP_ITEM_SIZE(1, 2), &items[1]);
+	kv_item_encode(data + KV_DUMP_PAGE_HEADER_SIZE, &items[0]);
+	kv_item_encode(data + KV_DUMP_PAGE_HEADER_SIZE + KV_ITEM_SIZE(1, 2), &items[1]);
 	assert_memory_equal(data, golden, sizeof(golden));
 	assert_true(kv_dump_page_decode(data, sizeof(data), &decoded));
 	assert_int_equal(decoded.applied, 5);
@@ -681,8 +681,8 @@ static void dump_items_can_have_deadlines(void **state)
 
 	(void)state;
 	kv_dump_page_encode(data, &(struct kv_dump_page){.count = 1});
-	assert_int_equal(kv_dump_item_size(&item), sizeof(golden) - KV_DUMP_PAGE_HEADER_SIZE);
-	kv_dump_item_encode(data + KV_DUMP_PAGE_HEADER_SIZE, &item);
+	assert_int_equal(kv_item_size(&item), sizeof(golden) - KV_DUMP_PAGE_HEADER_SIZE);
+	kv_item_encode(data + KV_DUMP_PAGE_HEADER_SIZE, &item);
 	assert_memory_equal(data, golden, sizeof(golden));
 	assert_true(kv_dump_page_decode(data, sizeof(data), &page));
 	assert_true(kv_dump_item_decode(&page, &decoded));

@@ -1,9 +1,9 @@
 /*
- * Sessions (kv/session.h), through the store: a request that arrives twice takes effect once and gets its first reply;
+ * Sessions (kv/store/session.h), through the store: a request that arrives twice takes effect once and gets its first reply;
  * what is kept is bounded; what expires is decided by the log alone.
  */
-#include "kv/session.h"
-#include "kv/snapshot_stream.h"
+#include "kv/store/session.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /*
- * Snapshots as bytes (kv/snapshot_stream.h): what was read back goes on exactly like the store that was written.
+ * Snapshots as bytes (kv/store/snapshot_stream.h): what was read back goes on exactly like the store that was written.
  *
  * test_kv_snapshot_small.c compiles this file once more over small nodes. Damaged and forged streams are in
  * test_kv_snapshot_refused.c.

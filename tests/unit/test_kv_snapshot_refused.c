@@ -29,17 +29,17 @@ static void *failing_realloc(void *block, size_t size)
 #define malloc failing_malloc
 #define calloc failing_calloc
 #define realloc failing_realloc
-#include "kv/deadlines.c"
-#include "kv/node.c"
-#include "kv/tree_build.c"
+#include "kv/store/deadlines.c"
+#include "kv/store/node.c"
+#include "kv/store/tree_build.c"
 #undef CHUNK_OVERHEAD
-#include "kv/ring.c"
+#include "kv/store/ring.c"
 #undef CHUNK_OVERHEAD
-#include "kv/session.c"
-#include "kv/snapshot.c"
-#include "kv/snapshot_load.c"
-#include "kv/snapshot_stream.c"
-#include "kv/store.c"
+#include "kv/store/session.c"
+#include "kv/store/snapshot.c"
+#include "kv/store/snapshot_load.c"
+#include "kv/store/snapshot_stream.c"
+#include "kv/store/store.c"
 #undef malloc
 #undef calloc
 #undef realloc

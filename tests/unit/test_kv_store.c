@@ -1,5 +1,5 @@
 /*
- * The store (kv/store.h) against a model that is too simple to be wrong: a sorted array, copied for each snapshot.
+ * The store (kv/store/store.h) against a model that is too simple to be wrong: a sorted array, copied for each snapshot.
  *
  * The random comparison prints its seed; KV_TEST_SEED in the environment repeats one. test_kv_store_small.c compiles
  * this file once more over small nodes, so that the same keys make a high tree.

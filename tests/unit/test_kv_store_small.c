@@ -7,15 +7,15 @@
  */
 #define KV_NODE_SLOTS 8u
 
-#include "kv/node.c"
-#include "kv/tree.c"
-#include "kv/tree_check.c"
-#include "kv/snapshot.c"
-#include "kv/deadlines.c"
-#include "kv/execute.c"
-#include "kv/expire.c"
-#include "kv/growth.c"
-#include "kv/kept_results.c"
-#include "kv/store.c"
+#include "kv/store/node.c"
+#include "kv/store/tree.c"
+#include "kv/store/tree_check.c"
+#include "kv/store/snapshot.c"
+#include "kv/store/deadlines.c"
+#include "kv/store/execute.c"
+#include "kv/store/expire.c"
+#include "kv/store/growth.c"
+#include "kv/store/kept_results.c"
+#include "kv/store/store.c"
 
 #include "tests/unit/test_kv_store.c"

@@ -2,7 +2,7 @@
  * Backups that earlier versions wrote (tests/data): the same state gives the same bytes, and a request that a client repeats gets the
  * answer that it got then. tests/e2e/test_stored_data.py opens them, and data directories, with the programs.
  */
-#include "kv/backup.h"
+#include "kv/protocol/backup.h"
 
 #include "tests/unit/kv_steps.h"
 #include "tests/unit/kv_world.h"

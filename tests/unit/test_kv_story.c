@@ -1,8 +1,8 @@
 /*
- * The recent events of a cluster (kv/story.h): what members tell one another survives no truncation, and an event that several have seen
+ * The recent events of a cluster (kv/protocol/story.h): what members tell one another survives no truncation, and an event that several have seen
  * stands once.
  */
-#include "kv/story.h"
+#include "kv/protocol/story.h"
 
 #include "daemon/service/messages.h"
 

@@ -1,8 +1,8 @@
 /*
- * Steps and results as bytes (kv/transaction.h): the golden bytes of kv/README.md, what the decoder refuses, and that no bytes make it
+ * Steps and results as bytes (kv/store/transaction.h): the golden bytes of kv/README.md, what the decoder refuses, and that no bytes make it
  * read outside of what it was given.
  */
-#include "kv/transaction.h"
+#include "kv/store/transaction.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

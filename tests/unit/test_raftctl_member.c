@@ -3,9 +3,9 @@
  * it, not when any entry stands where it stood.
  */
 #include "daemon/transport/zmq_socket.h"
-#include "kv/admin.h"
-#include "kv/replication.h"
-#include "kv/request.h"
+#include "kv/protocol/admin.h"
+#include "kv/protocol/replication.h"
+#include "kv/protocol/request.h"
 
 #include <poll.h>
 #include <setjmp.h>

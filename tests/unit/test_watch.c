@@ -8,7 +8,7 @@
 #include "bridge/engine/watch_stream.c"
 #include "daemon/changes.c"
 
-#include "kv/store.h"
+#include "kv/store/store.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

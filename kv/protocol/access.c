@@ -1,0 +1,54 @@
+/* See access.h. A new type of request is a row here; without one it is for operators. */
+#include "kv/protocol/access.h"
+
+#include "kv/protocol/request.h"
+
+#include <stddef.h>
+
+enum {
+	ALL = KV_CALLER_CLIENT | KV_CALLER_OPERATOR | KV_CALLER_MEMBER | KV_CALLER_ITSELF,
+	USERS = KV_CALLER_CLIENT | KV_CALLER_OPERATOR,
+	OPERATORS = KV_CALLER_OPERATOR,
+};
+
+static const struct {
+	const char *verb;
+	unsigned callers;
+} requests[] = {
+	[KV_REQUEST_COMMAND] = {"write", USERS},
+	[KV_REQUEST_GET] = {"read", ALL}, /* of all: the reads of a frame are answered together */
+	[KV_REQUEST_STATUS] = {"see the status", ALL},
+	[KV_REQUEST_DUMP] = {"read all keys", ALL},
+	[KV_REQUEST_LOG] = {"read the log", OPERATORS},
+	[KV_REQUEST_TRANSFER] = {"hand over the leadership", OPERATORS},
+	[KV_REQUEST_LEADER] = {"ask for the leader", ALL},
+	[KV_REQUEST_MEMBERS] = {"see the membership", ALL},
+	[KV_REQUEST_CHANGE] = {"change the membership", OPERATORS},
+	[KV_REQUEST_BOOTSTRAP] = {"found the cluster", OPERATORS},
+	[KV_REQUEST_SNAPSHOT] = {"take a snapshot", OPERATORS},
+	[KV_REQUEST_BACKUP] = {"make a backup", OPERATORS | KV_CALLER_ITSELF},
+	[KV_REQUEST_RELOAD] = {"reload the configuration", OPERATORS | KV_CALLER_ITSELF},
+	[KV_REQUEST_BEATS] = {"watch the heartbeats", ALL},
+	[KV_REQUEST_STORY] = {"see what happened", ALL},
+	[KV_REQUEST_REPLICATION] = {"see the status", ALL},
+	[KV_REQUEST_STEP_TIME] = {"correct the cluster's time", OPERATORS},
+	[KV_REQUEST_READ] = {"read", ALL}, /* as GET */
+	[KV_REQUEST_RANGE] = {"read", ALL},
+	[KV_REQUEST_WATCH] = {"read", ALL}, /* as GET */
+	[KV_REQUEST_KEYS] = {"see the access keys", ALL},
+	/* A member could have itself elected and do it. This way no change locks the operators out. */
+	[KV_REQUEST_CHANGE_KEYS] = {"change the access keys", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
+	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
+	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
+};
+#define N_REQUESTS (sizeof(requests) / sizeof(requests[0]))
+
+unsigned kv_access_callers(uint8_t type)
+{
+	return type < N_REQUESTS && requests[type].verb != NULL ? requests[type].callers : OPERATORS;
+}
+
+const char *kv_access_verb(uint8_t type)
+{
+	return type < N_REQUESTS && requests[type].verb != NULL ? requests[type].verb : "do this";
+}

@@ -1,0 +1,98 @@
+/*
+ * What a member says about itself: its facts, its health checks and its alarms. The facts are the rows of facts.def, the checks and
+ * alarms are the lists below. Pure functions over bytes.
+ *
+ * What this must not know: where the values come from, how they are printed.
+ */
+#ifndef KV_FACTS_H
+#define KV_FACTS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* The data of a reply to KV_REQUEST_STATUS: each fact as u64, in the order of the table. */
+struct kv_member_status {
+#define FACT(name, shown, metric, meaning, value) uint64_t name;
+#include "kv/protocol/facts.def"
+	uint64_t told; /* how many of them the member sent: an older member knows fewer */
+};
+
+enum kv_fact {
+#define FACT(name, shown, metric, meaning, value) KV_FACT_##name,
+#include "kv/protocol/facts.def"
+	KV_FACTS /* how many there are */
+};
+
+enum kv_fact_shown { KV_SHOWN_NUMBER, KV_SHOWN_SIGNED, KV_SHOWN_HEX, KV_SHOWN_BY_HAND };
+struct kv_fact_info {
+	const char *name; /* key in JSON */
+	enum kv_fact_shown shown;
+};
+extern const struct kv_fact_info kv_fact_infos[KV_FACTS];
+uint64_t kv_status_fact(const struct kv_member_status *status, enum kv_fact fact);
+/* False: the member is too old to know this fact. Its value is 0 then, and means nothing. */
+bool kv_status_tells(const struct kv_member_status *status, enum kv_fact fact);
+
+#define KV_STATUS_SIZE (KV_FACTS * sizeof(uint64_t))
+void kv_status_encode(uint8_t *data, const struct kv_member_status *status); /* KV_STATUS_SIZE bytes */
+/* Takes the facts that both programs know. False: not a multiple of 8 or empty. */
+bool kv_status_decode(const uint8_t *data, size_t size, struct kv_member_status *ret_status);
+
+#define KV_MARK_ENTRIES 4096u /* distance of the checkpoints in kv_member_status.mark_index */
+
+/* "MAJOR.MINOR.PATCH", whatever follows, as one number that can be compared: 16 bits each. 0: it is none. */
+uint64_t kv_version_number(const char *text);
+
+/* Health checks, each with its text when it succeeds and when it fails. A new one is a new row at the end: its position is its bit in
+ * kv_member_status.failed_checks. */
+#define KV_CHECKS(CHECK)                                                                                               \
+	CHECK(DISK, "disk: answers", "disk: a write has not returned for seconds")                                     \
+	CHECK(RECOVERED, "state: complete", "state: a snapshot is being loaded")                                       \
+	CHECK(MEMBER, "cluster: joined", "cluster: none yet")                                                          \
+	CHECK(LEADER, "leader: known", "leader: none is known")                                                        \
+	CHECK(APPLIED, "applied: up to date", "applied: too far behind the committed entries")                         \
+	CHECK(FOUNDING, "founding: the same as that of all members",                                                   \
+	      "founding: another cluster has the same name; the journal says what to do")                              \
+	CHECK(ROOM, "disk space: enough for the log", "disk space: none, this member takes no new entries")            \
+	CHECK(HEARD, "replication: the leader gets its answers", "replication: its answers do not reach the leader")
+
+/* What an operator has to do something about: a name for programs, a text for people. As above, in kv_member_status.alarms. */
+#define KV_ALARMS(ALARM)                                                                                               \
+	ALARM(DISK_FULL, "disk_full",                                                                                  \
+	      "the disk has no room: this member takes no new entries, and does not stay leader")                      \
+	ALARM(DISK_STALLED, "disk_stalled", "the disk has not finished a write for longer than an election timeout")   \
+	ALARM(STORE_NEARLY_FULL, "store_nearly_full", "the store has used 90 % of store_max: delete keys or raise it") \
+	ALARM(STORE_FULL, "store_full", "the store has reached store_max: writes that add to it are refused")          \
+	ALARM(DUPLICATE_MEMBER, "duplicate_member",                                                                    \
+	      "two processes run as one member: stop the copy; the journal says where")                                \
+	ALARM(OPEN_TO_NETWORK, "open_to_network",                                                                      \
+	      "other hosts can read and write everything without a key; raft-kv(7), \"Access keys\", has the steps")   \
+	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                    \
+	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                  \
+	ALARM(CLUSTER_TIME, "cluster_time",                                                                            \
+	      "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")                     \
+	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much") \
+	ALARM(NEXT_START, "next_start",                                                                                \
+	      "with its raft.conf and keys this member could not start again; its journal says why")
+
+#define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
+#define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,
+enum { KV_CHECKS(KV_CHECK_POSITION) KV_N_CHECKS };
+enum kv_check { KV_CHECKS(KV_CHECK_BIT) };
+#define KV_CHECKS_LIVE ((uint64_t)KV_CHECK_DISK) /* when one of these fails, a restart may help */
+#define KV_CHECKS_READY ((UINT64_C(1) << KV_N_CHECKS) - 1)
+const char *kv_check_text(uint64_t check, bool failed);
+/* The checks that a member fails, and those that it is too old to make. A check that is unknown has not passed. */
+uint64_t kv_status_failed_checks(const struct kv_member_status *status);
+uint64_t kv_status_unknown_checks(const struct kv_member_status *status);
+
+#define KV_ALARM_POSITION(name, word, text) KV_ALARM_POSITION_##name,
+#define KV_ALARM_BIT(name, word, text) KV_ALARM_##name = 1 << KV_ALARM_POSITION_##name,
+enum { KV_ALARMS(KV_ALARM_POSITION) KV_N_ALARMS };
+enum kv_alarm { KV_ALARMS(KV_ALARM_BIT) };
+#define KV_ALARMS_ALL ((UINT64_C(1) << KV_N_ALARMS) - 1)
+const char *kv_alarm_name(uint64_t alarm);
+const char *kv_alarm_text(uint64_t alarm);
+
+#endif

@@ -1,0 +1,199 @@
+/*
+ * Bodies of requests and of replies, and what the answers are called. See request.h; frames are in frame.c, the pages of DUMP and LOG in page.c.
+ *
+ * A decoder takes any bytes and returns false for those that no encoder makes.
+ */
+#include "kv/protocol/request.h"
+
+#include "daemon/base/assert.h"
+#include "daemon/base/hash.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/transaction.h"
+
+enum {
+	GET_OFFSET_FLAGS = 0,
+	GET_OFFSET_KEY = 8,
+	DUMP_OFFSET_FLAGS = 0,
+	DUMP_OFFSET_APPLIED = 8,
+	DUMP_OFFSET_KEY = 16,
+	LOG_OFFSET_FIRST = 0,
+	LOG_OFFSET_MAX = 8,
+	LOG_OFFSET_RESERVED = 12,
+	REPLY_OFFSET_ANSWER = 0,
+	REPLY_OFFSET_STATUS = 1,
+	REPLY_OFFSET_RESERVED = 2,
+	REPLY_OFFSET_NUMBER = 8,
+	REPLY_OFFSET_TERM = 16,
+	REPLY_OFFSET_DATA = 24,
+};
+_Static_assert(KV_GET_BODY_SIZE(0) == GET_OFFSET_KEY, "the key ends the body");
+_Static_assert(KV_LOG_BODY_SIZE == LOG_OFFSET_RESERVED + 4, "the reserved bytes end the body");
+_Static_assert(KV_REPLY_HEADER_SIZE == REPLY_OFFSET_DATA, "the data follow the header");
+_Static_assert(KV_DUMP_BODY_SIZE(0) == DUMP_OFFSET_KEY, "here, too");
+
+/* Requests ----------------------------------------------------------------------------------------------- */
+
+/* Flags and then bytes: GET and READ. */
+static void encode_flagged(uint8_t *body, uint8_t flags, const uint8_t *bytes, size_t size)
+{
+	raft_assert((flags & ~(KV_GET_STALE | KV_GET_ORDERED)) == 0);
+	memset(body, 0, GET_OFFSET_KEY);
+	body[GET_OFFSET_FLAGS] = flags;
+	kv_put_bytes(body + GET_OFFSET_KEY, bytes, size);
+}
+
+static bool decode_flagged(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_bytes,
+			   size_t *ret_size)
+{
+	if (size < GET_OFFSET_KEY || (body[GET_OFFSET_FLAGS] & ~(KV_GET_STALE | KV_GET_ORDERED)) != 0)
+		return false;
+	if (!kv_all_zero(body + GET_OFFSET_FLAGS + 1, GET_OFFSET_KEY - GET_OFFSET_FLAGS - 1))
+		return false;
+	*ret_flags = body[GET_OFFSET_FLAGS];
+	*ret_bytes = body + GET_OFFSET_KEY;
+	*ret_size = size - GET_OFFSET_KEY;
+	return true;
+}
+
+void kv_get_encode(uint8_t *body, uint8_t flags, const uint8_t *key, size_t key_size)
+{
+	raft_assert(key_size <= KV_KEY_SIZE_MAX);
+	encode_flagged(body, flags, key, key_size);
+}
+
+bool kv_get_decode(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_key, size_t *ret_key_size)
+{
+	return size <= KV_GET_BODY_SIZE(KV_KEY_SIZE_MAX) &&
+	       decode_flagged(body, size, ret_flags, ret_key, ret_key_size);
+}
+
+void kv_read_encode(uint8_t *body, uint8_t flags, const uint8_t *steps, size_t steps_size)
+{
+	raft_assert(steps_size <= KV_STEPS_SIZE_MAX);
+	encode_flagged(body, flags, steps, steps_size);
+}
+
+bool kv_read_decode(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_steps,
+		    size_t *ret_steps_size)
+{
+	return size <= KV_READ_BODY_SIZE(KV_STEPS_SIZE_MAX) &&
+	       decode_flagged(body, size, ret_flags, ret_steps, ret_steps_size);
+}
+
+void kv_dump_encode(uint8_t *body, const struct kv_dump_request *request)
+{
+	raft_assert(request->key_size <= KV_KEY_SIZE_MAX);
+	raft_assert((request->flags & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES)) == 0);
+	memset(body, 0, DUMP_OFFSET_APPLIED);
+	body[DUMP_OFFSET_FLAGS] = request->flags;
+	kv_put_u64(body + DUMP_OFFSET_APPLIED, request->applied);
+	kv_put_bytes(body + DUMP_OFFSET_KEY, request->key, request->key_size);
+}
+
+bool kv_dump_decode(const uint8_t *body, size_t size, struct kv_dump_request *ret_request)
+{
+	if (size < DUMP_OFFSET_KEY || size - DUMP_OFFSET_KEY > KV_KEY_SIZE_MAX)
+		return false;
+	if ((body[DUMP_OFFSET_FLAGS] & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES)) != 0 ||
+	    !kv_all_zero(body + DUMP_OFFSET_FLAGS + 1, DUMP_OFFSET_APPLIED - DUMP_OFFSET_FLAGS - 1))
+		return false;
+	*ret_request = (struct kv_dump_request){.flags = body[DUMP_OFFSET_FLAGS],
+						.applied = kv_take_u64(body + DUMP_OFFSET_APPLIED),
+						.key = body + DUMP_OFFSET_KEY,
+						.key_size = size - DUMP_OFFSET_KEY};
+	return true;
+}
+
+void kv_log_encode(uint8_t *body, uint64_t first_index, uint32_t max_entries)
+{
+	kv_put_u64(body + LOG_OFFSET_FIRST, first_index);
+	kv_put_u32(body + LOG_OFFSET_MAX, max_entries);
+	kv_put_u32(body + LOG_OFFSET_RESERVED, 0);
+}
+
+bool kv_log_decode(const uint8_t *body, size_t size, uint64_t *ret_first_index, uint32_t *ret_max_entries)
+{
+	if (size != KV_LOG_BODY_SIZE || kv_take_u32(body + LOG_OFFSET_RESERVED) != 0)
+		return false;
+	*ret_first_index = kv_take_u64(body + LOG_OFFSET_FIRST);
+	*ret_max_entries = kv_take_u32(body + LOG_OFFSET_MAX);
+	return true;
+}
+
+void kv_transfer_encode(uint8_t *body, uint64_t target)
+{
+	kv_put_u64(body, target);
+}
+
+bool kv_transfer_decode(const uint8_t *body, size_t size, uint64_t *ret_target)
+{
+	if (size != KV_TRANSFER_BODY_SIZE)
+		return false;
+	*ret_target = kv_take_u64(body);
+	return true;
+}
+
+/* Replies ------------------------------------------------------------------------------------------------ */
+
+void kv_reply_encode(uint8_t *body, const struct kv_answer_body *answer)
+{
+	raft_assert(answer->answer <= KV_ANSWER_REFUSED);
+	raft_assert(answer->status <= KV_RESULTS_GONE);
+	memset(body, 0, REPLY_OFFSET_NUMBER);
+	body[REPLY_OFFSET_ANSWER] = answer->answer;
+	body[REPLY_OFFSET_STATUS] = answer->status;
+	kv_put_u64(body + REPLY_OFFSET_NUMBER, answer->number);
+	kv_put_u64(body + REPLY_OFFSET_TERM, answer->term);
+	kv_put_bytes(body + REPLY_OFFSET_DATA, answer->data, answer->size);
+}
+
+bool kv_reply_decode(const uint8_t *body, size_t size, struct kv_answer_body *ret_answer)
+{
+	if (size < REPLY_OFFSET_DATA || size > KV_FRAME_SIZE_MAX)
+		return false;
+	if (body[REPLY_OFFSET_ANSWER] > KV_ANSWER_REFUSED || body[REPLY_OFFSET_STATUS] > KV_RESULTS_GONE)
+		return false;
+	if (!kv_all_zero(body + REPLY_OFFSET_RESERVED, REPLY_OFFSET_NUMBER - REPLY_OFFSET_RESERVED))
+		return false;
+	*ret_answer = (struct kv_answer_body){
+		.answer = body[REPLY_OFFSET_ANSWER],
+		.status = body[REPLY_OFFSET_STATUS],
+		.number = kv_take_u64(body + REPLY_OFFSET_NUMBER),
+		.term = kv_take_u64(body + REPLY_OFFSET_TERM),
+		.data = body + REPLY_OFFSET_DATA,
+		.size = (uint32_t)(size - REPLY_OFFSET_DATA),
+	};
+	return true;
+}
+
+uint64_t kv_cluster_id(const char *name)
+{
+	uint64_t hash = hash_bytes(name, strlen(name));
+
+	return hash != 0 ? hash : 1;
+}
+
+static const struct {
+	const char *name, *text;
+} answers[KV_ANSWERS] = {
+	[KV_ANSWER_OK] = {"ok", "done"},
+	[KV_ANSWER_NOT_FOUND] = {"not_found", "not found"},
+	[KV_ANSWER_NOT_LEADER] = {"not_leader", "the member is not the leader"},
+	[KV_ANSWER_UNKNOWN] = {"unknown", "the outcome is not known"},
+	[KV_ANSWER_BUSY] = {"busy", "the leader is busy"},
+	[KV_ANSWER_NOT_READY] = {"not_ready", "the leader is not ready yet"},
+	[KV_ANSWER_BAD_REQUEST] = {"bad_request", "the member does not accept this request"},
+	[KV_ANSWER_DISK_FULL] = {"disk_full", "the leader's disk is full"},
+	[KV_ANSWER_LOST] = {"leadership_lost", "the member stopped being the leader"},
+	[KV_ANSWER_REFUSED] = {"refused", "the member refuses"},
+};
+
+const char *kv_answer_name(uint8_t answer)
+{
+	return answer < KV_ANSWERS ? answers[answer].name : "unknown_answer";
+}
+
+const char *kv_answer_text(uint8_t answer)
+{
+	return answer < KV_ANSWERS ? answers[answer].text : "raftctl is too old to understand the answer";
+}

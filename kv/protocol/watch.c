@@ -1,0 +1,297 @@
+/* See watch.h. */
+#include "kv/protocol/watch.h"
+
+#include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
+
+enum {
+	BODY_OFFSET_AFTER = 0,
+	BODY_OFFSET_SKIP = 8,
+	BODY_OFFSET_FLAGS = 12,
+	BODY_OFFSET_COUNT = 13,
+	BODY_OFFSET_RESERVED = 14,
+	BODY_OFFSET_PREFIXES = 16,
+
+	PAGE_OFFSET_BEGIN = 0,
+	PAGE_OFFSET_AFTER = 8,
+	PAGE_OFFSET_SKIP = 16,
+	PAGE_OFFSET_COUNT = 20,
+	PAGE_OFFSET_RESERVED = 24,
+	PAGE_OFFSET_EVENTS = 32,
+
+	EVENT_OFFSET_INDEX = 0, /* 56 bits, as revisions have */
+	EVENT_OFFSET_KIND = 7,
+	EVENT_OFFSET_VALUE_SIZE = 8,
+	EVENT_OFFSET_KEY_SIZE = 12,
+	EVENT_OFFSET_CAUSE = 14,
+	EVENT_OFFSET_TIMED = 15,
+	EVENT_OFFSET_KEY = 16,
+};
+_Static_assert(KV_WATCH_PAGE_HEADER_SIZE == PAGE_OFFSET_EVENTS, "the events follow the header");
+_Static_assert(KV_WATCH_EVENT_HEADER_SIZE == EVENT_OFFSET_KEY, "the key follows the header");
+_Static_assert(KV_REVISION_MAX == (UINT64_C(1) << (8 * EVENT_OFFSET_KIND)) - 1, "an index has seven bytes");
+
+/* Requests --------------------------------------------------------------------------------------------- */
+
+size_t kv_watch_size(const struct kv_watch *watch)
+{
+	size_t size = BODY_OFFSET_PREFIXES;
+
+	for (unsigned i = 0; i < watch->n_prefixes; i++)
+		size += sizeof(uint16_t) + watch->prefixes[i].size;
+	return size;
+}
+
+void kv_watch_encode(uint8_t *body, const struct kv_watch *watch)
+{
+	uint8_t *at = body + BODY_OFFSET_PREFIXES;
+
+	raft_assert(watch->n_prefixes > 0 && watch->n_prefixes <= KV_WATCH_PREFIXES_MAX);
+	kv_put_u64(body + BODY_OFFSET_AFTER, watch->position.after);
+	kv_put_u32(body + BODY_OFFSET_SKIP, watch->position.skip);
+	body[BODY_OFFSET_FLAGS] = watch->flags;
+	body[BODY_OFFSET_COUNT] = watch->n_prefixes;
+	kv_put_u16(body + BODY_OFFSET_RESERVED, 0);
+	for (unsigned i = 0; i < watch->n_prefixes; i++) {
+		raft_assert(watch->prefixes[i].size <= KV_KEY_SIZE_MAX);
+		kv_put_u16(at, watch->prefixes[i].size);
+		kv_put_bytes(at + sizeof(uint16_t), watch->prefixes[i].bytes, watch->prefixes[i].size);
+		at += sizeof(uint16_t) + watch->prefixes[i].size;
+	}
+}
+
+/* Returns what is left of the body; SIZE_MAX: the prefixes are malformed. */
+static size_t decode_prefixes(const uint8_t *at, size_t size, struct kv_watch *watch)
+{
+	for (unsigned i = 0; i < watch->n_prefixes; i++) {
+		struct kv_watch_prefix *prefix = &watch->prefixes[i];
+
+		if (size < sizeof(uint16_t))
+			return SIZE_MAX;
+		prefix->size = kv_take_u16(at);
+		prefix->bytes = at + sizeof(uint16_t);
+		if (prefix->size > KV_KEY_SIZE_MAX || prefix->size > size - sizeof(uint16_t))
+			return SIZE_MAX;
+		at += sizeof(uint16_t) + prefix->size;
+		size -= sizeof(uint16_t) + prefix->size;
+	}
+	return size;
+}
+
+static bool are_flags_possible(const struct kv_watch *watch)
+{
+	unsigned how = watch->flags & ~KV_WATCH_MESSAGES;
+
+	if ((watch->flags & KV_WATCH_NOW) != 0 && (watch->position.after != 0 || watch->position.skip != 0))
+		return false;
+	return how <= KV_WATCH_WAIT || how == KV_WATCH_NOW;
+}
+
+bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watch)
+{
+	struct kv_watch watch;
+
+	if (size < BODY_OFFSET_PREFIXES || kv_take_u16(body + BODY_OFFSET_RESERVED) != 0)
+		return false;
+	watch.position.after = kv_take_u64(body + BODY_OFFSET_AFTER);
+	watch.position.skip = kv_take_u32(body + BODY_OFFSET_SKIP);
+	watch.flags = body[BODY_OFFSET_FLAGS];
+	watch.n_prefixes = body[BODY_OFFSET_COUNT];
+	if (watch.position.after > KV_REVISION_MAX || !are_flags_possible(&watch) || watch.n_prefixes == 0 ||
+	    watch.n_prefixes > KV_WATCH_PREFIXES_MAX)
+		return false;
+	if (decode_prefixes(body + BODY_OFFSET_PREFIXES, size - BODY_OFFSET_PREFIXES, &watch) != 0)
+		return false;
+	*ret_watch = watch;
+	return true;
+}
+
+bool kv_watch_waits(const uint8_t *body, size_t size)
+{
+	return size > BODY_OFFSET_FLAGS && (body[BODY_OFFSET_FLAGS] & KV_WATCH_WAIT) != 0;
+}
+
+/* Making a page ---------------------------------------------------------------------------------------- */
+
+bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store,
+			 uint64_t log_begin, uint64_t applied, uint8_t *data)
+{
+	uint64_t notes_begin = kv_changes_begin(store);
+	struct kv_watch_position *position = &writer->page.position;
+
+	*writer = (struct kv_watch_writer){
+		.watch = watch,
+		.page = {.begin = notes_begin > log_begin ? notes_begin : log_begin, .position = watch->position},
+		.data = data,
+		.size = PAGE_OFFSET_EVENTS,
+		.size_max = KV_WATCH_PAGE_SIZE_MAX,
+	};
+	/* A client that knows a part of the next entry has seen more than the state of this one. */
+	if (position->skip == 0)
+		position->after = kv_changes_same_state(store, position->after);
+	if ((watch->flags & KV_WATCH_NOW) != 0)
+		position->after = applied;
+	if (writer->page.begin > position->after) {
+		position->after = watch->position.after;
+		return false;
+	}
+	if (position->after >= applied)
+		return false;
+	kv_changes_read(store, position->after, &writer->reader);
+	return true;
+}
+
+bool kv_watch_wants(const struct kv_watch *watch, const struct kv_event *event)
+{
+	if (event->kind == KV_EVENT_MESSAGE)
+		return (watch->flags & KV_WATCH_MESSAGES) != 0;
+	for (unsigned i = 0; i < watch->n_prefixes; i++) {
+		const struct kv_watch_prefix *prefix = &watch->prefixes[i];
+
+		if (prefix->size <= event->key_size && memcmp(prefix->bytes, event->key, prefix->size) == 0)
+			return true;
+	}
+	return false;
+}
+
+uint32_t kv_watch_comparisons(const struct kv_watch *watch)
+{
+	uint32_t comparisons = 1;
+
+	for (unsigned i = 0; i < watch->n_prefixes; i++)
+		comparisons += 1 + watch->prefixes[i].size / 64u;
+	return comparisons;
+}
+
+static void encode_event(uint8_t *at, const struct kv_event *event)
+{
+	kv_put_u64(at + EVENT_OFFSET_INDEX, event->index);
+	at[EVENT_OFFSET_KIND] = event->kind;
+	kv_put_u32(at + EVENT_OFFSET_VALUE_SIZE, event->value_size);
+	kv_put_u16(at + EVENT_OFFSET_KEY_SIZE, event->key_size);
+	at[EVENT_OFFSET_CAUSE] = event->cause;
+	at[EVENT_OFFSET_TIMED] = event->timed;
+	kv_put_bytes(at + EVENT_OFFSET_KEY, event->key, event->key_size);
+	kv_put_bytes(at + EVENT_OFFSET_KEY + event->key_size, event->value, event->value_size);
+}
+
+/* False: the page is full. */
+static bool add_event(void *arg, const struct kv_event *event)
+{
+	struct kv_watch_writer *writer = arg;
+	size_t size = KV_WATCH_EVENT_HEADER_SIZE + event->key_size + event->value_size;
+
+	if (writer->passed < writer->page.position.skip || !kv_watch_wants(writer->watch, event)) {
+		writer->passed++;
+		return true;
+	}
+	if (event->value_is_lost) {
+		/* The history of this key begins after the entry. Events before it are told first. */
+		if (writer->page.count == 0)
+			writer->page.begin = event->index;
+		return false;
+	}
+	if (writer->page.count > 0 && writer->size + size > writer->size_max)
+		return false;
+	raft_assert(writer->size + size <= KV_WATCH_DATA_SIZE_MAX);
+	encode_event(writer->data + writer->size, event);
+	writer->size += size;
+	writer->page.count++;
+	writer->passed++;
+	return true;
+}
+
+bool kv_watch_page_add(struct kv_watch_writer *writer, const uint8_t *command, size_t size)
+{
+	struct kv_watch_position *position = &writer->page.position;
+
+	writer->passed = 0;
+	if (command != NULL &&
+	    !kv_changes_visit(&writer->reader, position->after + 1, command, size, add_event, writer)) {
+		position->skip = writer->passed;
+		return false;
+	}
+	*position = (struct kv_watch_position){.after = position->after + 1};
+	return true;
+}
+
+size_t kv_watch_page_end(struct kv_watch_writer *writer)
+{
+	const struct kv_watch_page *page = &writer->page;
+
+	kv_put_u64(writer->data + PAGE_OFFSET_BEGIN, page->begin);
+	kv_put_u64(writer->data + PAGE_OFFSET_AFTER, page->position.after);
+	kv_put_u32(writer->data + PAGE_OFFSET_SKIP, page->position.skip);
+	kv_put_u32(writer->data + PAGE_OFFSET_COUNT, page->count);
+	kv_put_u64(writer->data + PAGE_OFFSET_RESERVED, 0);
+	return writer->size;
+}
+
+/* Reading a page --------------------------------------------------------------------------------------- */
+
+static bool is_event_possible(const struct kv_event *event)
+{
+	bool has_value = event->kind == KV_EVENT_PUT || event->kind == KV_EVENT_MESSAGE;
+
+	if (event->kind < KV_EVENT_PUT || event->kind > KV_EVENT_MESSAGE || event->key_size == 0)
+		return false;
+	if (event->timed && event->kind != KV_EVENT_PUT)
+		return false;
+	return event->key_size <= KV_KEY_SIZE_MAX && event->value_size <= (has_value ? KV_VALUE_SIZE_MAX : 0);
+}
+
+bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_event)
+{
+	const uint8_t *at = page->events;
+	struct kv_event event;
+	size_t size;
+
+	if (page->count == 0 || page->events_size < KV_WATCH_EVENT_HEADER_SIZE || at[EVENT_OFFSET_TIMED] > 1)
+		return false;
+	event = (struct kv_event){
+		.index = kv_take_u64(at + EVENT_OFFSET_INDEX) & KV_REVISION_MAX,
+		.kind = at[EVENT_OFFSET_KIND],
+		.cause = at[EVENT_OFFSET_CAUSE],
+		.timed = at[EVENT_OFFSET_TIMED] == 1,
+		.key_size = kv_take_u16(at + EVENT_OFFSET_KEY_SIZE),
+		.value_size = kv_take_u32(at + EVENT_OFFSET_VALUE_SIZE),
+		.key = at + EVENT_OFFSET_KEY,
+	};
+	size = KV_WATCH_EVENT_HEADER_SIZE + (size_t)event.key_size + event.value_size;
+	if (!is_event_possible(&event) || size > page->events_size)
+		return false;
+	event.value = event.key + event.key_size;
+	page->count--;
+	page->events += size;
+	page->events_size -= size;
+	*ret_event = event;
+	return true;
+}
+
+bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page *ret_page)
+{
+	struct kv_watch_page page, rest;
+	struct kv_event event;
+	uint64_t last = 0;
+
+	if (size < PAGE_OFFSET_EVENTS || kv_take_u64(data + PAGE_OFFSET_RESERVED) != 0)
+		return false;
+	page = (struct kv_watch_page){
+		.begin = kv_take_u64(data + PAGE_OFFSET_BEGIN),
+		.position = {.after = kv_take_u64(data + PAGE_OFFSET_AFTER),
+			     .skip = kv_take_u32(data + PAGE_OFFSET_SKIP)},
+		.count = kv_take_u32(data + PAGE_OFFSET_COUNT),
+		.events = data + PAGE_OFFSET_EVENTS,
+		.events_size = size - PAGE_OFFSET_EVENTS,
+	};
+	rest = page;
+	while (kv_watch_event_decode(&rest, &event)) {
+		if (event.index < last || event.index > page.position.after + (page.position.skip > 0))
+			return false;
+		last = event.index;
+	}
+	if (rest.count != 0 || rest.events_size != 0 || page.position.after > KV_REVISION_MAX)
+		return false;
+	*ret_page = page;
+	return true;
+}

@@ -1,0 +1,375 @@
+/*
+ * Notes about entries, in blocks, the oldest first: see changes.h.
+ *
+ *     note    index u64, size of the events u32, number of the events u32, the events
+ *     event   struct noted_event, then the bytes that the log does not have. For a large value: a pointer to it
+ *
+ * Only this process reads them.
+ */
+#include "kv/store/changes.h"
+
+#include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
+#include "kv/store/command.h"
+#include "kv/store/state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define BLOCK_SIZE_MIN ((size_t)16 * 1024)
+#define NOT_IN_LOG UINT32_MAX
+#define KEPT_APART (UINT32_MAX - 1)
+#define NOTED_VALUE_SIZE_MAX 64u /* a larger one is kept apart */
+#define TIMED 0x80u /* flag of a noted kind */
+
+struct kv_notes_block {
+	struct kv_notes_block *older, *newer;
+	uint64_t last_index; /* of its last note */
+	size_t last_at;	     /* where that begins */
+	size_t size, capacity;
+	uint8_t bytes[];
+};
+
+struct kv_noted_value {
+	struct kv_noted_value *newer;
+	uint64_t index;
+	size_t size;
+	uint8_t bytes[];
+};
+
+struct note {
+	uint64_t index;
+	uint32_t size;
+	uint32_t count;
+};
+
+struct noted_event {
+	uint32_t key_at, value_at; /* in the value of the command; NOT_IN_LOG: the bytes follow; KEPT_APART: a pointer */
+	uint32_t value_size;
+	uint16_t key_size;
+	uint8_t kind;
+	uint8_t cause;
+};
+
+/* Writing ---------------------------------------------------------------------------------------------- */
+
+static void drop_oldest(struct kv_changes *changes)
+{
+	struct kv_notes_block *block = changes->oldest;
+
+	changes->oldest = block->newer;
+	if (changes->oldest != NULL)
+		changes->oldest->older = NULL;
+	else
+		changes->newest = NULL;
+	if (block->size > 0 && changes->begin < block->last_index)
+		changes->begin = block->last_index;
+	changes->memory -= sizeof(*block) + block->capacity;
+	free(block);
+}
+
+static void drop_oldest_value(struct kv_changes *changes)
+{
+	struct kv_noted_value *value = changes->oldest_value;
+
+	changes->oldest_value = value->newer;
+	changes->values_begin = value->index;
+	changes->values_memory -= sizeof(*value) + value->size;
+	changes->memory -= sizeof(*value) + value->size;
+	free(value);
+}
+
+/* Drops the oldest values while they have more than half of the memory, else the oldest notes. Nothing of entry `index` is dropped. */
+static void make_room(struct kv_changes *changes, uint64_t index)
+{
+	while (changes->memory > (size_t)KV_NOTES_SIZE_MAX) {
+		if (changes->values_memory > KV_NOTES_SIZE_MAX / 2 && changes->oldest_value->index < index)
+			drop_oldest_value(changes);
+		else if (changes->memory - changes->values_memory > KV_NOTES_SIZE_MAX / 2 && changes->oldest != changes->newest)
+			drop_oldest(changes);
+		else
+			return;
+	}
+}
+
+/* Returns the copy. NULL: no memory. */
+static const uint8_t *keep_value(struct kv_changes *changes, const struct kv_event *event)
+{
+	struct kv_noted_value *value = malloc(sizeof(*value) + event->value_size);
+
+	if (value == NULL)
+		return NULL;
+	*value = (struct kv_noted_value){.index = event->index, .size = event->value_size};
+	memcpy(value->bytes, event->value, event->value_size);
+	if (changes->oldest_value != NULL)
+		changes->newest_value->newer = value;
+	else
+		changes->oldest_value = value;
+	changes->newest_value = value;
+	changes->values_memory += sizeof(*value) + value->size;
+	changes->memory += sizeof(*value) + value->size;
+	make_room(changes, event->index);
+	return value->bytes;
+}
+
+void kv_changes_fini(struct kv_changes *changes)
+{
+	while (changes->oldest_value != NULL)
+		drop_oldest_value(changes);
+	while (changes->oldest != NULL)
+		drop_oldest(changes);
+}
+
+/* A new block with room for `size` bytes. NULL: no memory. */
+static struct kv_notes_block *add_block(struct kv_changes *changes, size_t size)
+{
+	size_t capacity = size < BLOCK_SIZE_MIN / 2 ? BLOCK_SIZE_MIN : 2 * size;
+	struct kv_notes_block *block = malloc(sizeof(*block) + capacity);
+
+	if (block == NULL)
+		return NULL;
+	*block = (struct kv_notes_block){.older = changes->newest, .capacity = capacity};
+	if (changes->newest != NULL)
+		changes->newest->newer = block;
+	else
+		changes->oldest = block;
+	changes->newest = block;
+	changes->memory += sizeof(*block) + capacity;
+	return block;
+}
+
+/* Moves the last note of the block before to the new one: a note is never divided. */
+static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
+{
+	size_t size = from->size - from->last_at;
+
+	memcpy(to->bytes, from->bytes + from->last_at, size);
+	to->size = size;
+	to->last_at = 0;
+	to->last_index = from->last_index;
+	from->size = from->last_at;
+	from->last_index--; /* no entry between its last two notes has one */
+}
+
+/* Room for `size` more bytes of the note about `index`, which may be new. NULL: no memory. */
+static uint8_t *extend(struct kv_changes *changes, uint64_t index, size_t size)
+{
+	struct kv_notes_block *block = changes->newest;
+	bool goes_on = block != NULL && block->size > 0 && block->last_index == index;
+	size_t wanted = size + (goes_on ? 0 : sizeof(struct note));
+
+	if (block == NULL || block->capacity - block->size < wanted) {
+		struct kv_notes_block *full = block;
+
+		block = add_block(changes, wanted + (goes_on ? full->size - full->last_at : 0));
+		if (block == NULL)
+			return NULL;
+		if (goes_on)
+			move_note(full, block);
+		make_room(changes, index);
+	}
+	if (!goes_on) {
+		memcpy(block->bytes + block->size, &(struct note){.index = index}, sizeof(struct note));
+		block->last_at = block->size;
+		block->last_index = index;
+		block->size += sizeof(struct note);
+	}
+	block->size += size;
+	return block->bytes + block->size - size;
+}
+
+/* History begins after this entry. */
+static void begin_after(struct kv_changes *changes, uint64_t index)
+{
+	kv_changes_fini(changes);
+	changes->begin = index;
+}
+
+void kv_changes_note_nothing(struct kv_changes *changes, uint64_t index)
+{
+	if (extend(changes, index, 0) == NULL)
+		begin_after(changes, index);
+}
+
+/* Where the bytes stand in the value of the command. */
+static uint32_t place_in_log(const struct kv_changes *changes, const uint8_t *bytes, size_t size)
+{
+	uintptr_t begin = (uintptr_t)changes->command_value;
+	uintptr_t at = (uintptr_t)bytes;
+
+	if (at < begin || at - begin > changes->command_value_size || size > changes->command_value_size - (at - begin))
+		return NOT_IN_LOG;
+	return (uint32_t)(at - begin);
+}
+
+void kv_changes_note(struct kv_changes *changes, const struct kv_event *event)
+{
+	struct noted_event noted = {
+		.key_at = place_in_log(changes, event->key, event->key_size),
+		.value_at = place_in_log(changes, event->value, event->value_size),
+		.value_size = event->value_size,
+		.key_size = event->key_size,
+		.kind = event->kind | (event->timed ? TIMED : 0),
+		.cause = event->cause,
+	};
+	size_t key_size = noted.key_at == NOT_IN_LOG ? event->key_size : 0;
+	size_t value_size = noted.value_at == NOT_IN_LOG ? event->value_size : 0;
+	const void *value = event->value;
+	const uint8_t *kept = NULL;
+	size_t size;
+	struct note note;
+	uint8_t *at;
+
+	if (event->index <= changes->begin)
+		return; /* there was no memory for an earlier change of the same entry */
+	if (value_size > NOTED_VALUE_SIZE_MAX) {
+		kept = keep_value(changes, event);
+		noted.value_at = KEPT_APART;
+		value = &kept;
+		value_size = sizeof(kept);
+	}
+	size = sizeof(noted) + key_size + value_size;
+	at = noted.value_at != KEPT_APART || kept != NULL ? extend(changes, event->index, size) : NULL;
+	if (at == NULL) {
+		begin_after(changes, event->index);
+		return;
+	}
+	memcpy(at, &noted, sizeof(noted));
+	kv_put_bytes(at + sizeof(noted), event->key, key_size);
+	kv_put_bytes(at + sizeof(noted) + key_size, value, value_size);
+	raft_assert(changes->newest != NULL);
+	at = changes->newest->bytes + changes->newest->last_at;
+	memcpy(&note, at, sizeof(note));
+	note.size += (uint32_t)size;
+	note.count++;
+	memcpy(at, &note, sizeof(note));
+}
+
+void kv_changes_loaded(struct kv_store *store, uint64_t index)
+{
+	struct kv_changes *changes = &store->changes;
+
+	raft_assert(changes->oldest == NULL && index >= store->applied);
+	changes->loaded = changes->begin = store->applied;
+	changes->loaded_until = index;
+}
+
+/* Reading ---------------------------------------------------------------------------------------------- */
+
+uint64_t kv_changes_begin(const struct kv_store *store)
+{
+	return store->changes.begin;
+}
+
+uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index)
+{
+	const struct kv_changes *changes = &store->changes;
+	/* After a restore or a recovery the log goes on much later. The numbers between belong to entries that are lost. */
+	bool has_gap = changes->loaded_until - changes->loaded >= RAFT_RECOVERY_GAP;
+
+	if (index < changes->loaded || index >= changes->loaded_until || (has_gap && index > changes->loaded))
+		return index;
+	return changes->loaded_until;
+}
+
+size_t kv_changes_memory(const struct kv_store *store)
+{
+	return store->changes.memory;
+}
+
+void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_changes_reader *ret_reader)
+{
+	const struct kv_notes_block *block = store->changes.newest;
+
+	raft_assert(after >= store->changes.begin);
+	/* Most readers want the newest entries. */
+	while (block != NULL && block->older != NULL && block->older->last_index > after)
+		block = block->older;
+	*ret_reader = (struct kv_changes_reader){.block = block, .values_begin = store->changes.values_begin};
+}
+
+/* The note about the entry. False: there is none. */
+static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct note *ret_note)
+{
+	while (reader->block != NULL) {
+		if (reader->at == reader->block->size) {
+			if (reader->block->newer == NULL)
+				return false;
+			reader->block = reader->block->newer;
+			reader->at = 0;
+			continue;
+		}
+		memcpy(ret_note, reader->block->bytes + reader->at, sizeof(*ret_note));
+		if (ret_note->index >= index)
+			return ret_note->index == index;
+		reader->at += sizeof(*ret_note) + ret_note->size;
+	}
+	return false;
+}
+
+/* Decodes an event of a note, and returns what follows. */
+static const uint8_t *decode_event(const struct kv_changes_reader *reader, const uint8_t *at,
+				   const struct kv_command *command, struct kv_event *event)
+{
+	struct noted_event noted;
+
+	memcpy(&noted, at, sizeof(noted));
+	at += sizeof(noted);
+	event->kind = noted.kind & (uint8_t)~TIMED;
+	event->timed = (noted.kind & TIMED) != 0;
+	event->cause = noted.cause;
+	event->key_size = noted.key_size;
+	event->value_size = noted.value_size;
+	event->key = noted.key_at == NOT_IN_LOG ? at : command->value + noted.key_at;
+	at += noted.key_at == NOT_IN_LOG ? noted.key_size : 0;
+	event->value_is_lost = noted.value_at == KEPT_APART && event->index <= reader->values_begin;
+	if (noted.value_at == KEPT_APART) {
+		event->value = NULL;
+		if (!event->value_is_lost)
+			memcpy(&event->value, at, sizeof(event->value));
+		return at + sizeof(event->value);
+	}
+	event->value = noted.value_at == NOT_IN_LOG ? at : command->value + noted.value_at;
+	return at + (noted.value_at == NOT_IN_LOG ? noted.value_size : 0);
+}
+
+/* A command of one key that did what it says. */
+static bool tell_command(uint64_t index, const struct kv_command *command,
+			 bool (*visit)(void *arg, const struct kv_event *event), void *arg)
+{
+	bool deletes = command->operation == KV_DELETE;
+	struct kv_event event = {
+		.index = index,
+		.kind = deletes ? KV_EVENT_DELETE : KV_EVENT_PUT,
+		.key = command->key,
+		.key_size = command->key_size,
+		.value = command->value,
+		.value_size = command->value_size,
+	};
+
+	if (!deletes && command->operation != KV_PUT && command->operation != KV_CAS)
+		return true;
+	return visit(arg, &event);
+}
+
+bool kv_changes_visit(struct kv_changes_reader *reader, uint64_t index, const uint8_t *bytes, size_t size,
+		      bool (*visit)(void *arg, const struct kv_event *event), void *arg)
+{
+	struct kv_event event = {.index = index};
+	struct kv_command command;
+	struct note note;
+	bool noted = find_note(reader, index, &note);
+	const uint8_t *at;
+
+	if ((noted && note.count == 0) || kv_command_decode(bytes, size, &command) != KV_DECODE_OK)
+		return true;
+	if (!noted)
+		return tell_command(index, &command, visit, arg);
+	at = reader->block->bytes + reader->at + sizeof(note);
+	for (uint32_t i = 0; i < note.count; i++) {
+		at = decode_event(reader, at, &command, &event);
+		if (!visit(arg, &event))
+			return false;
+	}
+	return true;
+}

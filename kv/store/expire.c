@@ -1,0 +1,115 @@
+/* Removes keys whose deadline has passed and keys of leases that have ended, a bounded number with each KV_EXPIRE. Moves deadlines. */
+#include "kv/store/state.h"
+
+#include "daemon/base/assert.h"
+#include "kv/store/transaction.h"
+
+/* What one KV_EXPIRE may still remove. */
+struct removal {
+	struct kv_store *store;
+	uint64_t index;
+	unsigned keys_left;
+	uint64_t bytes;
+};
+
+/* Removes the keys in order, up to the limits. Returns how many. */
+static unsigned remove_keys(struct removal *removal, const struct kv_due_key *keys, unsigned n)
+{
+	struct kv_store *store = removal->store;
+	struct kv_prefetch_key wanted[KV_DUE_KEYS_MAX];
+	struct kv_path path;
+	unsigned removed = 0;
+
+	for (unsigned i = 0; i < n; i++)
+		wanted[i] = (struct kv_prefetch_key){.bytes = keys[i].bytes, .size = keys[i].size};
+	if (n > 0)
+		kv_tree_prefetch(store->tree.root, wanted, n);
+	for (; removed < n && removal->keys_left > 0 && removal->bytes < KV_REMOVED_SIZE_MAX; removed++) {
+		kv_tree_seek(store->tree.root, keys[removed].bytes, keys[removed].size, &path);
+		raft_assert(path.found);
+		removal->keys_left--;
+		removal->bytes += kv_record_value_size(kv_path_record(&path));
+		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * keys[removed].size);
+		kv_changes_note(&store->changes, &(struct kv_event){.index = removal->index,
+								    .kind = KV_EVENT_EXPIRE,
+								    .key = keys[removed].bytes,
+								    .key_size = (uint16_t)keys[removed].size});
+		kv_store_remove(store, &path);
+	}
+	store->expired += removed;
+	return removed;
+}
+
+/* A lease is forgotten when its last key is gone. That counts as a key, too. */
+static void expire_leases(struct removal *removal)
+{
+	struct kv_leases *leases = &removal->store->leases;
+	struct kv_due_key keys[KV_DUE_KEYS_MAX];
+	uint64_t lease;
+
+	kv_leases_end(leases);
+	while (removal->keys_left > 0 && (lease = kv_leases_ended(leases)) != 0) {
+		unsigned n = kv_deadlines_list_at(&leases->keys, lease, keys);
+
+		if (remove_keys(removal, keys, n) < n)
+			return;
+		if (n == 0) {
+			kv_leases_close(leases, lease);
+			removal->keys_left--;
+		}
+	}
+}
+
+void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms)
+{
+	struct removal removal = {.store = store, .index = index, .keys_left = KV_REMOVED_KEYS_MAX};
+	struct kv_due_key keys[KV_DUE_KEYS_MAX];
+	unsigned n;
+
+	if (store->leases.count > 0)
+		expire_leases(&removal);
+	do
+		n = kv_deadlines_list(&store->deadlines, time_ms, keys);
+	while (n > 0 && remove_keys(&removal, keys, n) == n);
+}
+
+struct move {
+	struct kv_store *store;
+	int64_t step_ms;
+};
+
+static void move_deadline(void *arg, const uint8_t *key, size_t key_size)
+{
+	const struct move *move = arg;
+	struct kv_path path;
+	int64_t deadline;
+
+	kv_tree_seek(move->store->tree.root, key, key_size, &path);
+	raft_assert(path.found);
+	const struct kv_record *record = kv_path_record(&path);
+	if (__builtin_add_overflow((int64_t)kv_record_deadline(record), move->step_ms, &deadline))
+		deadline = (int64_t)KV_TIME_MAX;
+	kv_store_count_effort(move->store, kv_record_value_size(record));
+	kv_store_write(move->store, &path, key, key_size,
+		       &(struct kv_content){.value = kv_record_value(record),
+					    .value_size = kv_record_value_size(record),
+					    .revision = kv_record_revision(record),
+					    .deadline = deadline > 0 ? (uint64_t)deadline : 1,
+					    .lease = kv_record_lease(record)});
+}
+
+/* Each key has as much time left as before, so watchers are told nothing. */
+void kv_store_move_deadlines(struct kv_store *store, int64_t step_ms)
+{
+	kv_deadlines_visit(&store->deadlines, move_deadline, &(struct move){.store = store, .step_ms = step_ms});
+}
+
+uint64_t kv_store_lease_due(const struct kv_store *store)
+{
+	return kv_leases_due(&store->leases);
+}
+
+uint64_t kv_store_next_deadline(const struct kv_store *store, unsigned skip)
+{
+	return kv_deadlines_next(&store->deadlines, skip);
+}

@@ -1,0 +1,359 @@
+/*
+ * The replicated state machine: applies commands to the tree and the sessions. See store.h;
+ * snapshots are in snapshot.c.
+ *
+ * Everything here is a function of the entries applied so far. No clock, no randomness, no address decides anything.
+ */
+#include "kv/store/store.h"
+
+#include "daemon/base/assert.h"
+#include "kv/store/state.h"
+
+#include <stdlib.h>
+
+const char *kv_status_name(uint8_t status)
+{
+	static const char *const names[] = {
+		[KV_OK] = "ok",
+		[KV_NOT_FOUND] = "not_found",
+		[KV_CAS_MISMATCH] = "cas_mismatch",
+		[KV_NO_SESSION] = "no_session",
+		[KV_OUT_OF_ORDER] = "out_of_order",
+		[KV_ALREADY_ACKNOWLEDGED] = "already_acknowledged",
+		[KV_BAD_COMMAND] = "bad_command",
+		[KV_WINDOW_FULL] = "window_full",
+		[KV_DONE] = "done",
+		[KV_CHECK_FAILED] = "check_failed",
+		[KV_RESULTS_GONE] = "results_gone",
+	};
+
+	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_RESULTS_GONE + 1, "each has a name");
+	return status < sizeof(names) / sizeof(names[0]) ? names[status] : NULL;
+}
+
+struct kv_store *kv_store_new(void)
+{
+	struct kv_store *store = calloc(1, sizeof(*store));
+
+	if (store != NULL)
+		kv_sessions_init(&store->sessions);
+	return store;
+}
+
+struct kv_store *kv_store_free(struct kv_store *store)
+{
+	if (store != NULL) {
+		kv_node_unref(store->tree.root);
+		kv_sessions_fini(&store->sessions);
+		kv_deadlines_fini(&store->deadlines);
+		kv_changes_fini(&store->changes);
+		kv_leases_fini(&store->leases);
+		free(store->results.bytes);
+		free(store->value.bytes);
+		free(store);
+	}
+	return NULL;
+}
+
+/* Applying --------------------------------------------------------------------------------------------- */
+
+/* A key comes to the index of deadlines or of leases, or leaves it. */
+static void count_index_effort(struct kv_store *store, size_t key_size, uint64_t deadline, uint64_t lease)
+{
+	if (deadline != 0)
+		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key_size);
+	if (lease != 0)
+		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key_size);
+}
+
+/* Takes a record that has a deadline or a lease out of their indexes. */
+static void forget_times(struct kv_store *store, const struct kv_record *record)
+{
+	const uint8_t *key = kv_record_key(record);
+	size_t key_size = kv_record_key_size(record);
+
+	count_index_effort(store, key_size, kv_record_deadline(record), kv_record_lease(record));
+	if (kv_record_has_deadline(record))
+		kv_deadlines_remove(&store->deadlines, kv_record_deadline(record), key, key_size);
+	if (kv_record_lease(record) != 0)
+		kv_deadlines_remove(&store->leases.keys, kv_record_lease(record), key, key_size);
+}
+
+/* Takes a record out of the totals before it changes or goes. */
+static void discount(struct kv_store *store, const struct kv_record *record)
+{
+	raft_assert(store->keys > 0);
+	raft_assert(store->value_bytes >= kv_record_value_size(record));
+	store->effort += kv_record_value_size(record) / KV_EFFORT_BYTES;
+	store->replaced += kv_record_memory(record);
+	store->keys--;
+	store->key_bytes -= kv_record_key_size(record);
+	store->value_bytes -= kv_record_value_size(record);
+	store->hash -= kv_record_hash(record);
+	if (kv_record_flags(record) != 0)
+		forget_times(store, record);
+}
+
+void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
+		    const struct kv_content *content)
+{
+	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES; /* copied and hashed */
+	count_index_effort(store, key_size, content->deadline, content->lease);
+	if (path->found)
+		discount(store, kv_path_record(path));
+	kv_store_count(store, kv_tree_put(&store->tree, path, key, key_size, content));
+	if (content->deadline != 0)
+		kv_deadlines_add(&store->deadlines, content->deadline, key, key_size);
+	if (content->lease != 0)
+		kv_deadlines_add(&store->leases.keys, content->lease, key, key_size);
+}
+
+void kv_store_remove(struct kv_store *store, struct kv_path *path)
+{
+	discount(store, kv_path_record(path));
+	kv_tree_remove(&store->tree, path);
+}
+
+static struct kv_reply put_at(struct kv_store *store, struct kv_path *path, uint64_t index,
+			      const struct kv_command *command)
+{
+	kv_store_write(
+		store, path, command->key, command->key_size,
+		&(struct kv_content){.value = command->value, .value_size = command->value_size, .revision = index});
+	return (struct kv_reply){.status = KV_OK, .revision = index};
+}
+
+static struct kv_reply apply_put(struct kv_store *store, uint64_t index, const struct kv_command *command)
+{
+	struct kv_path path;
+
+	kv_tree_seek(store->tree.root, command->key, command->key_size, &path);
+	return put_at(store, &path, index, command);
+}
+
+static struct kv_reply apply_cas(struct kv_store *store, uint64_t index, const struct kv_command *command)
+{
+	struct kv_path path;
+	uint64_t current;
+
+	kv_tree_seek(store->tree.root, command->key, command->key_size, &path);
+	current = path.found ? kv_record_revision(kv_path_record(&path)) : 0;
+	if (current != command->expected) {
+		kv_changes_note_nothing(&store->changes, index);
+		return (struct kv_reply){.status = KV_CAS_MISMATCH, .revision = current};
+	}
+	return put_at(store, &path, index, command);
+}
+
+static struct kv_reply apply_delete(struct kv_store *store, uint64_t index, const struct kv_command *command)
+{
+	struct kv_path path;
+
+	kv_tree_seek(store->tree.root, command->key, command->key_size, &path);
+	if (!path.found) {
+		kv_changes_note_nothing(&store->changes, index);
+		return (struct kv_reply){.status = KV_NOT_FOUND};
+	}
+	kv_store_remove(store, &path);
+	return (struct kv_reply){.status = KV_OK, .revision = index};
+}
+
+static struct kv_reply apply_lease(struct kv_store *store, uint64_t index, uint64_t time_ms,
+				   const struct kv_command *command)
+{
+	uint64_t lasts_ms = kv_command_lease_ms(command), id = command->expected != 0 ? command->expected : index;
+	bool done = command->expected != 0 ? kv_leases_renew(&store->leases, id, lasts_ms)
+					   : kv_leases_open(&store->leases, id, time_ms, lasts_ms);
+
+	return done ? (struct kv_reply){.status = KV_OK, .revision = id} : (struct kv_reply){.status = KV_NOT_FOUND};
+}
+
+static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, uint64_t time_ms,
+				       const struct kv_command *command)
+{
+	switch ((enum kv_operation)command->operation) {
+	case KV_REGISTER:
+		kv_sessions_register(&store->sessions, index, command->nonce);
+		return (struct kv_reply){.status = KV_OK, .revision = index};
+	case KV_PUT:
+		return apply_put(store, index, command);
+	case KV_DELETE:
+		return apply_delete(store, index, command);
+	case KV_CAS:
+		return apply_cas(store, index, command);
+	case KV_TRANSACTION:
+		store->transactions++;
+		return kv_store_transact(store, index, time_ms, command->value, command->value_size);
+	case KV_EXPIRE:
+		kv_store_expire(store, index, time_ms);
+		return (struct kv_reply){.status = KV_OK};
+	case KV_MOVE_DEADLINES:
+		kv_store_move_deadlines(store, (int64_t)command->expected);
+		return (struct kv_reply){.status = KV_OK};
+	case KV_LEASE:
+		return apply_lease(store, index, time_ms, command);
+	case KV_NOTHING:
+		break;
+	}
+	raft_assert(command->operation == KV_NOTHING); /* the decoder lets no other through */
+	return (struct kv_reply){.status = KV_OK};
+}
+
+struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *command,
+			       size_t size)
+{
+	struct kv_command decoded;
+	struct kv_session *session = NULL;
+	struct kv_reply reply;
+
+	raft_assert(index > store->applied);
+	raft_assert(index <= KV_REVISION_MAX);
+	store->applied = index;
+	store->effort++;
+	if (store->leases.count > 0)
+		kv_leases_pass(&store->leases, time_ms);
+	if (kv_command_decode(command, size, &decoded) != KV_DECODE_OK)
+		return (struct kv_reply){.status = KV_BAD_COMMAND};
+	store->effort += KV_EFFORT_KEY_WEIGHT * (uint64_t)decoded.key_size / KV_EFFORT_BYTES;
+	/* Without a session nothing protects a request from taking effect twice: the sender's choice. */
+	if (decoded.session == 0)
+		return apply_operation(store, index, time_ms, &decoded);
+	if (!kv_sessions_admit(&store->sessions, index, &decoded, &session, &reply)) {
+		kv_changes_note_nothing(&store->changes, index);
+		return reply;
+	}
+	reply = apply_operation(store, index, time_ms, &decoded);
+	kv_sessions_complete(&store->sessions, session, &reply);
+	return reply;
+}
+
+/* A smaller tree is in the processor's cache. */
+#define TREE_TO_FETCH_MIN ((uint64_t)6 * 1024 * 1024)
+
+void kv_store_expect(const struct kv_store *store, const struct kv_expected *commands, unsigned n)
+{
+	struct kv_prefetch_key keys[KV_EXPECTED_MAX];
+	unsigned n_keys = 0;
+
+	_Static_assert(KV_EXPECTED_MAX <= KV_PREFETCH_KEYS_MAX, "one call fetches them");
+	raft_assert(n <= KV_EXPECTED_MAX);
+	if (store->tree.memory < TREE_TO_FETCH_MIN)
+		return;
+	for (unsigned i = 0; i < n; i++) {
+		uint16_t size = 0;
+		if (!kv_command_peek_key(commands[i].command, commands[i].size, &keys[n_keys].bytes, &size))
+			continue;
+		keys[n_keys++].size = size;
+	}
+	kv_tree_prefetch(store->tree.root, keys, n_keys);
+}
+
+/* Reading ---------------------------------------------------------------------------------------------- */
+
+bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_size, struct kv_value *ret_value)
+{
+	const struct kv_record *record = kv_tree_find(store->tree.root, key, key_size);
+
+	if (record == NULL)
+		return false;
+	*ret_value = (struct kv_value){
+		.data = kv_record_value(record),
+		.size = kv_record_value_size(record),
+		.revision = kv_record_revision(record),
+	};
+	return true;
+}
+
+uint64_t kv_store_hash(const struct kv_store *store)
+{
+	return store->hash + store->sessions.hash + kv_leases_hash(&store->leases);
+}
+
+uint64_t kv_store_kept_memory(const struct kv_store *store)
+{
+	return store->sessions.memory + store->sessions.results.tree.memory;
+}
+
+uint64_t kv_store_memory(const struct kv_store *store)
+{
+	return sizeof(*store) + store->tree.memory + kv_store_kept_memory(store) + store->deadlines.tree.memory + kv_leases_memory(&store->leases);
+}
+
+unsigned kv_store_level(const struct kv_store *store)
+{
+	bool newer = store->deadlines.count > 0;
+
+	if (store->leases.count > 0)
+		return KV_COMMAND_LEVEL_LEASE;
+	for (const struct kv_session *i = store->sessions.oldest; i != NULL && !newer; i = i->newer)
+		newer = i->nonce != 0 || i->transactions > 0;
+	return newer ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN;
+}
+
+uint64_t kv_store_effort(const struct kv_store *store)
+{
+	return store->effort;
+}
+
+uint64_t kv_store_replaced(const struct kv_store *store)
+{
+	return store->replaced;
+}
+
+void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats)
+{
+	*ret_stats = (struct kv_stats){
+		.keys = store->keys,
+		.key_bytes = store->key_bytes,
+		.value_bytes = store->value_bytes,
+		.memory_bytes = kv_store_memory(store),
+		.nodes = store->tree.nodes,
+		.sessions = store->sessions.count,
+		.deadlines = store->deadlines.count,
+		.leases = store->leases.count,
+		.leased = store->leases.keys.count,
+		.applied = store->applied,
+		.expired = store->expired,
+		.transactions = store->transactions,
+	};
+}
+
+/* Self-check --------------------------------------------------------------------------------------------- */
+
+static void check_totals(const struct kv_store *store)
+{
+	struct kv_store totals = {.keys = 0};
+	struct kv_path path;
+	uint64_t deadlines = 0, leased = 0;
+
+	kv_tree_seek(store->tree.root, NULL, 0, &path);
+	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
+		const struct kv_record *record = kv_path_record(&path);
+
+		raft_assert(kv_record_revision(record) > 0 && kv_record_revision(record) <= store->applied);
+		kv_store_count(&totals, record);
+		deadlines += kv_record_has_deadline(record);
+		raft_assert(!kv_record_has_deadline(record) ||
+			    kv_deadlines_has(&store->deadlines, kv_record_deadline(record), kv_record_key(record),
+					     kv_record_key_size(record)));
+		leased += kv_record_lease(record) != 0;
+		raft_assert(kv_record_lease(record) == 0 ||
+			    kv_deadlines_has(&store->leases.keys, kv_record_lease(record), kv_record_key(record),
+					     kv_record_key_size(record)));
+	}
+	raft_assert(totals.keys == store->keys);
+	raft_assert(totals.key_bytes == store->key_bytes);
+	raft_assert(totals.value_bytes == store->value_bytes);
+	raft_assert(totals.hash == store->hash);
+	raft_assert(deadlines == store->deadlines.count);
+	raft_assert(leased == store->leases.keys.count);
+}
+
+void kv_store_check(const struct kv_store *store)
+{
+	kv_tree_check(&store->tree);
+	kv_tree_check(&store->deadlines.tree);
+	kv_sessions_check(&store->sessions);
+	kv_leases_check(&store->leases);
+	check_totals(store);
+}
