@@ -1,18 +1,14 @@
 /* See clock.h. */
 #include "bridge/clock.h"
 
-#include <time.h>
+#include "daemon/base/clock.h"
 
 uint64_t clock_now_ms(void)
 {
-	struct timespec now;
-	clock_gettime(CLOCK_BOOTTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return clock_ms(CLOCK_BOOTTIME);
 }
 
 uint64_t clock_wall_us(void)
 {
-	struct timespec now;
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+	return clock_us(CLOCK_REALTIME);
 }

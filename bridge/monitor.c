@@ -4,6 +4,7 @@
 #include "bridge/clock.h"
 #include "bridge/engine/stats.h"
 #include "bridge/overview.h"
+#include "daemon/base/clock.h"
 #include "daemon/config/config.h"
 #include "daemon/metrics/endpoint.h"
 #include "daemon/metrics/process.h"
@@ -417,7 +418,7 @@ int monitor_new(const struct monitor_sources *sources, struct monitor **ret_moni
 	if (monitor == NULL)
 		return -ENOMEM;
 	monitor->sources = *sources;
-	monitor->started_us = metrics_now_us();
+	monitor->started_us = clock_us(CLOCK_MONOTONIC);
 	monitor->overview.engine = sources->engine;
 	monitor->overview.cluster = sources->config->cluster_name;
 	monitor->retry = event_new(sources->base, -1, 0, open_endpoint, monitor);
@@ -444,14 +445,14 @@ struct monitor *monitor_free(struct monitor *monitor)
 
 uint64_t monitor_begin_turn(const struct monitor *monitor)
 {
-	return monitor == NULL ? 0 : metrics_now_us();
+	return monitor == NULL ? 0 : clock_us(CLOCK_MONOTONIC);
 }
 
 void monitor_end_turn(struct monitor *monitor, uint64_t begin)
 {
 	if (monitor == NULL)
 		return;
-	uint64_t us = metrics_now_us() - begin;
+	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin;
 	metrics_count(&monitor->turns, us);
 	if (us > monitor->turn_us_max)
 		monitor->turn_us_max = us;

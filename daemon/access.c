@@ -7,6 +7,7 @@
 #include "daemon/server.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/keys/view.h"
 #include "daemon/metrics/process.h"
 #include "daemon/replicator/member_keys.h"
@@ -99,7 +100,7 @@ static void answer_view(struct server *server, struct client *client, uint64_t i
 	struct key_view view = {.member_key = keys->own.member,
 				.cluster_key = keys->own.cluster,
 				.started_s =
-					(uint64_t)time(NULL) - (metrics_now_us() / 1000u - server->started_ms) / 1000u,
+					(uint64_t)time(NULL) - (clock_ms(CLOCK_MONOTONIC) - server->started_ms) / 1000u,
 				.file_time_s = keyring_file_time_s(keys->file),
 				.can_use_log = server->status.level >= RAFT_LEVEL_KEYS,
 				.is_current = keys->confirmed && !server->status.former,
@@ -289,7 +290,7 @@ void server_report_refused(struct server *server)
 	struct key_refused refused;
 	char text[KEY_TEXT_SIZE];
 
-	if (server->keys == NULL || !key_guard_take_refused(server->keys->guard, metrics_now_us(), &refused))
+	if (server->keys == NULL || !key_guard_take_refused(server->keys->guard, clock_us(CLOCK_MONOTONIC), &refused))
 		return;
 	service_log(4, "refused-key", "refused a connection from %s to the clients' port: key %s %s", refused.address,
 		    key_format(&refused.key, text),

@@ -2,6 +2,7 @@
 #include "daemon/admission.h"
 
 #include "daemon/base/hash.h"
+#include "daemon/base/minmax.h"
 
 /* A twentieth of store_max, and at most the size of two largest values. */
 #define MARGIN_PARTS 20U
@@ -10,11 +11,6 @@
 static struct kv_amount sum(struct kv_amount a, struct kv_amount b)
 {
 	return (struct kv_amount){.keys = a.keys + b.keys, .bytes = a.bytes + b.bytes, .memory = a.memory + b.memory};
-}
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
 }
 
 static bool is_nothing(const struct kv_growth *growth)
@@ -104,7 +100,7 @@ static enum admission_verdict judge(const struct admission *admission, const str
 enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,
 				       const struct kv_store *store, const struct kv_command *command, uint64_t now_us)
 {
-	uint64_t largest = larger(admission->older.largest, admission->newer.largest);
+	uint64_t largest = max_u64(admission->older.largest, admission->newer.largest);
 	struct kv_growth any = kv_command_growth_after(store, largest, command, limit->prefix, limit->prefix_size);
 
 	if (is_nothing(&any))
@@ -119,7 +115,7 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 	if (verdict == ADMISSION_ACCEPT) {
 		admission->newer.most = sum(admission->newer.most, any.most);
 		admission->newer.moves |= any.moves;
-		admission->newer.largest = larger(admission->newer.largest, any.largest);
+		admission->newer.largest = max_u64(admission->newer.largest, any.largest);
 	}
 	return verdict;
 }

@@ -6,6 +6,7 @@
 #include "daemon/server.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/replicator/member_keys.h"
 #include "daemon/metrics/process.h"
 #include "daemon/service/service.h"
@@ -174,7 +175,8 @@ static void server_turn(struct server *server)
 	server_watch_connections(server);
 	server_follow_keys(server);
 	server_report_refused(server);
-	bool pins_wait = kv_pins_any(&server->pins) && kv_pins_tend(&server->pins, server->store, metrics_now_us() / 1000);
+	bool pins_wait =
+		kv_pins_any(&server->pins) && kv_pins_tend(&server->pins, server->store, clock_ms(CLOCK_MONOTONIC));
 	bool expires = server_tend_deadlines(server);
 	bool watchers_left = server->waits.n > 0 && server_wake_watchers(server);
 	bool reads_left = server_answer_reads(server);
@@ -197,9 +199,9 @@ static void on_work(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	(void)what;
 	struct server *server = arg;
-	uint64_t begin = metrics_now_us();
+	uint64_t begin = clock_us(CLOCK_MONOTONIC);
 	server_turn(server);
-	uint64_t us = metrics_now_us() - begin;
+	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin;
 	metrics_count(&server->counters.turns, us);
 	if (us > server->counters.turn_us_max)
 		server->counters.turn_us_max = us;
@@ -473,20 +475,17 @@ static void server_loop(struct server *server)
 static int server_run(struct config *config, const struct config_member *member, const char *config_path,
 		      struct wait *wait)
 {
-	struct timespec now;
 	struct server *server = calloc(1, sizeof *server);
 	if (server == NULL)
 		return EXIT_CODE_IO;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-	raft_assert(r == 0);
-	server->started_ms = (uint64_t)now.tv_sec * 1000u + (uint64_t)now.tv_nsec / 1000000u;
+	server->started_ms = clock_ms(CLOCK_MONOTONIC);
 	server->config = config;
 	server->config_path = config_path;
 	config_watch_begin(&server->file, config_path);
 	server->member = member;
 	server->wait = wait;
 	server_begin_story(server);
-	r = server_open(server);
+	int r = server_open(server);
 	if (r == 0)
 		server_loop(server);
 	else

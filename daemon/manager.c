@@ -5,6 +5,7 @@
 #include "daemon/server.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/service/service.h"
 
 #include <stdio.h>
@@ -28,21 +29,13 @@ struct service_fields server_log_fields(const struct server *server)
 				       .index = server->status.commit};
 }
 
-static uint64_t now_us(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000000u + (uint64_t)now.tv_nsec / 1000u;
-}
-
 /* Starting --------------------------------------------------------------------------------------------- */
 
 void server_machine_starting(void *arg, uint64_t read_bytes, uint64_t bytes_max)
 {
 	static const uint64_t mib = 1024 * 1024;
 	struct server *server = arg;
-	uint64_t now = now_us();
+	uint64_t now = clock_us(CLOCK_MONOTONIC);
 	if (server->told.at_us != 0 && now - server->told.at_us < START_INTERVAL_US)
 		return;
 	server->told.at_us = now;
@@ -126,7 +119,7 @@ void server_tell_status(struct server *server)
 	if (memcmp(&now, told, sizeof now) == 0)
 		return;
 	bool at_once = now.role != told->role || now.leader != told->leader || now.blank != told->blank;
-	now.at_us = now_us();
+	now.at_us = clock_us(CLOCK_MONOTONIC);
 	uint64_t due_us = told->at_us + STATUS_INTERVAL_US;
 	if (!at_once && now.at_us < due_us) {
 		tell_later(server, due_us - now.at_us);
@@ -157,7 +150,7 @@ void server_watch_leader(struct server *server)
 		server->leaderless_told = false;
 		return;
 	}
-	uint64_t now = now_us();
+	uint64_t now = clock_us(CLOCK_MONOTONIC);
 	if (server->leaderless_us == 0)
 		server->leaderless_us = now;
 	if (server->leaderless_told || now - server->leaderless_us < NO_LEADER_US)
@@ -404,6 +397,6 @@ void server_watch_file(struct server *server)
 {
 	struct server_text text;
 	if (server->status.blank && !server->stopping &&
-	    config_watch_changed(&server->file, server->config_path, now_us() / 1000u))
+	    config_watch_changed(&server->file, server->config_path, clock_ms(CLOCK_MONOTONIC)))
 		(void)server_reload(server, &text); /* the journal has the text */
 }

@@ -8,6 +8,7 @@
 #include "daemon/server.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/metrics/process.h"
 #include "daemon/page/page.h"
 #include "daemon/service/service.h"
@@ -274,7 +275,7 @@ static void render_applications(const struct view *view)
 	const struct applications *applications = &view->server->applications;
 	struct kv_applications list;
 
-	applications_list(applications, view->server->store, metrics_now_us(), &list);
+	applications_list(applications, view->server->store, clock_us(CLOCK_MONOTONIC), &list);
 	begin(view, METRICS_GAUGE, "raftkv_application_bytes", "Memory of the keys with the prefix of each socket.");
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].bytes);

@@ -2,6 +2,7 @@
  * The cluster as this member sees it, for the page in a browser: all about itself, and of the other members what a member knows of them.
  */
 #include "daemon/answers.h"
+#include "daemon/base/clock.h"
 #include "daemon/server.h"
 
 #include "daemon/metrics/process.h"
@@ -58,7 +59,7 @@ bool server_write_state(void *arg, struct metrics_text *text)
 				   .n_members = n,
 				   .applications = &applications,
 				   .story = &server->story,
-				   .now_ms = metrics_now_us() / 1000u};
+				   .now_ms = clock_ms(CLOCK_MONOTONIC)};
 	server_get_facts(server, &metrics, &facts);
 	answers_replication(&server->status, &metrics, &replication);
 	for (unsigned k = 0; k < n; k++) {
@@ -71,7 +72,7 @@ bool server_write_state(void *arg, struct metrics_text *text)
 		members[k].status = facts;
 		members[k].status.told = KV_FACTS;
 	}
-	applications_list(&server->applications, server->store, metrics_now_us(), &applications);
+	applications_list(&server->applications, server->store, clock_us(CLOCK_MONOTONIC), &applications);
 	page_write(&state, text);
 	return true;
 }

@@ -5,6 +5,7 @@
 #include "daemon/server.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/metrics/process.h"
 #include "kv/protocol/admin.h"
 
@@ -45,11 +46,12 @@ void server_answer_applications(struct server *server, struct client *client, co
 	struct kv_applications list;
 	if (item->type == KV_REQUEST_USAGE) {
 		uint64_t bridge = client->connection;
-		bool taken = applications_take_report(&server->applications, bridge, item->body, item->size, metrics_now_us());
+		bool taken = applications_take_report(&server->applications, bridge, item->body, item->size,
+						      clock_us(CLOCK_MONOTONIC));
 		clients_answer_plain(&server->clients, client, item->id, taken ? KV_ANSWER_OK : KV_ANSWER_BAD_REQUEST, 0, false);
 		return;
 	}
-	applications_list(&server->applications, server->store, metrics_now_us(), &list);
+	applications_list(&server->applications, server->store, clock_us(CLOCK_MONOTONIC), &list);
 	uint8_t *data = clients_answer_data(&server->clients, client, item->id, list.n * KV_APPLICATION_SIZE);
 	if (data != NULL)
 		kv_applications_encode(data, &list);

@@ -2,6 +2,7 @@
  * What clients ask: frames of requests in, proposals and reads to the replicator. Commands are answered in machine.c, reads in reads.c.
  * What this must not know: the loop, the disk, elections.
  */
+#include "daemon/base/clock.h"
 #include "daemon/reads.h"
 
 #include "daemon/metrics/process.h"
@@ -206,7 +207,7 @@ static void take_page(struct server *server, struct frame_work *work, const stru
 /* Bridges ask now and then; one that does not reach the leader asks all others, again and again. */
 static void note_caller(struct server *server, const struct client *client, bool asks_leader)
 {
-	uint64_t now = metrics_now_us();
+	uint64_t now = clock_us(CLOCK_MONOTONIC);
 	if (server->status.leader == 0 || server->status.leader != server->callers_leader)
 		callers_forget_questions(&server->callers);
 	server->callers_leader = server->status.leader;
@@ -367,7 +368,7 @@ void server_take_frame(struct server *server, uint64_t from, const uint8_t *fram
 	struct frame_work work = {.client = clients_find(&server->clients, from),
 				  .leads = leads,
 				  .store_limit = admission_store_limit(server->store, server->store_max),
-				  .now_us = metrics_now_us()};
+				  .now_us = clock_us(CLOCK_MONOTONIC)};
 	if (work.client == NULL || reserve_commands(server, reader.left) < 0)
 		return; /* too many wait, or no memory: the client's deadline tells it */
 	struct kv_frame_reader second = reader;

@@ -2,30 +2,27 @@
  * What happened lately, for those who look at the cluster: a short list of the journal's lines about elections, alarms and members, and
  * since when the leader leads. What this must not know: who looks.
  */
+#include "daemon/base/clock.h"
 #include "daemon/server.h"
 
 #include "daemon/metrics/process.h"
 
-#include <time.h>
-
 static void observe(void *arg, int level, const char *event, const struct service_fields *fields, const char *text)
 {
 	struct server *server = arg;
-	const struct kv_story_event about = {.at_ms = metrics_now_us() / 1000u,
-				       .member = server->member->id,
-				       .term = fields->term,
-				       .leader = fields->leader,
-				       .peer = fields->peer,
-				       .level = (uint8_t)level};
+	const struct kv_story_event about = {.at_ms = clock_ms(CLOCK_MONOTONIC),
+					     .member = server->member->id,
+					     .term = fields->term,
+					     .leader = fields->leader,
+					     .peer = fields->peer,
+					     .level = (uint8_t)level};
 	kv_story_note_line(&server->story, event, text, &about);
 }
 
 void server_begin_story(struct server *server)
 {
-	struct timespec now;
-	(void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail with this clock */
 	/* Numbers go on after those of the process before, so that a reader misses nothing. */
-	server->story.newest = (uint64_t)now.tv_sec << 20;
+	server->story.newest = clock_ms(CLOCK_REALTIME) / 1000 << 20;
 	service_set_observer(observe, server);
 }
 
@@ -39,7 +36,7 @@ void server_answer_story(struct server *server, struct client *client, const str
 	uint8_t *data =
 		clients_answer_data(&server->clients, client, item->id, (uint32_t)kv_story_size(&server->story, after));
 	if (data != NULL)
-		kv_story_encode(data, &server->story, after, metrics_now_us() / 1000u);
+		kv_story_encode(data, &server->story, after, clock_ms(CLOCK_MONOTONIC));
 }
 
 void server_note_leader(struct server *server)
@@ -49,10 +46,10 @@ void server_note_leader(struct server *server)
 		return;
 	server->leader_seen = status->leader;
 	server->leader_seen_term = status->term;
-	server->leader_since_us = metrics_now_us();
+	server->leader_since_us = clock_us(CLOCK_MONOTONIC);
 }
 
 uint64_t server_leader_us(const struct server *server)
 {
-	return server->leader_seen == 0 ? 0 : metrics_now_us() - server->leader_since_us;
+	return server->leader_seen == 0 ? 0 : clock_us(CLOCK_MONOTONIC) - server->leader_since_us;
 }

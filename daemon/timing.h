@@ -5,6 +5,7 @@
 #ifndef RAFT_KV_TIMING_H
 #define RAFT_KV_TIMING_H
 
+#include "daemon/base/clock.h"
 #include "daemon/metrics/process.h"
 
 struct timing {
@@ -19,7 +20,7 @@ static inline void timing_begin(struct timing *timing, uint64_t ticket)
 	if (timing->ticket != 0)
 		return;
 	timing->ticket = ticket;
-	timing->began_us = metrics_now_us();
+	timing->began_us = clock_us(CLOCK_MONOTONIC);
 }
 
 /* The request was answered. Without success only its place is free again. */
@@ -31,7 +32,7 @@ static inline void timing_end(struct timing *timing, uint64_t ticket, bool succe
 	if (!success)
 		return;
 	timing->count++;
-	metrics_count(&timing->durations, metrics_now_us() - timing->began_us);
+	metrics_count(&timing->durations, clock_us(CLOCK_MONOTONIC) - timing->began_us);
 }
 
 #endif

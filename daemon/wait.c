@@ -2,6 +2,7 @@
 #include "daemon/wait.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/replicator/replicator.h"
 #include "daemon/service/service.h"
 
@@ -21,14 +22,6 @@
 /* `systemctl start`, and at boot whatever comes after this unit, waits no longer. From then on the unit counts as started. */
 #define RELEASE_US 10000000u
 
-static uint64_t now_us(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000000u + (uint64_t)now.tv_nsec / 1000u;
-}
-
 bool wait_may_help(int result)
 {
 	return result < 0 || result == REPLICATOR_E_DISK_FULL;
@@ -36,7 +29,7 @@ bool wait_may_help(int result)
 
 void wait_begin_attempt(struct wait *wait)
 {
-	wait->attempt_us = now_us();
+	wait->attempt_us = clock_us(CLOCK_MONOTONIC);
 }
 
 void wait_note(struct wait *wait, const char *event, const char *format, ...)
@@ -75,7 +68,7 @@ static bool sleep_or_signal(const sigset_t *signals, uint64_t us)
 
 bool wait_for_next_attempt(struct wait *wait)
 {
-	uint64_t now = now_us();
+	uint64_t now = clock_us(CLOCK_MONOTONIC);
 	uint64_t pause_us = PAUSE_PER_ATTEMPT * (now - wait->attempt_us);
 	pause_us = pause_us < PAUSE_US ? PAUSE_US : pause_us > PAUSE_US_MAX ? PAUSE_US_MAX : pause_us;
 	uint64_t end = now + pause_us;
@@ -88,7 +81,7 @@ bool wait_for_next_attempt(struct wait *wait)
 	(void)sigaddset(&signals, SIGTERM);
 	(void)sigaddset(&signals, SIGINT);
 	(void)sigprocmask(SIG_BLOCK, &signals, &before);
-	for (; now < end && !stopped; now = now_us()) {
+	for (; now < end && !stopped; now = clock_us(CLOCK_MONOTONIC)) {
 		tell_manager(wait, now);
 		stopped = sleep_or_signal(&signals, end - now < TICK_US ? end - now : TICK_US);
 	}
@@ -104,6 +97,7 @@ void wait_end(struct wait *wait)
 {
 	if (wait->since_us != 0)
 		service_log(5, "start-resumed", "started after %llu s; this was missing: %s",
-			    (unsigned long long)((now_us() - wait->since_us) / 1000000u), wait->reason);
+			    (unsigned long long)((clock_us(CLOCK_MONOTONIC) - wait->since_us) / 1000000u),
+			    wait->reason);
 	*wait = (struct wait){0};
 }

@@ -4,6 +4,7 @@
 #include "daemon/server.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/metrics/process.h"
 #include "kv/store/range.h"
 
@@ -61,7 +62,8 @@ bool server_take_wait(struct server *server, struct client *client, const struct
 	if (server->status.role != RAFT_LEADER || server->status.former)
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_NOT_LEADER, server->status.leader,
 				     false);
-	else if (!changes_wait(&server->waits, client->connection, item->id, item->body, item->size, metrics_now_us()))
+	else if (!changes_wait(&server->waits, client->connection, item->id, item->body, item->size,
+			       clock_us(CLOCK_MONOTONIC)))
 		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BUSY, 0, false);
 	return true;
 }

@@ -648,7 +648,7 @@ struct hold *hold_new(struct holds *holds, const struct hold_wish *wish, uint64_
 	hold->request = wish->request;
 	hold->key = key;
 	hold->value_size = wish->value_size;
-	kv_put_bytes(hold->value, wish->value, wish->value_size);
+	put_bytes(hold->value, wish->value, wish->value_size);
 	holds->bytes += wish->value_size;
 	holds->stats.waiting++;
 	hold->only_looks = wish->only_looks;

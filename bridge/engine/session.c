@@ -8,6 +8,7 @@
 #include "bridge/engine/window.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/entry.h"
+#include "daemon/base/minmax.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -1272,19 +1273,14 @@ void session_turn(struct session *session, uint64_t now_ms)
 	members_tick(session->members, now_ms, wants_leader(session));
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 static uint64_t queue_due_ms(const struct read_queue *queue, uint64_t poke_ms, uint64_t now_ms)
 {
 	uint64_t due = UINT64_MAX;
 	if (queue->n_in_flight > 0)
-		due = earlier(due,
+		due = min_u64(due,
 			      queue->progress_ms + poke_ms > now_ms ? queue->progress_ms + poke_ms : now_ms + poke_ms);
 	if (queue->cursor != NULL && queue->hold_until_ms > now_ms)
-		due = earlier(due, queue->hold_until_ms);
+		due = min_u64(due, queue->hold_until_ms);
 	return due;
 }
 
@@ -1292,18 +1288,18 @@ uint64_t session_due_ms(struct session *session, uint64_t now_ms)
 {
 	uint64_t poke_ms = members_silence_ms(session->members) / 2 + 1;
 	uint64_t due = members_due_ms(session->members, now_ms, wants_leader(session));
-	due = earlier(due, deadlines_due_ms(&session->deadlines));
-	due = earlier(due, queue_due_ms(&session->reads, poke_ms, now_ms));
-	due = earlier(due, queue_due_ms(&session->stale, poke_ms, now_ms));
-	due = earlier(due, status_due_ms(&session->status));
+	due = min_u64(due, deadlines_due_ms(&session->deadlines));
+	due = min_u64(due, queue_due_ms(&session->reads, poke_ms, now_ms));
+	due = min_u64(due, queue_due_ms(&session->stale, poke_ms, now_ms));
+	due = min_u64(due, status_due_ms(&session->status));
 	if (session->window.n_in_flight > 0 || session->registered_ms != 0) {
 		uint64_t progress = session->write_progress_ms + poke_ms;
-		due = earlier(due, progress > now_ms ? progress : now_ms + poke_ms);
+		due = min_u64(due, progress > now_ms ? progress : now_ms + poke_ms);
 	}
 	if (session->write_hold_until_ms > now_ms)
-		due = earlier(due, session->write_hold_until_ms);
+		due = min_u64(due, session->write_hold_until_ms);
 	if (session->send_again_ms != 0)
-		due = earlier(due, session->send_again_ms);
+		due = min_u64(due, session->send_again_ms);
 	return due;
 }
 

@@ -24,7 +24,7 @@ static bool on_write(void *arg, struct holds_write *write)
 	if (!renews && !session_has_room(engine->session))
 		return false;
 	if (write->operation == KV_LEASE) {
-		kv_put_u32(lasts, write->lasts_ms);
+		put_le32(lasts, write->lasts_ms);
 		call.expected = write->lease;
 		call.value = (struct line_word){lasts, sizeof lasts};
 	} else {

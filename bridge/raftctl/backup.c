@@ -9,6 +9,7 @@
 #include "bridge/raftctl/call.h"
 #include "daemon/base/hash.h"
 #include "bridge/raftctl/data.h"
+#include "daemon/base/clock.h"
 
 #include "kv/protocol/backup.h"
 
@@ -45,7 +46,7 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 	struct kv_answer_body answer;
 	struct ctl_question question = {.type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
 	kv_backup_encode(body, &request);
-	backup->call.deadline_us = ctl_now_us() + (uint64_t)backup->timeout_ms * 1000u;
+	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)backup->timeout_ms * 1000u;
 	int code = ctl_call_any(&backup->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -96,7 +97,7 @@ static int ask_identity_and_time(struct backup *backup)
 	const struct ctl_question question = {.type = KV_REQUEST_STATUS};
 	struct kv_answer_body answer;
 	struct kv_member_status status;
-	backup->call.deadline_us = ctl_now_us() + (uint64_t)backup->timeout_ms * 1000u;
+	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)backup->timeout_ms * 1000u;
 	int code = ctl_call_any(&backup->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -288,7 +289,7 @@ static int open_for_reader(const struct ctl *ctl, const char *path)
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	int fd;
 	while ((fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0 && errno == ENXIO &&
-	       ctl_now_us() < deadline_us)
+	       clock_us(CLOCK_MONOTONIC) < deadline_us)
 		(void)usleep(READER_LOOK_US);
 	if (fd >= 0)
 		(void)fcntl(fd, F_SETFL, O_APPEND); /* writes block from here on */

@@ -9,6 +9,8 @@
 #include "bridge/base/key_space.h"
 #include "bridge/engine/engine.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 
 #include <string.h>
 #include <time.h>
@@ -34,16 +36,11 @@ struct search {
 	bool refused;	   /* refusal is set */
 };
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 static void start(struct search *search, struct ctl_call *call, const struct ctl_question *question)
 {
 	*search = (struct search){.call = call, .question = question};
 	uint64_t patience_us = call->links->connect_us > CONNECT_US ? call->links->connect_us : CONNECT_US;
-	search->connect_us = earlier(ctl_now_us() + patience_us, call->deadline_us);
+	search->connect_us = min_u64(clock_us(CLOCK_MONOTONIC) + patience_us, call->deadline_us);
 	for (unsigned k = 0; k < call->links->n; k++)
 		search->connected = search->connected || call->links->links[k].up;
 }
@@ -62,7 +59,8 @@ static int choose_link(const struct search *search)
 static uint64_t step(struct search *search)
 {
 	const struct ctl_question *question = search->question;
-	uint64_t now = ctl_now_us(), next = search->connected ? search->call->deadline_us : search->connect_us;
+	uint64_t now = clock_us(CLOCK_MONOTONIC),
+		 next = search->connected ? search->call->deadline_us : search->connect_us;
 	int link = choose_link(search);
 	if (search->asked && !search->any && now >= search->next_us) {
 		search->asked = false;
@@ -75,14 +73,14 @@ static uint64_t step(struct search *search)
 		/* By then the engine has noticed a leader that is silent. */
 		search->next_us = now + PACE_US + (search->asked ? SILENCE_US : 0);
 	}
-	return search->next_us > now ? earlier(next, search->next_us) : next;
+	return search->next_us > now ? min_u64(next, search->next_us) : next;
 }
 
 /* The answer to the question. True: it is final. */
 static bool take_answer(struct search *search, const struct kv_answer_body *answer)
 {
 	search->asked = false;
-	search->next_us = ctl_now_us() + PACE_US;
+	search->next_us = clock_us(CLOCK_MONOTONIC) + PACE_US;
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 	case KV_ANSWER_NOT_FOUND:
@@ -191,7 +189,7 @@ static bool all_refuse(const struct ctl_links *links)
 
 static bool search_is_over(const struct search *search)
 {
-	uint64_t now = ctl_now_us();
+	uint64_t now = clock_us(CLOCK_MONOTONIC);
 	if (!search->connected && all_refuse(search->call->links))
 		return true;
 	return now >= search->call->deadline_us || (!search->connected && now >= search->connect_us);
@@ -249,7 +247,7 @@ int ctl_call_keys(struct ctl_call *call, const struct request_call *request,
 	}
 	if (code != CTL_OK)
 		return code;
-	uint64_t now_ms = ctl_now_ms(), deadline_ms = call->deadline_us / 1000u;
+	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC), deadline_ms = call->deadline_us / 1000u;
 	limited.timeout_ms = deadline_ms > now_ms ? (uint32_t)(deadline_ms - now_ms) : 1;
 	links->take = take;
 	links->arg = arg;
@@ -289,7 +287,7 @@ int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_i
 		if (*ret_id != not_id)
 			break;
 		(void)nanosleep(&pause, NULL);
-		if (ctl_now_us() + PACE_US >= call->deadline_us)
+		if (clock_us(CLOCK_MONOTONIC) + PACE_US >= call->deadline_us)
 			return ctl_fail(CTL_TIMEOUT, "no other member became leader in time: member %llu still leads",
 					(unsigned long long)not_id);
 	}
@@ -323,7 +321,7 @@ int ctl_call_all(struct ctl_links *links, const struct ctl_round *round)
 	for (;;) {
 		struct ctl_event event;
 		uint64_t until_us = limit_us(links, round, answered);
-		if (ctl_now_us() >= until_us)
+		if (clock_us(CLOCK_MONOTONIC) >= until_us)
 			return 0;
 		int r = ctl_links_wait(links, until_us, &event);
 		if (r < 0)

@@ -4,6 +4,7 @@
 #include "bridge/raftctl/links.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 #include "kv/store/snapshot_stream.h"
@@ -157,12 +158,12 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 static int turn(struct storage *storage)
 {
 	struct pollfd fd = {.fd = storage_fd(storage), .events = POLLIN};
-	int r = storage_process(storage, ctl_now_us());
+	int r = storage_process(storage, clock_us(CLOCK_MONOTONIC));
 	if (r < 0)
 		return r;
 	if (poll(&fd, 1, LOOK_MS) < 0 && errno != EINTR)
 		return -errno;
-	return storage_process(storage, ctl_now_us());
+	return storage_process(storage, clock_us(CLOCK_MONOTONIC));
 }
 
 static int write_bytes(struct storage *storage, struct kv_snapshot_stream *stream, uint8_t *buf)

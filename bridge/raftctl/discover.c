@@ -6,6 +6,7 @@
 #include "bridge/raftctl/call.h"
 
 #include "bridge/common/membership.h"
+#include "daemon/base/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -75,7 +76,7 @@ bool ctl_read_access(struct ctl *ctl)
 
 uint64_t ctl_deadline_us(const struct ctl *ctl)
 {
-	return ctl_now_us() + (uint64_t)ctl->options.timeout_ms * 1000u;
+	return clock_us(CLOCK_MONOTONIC) + (uint64_t)ctl->options.timeout_ms * 1000u;
 }
 
 static int open_links(const struct ctl *ctl, const struct config *config, uint64_t id, struct ctl_links *ret_links)
@@ -121,7 +122,7 @@ static bool discover(struct ctl *ctl, bool first_will_do, bool report)
 		.type = KV_REQUEST_MEMBERS, .leader_will_do = !first_will_do, .take = take_answer, .arg = &search};
 	file = ctl->config;
 	if (ready && ctl_open(ctl, 0, &links) == 0) {
-		round.connect_us = round.answer_us = ctl_now_us() + links.connect_us;
+		round.connect_us = round.answer_us = clock_us(CLOCK_MONOTONIC) + links.connect_us;
 		if (ctl_call_all(&links, &round) == 0 && ctl->membership.count > 0) {
 			membership_to_config(&ctl->membership, &ctl->config);
 			if (links.leader == CTL_NO_LEADER)

@@ -10,6 +10,7 @@
 #include "bridge/raftctl/words.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "kv/protocol/backup.h"
 
 #include <errno.h>
@@ -78,7 +79,7 @@ static int take_page(struct dump *dump, bool *ret_changed)
 		.type = KV_REQUEST_DUMP, .body = body, .size = KV_DUMP_BODY_SIZE(dump->key_size)};
 	struct kv_answer_body answer;
 	struct kv_dump_page page;
-	dump->call.deadline_us = ctl_now_us() + (uint64_t)dump->timeout_ms * 1000u;
+	dump->call.deadline_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)dump->timeout_ms * 1000u;
 	int code = ctl_call_any(&dump->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -120,9 +121,9 @@ static int take_all(struct dump *dump, bool *ret_changed)
 
 static int retry_all(struct dump *dump)
 {
-	uint64_t end_us = ctl_now_us() + (uint64_t)dump->timeout_ms * 1000u;
+	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)dump->timeout_ms * 1000u;
 	unsigned tries = 0;
-	while (tries < TRIES_MIN || ctl_now_us() < end_us) {
+	while (tries < TRIES_MIN || clock_us(CLOCK_MONOTONIC) < end_us) {
 		bool changed = false;
 		FILE *file = tmpfile();
 		if (file == NULL)

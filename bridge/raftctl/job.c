@@ -2,6 +2,7 @@
 #include "bridge/raftctl/job.h"
 
 #include "bridge/raftctl/fail.h"
+#include "daemon/base/clock.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -13,7 +14,6 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #define KILL_AGAIN_MS 20 /* a process may start another one between the look at /proc and SIGKILL */
@@ -28,13 +28,6 @@ union descriptor_space {
 	struct cmsghdr header;
 	char bytes[CMSG_SPACE(sizeof(int))];
 };
-
-uint64_t job_now_ms(void)
-{
-	struct timespec now;
-	(void)clock_gettime(CLOCK_BOOTTIME, &now); /* cannot fail with this clock */
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 /* Finding the processes -------------------------------------------------------------------------------- */
 
@@ -158,7 +151,7 @@ static bool reap_children(struct keeper *keeper)
 static int enforce_deadlines(struct keeper *keeper)
 {
 	const struct job_deadlines *deadlines = &keeper->options.deadlines;
-	uint64_t now_ms = job_now_ms();
+	uint64_t now_ms = clock_ms(CLOCK_BOOTTIME);
 	if (keeper->grace_end_ms == 0) {
 		if (keeper->command != 0 && keeper->orders >= 0 && now_ms < deadlines->term_ms)
 			return (int)(deadlines->term_ms - now_ms);
@@ -167,7 +160,7 @@ static int enforce_deadlines(struct keeper *keeper)
 		signal_all(keeper->command, SIGCONT); /* a stopped process handles no signal */
 	}
 	uint64_t kill_ms = keeper->grace_end_ms < deadlines->kill_ms ? keeper->grace_end_ms : deadlines->kill_ms;
-	now_ms = job_now_ms();
+	now_ms = clock_ms(CLOCK_BOOTTIME);
 	if (now_ms < kill_ms)
 		return (int)(kill_ms - now_ms);
 	signal_all(keeper->command, SIGKILL);

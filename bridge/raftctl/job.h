@@ -13,7 +13,6 @@
 #include <sys/types.h>
 
 /* The clock of deadlines. It goes on while the machine sleeps, as the time of other hosts does. */
-uint64_t job_now_ms(void);
 
 struct job_deadlines {
 	uint64_t term_ms; /* all processes get SIGTERM */

@@ -2,6 +2,7 @@
 #include "bridge/raftctl/key_list.h"
 #include "bridge/raftctl/call.h"
 #include "bridge/raftctl/keyfiles.h"
+#include "daemon/base/clock.h"
 
 #include "daemon/transport/curve.h"
 
@@ -50,8 +51,8 @@ static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_v
 {
 	struct asking asking = {links, members};
 	const struct ctl_round round = {.type = KV_REQUEST_KEYS,
-					.connect_us = ctl_now_us() + connect_us,
-					.answer_us = ctl_now_us() + connect_us + links->connect_us,
+					.connect_us = clock_us(CLOCK_MONOTONIC) + connect_us,
+					.answer_us = clock_us(CLOCK_MONOTONIC) + connect_us + links->connect_us,
 					.take = take_view,
 					.arg = &asking};
 	bool any_up = false, any_refused = false;
@@ -109,7 +110,8 @@ static void survey(struct key_list *list)
 	if (ctl_read_access(list->ctl) && ctl_open(list->ctl, 0, &links) == 0)
 		ask_views(&links, links.connect_us, &list->members);
 	choose_ring(list);
-	for (uint64_t until_us = ctl_now_us() + SETTLE_US; is_moving(list) && ctl_now_us() < until_us;) {
+	for (uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US;
+	     is_moving(list) && clock_us(CLOCK_MONOTONIC) < until_us;) {
 		(void)usleep(PAUSE_US); /* a shorter pause does no harm */
 		ask_views(&links, 0, &list->members);
 		choose_ring(list);
@@ -412,9 +414,9 @@ static void await_members(struct key_list *list, struct ctl_links *links, uint64
 {
 	const struct config *config = &list->ctl->config;
 	struct key_views *members = &list->members;
-	uint64_t until_us = ctl_now_us() + SETTLE_US;
+	uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US;
 	unsigned n_before = members->n;
-	for (bool waits = true; waits && ctl_now_us() < until_us;) {
+	for (bool waits = true; waits && clock_us(CLOCK_MONOTONIC) < until_us;) {
 		ask_views(links, 0, members);
 		waits = members->n < n_before;
 		for (unsigned k = 0; k < members->n; k++)
@@ -444,7 +446,7 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 	int code = ctl_open(list->ctl, 0, &links) == 0 ? CTL_OK : CTL_FAILED;
 	while (code == CTL_OK && !done) {
 		code = try_change(&call, change, first, &version, &done);
-		if (code == CTL_OK && !done && ctl_now_us() >= call.deadline_us)
+		if (code == CTL_OK && !done && clock_us(CLOCK_MONOTONIC) >= call.deadline_us)
 			code = ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be. Run the "
 						     "command again");
 		if (code == CTL_OK && !done)
@@ -518,7 +520,7 @@ static void check_old_members(const struct ctl *ctl, uint64_t id, const struct k
 	access.keys.own_public = keys->own_public;
 	struct ctl_round round = {.type = KV_REQUEST_STATUS, .take = take_nothing};
 	int r = ctl_links_open(&access, &ctl->config, 0, &links);
-	round.connect_us = round.answer_us = ctl_now_us() + links.connect_us;
+	round.connect_us = round.answer_us = clock_us(CLOCK_MONOTONIC) + links.connect_us;
 	if (r == 0)
 		r = ctl_call_all(&links, &round);
 	for (unsigned k = 0; r == 0 && k < links.n; k++) {

@@ -9,6 +9,7 @@
 #include "bridge/raftctl/items.h"
 
 #include "bridge/line/line_protocol.h"
+#include "daemon/base/clock.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -277,7 +278,7 @@ static char *ask_bridge(struct client *client)
 			return give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
 		if (connection_ask(&client->connection, &line))
 			return line;
-	} while (connection_is_unread(&client->connection) && ctl_now_us() < end_us);
+	} while (connection_is_unread(&client->connection) && clock_us(CLOCK_MONOTONIC) < end_us);
 	return give_up(client, report(client, NULL));
 }
 

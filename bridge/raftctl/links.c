@@ -6,6 +6,7 @@
 #include "bridge/common/membership.h"
 #include "bridge/common/wires.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -17,19 +18,6 @@
 #define CONNECT_LOCAL_US 500000u
 #define CONNECT_REMOTE_US 2000000u
 #define SILENCE_MS 1000u /* after this long without an answer the member may be stopped, and another one may lead */
-
-uint64_t ctl_now_us(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000000u + (uint64_t)now.tv_nsec / 1000u;
-}
-
-uint64_t ctl_now_ms(void)
-{
-	return ctl_now_us() / 1000u;
-}
 
 /* Whether connections to this endpoint never leave the host. */
 static bool is_local(const char *endpoint)
@@ -154,7 +142,8 @@ bool ctl_links_ask(struct ctl_links *links, unsigned k, uint8_t type, const uint
 {
 	raft_assert(k < links->n);
 	struct ctl_link *to = &links->links[k];
-	bool sent = to->up && engine_ask(links->engine, k, ++links->next_id, type, body, size, ctl_now_ms());
+	bool sent =
+		to->up && engine_ask(links->engine, k, ++links->next_id, type, body, size, clock_ms(CLOCK_MONOTONIC));
 	to->asked_id = sent ? links->next_id : 0;
 	to->answered = false;
 	return sent;
@@ -191,7 +180,7 @@ static enum ctl_news look(struct ctl_links *links, unsigned k, uint64_t now_ms)
 static int sleep_until(struct ctl_links *links, uint64_t deadline_us)
 {
 	struct pollfd fd = {.fd = wires_fd(links->wires), .events = POLLIN};
-	uint64_t now_us = ctl_now_us(), due_ms = engine_due_ms(links->engine, now_us / 1000u);
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC), due_ms = engine_due_ms(links->engine, now_us / 1000u);
 	uint64_t until_us = due_ms < deadline_us / 1000u ? due_ms * 1000u : deadline_us;
 	uint64_t left = until_us > now_us && !wires_pending(links->wires) ? until_us - now_us : 0;
 	const struct timespec timeout = {.tv_sec = (time_t)(left / 1000000u),
@@ -204,7 +193,7 @@ int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_eve
 	bool awaits_stream = links->take != NULL;
 	int r = 0;
 	while (r == 0) {
-		uint64_t now_ms = ctl_now_ms();
+		uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 		wires_receive(links->wires, links->engine, now_ms);
 		engine_turn(links->engine, now_ms);
 		for (unsigned k = 0; k < links->n; k++) {
@@ -213,7 +202,7 @@ int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_eve
 			if (ret_event->news != CTL_NEWS_NONE)
 				return 0;
 		}
-		if (ctl_now_us() >= deadline_us || (awaits_stream && links->take == NULL))
+		if (clock_us(CLOCK_MONOTONIC) >= deadline_us || (awaits_stream && links->take == NULL))
 			break;
 		r = sleep_until(links, deadline_us);
 	}

@@ -76,7 +76,7 @@ struct ctl_event {
 	struct kv_answer_body answer;
 };
 
-/* Waits for the next event of any link, at most until deadline_us of ctl_now_us. A frame that cannot be decoded is
+/* Waits for the next event of any link, at most until deadline_us of CLOCK_MONOTONIC. A frame that cannot be decoded is
  * reported on stderr and skipped. 0, or negative errno: the sockets cannot be used. */
 int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_event *ret_event)
 	__attribute__((warn_unused_result));
@@ -84,7 +84,5 @@ int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_eve
 /* What to look at when no member can be connected to. */
 #define CTL_ARE_THEY_RUNNING "Are they running, and does the packet filter there let this host through?"
 
-uint64_t ctl_now_us(void); /* monotonic */
-uint64_t ctl_now_ms(void); /* the same clock, for the engine */
 
 #endif

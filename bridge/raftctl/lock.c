@@ -12,6 +12,7 @@
 #include "bridge/raftctl/job.h"
 
 #include "bridge/common/line.h"
+#include "daemon/base/clock.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -125,7 +126,7 @@ static void confirm(struct lock *lock, uint64_t sent_ms)
 
 static int ms_until(uint64_t end_ms)
 {
-	uint64_t now_ms = job_now_ms();
+	uint64_t now_ms = clock_ms(CLOCK_BOOTTIME);
 	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
 }
 
@@ -138,7 +139,7 @@ static bool shows_token(const struct lock *lock, const char *answer)
 static int confirm_first(struct lock *lock)
 {
 	char *answer = NULL;
-	lock->confirmed_ms = lock->read_ms = job_now_ms();
+	lock->confirmed_ms = lock->read_ms = clock_ms(CLOCK_BOOTTIME);
 	connection_limit(&lock->connection, TERM_AFTER_MS);
 	bool answered = ask(lock, "get", NULL, &answer);
 	connection_limit(&lock->connection, 0);
@@ -150,7 +151,7 @@ static int confirm_first(struct lock *lock)
 static void send_read(struct lock *lock)
 {
 	lock->read_in_flight = true;
-	lock->read_ms = job_now_ms();
+	lock->read_ms = clock_ms(CLOCK_BOOTTIME);
 	if (connection_begin(&lock->connection, "get") && connection_add(&lock->connection, lock->key))
 		(void)connection_send(&lock->connection); /* reading reports a closed connection */
 }
@@ -167,7 +168,7 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 			continue;
 		/* Without a majority the bridge answers late. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
-		uint64_t sent_ms = job_now_ms();
+		uint64_t sent_ms = clock_ms(CLOCK_BOOTTIME);
 		if (!ask(lock, "get", NULL, &answer))
 			continue;
 		if (begins(answer, "NOT_FOUND") || (begins(answer, "VALUE ") && !shows_token(lock, answer)))
@@ -194,7 +195,8 @@ static void release(struct lock *lock)
 /* Ends the job. The connection stays open meanwhile: a bridge that goes on would release the key when it is closed. */
 static int give_up(struct lock *lock, const char *why)
 {
-	uint64_t kill_ms = job_now_ms() + KILL_AFTER_MS - TERM_AFTER_MS, latest_ms = deadlines_of(lock).kill_ms;
+	uint64_t kill_ms = clock_ms(CLOCK_BOOTTIME) + KILL_AFTER_MS - TERM_AFTER_MS,
+		 latest_ms = deadlines_of(lock).kill_ms;
 	int code = CTL_FAILED;
 	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = kill_ms < latest_ms ? kill_ms : latest_ms});
 	(void)ctl_fail(CTL_FAILED, "lost %s: %s", lock->key, why);

@@ -5,6 +5,7 @@
 #include "bridge/raftctl/raftctl.h"
 #include "bridge/raftctl/call.h"
 #include "bridge/raftctl/replication.h"
+#include "daemon/base/clock.h"
 #include "daemon/metrics/json.h"
 
 #include "kv/protocol/admin.h"
@@ -119,7 +120,7 @@ static int await_change(struct ctl_call *call, const struct kv_change *change, u
 			return ctl_fail(CTL_FAILED,
 					"the leader changed, and this change was lost. Check 'raftctl member list', "
 					"then try again");
-		if (ctl_now_us() >= call->deadline_us)
+		if (clock_us(CLOCK_MONOTONIC) >= call->deadline_us)
 			return ctl_fail(CTL_TIMEOUT, "the change was accepted, but not committed in time. 'raftctl "
 						     "member list' shows when it is");
 		struct timespec pause = {.tv_nsec = LOOK_AGAIN_US * 1000};
@@ -242,7 +243,7 @@ static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *clie
 	if (client[0] != '\0')
 		memcpy(alone.members[0].client, client, strlen(client) + 1);
 	if (ctl_links_open(&ctl->access, &alone, 0, &links) == 0) {
-		uint64_t end_us = ctl_now_us() + 2 * links.connect_us;
+		uint64_t end_us = clock_us(CLOCK_MONOTONIC) + 2 * links.connect_us;
 		struct ctl_round round = {.type = KV_REQUEST_STATUS,
 					  .connect_us = end_us,
 					  .answer_us = end_us,
@@ -314,7 +315,7 @@ static int await_voter(struct ctl_call *call, uint64_t id)
 			return ctl_fail(CTL_FAILED,
 					"member %" PRIu64 " is a learner. Give it a vote with 'raftctl member promote'",
 					id);
-		if (ctl_now_us() + LAST_LOOK_US >= call->deadline_us)
+		if (clock_us(CLOCK_MONOTONIC) + LAST_LOOK_US >= call->deadline_us)
 			return ctl_fail(
 				CTL_TIMEOUT,
 				"member %" PRIu64
@@ -357,7 +358,8 @@ static int check_change_without(const struct kv_membership *membership, const st
 static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const struct kv_member *member,
 			    bool *ret_gone)
 {
-	uint64_t began_us = ctl_now_us(), left_us = call->deadline_us > began_us ? call->deadline_us - began_us : 0;
+	uint64_t began_us = clock_us(CLOCK_MONOTONIC),
+		 left_us = call->deadline_us > began_us ? call->deadline_us - began_us : 0;
 	for (;;) {
 		struct ctl_replication replication;
 		uint64_t leader, term;
@@ -369,9 +371,9 @@ static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const 
 		bool heard = leader == member->id ||
 			     (row == NULL ? who_answers(ctl, member->id, member->client) == member->id
 					  : ctl_heard_since(&replication, member->id, began_us) != NULL);
-		*ret_gone =
-			!heard && (ctl_now_us() - began_us >= GONE_US || (row != NULL && row->silence_us >= GONE_US));
-		call->deadline_us = ctl_now_us() + left_us;
+		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US ||
+				       (row != NULL && row->silence_us >= GONE_US));
+		call->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
 		if (heard || *ret_gone)
 			return CTL_OK;
 		struct timespec pause = {.tv_nsec = LOOK_AGAIN_US * 1000};

@@ -4,6 +4,7 @@
  */
 #include "bridge/raftctl/raftctl.h"
 #include "bridge/raftctl/call.h"
+#include "daemon/base/clock.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -31,7 +32,7 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 
 static int look_around(struct neighbours *neighbours)
 {
-	uint64_t end_us = ctl_now_us() + 2 * neighbours->links.connect_us;
+	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + 2 * neighbours->links.connect_us;
 	struct ctl_round round = {.type = KV_REQUEST_STATUS,
 				  .connect_us = end_us,
 				  .answer_us = end_us,

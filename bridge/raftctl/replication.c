@@ -2,6 +2,7 @@
 #include "bridge/raftctl/replication.h"
 
 #include "bridge/raftctl/call.h"
+#include "daemon/base/clock.h"
 
 static bool take_status(void *arg, unsigned link, const struct kv_answer_body *answer)
 {
@@ -17,7 +18,7 @@ static bool take_table(void *arg, unsigned link, const struct kv_answer_body *an
 
 static bool ask(struct ctl_links *links, struct ctl_round round)
 {
-	round.connect_us = round.answer_us = ctl_now_us() + links->connect_us;
+	round.connect_us = round.answer_us = clock_us(CLOCK_MONOTONIC) + links->connect_us;
 	return ctl_call_all(links, &round) == 0;
 }
 
@@ -33,7 +34,7 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 	    ask(&links, (struct ctl_round){.type = KV_REQUEST_STATUS, .take = take_status, .arg = &status}) &&
 	    status.id == leader) {
 		ret->leader_is_old = !kv_status_tells(&status, KV_FACT_missing_followers);
-		ret->asked_us = ctl_now_us();
+		ret->asked_us = clock_us(CLOCK_MONOTONIC);
 		if (!ret->leader_is_old)
 			(void)ask(&links, (struct ctl_round){.type = KV_REQUEST_REPLICATION,
 							     .take = take_table,

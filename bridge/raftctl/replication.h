@@ -17,7 +17,7 @@ struct ctl_replication {
 /* leader: the id of the member that is thought to lead; 0: none. */
 void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret);
 
-/* The member's row, if it has answered the leader after since_us, a time of ctl_now_us. Otherwise NULL. */
+/* The member's row, if it has answered the leader after since_us, a time of CLOCK_MONOTONIC. Otherwise NULL. */
 const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us);
 
 #endif

@@ -11,6 +11,7 @@
 #include "bridge/raftctl/rolling.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/base/role.h"
 
 #include <inttypes.h>
@@ -97,7 +98,7 @@ static int find_units(struct restart *restart)
 					   NULL};
 	static char listing[LISTING_SIZE];
 	char *rest = NULL;
-	int code = ctl_systemctl(list, ctl_now_us() + SYSTEMCTL_US, listing, sizeof listing);
+	int code = ctl_systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code, "systemctl does not answer");
 	if (code != CTL_OK)
@@ -169,7 +170,7 @@ static void ask_leader(struct restart *restart, uint64_t leader)
 /* Asks all members again. Earlier answers do not count. */
 static int look(struct restart *restart)
 {
-	uint64_t until = ctl_now_us() + ANSWER_US;
+	uint64_t until = clock_us(CLOCK_MONOTONIC) + ANSWER_US;
 	struct ctl_round round = {.type = KV_REQUEST_STATUS,
 				  .connect_us = until,
 				  .answer_us = until,
@@ -196,7 +197,7 @@ static void begin_wait(struct restart *restart)
 {
 	restart->target = 0;
 	restart->target_term = 0;
-	restart->began_us = ctl_now_us();
+	restart->began_us = clock_us(CLOCK_MONOTONIC);
 }
 
 static void pause_a_little(void)
@@ -241,7 +242,7 @@ static int await_turn(struct restart *restart, uint64_t id, uint64_t deadline_us
 		rolling_judge(&restart->view, id, restart->target, &verdict);
 		if (verdict.can_be_spared || restart->ctl->options.force)
 			return CTL_OK;
-		if (ctl_now_us() >= deadline_us)
+		if (clock_us(CLOCK_MONOTONIC) >= deadline_us)
 			return refuse(restart, id, &verdict);
 		pause_a_little();
 	}
@@ -265,7 +266,7 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 			printf("member %" PRIu64 ": ready\n", id);
 			return CTL_OK;
 		}
-		if (ctl_now_us() >= deadline_us)
+		if (clock_us(CLOCK_MONOTONIC) >= deadline_us)
 			return ctl_fail(CTL_TIMEOUT,
 					"member %" PRIu64 " was restarted, but has not reached entry %" PRIu64
 					" in time: %s. No other member was restarted. See 'raftctl status'",
@@ -286,7 +287,7 @@ static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadlin
 				    NULL};
 	static const char since[] = "ActiveEnterTimestampMonotonic=";
 	char state[256];
-	while (ctl_now_us() < deadline_us) {
+	while (clock_us(CLOCK_MONOTONIC) < deadline_us) {
 		if (ctl_systemctl(show, deadline_us, state, sizeof state) != CTL_OK)
 			return false;
 		const char *entered = strstr(state, since);
@@ -304,7 +305,7 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 {
 	char output[512];
 	const char *const arguments[] = {verb, unit, NULL};
-	uint64_t ordered_us = ctl_now_us();
+	uint64_t ordered_us = clock_us(CLOCK_MONOTONIC);
 	int code = ctl_systemctl(arguments, deadline_us, output, sizeof output);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code,
@@ -337,7 +338,7 @@ static int restart_member(struct restart *restart, uint64_t id)
 	(void)fflush(stdout); /* an operator watches; a failure shows at the end */
 	if (restart->ctl->options.dry_run)
 		return CTL_OK;
-	uint64_t deadline_us = ctl_now_us() + member_us(restart->ctl);
+	uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl);
 	int code = restart_unit("restart", unit, deadline_us);
 	return code == CTL_OK ? await_return(restart, id, deadline_us) : code;
 }
@@ -352,7 +353,8 @@ static int restart_members(struct restart *restart)
 		unsigned next = rolling_choose(&restart->view, restart->ids, restart->n);
 		uint64_t id = restart->ids[next];
 		code = await_turn(restart, id,
-				  ctl_now_us() + (restart->n_done == 0 ? first_us : member_us(restart->ctl)));
+				  clock_us(CLOCK_MONOTONIC) +
+					  (restart->n_done == 0 ? first_us : member_us(restart->ctl)));
 		if (code == CTL_OK)
 			code = restart_member(restart, id);
 		if (code != CTL_OK)
@@ -368,7 +370,7 @@ static bool bridge_is_stopped(void)
 {
 	static const char *const show[] = {"show", "--property=ActiveState", "raft-bridge" UNIT_SUFFIX, NULL};
 	char state[64];
-	return ctl_systemctl(show, ctl_now_us() + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
+	return ctl_systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
 	       (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0);
 }
 
@@ -383,7 +385,8 @@ static int restart_bridge(const struct restart *restart)
 		printf("bridge: is not running\n");
 		return CTL_OK;
 	}
-	int code = restart_unit("try-restart", "raft-bridge" UNIT_SUFFIX, ctl_now_us() + member_us(restart->ctl));
+	int code = restart_unit("try-restart", "raft-bridge" UNIT_SUFFIX,
+				clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl));
 	if (code == CTL_OK)
 		printf("bridge: restarted if it was running\n");
 	return code;

@@ -2,6 +2,7 @@
 #include "bridge/raftctl/survey.h"
 
 #include "bridge/raftctl/call.h"
+#include "daemon/base/clock.h"
 
 /* A member that is connected may take this much longer to answer: its host may be busy. */
 #define ANSWER_US 500000u
@@ -25,7 +26,7 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 	member->reachable = member->told;
 	if (link >= survey->n_members || survey_reachable(survey) < survey->n_members)
 		return false;
-	uint64_t now_us = ctl_now_us();
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 	uint64_t taken_us = now_us - questions->start_us;
 	uint64_t end_us = now_us + (taken_us > OTHERS_US_MIN ? taken_us : OTHERS_US_MIN);
 	if (end_us < questions->round.connect_us)
@@ -36,7 +37,7 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 /* Asks all members. 0 or negative errno. */
 static int ask_all(struct survey *survey, uint32_t timeout_ms)
 {
-	uint64_t start = ctl_now_us();
+	uint64_t start = clock_us(CLOCK_MONOTONIC);
 	uint64_t timeout_us = (uint64_t)timeout_ms * 1000u;
 	uint64_t patience_us = survey->links.connect_us;
 	struct questions questions = {.survey = survey, .start_us = start};

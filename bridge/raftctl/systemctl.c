@@ -7,6 +7,7 @@
 #include "bridge/raftctl/links.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -58,7 +59,7 @@ static bool read_all(int fd, uint64_t deadline_us, char *output, size_t size)
 	char rest[256];
 	output[0] = '\0';
 	for (;;) {
-		uint64_t now = ctl_now_us();
+		uint64_t now = clock_us(CLOCK_MONOTONIC);
 		if (now >= deadline_us)
 			return false;
 		struct pollfd polled = {.fd = fd, .events = POLLIN};

@@ -5,10 +5,10 @@
 #include "bridge/raftctl/compare.h"
 #include "bridge/raftctl/raftctl.h"
 #include "bridge/raftctl/links.h"
+#include "daemon/base/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <time.h>
 
 #define PAUSE_US 20000u
 
@@ -114,11 +114,11 @@ static int report(const struct verification *verification, enum compare_verdict 
 
 static int verify(struct verification *verification, uint32_t timeout_ms)
 {
-	uint64_t start = ctl_now_us();
+	uint64_t start = clock_us(CLOCK_MONOTONIC);
 	uint64_t end = start + (uint64_t)timeout_ms * 1000u;
 	unsigned members[RAFT_MEMBERS_MAX];
 	for (;;) {
-		uint64_t round_end = ctl_now_us() + PAUSE_US;
+		uint64_t round_end = clock_us(CLOCK_MONOTONIC) + PAUSE_US;
 		struct ctl_event event;
 		ask(verification);
 		do {
@@ -128,8 +128,10 @@ static int verify(struct verification *verification, uint32_t timeout_ms)
 		} while (event.news != CTL_NEWS_NONE);
 		unsigned n = list_answered(verification, members);
 		enum compare_verdict verdict = compare_all(&verification->compare, members, n);
-		bool waits = n < verification->links.n && ctl_now_us() < start + 2 * verification->links.connect_us;
-		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && n > 0 && !waits) || ctl_now_us() >= end)
+		bool waits = n < verification->links.n &&
+			     clock_us(CLOCK_MONOTONIC) < start + 2 * verification->links.connect_us;
+		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && n > 0 && !waits) ||
+		    clock_us(CLOCK_MONOTONIC) >= end)
 			return report(verification, verdict);
 		if (n == 0 && !waits)
 			return report(verification, verdict);

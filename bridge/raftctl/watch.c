@@ -8,6 +8,7 @@
  */
 #include "bridge/raftctl/raftctl.h"
 #include "bridge/raftctl/watch_show.h"
+#include "daemon/base/clock.h"
 
 #include "daemon/base/role.h"
 
@@ -57,7 +58,7 @@ static void show_beats(struct watch *watch, struct watched *member, const struct
 	if (beats->newest < member->seen)
 		member->seen = 0; /* it was restarted */
 	if (beats->voters <= 1)
-		watch->last_beat_us = ctl_now_us(); /* the only voter needs no answers */
+		watch->last_beat_us = clock_us(CLOCK_MONOTONIC); /* the only voter needs no answers */
 	for (uint64_t k = 0; k < beats->count && !is_done(watch); k++) {
 		const struct kv_beat *beat = &beats->beats[k];
 		if (beat->number <= member->seen ||
@@ -69,7 +70,7 @@ static void show_beats(struct watch *watch, struct watched *member, const struct
 		if (!news)
 			continue;
 		watch->stopped = false;
-		watch->last_beat_us = ctl_now_us();
+		watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
 		watch->shown++;
 		watch_show_beat(&watch->show, beats, beat);
 	}
@@ -102,8 +103,8 @@ static void take_story(struct watch *watch, const struct ctl_event *event)
 	member->told = true;
 	member->no_story = event->answer.answer == KV_ANSWER_BAD_REQUEST;
 	if (event->answer.answer == KV_ANSWER_OK)
-		(void)kv_story_merge(&watch->story, id, event->answer.data, event->answer.size, ctl_now_ms(),
-				     &member->newest); /* a malformed one adds nothing */
+		(void)kv_story_merge(&watch->story, id, event->answer.data, event->answer.size,
+				     clock_ms(CLOCK_MONOTONIC), &member->newest); /* a malformed one adds nothing */
 }
 
 /* The events from before the start of this command are complete, or as many as came in time. */
@@ -112,7 +113,7 @@ static bool has_history(const struct watch *watch, uint64_t started_us)
 	unsigned n = 0;
 	for (unsigned k = 0; k < watch->links.n; k++)
 		n += watch->members[k].told ? 1 : 0;
-	return n == watch->links.n || ctl_now_us() >= started_us + HISTORY_US;
+	return n == watch->links.n || clock_us(CLOCK_MONOTONIC) >= started_us + HISTORY_US;
 }
 
 /* When all have told, so that the events come in their order. */
@@ -121,7 +122,7 @@ static void show_story(struct watch *watch)
 	for (unsigned k = 0; k < watch->links.n; k++)
 		if (watch->members[k].asked_story)
 			return;
-	watch_show_story(&watch->show, &watch->story, ctl_now_ms());
+	watch_show_story(&watch->show, &watch->story, clock_ms(CLOCK_MONOTONIC));
 }
 
 static void take_answer(struct watch *watch, const struct ctl_event *event)
@@ -178,7 +179,7 @@ static void ask_all(struct watch *watch)
 {
 	_Static_assert(KV_BEATS_BODY_SIZE == KV_STORY_BODY_SIZE, "one buffer for both");
 	uint8_t body[KV_BEATS_BODY_SIZE];
-	uint64_t now_us = ctl_now_us();
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 	for (unsigned k = 0; k < watch->links.n; k++) {
 		struct watched *member = &watch->members[k];
 		if (!watch->links.links[k].up)
@@ -207,7 +208,7 @@ static uint64_t poll_us(const struct watch *watch)
 static void tell_silence(struct watch *watch)
 {
 	uint64_t limit_us = watch->heartbeat_us * SILENT_BEATS;
-	uint64_t now_us = ctl_now_us();
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 	if (watch->stopped || now_us - watch->last_beat_us < (limit_us > SILENT_US_MIN ? limit_us : SILENT_US_MIN))
 		return;
 	watch->stopped = true;
@@ -218,18 +219,18 @@ static void tell_silence(struct watch *watch)
 static int run(struct watch *watch)
 {
 	uint64_t give_up_us = ctl_deadline_us(watch->ctl);
-	uint64_t next_us = 0, started_us = ctl_now_us();
+	uint64_t next_us = 0, started_us = clock_us(CLOCK_MONOTONIC);
 	while (!is_done(watch)) {
 		struct ctl_event event;
 		if (!watch->began && has_history(watch, started_us)) {
 			watch->began = true;
-			watch->last_beat_us = ctl_now_us();
-			watch_show_story(&watch->show, &watch->story, ctl_now_ms());
+			watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
+			watch_show_story(&watch->show, &watch->story, clock_ms(CLOCK_MONOTONIC));
 			next_us = 0;
 		}
-		if (ctl_now_us() >= next_us) {
+		if (clock_us(CLOCK_MONOTONIC) >= next_us) {
 			ask_all(watch);
-			next_us = ctl_now_us() + poll_us(watch);
+			next_us = clock_us(CLOCK_MONOTONIC) + poll_us(watch);
 		}
 		if (ctl_links_wait(&watch->links, next_us, &event) < 0)
 			return ctl_fail(CTL_FAILED, "cannot use the connections to the members");
@@ -238,7 +239,8 @@ static int run(struct watch *watch)
 			continue;
 		show_story(watch);
 		unsigned too_old = count_too_old(watch);
-		bool gives_up = !has_met_anybody(watch) && (ctl_now_us() >= give_up_us || too_old == watch->links.n);
+		bool gives_up = !has_met_anybody(watch) &&
+				(clock_us(CLOCK_MONOTONIC) >= give_up_us || too_old == watch->links.n);
 		if (gives_up && too_old > 0)
 			return CTL_FAILED; /* take_answer has said why */
 		if (gives_up)

@@ -3,6 +3,7 @@
 #include "bridge/raftctl/terminal.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/metrics/json.h"
 #include "daemon/page/catalogue.h"
 
@@ -17,14 +18,6 @@
 #define INDENT 10u /* of what stands below a title: the width of the time */
 
 /* Lines ----------------------------------------------------------------------------------------------- */
-
-static uint64_t wall_ms(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_REALTIME, &now);
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000u + (uint64_t)now.tv_nsec / 1000000u;
-}
 
 static void format_time(char text[32], uint64_t ms, bool with_ms)
 {
@@ -63,7 +56,7 @@ static void __attribute__((format(printf, 2, 3))) show_line(struct watch_show *s
 {
 	char time[32], text[LINE_MAX];
 	va_list args;
-	format_time(time, wall_ms(), true);
+	format_time(time, clock_ms(CLOCK_REALTIME), true);
 	va_start(args, format);
 	(void)vsnprintf(text, sizeof text, format, args); /* cut when too long */
 	va_end(args);
@@ -77,7 +70,7 @@ static void __attribute__((format(printf, 2, 3))) show_line(struct watch_show *s
 static void show_beat_json(const struct kv_beats *beats, const struct kv_beat *beat)
 {
 	struct json json = {.file = stdout};
-	begin_json(&json, "beat", wall_ms());
+	begin_json(&json, "beat", clock_ms(CLOCK_REALTIME));
 	json_u64(&json, "leader", beats->id);
 	json_u64(&json, "term", beat->term);
 	json_u64(&json, "number", beat->number);
@@ -172,7 +165,7 @@ void watch_show_role(struct watch_show *show, uint64_t id, const char *role, uin
 {
 	struct json json = {.file = stdout};
 	if (show->json) {
-		begin_json(&json, "role", wall_ms());
+		begin_json(&json, "role", clock_ms(CLOCK_REALTIME));
 		json_u64(&json, "member", id);
 		json_string(&json, "role", role);
 		json_u64(&json, "term", term);
@@ -190,7 +183,7 @@ void watch_show_silence(struct watch_show *show)
 {
 	struct json json = {.file = stdout};
 	if (show->json) {
-		begin_json(&json, "stopped", wall_ms());
+		begin_json(&json, "stopped", clock_ms(CLOCK_REALTIME));
 		end_json(&json);
 	} else if (terminal_columns() != 0) {
 		show_line(show, "NO HEARTBEATS: no leader answers");
@@ -254,7 +247,7 @@ static void show_event(const struct watch_show *show, const struct kv_story_even
 
 void watch_show_story(struct watch_show *show, struct kv_story *story, uint64_t now_ms)
 {
-	uint64_t time_ms = wall_ms();
+	uint64_t time_ms = clock_ms(CLOCK_REALTIME);
 	for (uint32_t k = 0; k < story->count; k++) {
 		struct kv_story_event *event = &story->events[k];
 		bool explained = false;

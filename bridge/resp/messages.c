@@ -86,7 +86,7 @@ static void deliver(struct delivery *delivery, struct line_word channel, struct 
 /* Any client of the members can put bytes into the log: what is no message is dropped. */
 static void deliver_message(struct delivery *delivery, const uint8_t *bytes, size_t size)
 {
-	size_t text_at = size >= CHANNEL_AT ? CHANNEL_AT + kv_take_u16(bytes) : SIZE_MAX;
+	size_t text_at = size >= CHANNEL_AT ? CHANNEL_AT + get_le16(bytes) : SIZE_MAX;
 	if (text_at <= size && text_at <= CHANNEL_AT + RESP_CHANNEL_SIZE_MAX)
 		deliver(delivery, (struct line_word){bytes + CHANNEL_AT, text_at - CHANNEL_AT},
 			(struct line_word){bytes + text_at, size - text_at});
@@ -113,9 +113,9 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 	uint8_t *bytes = resp_scratch(call, size);
 	if (bytes == NULL)
 		return;
-	kv_put_u16(bytes, (uint16_t)channel->size);
-	kv_put_bytes(bytes + CHANNEL_AT, channel->data, channel->size);
-	kv_put_bytes(bytes + CHANNEL_AT + channel->size, text->data, text->size);
+	put_le16(bytes, (uint16_t)channel->size);
+	put_bytes(bytes + CHANNEL_AT, channel->data, channel->size);
+	put_bytes(bytes + CHANNEL_AT + channel->size, text->data, text->size);
 	if (call->client->speaker->space->may_write) {
 		resp_set_value(call, resp_step(call, KV_STEP_PUBLISH, &resp_message_key),
 			       &(struct line_word){bytes, size});
@@ -158,8 +158,8 @@ static void deliver_at(struct delivery *delivery, const char *start, struct line
 {
 	uint8_t channel[sizeof keyspace_text + KV_KEY_SIZE_MAX];
 	size_t size = strlen(start);
-	kv_put_bytes(channel, (const uint8_t *)start, size);
-	kv_put_bytes(channel + size, end.data, end.size);
+	put_bytes(channel, (const uint8_t *)start, size);
+	put_bytes(channel + size, end.data, end.size);
 	deliver(delivery, (struct line_word){channel, size + end.size}, text);
 	delivery->channel = (struct line_word){.data = NULL};
 }
@@ -262,6 +262,6 @@ uint64_t resp_changed(struct resp *resp, const struct kv_event *event)
 		tell_audience(&delivery, event);
 	}
 	resp->renamed_size = event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE ? event->key_size : 0;
-	kv_put_bytes(resp->renamed, event->key, resp->renamed_size);
+	put_bytes(resp->renamed, event->key, resp->renamed_size);
 	return delivery.effort;
 }

@@ -80,7 +80,7 @@ static void finish_range(struct resp_call *call, struct line_word prefix, enum r
 		call->in_exec ? resp_scratch(call, prefix.size) : NULL; /* the next command has its own prefix */
 	if (copy == NULL)
 		return;
-	kv_put_bytes(copy, prefix.data, prefix.size);
+	put_bytes(copy, prefix.data, prefix.size);
 	struct kv_step *step = resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){copy, prefix.size});
 	if ((range->flags & KV_RANGE_COUNT) != 0)
 		return;
@@ -197,10 +197,10 @@ static bool next_key(struct keys *keys, struct line_word *ret_key)
 	struct kv_item item;
 	if (keys->is_result) {
 		size_t size =
-			page->items_size >= sizeof(uint16_t) ? sizeof(uint16_t) + kv_take_u16(page->items) : SIZE_MAX;
+			page->items_size >= sizeof(uint16_t) ? sizeof(uint16_t) + get_le16(page->items) : SIZE_MAX;
 		if (size > page->items_size)
 			return false;
-		item = (struct kv_item){.key = page->items + sizeof(uint16_t), .key_size = kv_take_u16(page->items)};
+		item = (struct kv_item){.key = page->items + sizeof(uint16_t), .key_size = get_le16(page->items)};
 		page->items += size;
 		page->items_size -= size;
 	} else if (!kv_range_item_decode(page, &item)) {

@@ -2,29 +2,15 @@
 #ifndef RAFT_KV_KEYS_INTERNAL_H
 #define RAFT_KV_KEYS_INTERNAL_H
 
+#include "daemon/base/bytes.h"
 #include "daemon/keys/keys.h"
 
-#include <endian.h>
 #include <string.h>
 #include <sys/types.h>
 
 #define KEY_ROLES 4u /* of enum key_role */
 
 void keyring_set_file_time(struct keyring *ring, uint64_t time_s);
-
-static inline void key_put_u64(uint8_t *at, uint64_t number)
-{
-	number = htole64(number);
-	memcpy(at, &number, sizeof(number));
-}
-
-static inline uint64_t key_get_u64(const uint8_t *at)
-{
-	uint64_t number;
-
-	memcpy(&number, at, sizeof(number));
-	return le64toh(number);
-}
 
 /* Like key_parse. Returns NULL, or what is wrong with the text. */
 const char *key_decode(const char *text, size_t len, struct key *ret);

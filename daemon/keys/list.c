@@ -17,7 +17,7 @@ uint64_t keyring_digest(const struct keyring *ring)
 		const struct key_line *line = keyring_at(ring, k);
 		uint8_t bytes[AT_ADDED] = {(uint8_t)line->role};
 		memcpy(bytes + AT_KEY, line->key.bytes, KEY_SIZE);
-		key_put_u64(bytes + AT_MEMBER, line->member);
+		put_le64(bytes + AT_MEMBER, line->member);
 		sum += hash_bytes(bytes, sizeof(bytes));
 	}
 	return sum != 0 ? sum : 1;
@@ -34,8 +34,8 @@ size_t keyring_encoded_size(const struct keyring *ring)
 
 void keyring_encode(const struct keyring *ring, uint8_t *buf)
 {
-	key_put_u64(buf, keyring_stamp(ring).identity);
-	key_put_u64(buf + 8, keyring_stamp(ring).version);
+	put_le64(buf, keyring_stamp(ring).identity);
+	put_le64(buf + 8, keyring_stamp(ring).version);
 	buf += HEADER_SIZE;
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
@@ -44,8 +44,8 @@ void keyring_encode(const struct keyring *ring, uint8_t *buf)
 		buf[AT_NAME_LEN] = (uint8_t)name_len;
 		buf[AT_HOST_LEN] = (uint8_t)host_len;
 		memcpy(buf + AT_KEY, line->key.bytes, KEY_SIZE);
-		key_put_u64(buf + AT_MEMBER, line->member);
-		key_put_u64(buf + AT_ADDED, line->added_s);
+		put_le64(buf + AT_MEMBER, line->member);
+		put_le64(buf + AT_ADDED, line->added_s);
 		memcpy(buf + LINE_SIZE, line->comment, name_len);
 		memcpy(buf + LINE_SIZE + name_len, line->host, host_len);
 		buf += LINE_SIZE + name_len + host_len;
@@ -54,8 +54,7 @@ void keyring_encode(const struct keyring *ring, uint8_t *buf)
 
 struct key_stamp keyring_decode_stamp(const uint8_t *bytes, size_t len)
 {
-	return len >= HEADER_SIZE ? (struct key_stamp){key_get_u64(bytes), key_get_u64(bytes + 8)}
-				  : (struct key_stamp){0};
+	return len >= HEADER_SIZE ? (struct key_stamp){get_le64(bytes), get_le64(bytes + 8)} : (struct key_stamp){0};
 }
 
 /* Names go to terminals, journals and files: they have no control characters. */
@@ -80,8 +79,8 @@ static size_t decode_line(const uint8_t *bytes, size_t len, struct key_line *ret
 		return 0;
 	size_t name_len = bytes[AT_NAME_LEN], host_len = bytes[AT_HOST_LEN];
 	*ret = (struct key_line){.role = (enum key_role)bytes[AT_ROLE],
-				 .member = key_get_u64(bytes + AT_MEMBER),
-				 .added_s = key_get_u64(bytes + AT_ADDED)};
+				 .member = get_le64(bytes + AT_MEMBER),
+				 .added_s = get_le64(bytes + AT_ADDED)};
 	memcpy(ret->key.bytes, bytes + AT_KEY, KEY_SIZE);
 	bool valid = len - LINE_SIZE >= name_len + host_len && (ret->role == KEY_MEMBER) == (ret->member != 0) &&
 		     ret->member <= INT64_MAX && !key_equal(&ret->key, &zero) &&

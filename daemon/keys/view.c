@@ -21,24 +21,24 @@ void key_view_encode(const struct key_view *view, uint8_t *buf)
 
 	memcpy(buf, view->member_key.bytes, KEY_SIZE);
 	memcpy(buf + AT_CLUSTER_KEY, view->cluster_key.bytes, KEY_SIZE);
-	key_put_u64(buf + AT_STARTED, view->started_s);
-	key_put_u64(buf + AT_FILE_TIME, view->file_time_s);
-	key_put_u64(buf + AT_FLAGS, (view->can_use_log ? FLAG_CAN_USE_LOG : 0) | (view->is_current ? FLAG_CURRENT : 0));
-	key_put_u64(buf + AT_LIST_SIZE, list_size);
+	put_le64(buf + AT_STARTED, view->started_s);
+	put_le64(buf + AT_FILE_TIME, view->file_time_s);
+	put_le64(buf + AT_FLAGS, (view->can_use_log ? FLAG_CAN_USE_LOG : 0) | (view->is_current ? FLAG_CURRENT : 0));
+	put_le64(buf + AT_LIST_SIZE, list_size);
 	keyring_encode(view->list, buf + HEADER_SIZE);
 	for (size_t k = 0; k < keyring_size(view->list); k++)
-		key_put_u64(buf + HEADER_SIZE + list_size + k * sizeof(uint64_t), view->used_s[k]);
+		put_le64(buf + HEADER_SIZE + list_size + k * sizeof(uint64_t), view->used_s[k]);
 }
 
 bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
 {
-	if (len < HEADER_SIZE || key_get_u64(bytes + AT_LIST_SIZE) > len - HEADER_SIZE)
+	if (len < HEADER_SIZE || get_le64(bytes + AT_LIST_SIZE) > len - HEADER_SIZE)
 		return false;
-	size_t list_size = key_get_u64(bytes + AT_LIST_SIZE);
-	struct key_view view = {.started_s = key_get_u64(bytes + AT_STARTED),
-				.file_time_s = key_get_u64(bytes + AT_FILE_TIME),
-				.can_use_log = (key_get_u64(bytes + AT_FLAGS) & FLAG_CAN_USE_LOG) != 0,
-				.is_current = (key_get_u64(bytes + AT_FLAGS) & FLAG_CURRENT) != 0};
+	size_t list_size = get_le64(bytes + AT_LIST_SIZE);
+	struct key_view view = {.started_s = get_le64(bytes + AT_STARTED),
+				.file_time_s = get_le64(bytes + AT_FILE_TIME),
+				.can_use_log = (get_le64(bytes + AT_FLAGS) & FLAG_CAN_USE_LOG) != 0,
+				.is_current = (get_le64(bytes + AT_FLAGS) & FLAG_CURRENT) != 0};
 	memcpy(view.member_key.bytes, bytes, KEY_SIZE);
 	memcpy(view.cluster_key.bytes, bytes + AT_CLUSTER_KEY, KEY_SIZE);
 	if (keyring_decode(bytes + HEADER_SIZE, list_size, &view.list) != 0)
@@ -50,7 +50,7 @@ bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
 		return false;
 	}
 	for (size_t k = 0; k < keyring_size(view.list); k++)
-		view.used_s[k] = key_get_u64(bytes + HEADER_SIZE + list_size + k * sizeof(uint64_t));
+		view.used_s[k] = get_le64(bytes + HEADER_SIZE + list_size + k * sizeof(uint64_t));
 	*ret = view;
 	return true;
 }

@@ -2,6 +2,7 @@
 #include "daemon/metrics/endpoint.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/base/unix_socket.h"
 #include "daemon/metrics/process.h"
 
@@ -228,7 +229,7 @@ static bool keep(struct metrics_endpoint *endpoint, const struct metrics_text *t
 
 static bool render(struct metrics_endpoint *endpoint)
 {
-	uint64_t begin = metrics_now_us();
+	uint64_t begin = clock_us(CLOCK_MONOTONIC);
 	char *buf = malloc(METRICS_TEXT_MAX);
 
 	if (buf == NULL)
@@ -237,7 +238,7 @@ static bool render(struct metrics_endpoint *endpoint)
 	endpoint->options.render(endpoint->options.arg, &text);
 	if (!keep(endpoint, &text, &endpoint->metrics))
 		return false;
-	uint64_t us = metrics_now_us() - begin;
+	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin;
 	if (us > endpoint->stats.render_us_max)
 		endpoint->stats.render_us_max = us;
 	return true;

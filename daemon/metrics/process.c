@@ -2,19 +2,11 @@
 #include "daemon/metrics/process.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 
 #include <stdio.h>
 #include <sys/resource.h>
-#include <time.h>
 #include <unistd.h>
-
-uint64_t metrics_now_us(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000000u + (uint64_t)now.tv_nsec / 1000u;
-}
 
 uint64_t metrics_resident_bytes(void)
 {
@@ -46,13 +38,10 @@ void metrics_process(struct metrics_text *text, uint64_t started_us)
 						     "Resident memory of the process, 0 where /proc is hidden."};
 	static const struct metrics_family start = {"process_start_time_seconds", METRICS_GAUGE,
 						    "When the process started, in seconds since 1970."};
-	struct timespec wall;
-	int r = clock_gettime(CLOCK_REALTIME, &wall);
-	uint64_t age_us = metrics_now_us() - started_us;
-	raft_assert(r == 0);
+	uint64_t age_us = clock_us(CLOCK_MONOTONIC) - started_us;
 	/* By today's wall clock: an hour that was set meanwhile moves it. In whole seconds: nobody reads two clocks at the
 	 * same moment, and who watches for restarts takes every change for one. */
-	uint64_t wall_us = (uint64_t)wall.tv_sec * 1000000u + (uint64_t)wall.tv_nsec / 1000u;
+	uint64_t wall_us = clock_us(CLOCK_REALTIME);
 	metrics_single_seconds(text, &cpu, metrics_cpu_us());
 	metrics_single(text, &memory, metrics_resident_bytes());
 	metrics_single(text, &start, (wall_us - age_us + 500000u) / 1000000u);

@@ -1,19 +1,12 @@
 /* See page.h. */
 #include "daemon/page/page.h"
 
+#include "daemon/base/clock.h"
 #include "daemon/page/catalogue.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
-
-static uint64_t wall_ms(void)
-{
-	struct timespec now;
-	(void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail with this clock */
-	return (uint64_t)now.tv_sec * 1000u + (uint64_t)now.tv_nsec / 1000000u;
-}
 
 static void write_number(struct json *json, const char *key, uint64_t value)
 {
@@ -135,7 +128,7 @@ static void write_event(struct json *json, const struct kv_story_event *event, u
 
 static void write_state(struct json *json, const struct page_state *state)
 {
-	uint64_t time_ms = wall_ms();
+	uint64_t time_ms = clock_ms(CLOCK_REALTIME);
 	json_begin_object(json, NULL);
 	json_milli(json, "time", time_ms);
 	json_string(json, "version", RAFT_KV_VERSION);

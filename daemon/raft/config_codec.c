@@ -3,6 +3,7 @@
  */
 #include "daemon/raft/config_codec.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 
 #include <string.h>
 
@@ -144,21 +145,6 @@ bool raft_config_remove(struct raft_config *config, uint64_t id)
 
 /* Bytes ------------------------------------------------------------------------------------------------ */
 
-static void put64(uint8_t *at, uint64_t value)
-{
-	for (unsigned i = 0; i < 8; i++)
-		at[i] = (uint8_t)(value >> (8 * i));
-}
-
-static uint64_t get64(const uint8_t *at)
-{
-	uint64_t value = 0;
-
-	for (unsigned i = 0; i < 8; i++)
-		value |= (uint64_t)at[i] << (8 * i);
-	return value;
-}
-
 size_t raft_config_size_max(size_t keys_size)
 {
 	return RAFT_CONFIG_SIZE_MAX + (keys_size > 0 ? RAFT_CONFIG_KEYS_HEADER_SIZE + keys_size : 0);
@@ -187,7 +173,7 @@ size_t raft_config_encode(const struct raft_config *config, uint8_t *buf)
 	buf[AT_FLAGS] = config->keys_size > 0 ? FLAG_KEYS : 0;
 	if (config->identity != 0) {
 		buf[AT_VERSION] = CONFIG_VERSION_IDENTITY;
-		put64(at, config->identity);
+		put_le64(at, config->identity);
 		at += RAFT_CONFIG_IDENTITY_SIZE;
 	}
 	for (unsigned i = 0; config->keys_size > 0 && i < RAFT_CONFIG_KEYS_HEADER_SIZE; i++)
@@ -197,8 +183,8 @@ size_t raft_config_encode(const struct raft_config *config, uint8_t *buf)
 		size_t peer_len = strlen(member->peer_endpoint);
 		size_t client_len = strlen(member->client_endpoint);
 
-		put64(at, member->id);
-		put64(at + 8, member->incarnation);
+		put_le64(at, member->id);
+		put_le64(at + 8, member->incarnation);
 		at[16] = (uint8_t)member->role;
 		at[17] = (uint8_t)peer_len;
 		at[18] = (uint8_t)client_len;
@@ -222,8 +208,8 @@ static size_t decode_member(const uint8_t *at, size_t left, struct raft_config_m
 
 	if (left < RAFT_CONFIG_MEMBER_SIZE || at[19] != 0)
 		return 0;
-	ret->id = get64(at);
-	ret->incarnation = get64(at + 8);
+	ret->id = get_le64(at);
+	ret->incarnation = get_le64(at + 8);
 	if (!is_role(at[16]))
 		return 0;
 	ret->role = (enum raft_member_role)at[16];
@@ -272,9 +258,9 @@ int raft_config_decode(const uint8_t *bytes, size_t len, struct raft_config *ret
 	if (!header_is_known(bytes))
 		return RAFT_CONFIG_E_FORMAT;
 	if (bytes[AT_VERSION] == CONFIG_VERSION_IDENTITY) {
-		if (len - at < RAFT_CONFIG_IDENTITY_SIZE || get64(bytes + at) == 0)
+		if (len - at < RAFT_CONFIG_IDENTITY_SIZE || get_le64(bytes + at) == 0)
 			return RAFT_CONFIG_E_FORMAT;
-		config.identity = get64(bytes + at);
+		config.identity = get_le64(bytes + at);
 		at += RAFT_CONFIG_IDENTITY_SIZE;
 	}
 	if (bytes[AT_FLAGS] == FLAG_KEYS) {

@@ -3,6 +3,7 @@
  */
 #include "daemon/replicator/replica.h"
 
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/access_keys.h"
 #include "daemon/replicator/apply.h"
 #include "daemon/replicator/clock.h"
@@ -266,11 +267,6 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 	return r;
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 void replica_settle(struct replica *replica, uint64_t now_us)
 {
 	raft_settle_promise(replica->core, now_us);
@@ -278,17 +274,17 @@ void replica_settle(struct replica *replica, uint64_t now_us)
 
 uint64_t replica_deadline_us(const struct replica *replica)
 {
-	uint64_t deadline = earlier(replica_tick_deadline_us(replica), storage_deadline_us(replica->storage));
+	uint64_t deadline = min_u64(replica_tick_deadline_us(replica), storage_deadline_us(replica->storage));
 	if (replica->work_left || replica->transport->ops->pending(replica->transport))
 		return 0;
-	deadline = earlier(deadline, earlier(replica->membership->hello_us, replica->connections->disconnect_us));
-	deadline = earlier(deadline, earlier(replica->levels->look_us, replica_taking_deadline_us(replica)));
-	deadline = earlier(deadline, replica_receiving_deadline_us(replica));
-	deadline = earlier(deadline, replica_poll_deadline_us(replica));
+	deadline = min_u64(deadline, min_u64(replica->membership->hello_us, replica->connections->disconnect_us));
+	deadline = min_u64(deadline, min_u64(replica->levels->look_us, replica_taking_deadline_us(replica)));
+	deadline = min_u64(deadline, replica_receiving_deadline_us(replica));
+	deadline = min_u64(deadline, replica_poll_deadline_us(replica));
 	if (replica_has_submitted(replica))
-		deadline = earlier(deadline, replica_submitted_deadline_us(replica));
-	deadline = earlier(deadline, replica_keys_deadline_us(replica));
+		deadline = min_u64(deadline, replica_submitted_deadline_us(replica));
+	deadline = min_u64(deadline, replica_keys_deadline_us(replica));
 	if (replica->applying->retry_us > replica->now_us)
-		deadline = earlier(deadline, replica->applying->retry_us);
+		deadline = min_u64(deadline, replica->applying->retry_us);
 	return deadline;
 }

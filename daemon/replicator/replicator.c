@@ -6,6 +6,7 @@
 
 #include "daemon/replicator/code_config.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/base/hash.h"
 #include "daemon/config/config.h"
 #include "daemon/transport/curve.h"
@@ -116,17 +117,6 @@ const char *replicator_result_name(int result)
 	if (result == -EDEADLK)
 		return "called from a function of the state machine";
 	return result < 0 ? strerror(-result) : "unknown result";
-}
-
-/* What the members' timeouts, and above all leases, are measured with: CLOCK_BOOTTIME, which goes on while the machine sleeps. A
- * leader that was suspended must find its lease expired when it wakes up; CLOCK_MONOTONIC would not have noticed. Neither
- * sees that a hypervisor stopped the whole machine and its clocks with it. */
-static uint64_t clock_us(clockid_t clock)
-{
-	struct timespec now;
-	int r = clock_gettime(clock, &now);
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000000u + (uint64_t)now.tv_nsec / 1000u;
 }
 
 static uint64_t random_u64(void)
@@ -537,7 +527,7 @@ static int take_turn(struct replicator *replicator)
 	uint64_t now = clock_us(CLOCK_BOOTTIME);
 	if (replicator->keys != NULL && key_guard_take_refused(replicator->keys->guard, now, &refused))
 		replica_note_stranger(replicator->replica, &refused);
-	int r = replica_process(replicator->replica, now, clock_us(CLOCK_REALTIME) / 1000u);
+	int r = replica_process(replicator->replica, now, clock_ms(CLOCK_REALTIME));
 	if (r != 0)
 		return r;
 	follow_keys(replicator);
@@ -607,7 +597,7 @@ int replicator_propose(struct replicator *replicator, const struct replicator_co
 	if (r != 0)
 		return r;
 	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_propose(replicator->replica, commands, n, first_ticket, now, clock_us(CLOCK_REALTIME) / 1000u);
+	r = replica_propose(replicator->replica, commands, n, first_ticket, now, clock_ms(CLOCK_REALTIME));
 	return end_request(replicator, r, now);
 }
 
@@ -618,13 +608,13 @@ int replicator_step_time(struct replicator *replicator, int64_t step_ms, const s
 	if (r != 0)
 		return r;
 	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_step_time(replicator->replica, step_ms, command, ticket, now, clock_us(CLOCK_REALTIME) / 1000u);
+	r = replica_step_time(replicator->replica, step_ms, command, ticket, now, clock_ms(CLOCK_REALTIME));
 	return end_request(replicator, r, now);
 }
 
 uint64_t replicator_time_ms(struct replicator *replicator)
 {
-	return replica_time_ms(replicator->replica, clock_us(CLOCK_BOOTTIME), clock_us(CLOCK_REALTIME) / 1000u);
+	return replica_time_ms(replicator->replica, clock_us(CLOCK_BOOTTIME), clock_ms(CLOCK_REALTIME));
 }
 
 int replicator_read(struct replicator *replicator, uint64_t ticket)
@@ -664,7 +654,7 @@ int replicator_change(struct replicator *replicator, const struct replicator_cha
 	if (r != 0)
 		return r;
 	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_change(replicator->replica, change, now, clock_us(CLOCK_REALTIME) / 1000u, ret_index);
+	r = replica_change(replicator->replica, change, now, clock_ms(CLOCK_REALTIME), ret_index);
 	return end_request(replicator, r, now);
 }
 
@@ -674,7 +664,7 @@ int replicator_bootstrap(struct replicator *replicator)
 	if (r != 0)
 		return r;
 	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_bootstrap(replicator->replica, now, clock_us(CLOCK_REALTIME) / 1000u);
+	r = replica_bootstrap(replicator->replica, now, clock_ms(CLOCK_REALTIME));
 	return end_request(replicator, r, now);
 }
 
@@ -743,8 +733,7 @@ bool replicator_keys_are_current(const struct replicator *replicator)
 
 int replicator_change_keys(struct replicator *replicator, const struct keyring *next, char why[KEY_WHY_SIZE])
 {
-	return replica_change_keys(replicator->replica, next, clock_us(CLOCK_BOOTTIME), clock_us(CLOCK_REALTIME) / 1000u,
-				   why);
+	return replica_change_keys(replicator->replica, next, clock_us(CLOCK_BOOTTIME), clock_ms(CLOCK_REALTIME), why);
 }
 
 int replicator_set_keys(struct replicator *replicator, const struct replicator_keys *keys, char *message)

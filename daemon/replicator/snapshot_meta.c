@@ -1,7 +1,8 @@
 /* See snapshot_meta.h. */
 #include "daemon/replicator/snapshot_meta.h"
 
-#include <endian.h>
+#include "daemon/base/bytes.h"
+
 #include <string.h>
 
 #define RUNS_MARK 0u
@@ -11,17 +12,15 @@
 /* Both move *at behind the number. */
 static void put_u64(uint8_t **at, uint64_t number)
 {
-	number = htole64(number);
-	memcpy(*at, &number, sizeof number);
+	put_le64(*at, number);
 	*at += sizeof number;
 }
 
 static uint64_t take_u64(const uint8_t **at)
 {
-	uint64_t number;
-	memcpy(&number, *at, sizeof number);
+	uint64_t number = get_le64(*at);
 	*at += sizeof number;
-	return le64toh(number);
+	return number;
 }
 
 uint32_t snapshot_meta_encode_with_runs(uint64_t time_ms, const struct snapshot_runs *runs,

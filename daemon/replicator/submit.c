@@ -15,6 +15,7 @@
 #include "daemon/replicator/submit_leader.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -416,11 +417,6 @@ int replica_pass_on_submitted(struct replica *replica)
 	return r != 0 ? r : ask_for_reads(replica, leader);
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 uint64_t replica_submitted_deadline_us(const struct replica *replica)
 {
 	const struct replica_submitted *submitted = replica->submitted;
@@ -428,10 +424,10 @@ uint64_t replica_submitted_deadline_us(const struct replica *replica)
 	const struct read *read = pending_front(&submitted->reads);
 	uint64_t deadline = command != NULL ? end_us(submitted, command->submitted_us) : UINT64_MAX;
 	if (read != NULL)
-		deadline = earlier(deadline, end_us(submitted, read->submitted_us));
+		deadline = min_u64(deadline, end_us(submitted, read->submitted_us));
 	if (submitted->n_sent > 0)
-		deadline = earlier(deadline, submitted->commands_retry_us);
+		deadline = min_u64(deadline, submitted->commands_retry_us);
 	if (submitted->n_asked > submitted->n_confirmed)
-		deadline = earlier(deadline, submitted->reads_retry_us);
+		deadline = min_u64(deadline, submitted->reads_retry_us);
 	return deadline;
 }

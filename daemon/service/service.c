@@ -10,6 +10,7 @@
 #include "daemon/service/service.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/service/conditions.h"
 #include "daemon/service/limiter.h"
 #include "daemon/service/messages.h"
@@ -122,14 +123,6 @@ void service_set_observer(service_observer observer, void *arg)
 
 /* Writing one line ---------------------------------------------------------------------------------------- */
 
-static uint64_t now_us(void)
-{
-	struct timespec now;
-
-	(void)clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail with this clock */
-	return (uint64_t)now.tv_sec * 1000000u + (uint64_t)now.tv_nsec / 1000u;
-}
-
 /* HH:MM:SS.mmm of the wall clock, for a person at a terminal. */
 static void print_time(char *ret, size_t size, struct timespec now)
 {
@@ -241,14 +234,14 @@ static void write_line(int level, const char *event, const struct service_fields
 	(void)clock_gettime(CLOCK_REALTIME, &line.time);
 	(void)snprintf(line.event, sizeof(line.event), "%s", event != NULL ? event : "");
 	(void)snprintf(line.message, sizeof(line.message), "%s", message);
-	uint64_t begin = now_us();
+	uint64_t begin = clock_us(CLOCK_MONOTONIC);
 	if (outbox_add(&line, deliver, service.ready ? PATIENCE_US : START_PATIENCE_US)) {
 		service.stats.lines++;
 	} else {
 		service.stats.dropped++;
 		service.unreported_drops++;
 	}
-	uint64_t us = now_us() - begin;
+	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin;
 	if (us > service.stats.longest_us)
 		service.stats.longest_us = us;
 }
@@ -328,7 +321,7 @@ log_va(int level, const char *event, const struct service_fields *fields, const 
 	if (level > service.level_max && !is_observed(level, event))
 		return;
 	int error = errno; /* logging about an error must not change it */
-	uint64_t at_us = now_us();
+	uint64_t at_us = clock_us(CLOCK_MONOTONIC);
 	report_suppressed(at_us);
 	bool allowed = !service.ready || limiter_allow(&service.limiter, format, event, at_us);
 	service.stats.suppressed += !allowed;
@@ -365,7 +358,7 @@ void service_log_fields(int level, const char *event, const struct service_field
 void service_log_lasting(int level, const char *event, const struct service_fields *fields, const char *format, ...)
 {
 	char text[CONDITION_TEXT_MAX], message[MESSAGE_MAX];
-	uint64_t at_us = now_us(), times;
+	uint64_t at_us = clock_us(CLOCK_MONOTONIC), times;
 	va_list args;
 
 	raft_assert(event != NULL && format != NULL);
@@ -409,7 +402,8 @@ void service_notify_reloading(void)
 {
 	char text[64];
 
-	(void)snprintf(text, sizeof(text), "RELOADING=1\nMONOTONIC_USEC=%llu", (unsigned long long)now_us());
+	(void)snprintf(text, sizeof(text), "RELOADING=1\nMONOTONIC_USEC=%llu",
+		       (unsigned long long)clock_us(CLOCK_MONOTONIC));
 	notify(text);
 }
 
@@ -461,7 +455,7 @@ void service_watchdog_ping(void)
 {
 	notify("WATCHDOG=1");
 	/* Called now and then in any case: a source that fell silent has its count reported, too. */
-	report_suppressed(now_us());
+	report_suppressed(clock_us(CLOCK_MONOTONIC));
 }
 
 /* Passed sockets ------------------------------------------------------------------------------------------ */

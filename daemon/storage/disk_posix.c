@@ -7,6 +7,7 @@
 #include "daemon/storage/disk_posix_internal.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -31,14 +32,6 @@
 #define LANE_STACK ((size_t)256 * 1024)
 
 static struct posix_disk *posix_of(struct disk *disk);
-
-static uint64_t monotonic_us(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000000u + (uint64_t)now.tv_nsec / 1000u;
-}
 
 void disk_posix_lock(struct posix_disk *disk)
 {
@@ -109,10 +102,10 @@ static void *lane_main(void *arg)
 			break;
 		struct lane_job *slot = &lane->jobs[lane->done % DISK_JOBS_MAX];
 		disk_posix_unlock(disk);
-		uint64_t start = monotonic_us();
+		uint64_t start = clock_us(CLOCK_MONOTONIC);
 		unsigned n_reserves = 0;
 		int error = execute_once(disk, lane, &slot->job, &n_reserves);
-		uint64_t duration = monotonic_us() - start;
+		uint64_t duration = clock_us(CLOCK_MONOTONIC) - start;
 		if (is_background && error == 0 && slot->job.type == DISK_JOB_RENAME)
 			disk_posix_renew_reserve(disk, lane);
 		disk_posix_lock(disk);
@@ -173,7 +166,7 @@ static int posix_submit(struct disk *base, const struct disk_job *job)
 		r = -EAGAIN;
 	if (r == 0) {
 		lane->jobs[lane->submitted % DISK_JOBS_MAX] =
-			(struct lane_job){.job = *job, .submitted_us = monotonic_us()};
+			(struct lane_job){.job = *job, .submitted_us = clock_us(CLOCK_MONOTONIC)};
 		lane->submitted++;
 	}
 	disk_posix_unlock(disk);
@@ -250,7 +243,7 @@ static uint64_t posix_oldest_job_age_us(struct disk *base)
 	uint64_t age = 0;
 	disk_posix_lock(disk);
 	if (lane->done < lane->submitted) {
-		age = monotonic_us() - lane->jobs[lane->done % DISK_JOBS_MAX].submitted_us;
+		age = clock_us(CLOCK_MONOTONIC) - lane->jobs[lane->done % DISK_JOBS_MAX].submitted_us;
 		age += age == 0; /* 0 means idle */
 	}
 	disk_posix_unlock(disk);

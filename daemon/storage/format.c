@@ -5,8 +5,8 @@
 #include "daemon/storage/format.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 #include "daemon/base/hash.h"
-#include "daemon/storage/bytes.h"
 
 #include <string.h>
 
@@ -97,7 +97,7 @@ static uint64_t segment_checksum(const uint8_t *buf)
 {
 	uint8_t copy[FORMAT_HEADER_SIZE];
 	memcpy(copy, buf, sizeof(copy));
-	put64(copy + SEGMENT_AT_CHECKSUM, 0);
+	put_le64(copy + SEGMENT_AT_CHECKSUM, 0);
 	return hash_bytes(copy, sizeof(copy));
 }
 
@@ -108,24 +108,24 @@ uint64_t format_segment_encode(const struct format_segment *segment, uint8_t *bu
 
 	memset(buf, 0, FORMAT_HEADER_SIZE);
 	memcpy(buf + SEGMENT_AT_MAGIC, segment_magic, sizeof(segment_magic));
-	put16(buf + SEGMENT_AT_VERSION, version_of(segment->reset, segment->level));
-	put32(buf + SEGMENT_AT_LEVEL, level_field(segment->level));
-	put16(buf + SEGMENT_AT_FLAGS, segment->reset ? FLAG_RESET : 0);
-	put32(buf + SEGMENT_AT_SIZE, FORMAT_HEADER_SIZE);
-	put64(buf + SEGMENT_AT_CLUSTER, segment->identity.cluster_id);
-	put64(buf + SEGMENT_AT_MEMBER, segment->identity.member_id);
-	put64(buf + SEGMENT_AT_INCARNATION, segment->identity.incarnation);
-	put64(buf + SEGMENT_AT_SEQUENCE, segment->sequence);
-	put64(buf + SEGMENT_AT_SEGMENT_SIZE, segment->segment_size);
-	put64(buf + SEGMENT_AT_PREV_FLUSH, segment->prev_flush);
-	put64(buf + SEGMENT_AT_PREV_CHECKSUM, segment->prev_checksum);
-	put64(buf + SEGMENT_AT_BASE_INDEX, segment->base_index);
-	put64(buf + SEGMENT_AT_BASE_TERM, segment->base_term);
-	put64(buf + SEGMENT_AT_TERM, segment->term);
-	put64(buf + SEGMENT_AT_VOTE, segment->vote);
-	put64(buf + SEGMENT_AT_COMMIT, segment->commit);
+	put_le16(buf + SEGMENT_AT_VERSION, version_of(segment->reset, segment->level));
+	put_le32(buf + SEGMENT_AT_LEVEL, level_field(segment->level));
+	put_le16(buf + SEGMENT_AT_FLAGS, segment->reset ? FLAG_RESET : 0);
+	put_le32(buf + SEGMENT_AT_SIZE, FORMAT_HEADER_SIZE);
+	put_le64(buf + SEGMENT_AT_CLUSTER, segment->identity.cluster_id);
+	put_le64(buf + SEGMENT_AT_MEMBER, segment->identity.member_id);
+	put_le64(buf + SEGMENT_AT_INCARNATION, segment->identity.incarnation);
+	put_le64(buf + SEGMENT_AT_SEQUENCE, segment->sequence);
+	put_le64(buf + SEGMENT_AT_SEGMENT_SIZE, segment->segment_size);
+	put_le64(buf + SEGMENT_AT_PREV_FLUSH, segment->prev_flush);
+	put_le64(buf + SEGMENT_AT_PREV_CHECKSUM, segment->prev_checksum);
+	put_le64(buf + SEGMENT_AT_BASE_INDEX, segment->base_index);
+	put_le64(buf + SEGMENT_AT_BASE_TERM, segment->base_term);
+	put_le64(buf + SEGMENT_AT_TERM, segment->term);
+	put_le64(buf + SEGMENT_AT_VOTE, segment->vote);
+	put_le64(buf + SEGMENT_AT_COMMIT, segment->commit);
 	uint64_t checksum = segment_checksum(buf);
-	put64(buf + SEGMENT_AT_CHECKSUM, checksum);
+	put_le64(buf + SEGMENT_AT_CHECKSUM, checksum);
 	return checksum;
 }
 
@@ -134,30 +134,30 @@ enum format_result format_segment_decode(const uint8_t *buf, size_t len, struct 
 {
 	if (len < FORMAT_HEADER_SIZE || memcmp(buf, segment_magic, sizeof(segment_magic)) != 0)
 		return FORMAT_BAD;
-	uint64_t checksum = get64(buf + SEGMENT_AT_CHECKSUM);
+	uint64_t checksum = get_le64(buf + SEGMENT_AT_CHECKSUM);
 	if (checksum != segment_checksum(buf))
 		return FORMAT_BAD;
-	if (get16(buf + SEGMENT_AT_VERSION) > FORMAT_VERSION)
+	if (get_le16(buf + SEGMENT_AT_VERSION) > FORMAT_VERSION)
 		return FORMAT_NEWER;
-	if (!is_consistent(get16(buf + SEGMENT_AT_VERSION), get16(buf + SEGMENT_AT_FLAGS),
-			   get32(buf + SEGMENT_AT_LEVEL)) ||
-	    get32(buf + SEGMENT_AT_SIZE) != FORMAT_HEADER_SIZE)
+	if (!is_consistent(get_le16(buf + SEGMENT_AT_VERSION), get_le16(buf + SEGMENT_AT_FLAGS),
+			   get_le32(buf + SEGMENT_AT_LEVEL)) ||
+	    get_le32(buf + SEGMENT_AT_SIZE) != FORMAT_HEADER_SIZE)
 		return FORMAT_BAD;
 	struct format_segment segment = {
-		.identity = {.cluster_id = get64(buf + SEGMENT_AT_CLUSTER),
-			     .member_id = get64(buf + SEGMENT_AT_MEMBER),
-			     .incarnation = get64(buf + SEGMENT_AT_INCARNATION)},
-		.sequence = get64(buf + SEGMENT_AT_SEQUENCE),
-		.segment_size = get64(buf + SEGMENT_AT_SEGMENT_SIZE),
-		.prev_flush = get64(buf + SEGMENT_AT_PREV_FLUSH),
-		.prev_checksum = get64(buf + SEGMENT_AT_PREV_CHECKSUM),
-		.base_index = get64(buf + SEGMENT_AT_BASE_INDEX),
-		.base_term = get64(buf + SEGMENT_AT_BASE_TERM),
-		.term = get64(buf + SEGMENT_AT_TERM),
-		.vote = get64(buf + SEGMENT_AT_VOTE),
-		.commit = get64(buf + SEGMENT_AT_COMMIT),
-		.reset = get16(buf + SEGMENT_AT_FLAGS) == FLAG_RESET,
-		.level = get32(buf + SEGMENT_AT_LEVEL),
+		.identity = {.cluster_id = get_le64(buf + SEGMENT_AT_CLUSTER),
+			     .member_id = get_le64(buf + SEGMENT_AT_MEMBER),
+			     .incarnation = get_le64(buf + SEGMENT_AT_INCARNATION)},
+		.sequence = get_le64(buf + SEGMENT_AT_SEQUENCE),
+		.segment_size = get_le64(buf + SEGMENT_AT_SEGMENT_SIZE),
+		.prev_flush = get_le64(buf + SEGMENT_AT_PREV_FLUSH),
+		.prev_checksum = get_le64(buf + SEGMENT_AT_PREV_CHECKSUM),
+		.base_index = get_le64(buf + SEGMENT_AT_BASE_INDEX),
+		.base_term = get_le64(buf + SEGMENT_AT_BASE_TERM),
+		.term = get_le64(buf + SEGMENT_AT_TERM),
+		.vote = get_le64(buf + SEGMENT_AT_VOTE),
+		.commit = get_le64(buf + SEGMENT_AT_COMMIT),
+		.reset = get_le16(buf + SEGMENT_AT_FLAGS) == FLAG_RESET,
+		.level = get_le32(buf + SEGMENT_AT_LEVEL),
 	};
 	if (segment.sequence == 0 || segment.segment_size <= FORMAT_HEADER_SIZE ||
 	    segment.segment_size > STORAGE_SEGMENT_SIZE_MAX || segment.segment_size % FORMAT_PAGE != 0 ||
@@ -177,10 +177,10 @@ size_t format_entry_encode(const struct raft_entry *entry, uint8_t *buf)
 	raft_assert(entry->term > 0);
 
 	memset(buf + padded - 8, 0, 8); /* covers the padding; what else it covers is overwritten */
-	put64(buf + ENTRY_AT_TERM, entry->term);
-	put64(buf + ENTRY_AT_TIME, entry->time_ms);
-	put32(buf + ENTRY_AT_SIZE, entry->size);
-	put32(buf + ENTRY_AT_TYPE, entry->type); /* little-endian: the type, then three zeros */
+	put_le64(buf + ENTRY_AT_TERM, entry->term);
+	put_le64(buf + ENTRY_AT_TIME, entry->time_ms);
+	put_le32(buf + ENTRY_AT_SIZE, entry->size);
+	put_le32(buf + ENTRY_AT_TYPE, entry->type); /* little-endian: the type, then three zeros */
 	if (entry->size > 0)
 		memcpy(buf + FORMAT_ENTRY_HEADER_SIZE, entry->data, entry->size);
 	return padded;
@@ -191,13 +191,13 @@ size_t format_entry_decode(const uint8_t *buf, size_t len, struct raft_entry *re
 	if (len < FORMAT_ENTRY_HEADER_SIZE)
 		return 0;
 	struct raft_entry entry = {
-		.term = get64(buf + ENTRY_AT_TERM),
-		.time_ms = get64(buf + ENTRY_AT_TIME),
+		.term = get_le64(buf + ENTRY_AT_TERM),
+		.time_ms = get_le64(buf + ENTRY_AT_TIME),
 		.type = buf[ENTRY_AT_TYPE],
-		.size = get32(buf + ENTRY_AT_SIZE),
+		.size = get_le32(buf + ENTRY_AT_SIZE),
 		.data = buf + FORMAT_ENTRY_HEADER_SIZE,
 	};
-	if (entry.term == 0 || entry.size > RAFT_ENTRY_SIZE_MAX || get32(buf + ENTRY_AT_TYPE) > UINT8_MAX)
+	if (entry.term == 0 || entry.size > RAFT_ENTRY_SIZE_MAX || get_le32(buf + ENTRY_AT_TYPE) > UINT8_MAX)
 		return 0;
 	uint64_t padded = format_entry_size(entry.size);
 	if (padded > len)
@@ -213,11 +213,11 @@ uint64_t format_seed(const struct format_identity *identity, uint64_t sequence, 
 	uint8_t buf[40];
 	raft_assert(offset % FORMAT_SECTOR == 0);
 	raft_assert(offset >= FORMAT_HEADER_SIZE);
-	put64(buf, identity->cluster_id);
-	put64(buf + 8, identity->member_id);
-	put64(buf + 16, identity->incarnation);
-	put64(buf + 24, sequence);
-	put64(buf + 32, offset);
+	put_le64(buf, identity->cluster_id);
+	put_le64(buf + 8, identity->member_id);
+	put_le64(buf + 16, identity->incarnation);
+	put_le64(buf + 24, sequence);
+	put_le64(buf + 32, offset);
 	return hash_bytes(buf, sizeof(buf));
 }
 
@@ -225,7 +225,7 @@ static uint64_t record_checksum(const uint8_t *buf, uint64_t seed)
 {
 	uint8_t copy[FORMAT_RECORD_HEADER_SIZE];
 	memcpy(copy, buf, sizeof(copy));
-	put64(copy + RECORD_AT_CHECKSUM, 0);
+	put_le64(copy + RECORD_AT_CHECKSUM, 0);
 	return hash_seeded(copy, sizeof(copy), seed);
 }
 
@@ -245,50 +245,50 @@ void format_record_seal(struct format_record *record, uint64_t seed, uint8_t *bu
 	record->body_checksum = body_checksum(record, seed, buf);
 	memset(buf, 0, FORMAT_RECORD_HEADER_SIZE);
 	memcpy(buf + RECORD_AT_MAGIC, record_magic, sizeof(record_magic));
-	put16(buf + RECORD_AT_VERSION, version_of(record->reset, record->level));
-	put32(buf + RECORD_AT_LEVEL, level_field(record->level));
-	put16(buf + RECORD_AT_FLAGS, record->reset ? FLAG_RESET : 0);
-	put32(buf + RECORD_AT_LENGTH, record->length);
-	put32(buf + RECORD_AT_N_ENTRIES, record->n_entries);
-	put64(buf + RECORD_AT_BODY_CHECKSUM, record->body_checksum);
-	put64(buf + RECORD_AT_PREV_CHECKSUM, record->prev_checksum);
-	put64(buf + RECORD_AT_FLUSH, record->flush);
-	put64(buf + RECORD_AT_TERM, record->term);
-	put64(buf + RECORD_AT_VOTE, record->vote);
-	put64(buf + RECORD_AT_COMMIT, record->commit);
-	put64(buf + RECORD_AT_PREV_INDEX, record->prev_index);
-	put64(buf + RECORD_AT_PREV_TERM, record->prev_term);
-	put32(buf + RECORD_AT_ENTRY_BYTES, record->entry_bytes);
+	put_le16(buf + RECORD_AT_VERSION, version_of(record->reset, record->level));
+	put_le32(buf + RECORD_AT_LEVEL, level_field(record->level));
+	put_le16(buf + RECORD_AT_FLAGS, record->reset ? FLAG_RESET : 0);
+	put_le32(buf + RECORD_AT_LENGTH, record->length);
+	put_le32(buf + RECORD_AT_N_ENTRIES, record->n_entries);
+	put_le64(buf + RECORD_AT_BODY_CHECKSUM, record->body_checksum);
+	put_le64(buf + RECORD_AT_PREV_CHECKSUM, record->prev_checksum);
+	put_le64(buf + RECORD_AT_FLUSH, record->flush);
+	put_le64(buf + RECORD_AT_TERM, record->term);
+	put_le64(buf + RECORD_AT_VOTE, record->vote);
+	put_le64(buf + RECORD_AT_COMMIT, record->commit);
+	put_le64(buf + RECORD_AT_PREV_INDEX, record->prev_index);
+	put_le64(buf + RECORD_AT_PREV_TERM, record->prev_term);
+	put_le32(buf + RECORD_AT_ENTRY_BYTES, record->entry_bytes);
 	record->checksum = record_checksum(buf, seed);
-	put64(buf + RECORD_AT_CHECKSUM, record->checksum);
+	put_le64(buf + RECORD_AT_CHECKSUM, record->checksum);
 }
 
 enum format_result format_record_decode(const uint8_t *buf, size_t len, uint64_t seed, struct format_record *ret_record)
 {
 	if (len < FORMAT_RECORD_HEADER_SIZE || memcmp(buf, record_magic, sizeof(record_magic)) != 0)
 		return FORMAT_BAD;
-	if (get64(buf + RECORD_AT_CHECKSUM) != record_checksum(buf, seed))
+	if (get_le64(buf + RECORD_AT_CHECKSUM) != record_checksum(buf, seed))
 		return FORMAT_BAD;
-	if (get16(buf + RECORD_AT_VERSION) > FORMAT_VERSION)
+	if (get_le16(buf + RECORD_AT_VERSION) > FORMAT_VERSION)
 		return FORMAT_NEWER;
 	struct format_record record = {
-		.length = get32(buf + RECORD_AT_LENGTH),
-		.n_entries = get32(buf + RECORD_AT_N_ENTRIES),
-		.entry_bytes = get32(buf + RECORD_AT_ENTRY_BYTES),
-		.checksum = get64(buf + RECORD_AT_CHECKSUM),
-		.body_checksum = get64(buf + RECORD_AT_BODY_CHECKSUM),
-		.prev_checksum = get64(buf + RECORD_AT_PREV_CHECKSUM),
-		.flush = get64(buf + RECORD_AT_FLUSH),
-		.term = get64(buf + RECORD_AT_TERM),
-		.vote = get64(buf + RECORD_AT_VOTE),
-		.commit = get64(buf + RECORD_AT_COMMIT),
-		.prev_index = get64(buf + RECORD_AT_PREV_INDEX),
-		.prev_term = get64(buf + RECORD_AT_PREV_TERM),
-		.reset = get16(buf + RECORD_AT_FLAGS) == FLAG_RESET,
-		.level = get32(buf + RECORD_AT_LEVEL),
+		.length = get_le32(buf + RECORD_AT_LENGTH),
+		.n_entries = get_le32(buf + RECORD_AT_N_ENTRIES),
+		.entry_bytes = get_le32(buf + RECORD_AT_ENTRY_BYTES),
+		.checksum = get_le64(buf + RECORD_AT_CHECKSUM),
+		.body_checksum = get_le64(buf + RECORD_AT_BODY_CHECKSUM),
+		.prev_checksum = get_le64(buf + RECORD_AT_PREV_CHECKSUM),
+		.flush = get_le64(buf + RECORD_AT_FLUSH),
+		.term = get_le64(buf + RECORD_AT_TERM),
+		.vote = get_le64(buf + RECORD_AT_VOTE),
+		.commit = get_le64(buf + RECORD_AT_COMMIT),
+		.prev_index = get_le64(buf + RECORD_AT_PREV_INDEX),
+		.prev_term = get_le64(buf + RECORD_AT_PREV_TERM),
+		.reset = get_le16(buf + RECORD_AT_FLAGS) == FLAG_RESET,
+		.level = get_le32(buf + RECORD_AT_LEVEL),
 	};
-	if (!is_consistent(get16(buf + RECORD_AT_VERSION), get16(buf + RECORD_AT_FLAGS),
-			   get32(buf + RECORD_AT_LEVEL)) ||
+	if (!is_consistent(get_le16(buf + RECORD_AT_VERSION), get_le16(buf + RECORD_AT_FLAGS),
+			   get_le32(buf + RECORD_AT_LEVEL)) ||
 	    record.length > FORMAT_RECORD_MAX || record.entry_bytes > FORMAT_RECORD_MAX - FORMAT_RECORD_HEADER_SIZE ||
 	    record.length != format_record_size(record.entry_bytes) ||
 	    record.prev_index > UINT64_MAX - record.n_entries || (record.prev_index > 0 && record.prev_term == 0))

@@ -5,9 +5,9 @@
 #include "daemon/storage/snapshot.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 #include "daemon/base/entry.h"
 #include "daemon/base/hash.h"
-#include "daemon/storage/bytes.h"
 
 #include <string.h>
 
@@ -48,7 +48,7 @@ static uint64_t header_checksum(const uint8_t *buf, size_t size)
 {
 	uint8_t copy[SNAPSHOT_HEADER_SIZE];
 	memcpy(copy, buf, sizeof(copy));
-	put64(copy + HEADER_AT_CHECKSUM, 0);
+	put_le64(copy + HEADER_AT_CHECKSUM, 0);
 	uint64_t seed = hash_bytes(copy, sizeof(copy));
 	return hash_seeded(buf + SNAPSHOT_HEADER_SIZE, size - SNAPSHOT_HEADER_SIZE, seed);
 }
@@ -74,18 +74,18 @@ size_t snapshot_encode_header(struct snapshot_chain *ret_chain, const struct sna
 
 	memset(buf, 0, size);
 	memcpy(buf + HEADER_AT_MAGIC, header_magic, sizeof(header_magic));
-	put16(buf + HEADER_AT_VERSION, version_of(header->level));
-	put32(buf + HEADER_AT_LEVEL, header->level > RAFT_LEVEL_MIN ? header->level : 0);
-	put32(buf + HEADER_AT_SIZE, (uint32_t)size);
-	put64(buf + HEADER_AT_CLUSTER, header->cluster_id);
-	put64(buf + HEADER_AT_INDEX, header->index);
-	put64(buf + HEADER_AT_TERM, header->term);
-	put64(buf + HEADER_AT_CONFIG_INDEX, header->config_index);
-	put32(buf + HEADER_AT_CONFIG_SIZE, header->config_size);
+	put_le16(buf + HEADER_AT_VERSION, version_of(header->level));
+	put_le32(buf + HEADER_AT_LEVEL, header->level > RAFT_LEVEL_MIN ? header->level : 0);
+	put_le32(buf + HEADER_AT_SIZE, (uint32_t)size);
+	put_le64(buf + HEADER_AT_CLUSTER, header->cluster_id);
+	put_le64(buf + HEADER_AT_INDEX, header->index);
+	put_le64(buf + HEADER_AT_TERM, header->term);
+	put_le64(buf + HEADER_AT_CONFIG_INDEX, header->config_index);
+	put_le32(buf + HEADER_AT_CONFIG_SIZE, header->config_size);
 	if (header->config_size > 0)
 		memcpy(buf + SNAPSHOT_HEADER_SIZE, header->config, header->config_size);
 	uint64_t checksum = header_checksum(buf, size);
-	put64(buf + HEADER_AT_CHECKSUM, checksum);
+	put_le64(buf + HEADER_AT_CHECKSUM, checksum);
 	*ret_chain = (struct snapshot_chain){.checksum = checksum, .offset = size};
 	return size;
 }
@@ -97,9 +97,9 @@ size_t snapshot_seal_block(struct snapshot_chain *chain, uint8_t *buf, uint32_t 
 	raft_assert(chain->offset >= SNAPSHOT_HEADER_SIZE);
 
 	memcpy(buf + PART_AT_MAGIC, block_magic, sizeof(block_magic));
-	put32(buf + BLOCK_AT_SIZE, payload_size);
+	put_le32(buf + BLOCK_AT_SIZE, payload_size);
 	chain->checksum = part_checksum(buf, size, chain->checksum);
-	put64(buf + PART_AT_CHECKSUM, chain->checksum);
+	put_le64(buf + PART_AT_CHECKSUM, chain->checksum);
 	chain->n_blocks++;
 	chain->payload_bytes += payload_size;
 	chain->offset += size;
@@ -110,12 +110,12 @@ size_t snapshot_encode_footer(struct snapshot_chain *chain, uint8_t *buf)
 {
 	raft_assert(chain->offset >= SNAPSHOT_HEADER_SIZE);
 	memcpy(buf + PART_AT_MAGIC, footer_magic, sizeof(footer_magic));
-	put32(buf + FOOTER_AT_ZERO, 0);
-	put64(buf + FOOTER_AT_BLOCKS, chain->n_blocks);
-	put64(buf + FOOTER_AT_PAYLOAD, chain->payload_bytes);
-	put64(buf + FOOTER_AT_LENGTH, chain->offset + SNAPSHOT_FOOTER_SIZE);
+	put_le32(buf + FOOTER_AT_ZERO, 0);
+	put_le64(buf + FOOTER_AT_BLOCKS, chain->n_blocks);
+	put_le64(buf + FOOTER_AT_PAYLOAD, chain->payload_bytes);
+	put_le64(buf + FOOTER_AT_LENGTH, chain->offset + SNAPSHOT_FOOTER_SIZE);
 	chain->checksum = part_checksum(buf, SNAPSHOT_FOOTER_SIZE, chain->checksum);
-	put64(buf + PART_AT_CHECKSUM, chain->checksum);
+	put_le64(buf + PART_AT_CHECKSUM, chain->checksum);
 	chain->offset += SNAPSHOT_FOOTER_SIZE;
 	return SNAPSHOT_FOOTER_SIZE;
 }
@@ -133,26 +133,26 @@ static enum snapshot_result parse_header(struct snapshot_parser *parser, const u
 {
 	if (len < SNAPSHOT_HEADER_SIZE)
 		return more(ret_found, SNAPSHOT_PART_HEADER, SNAPSHOT_HEADER_SIZE);
-	size_t size = get32(buf + HEADER_AT_SIZE);
+	size_t size = get_le32(buf + HEADER_AT_SIZE);
 	if (memcmp(buf + HEADER_AT_MAGIC, header_magic, sizeof(header_magic)) != 0 || size < SNAPSHOT_HEADER_SIZE ||
 	    size > SNAPSHOT_HEADER_SIZE + SNAPSHOT_CONFIG_MAX)
 		return SNAPSHOT_BAD;
 	if (len < size)
 		return more(ret_found, SNAPSHOT_PART_HEADER, size);
-	uint64_t checksum = get64(buf + HEADER_AT_CHECKSUM);
+	uint64_t checksum = get_le64(buf + HEADER_AT_CHECKSUM);
 	if (checksum != header_checksum(buf, size))
 		return SNAPSHOT_BAD;
-	if (get16(buf + HEADER_AT_VERSION) > SNAPSHOT_VERSION)
+	if (get_le16(buf + HEADER_AT_VERSION) > SNAPSHOT_VERSION)
 		return SNAPSHOT_NEWER;
 	struct snapshot_header header = {
-		.cluster_id = get64(buf + HEADER_AT_CLUSTER),
-		.index = get64(buf + HEADER_AT_INDEX),
-		.term = get64(buf + HEADER_AT_TERM),
-		.config_index = get64(buf + HEADER_AT_CONFIG_INDEX),
-		.config_size = get32(buf + HEADER_AT_CONFIG_SIZE),
-		.level = get32(buf + HEADER_AT_LEVEL),
+		.cluster_id = get_le64(buf + HEADER_AT_CLUSTER),
+		.index = get_le64(buf + HEADER_AT_INDEX),
+		.term = get_le64(buf + HEADER_AT_TERM),
+		.config_index = get_le64(buf + HEADER_AT_CONFIG_INDEX),
+		.config_size = get_le32(buf + HEADER_AT_CONFIG_SIZE),
+		.level = get_le32(buf + HEADER_AT_LEVEL),
 	};
-	if (get16(buf + HEADER_AT_VERSION) != version_of(header.level) || header.level == RAFT_LEVEL_MIN ||
+	if (get_le16(buf + HEADER_AT_VERSION) != version_of(header.level) || header.level == RAFT_LEVEL_MIN ||
 	    header.index == 0 || header.term == 0 || header.config_index > header.index ||
 	    header.config_size > SNAPSHOT_CONFIG_MAX || snapshot_header_size(header.config_size) != size)
 		return SNAPSHOT_BAD;
@@ -169,14 +169,14 @@ static enum snapshot_result parse_header(struct snapshot_parser *parser, const u
 static enum snapshot_result parse_block(struct snapshot_parser *parser, const uint8_t *buf, size_t len,
 					struct snapshot_found *ret_found)
 {
-	uint32_t payload_size = get32(buf + BLOCK_AT_SIZE);
+	uint32_t payload_size = get_le32(buf + BLOCK_AT_SIZE);
 	if (payload_size == 0 || payload_size > SNAPSHOT_PAYLOAD_MAX)
 		return SNAPSHOT_BAD;
 	size_t size = SNAPSHOT_BLOCK_HEADER_SIZE + (size_t)payload_size;
 	if (len < size)
 		return more(ret_found, SNAPSHOT_PART_BLOCK, size);
 	uint64_t checksum = part_checksum(buf, size, parser->chain.checksum);
-	if (get64(buf + PART_AT_CHECKSUM) != checksum)
+	if (get_le64(buf + PART_AT_CHECKSUM) != checksum)
 		return SNAPSHOT_BAD;
 	parser->chain.checksum = checksum;
 	parser->chain.n_blocks++;
@@ -195,10 +195,10 @@ static enum snapshot_result parse_footer(struct snapshot_parser *parser, const u
 	if (len < SNAPSHOT_FOOTER_SIZE)
 		return more(ret_found, SNAPSHOT_PART_FOOTER, SNAPSHOT_FOOTER_SIZE);
 	uint64_t checksum = part_checksum(buf, SNAPSHOT_FOOTER_SIZE, parser->chain.checksum);
-	if (get64(buf + PART_AT_CHECKSUM) != checksum || get32(buf + FOOTER_AT_ZERO) != 0 ||
-	    get64(buf + FOOTER_AT_BLOCKS) != parser->chain.n_blocks ||
-	    get64(buf + FOOTER_AT_PAYLOAD) != parser->chain.payload_bytes ||
-	    get64(buf + FOOTER_AT_LENGTH) != parser->chain.offset + SNAPSHOT_FOOTER_SIZE)
+	if (get_le64(buf + PART_AT_CHECKSUM) != checksum || get_le32(buf + FOOTER_AT_ZERO) != 0 ||
+	    get_le64(buf + FOOTER_AT_BLOCKS) != parser->chain.n_blocks ||
+	    get_le64(buf + FOOTER_AT_PAYLOAD) != parser->chain.payload_bytes ||
+	    get_le64(buf + FOOTER_AT_LENGTH) != parser->chain.offset + SNAPSHOT_FOOTER_SIZE)
 		return SNAPSHOT_BAD;
 	parser->chain.checksum = checksum;
 	parser->chain.offset += SNAPSHOT_FOOTER_SIZE;

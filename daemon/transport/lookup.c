@@ -2,6 +2,7 @@
 #include "daemon/transport/lookup.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -34,15 +35,6 @@ struct lookup {
 	enum lookup_news news;
 	char address[ENDPOINT_TEXT_SIZE]; /* the endpoint with the address that is tried; "": none */
 };
-
-static uint64_t now_ms(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-
-	raft_assert(r == 0);
-	return (uint64_t)now.tv_sec * 1000u + (uint64_t)now.tv_nsec / 1000000u;
-}
 
 static void tell(struct lookup *lookup, enum lookup_news news)
 {
@@ -88,7 +80,7 @@ static void look_up(struct lookup *lookup)
 	(void)pthread_mutex_unlock(&lookup->mutex); /* locks and unlocks of a valid mutex do not fail */
 	int r = endpoint_resolve(lookup->name, &addresses);
 	(void)pthread_mutex_lock(&lookup->mutex);
-	uint64_t now = now_ms();
+	uint64_t now = clock_ms(CLOCK_MONOTONIC);
 	if (!lookup->connected && r < 0)
 		note_failure(lookup, now);
 	else if (!lookup->connected)
@@ -116,7 +108,7 @@ static void *run(void *arg)
 				       .tv_nsec = (long)(lookup->due_ms % 1000u * 1000000u)};
 		if (lookup->connected)
 			(void)pthread_cond_wait(&lookup->changed, &lookup->mutex);
-		else if (now_ms() < lookup->due_ms)
+		else if (clock_ms(CLOCK_MONOTONIC) < lookup->due_ms)
 			(void)pthread_cond_timedwait(&lookup->changed, &lookup->mutex, &due);
 		else
 			look_up(lookup);
@@ -213,7 +205,7 @@ void lookup_set_connected(struct lookup *lookup, bool connected)
 	lookup->address[0] = '\0'; /* the next one that is found is news */
 	lookup->failing_since_ms = 0;
 	lookup->round_ms = ROUND_MS_MIN;
-	lookup->due_ms = now_ms() + ROUND_MS_MIN;
+	lookup->due_ms = clock_ms(CLOCK_MONOTONIC) + ROUND_MS_MIN;
 	(void)pthread_cond_signal(&lookup->changed);
 	(void)pthread_mutex_unlock(&lookup->mutex);
 }

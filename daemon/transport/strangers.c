@@ -2,6 +2,7 @@
 #include "daemon/transport/strangers.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/keys/reports.h"
 #include "daemon/transport/zap.h"
 #include "daemon/transport/zmq_context_internal.h"
@@ -97,7 +98,7 @@ static uint64_t cookie_of(int fd)
 /* Connections that have sent a frame, or have outlived the time for a handshake, are strangers no longer. */
 static void forget_known(struct strangers *strangers)
 {
-	int64_t now = zmq_now_ms();
+	int64_t now = (int64_t)clock_ms(CLOCK_MONOTONIC);
 	unsigned n = 0;
 
 	for (unsigned k = 0; k < strangers->n; k++) {
@@ -112,7 +113,7 @@ static void forget_known(struct strangers *strangers)
 static void report(struct strangers *strangers, const struct stranger *stranger, enum stranger_end why)
 {
 	struct stranger_report report = {.why = why};
-	uint64_t now_us = (uint64_t)zmq_now_ms() * 1000U;
+	uint64_t now_us = (uint64_t)(int64_t)clock_ms(CLOCK_MONOTONIC) * 1000U;
 
 	(void)snprintf(report.address, sizeof(report.address), "%s",
 		       stranger->address[0] != '\0' ? stranger->address : "an unknown address");
@@ -147,7 +148,8 @@ static void note_accepted(struct strangers *strangers, int fd)
 	socklen_t size = sizeof(address);
 	char host[NI_MAXHOST];
 
-	*stranger = (struct stranger){.fd = fd, .cookie = cookie_of(fd), .since_ms = zmq_now_ms()};
+	*stranger =
+		(struct stranger){.fd = fd, .cookie = cookie_of(fd), .since_ms = (int64_t)clock_ms(CLOCK_MONOTONIC)};
 	if (is_too_high(strangers, fd)) {
 		stranger->unwanted = true;
 		atomic_fetch_add(&strangers->n_refused, 1);
@@ -305,8 +307,8 @@ static void *run(void *arg)
 		bool events_left = !take_events(strangers);
 		forget_known(strangers);
 		limit_number(strangers);
-		if (strangers->n > FRAMES_MAX && zmq_now_ms() >= counted_ms + COUNT_MS) {
-			counted_ms = zmq_now_ms();
+		if (strangers->n > FRAMES_MAX && (int64_t)clock_ms(CLOCK_MONOTONIC) >= counted_ms + COUNT_MS) {
+			counted_ms = (int64_t)clock_ms(CLOCK_MONOTONIC);
 			limit_bytes(strangers);
 		}
 		if (!events_left)

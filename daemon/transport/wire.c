@@ -9,9 +9,9 @@
 #include "daemon/transport/wire.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 #include "daemon/base/hash.h"
 
-#include <endian.h>
 #include <string.h>
 
 /* Header: README.md, "The header of a frame". */
@@ -69,48 +69,6 @@ _Static_assert(HEADER_SIZE + SNAPSHOT_CHUNK_SIZE + WIRE_CHUNK_BYTES_MAX + 7 <= W
 _Static_assert(ENDPOINT_SIZE > WIRE_ENDPOINT_MAX && ENDPOINT_SIZE % 8 == 0, "an endpoint ends with a zero");
 _Static_assert(HEADER_SIZE + APPEND_REPLY_SIZE <= SMALL_FRAME_SIZE, "all but appends with entries are small");
 _Static_assert(WIRE_VERSION <= UINT8_MAX, "the version is one byte");
-
-static void put_u16(uint8_t *at, uint16_t number)
-{
-	number = htole16(number);
-	memcpy(at, &number, sizeof(number));
-}
-
-static void put_u32(uint8_t *at, uint32_t number)
-{
-	number = htole32(number);
-	memcpy(at, &number, sizeof(number));
-}
-
-static void put_u64(uint8_t *at, uint64_t number)
-{
-	number = htole64(number);
-	memcpy(at, &number, sizeof(number));
-}
-
-static uint16_t get_u16(const uint8_t *at)
-{
-	uint16_t number;
-
-	memcpy(&number, at, sizeof(number));
-	return le16toh(number);
-}
-
-static uint32_t get_u32(const uint8_t *at)
-{
-	uint32_t number;
-
-	memcpy(&number, at, sizeof(number));
-	return le32toh(number);
-}
-
-static uint64_t get_u64(const uint8_t *at)
-{
-	uint64_t number;
-
-	memcpy(&number, at, sizeof(number));
-	return le64toh(number);
-}
 
 /* Data of an entry takes a multiple of 8 bytes. No overflow: size is at most RAFT_ENTRY_SIZE_MAX. */
 static uint32_t padded_size(uint32_t size)
@@ -255,13 +213,13 @@ static uint8_t *encode_entry(uint8_t *at, const struct raft_entry *entry)
 	raft_assert(entry->term != 0);
 	raft_assert(entry->type >= RAFT_ENTRY_NOOP && entry->type <= RAFT_ENTRY_SUBMITTED);
 	raft_assert(entry->type != RAFT_ENTRY_NOOP || entry->size == 0);
-	put_u64(at, entry->term);
-	put_u64(at + 8, entry->time_ms);
-	put_u32(at + 16, entry->size);
-	put_u32(at + 20, entry->type); /* the type's byte, then three zeros */
+	put_le64(at, entry->term);
+	put_le64(at + 8, entry->time_ms);
+	put_le32(at + 16, entry->size);
+	put_le32(at + 20, entry->type); /* the type's byte, then three zeros */
 	at += ENTRY_HEADER_SIZE;
 	if (entry->size > 0) {
-		put_u64(at + padded - 8, 0); /* the padding; the data go over the rest of it */
+		put_le64(at + padded - 8, 0); /* the padding; the data go over the rest of it */
 		memcpy(at, entry->data, entry->size);
 	}
 	return at + padded;
@@ -269,15 +227,15 @@ static uint8_t *encode_entry(uint8_t *at, const struct raft_entry *entry)
 
 static uint8_t *encode_append(uint8_t *at, const struct wire_message *message)
 {
-	put_u64(at, message->append.prev_index);
-	put_u64(at + 8, message->append.prev_term);
-	put_u64(at + 16, message->append.commit);
-	put_u64(at + 24, message->append.round);
-	put_u32(at + 32, message->append.n_entries);
-	put_u32(at + 36, (message->append.time_ms != 0 ? FLAG_0 : 0u) | (message->append.calm ? FLAG_1 : 0u));
+	put_le64(at, message->append.prev_index);
+	put_le64(at + 8, message->append.prev_term);
+	put_le64(at + 16, message->append.commit);
+	put_le64(at + 24, message->append.round);
+	put_le32(at + 32, message->append.n_entries);
+	put_le32(at + 36, (message->append.time_ms != 0 ? FLAG_0 : 0u) | (message->append.calm ? FLAG_1 : 0u));
 	at += APPEND_SIZE;
 	if (message->append.time_ms != 0) {
-		put_u64(at, message->append.time_ms);
+		put_le64(at, message->append.time_ms);
 		at += APPEND_TIME_SIZE;
 	}
 	for (uint32_t k = 0; k < message->append.n_entries; k++)
@@ -287,10 +245,10 @@ static uint8_t *encode_append(uint8_t *at, const struct wire_message *message)
 
 static uint8_t *encode_submit(uint8_t *at, const struct wire_message *message)
 {
-	put_u64(at, message->submit.oldest);
-	put_u64(at + 8, message->submit.applied);
-	put_u64(at + 16, message->submit.n_entries);
-	put_u64(at + 24, message->submit.refusals);
+	put_le64(at, message->submit.oldest);
+	put_le64(at + 8, message->submit.applied);
+	put_le64(at + 16, message->submit.n_entries);
+	put_le64(at + 24, message->submit.refusals);
 	at += SUBMIT_SIZE;
 	for (uint32_t k = 0; k < message->submit.n_entries; k++)
 		at = encode_entry(at, &message->submit.entries[k]);
@@ -303,14 +261,14 @@ static uint8_t *encode_chunk(uint8_t *at, const struct wire_message *message)
 	uint32_t padded = padded_size(size);
 
 	raft_assert(size > 0 && size <= WIRE_CHUNK_BYTES_MAX);
-	put_u64(at, message->snapshot_chunk.index);
-	put_u64(at + 8, message->snapshot_chunk.term);
-	put_u64(at + 16, message->snapshot_chunk.offset);
-	put_u64(at + 24, message->snapshot_chunk.total);
-	put_u32(at + 32, size);
-	put_u32(at + 36, 0);
+	put_le64(at, message->snapshot_chunk.index);
+	put_le64(at + 8, message->snapshot_chunk.term);
+	put_le64(at + 16, message->snapshot_chunk.offset);
+	put_le64(at + 24, message->snapshot_chunk.total);
+	put_le32(at + 32, size);
+	put_le32(at + 36, 0);
 	at += SNAPSHOT_CHUNK_SIZE;
-	put_u64(at + padded - 8, 0); /* the padding; the data go over the rest of it */
+	put_le64(at + padded - 8, 0); /* the padding; the data go over the rest of it */
 	memcpy(at, message->snapshot_chunk.data, size);
 	return at + padded;
 }
@@ -319,15 +277,16 @@ static uint8_t *encode_keys(uint8_t *at, const struct wire_message *message)
 {
 	uint32_t padded = padded_size(message->keys.size);
 
-	put_u64(at, message->keys.asks);
-	put_u64(at + 8, message->keys.answers);
-	put_u64(at + 16, message->keys.file_digest);
+	put_le64(at, message->keys.asks);
+	put_le64(at + 8, message->keys.answers);
+	put_le64(at + 16, message->keys.file_digest);
 	memcpy(at + 24, message->keys.own, WIRE_KEY_SIZE);
 	memcpy(at + 56, message->keys.served, WIRE_KEY_SIZE);
-	put_u64(at + 88, message->keys.size);
+	put_le64(at + 88, message->keys.size);
 	at += KEYS_SIZE;
 	if (padded > 0) {
-		put_u64(at + padded - 8, 0); /* zeroes the last word for padding; the list overwrites its first bytes */
+		put_le64(at + padded - 8,
+			 0); /* zeroes the last word for padding; the list overwrites its first bytes */
 		memcpy(at, message->keys.list, message->keys.size);
 	}
 	return at + padded;
@@ -343,87 +302,87 @@ static uint8_t *encode_body(uint8_t *at, const struct wire_message *message)
 {
 	switch ((enum wire_type)message->type) {
 	case WIRE_VOTE_REQUEST:
-		put_u64(at, message->vote_request.last_index);
-		put_u64(at + 8, message->vote_request.last_term);
-		put_u64(at + 16, flags_word(message->vote_request.pre_vote, message->vote_request.transfer));
+		put_le64(at, message->vote_request.last_index);
+		put_le64(at + 8, message->vote_request.last_term);
+		put_le64(at + 16, flags_word(message->vote_request.pre_vote, message->vote_request.transfer));
 		return at + VOTE_REQUEST_SIZE;
 	case WIRE_VOTE_REPLY:
-		put_u64(at, message->vote_reply.request_term);
-		put_u64(at + 8, flags_word(message->vote_reply.granted, message->vote_reply.pre_vote));
+		put_le64(at, message->vote_reply.request_term);
+		put_le64(at + 8, flags_word(message->vote_reply.granted, message->vote_reply.pre_vote));
 		return at + VOTE_REPLY_SIZE;
 	case WIRE_APPEND:
 		return encode_append(at, message);
 	case WIRE_APPEND_REPLY:
-		put_u64(at, message->append_reply.match);
-		put_u64(at + 8, message->append_reply.round);
-		put_u64(at + 16, message->append_reply.rejected ? message->append_reply.prev_index
-								: message->append_reply.promise_us);
-		put_u64(at + 24, message->append_reply.rejected ? message->append_reply.conflict_index
-								: message->append_reply.lost_clients);
-		put_u64(at + 32, message->append_reply.rejected ? message->append_reply.conflict_term
-								: message->append_reply.patience_us);
-		put_u64(at + 40, flags_word(message->append_reply.rejected, false));
+		put_le64(at, message->append_reply.match);
+		put_le64(at + 8, message->append_reply.round);
+		put_le64(at + 16, message->append_reply.rejected ? message->append_reply.prev_index
+								 : message->append_reply.promise_us);
+		put_le64(at + 24, message->append_reply.rejected ? message->append_reply.conflict_index
+								 : message->append_reply.lost_clients);
+		put_le64(at + 32, message->append_reply.rejected ? message->append_reply.conflict_term
+								 : message->append_reply.patience_us);
+		put_le64(at + 40, flags_word(message->append_reply.rejected, false));
 		return at + APPEND_REPLY_SIZE;
 	case WIRE_TIMEOUT_NOW:
 		return at + TIMEOUT_NOW_SIZE;
 	case WIRE_HELLO:
-		put_u16(at, message->hello.version_min);
-		put_u16(at + 2, message->hello.version_max);
-		put_u32(at + 4, message->hello.blank ? FLAG_0 : 0u);
+		put_le16(at, message->hello.version_min);
+		put_le16(at + 2, message->hello.version_max);
+		put_le32(at + 4, message->hello.blank ? FLAG_0 : 0u);
 		return at + HELLO_SIZE;
 	case WIRE_SNAPSHOT_OFFER:
-		put_u64(at, message->snapshot_offer.index);
-		put_u64(at + 8, message->snapshot_offer.term);
-		put_u64(at + 16, message->snapshot_offer.size);
+		put_le64(at, message->snapshot_offer.index);
+		put_le64(at + 8, message->snapshot_offer.term);
+		put_le64(at + 16, message->snapshot_offer.size);
 		return at + SNAPSHOT_OFFER_SIZE;
 	case WIRE_SNAPSHOT_REQUEST:
-		put_u64(at, message->snapshot_request.index);
-		put_u64(at + 8, message->snapshot_request.term);
-		put_u64(at + 16, message->snapshot_request.offset);
-		put_u32(at + 24, message->snapshot_request.size);
-		put_u32(at + 28, 0);
+		put_le64(at, message->snapshot_request.index);
+		put_le64(at + 8, message->snapshot_request.term);
+		put_le64(at + 16, message->snapshot_request.offset);
+		put_le32(at + 24, message->snapshot_request.size);
+		put_le32(at + 28, 0);
 		return at + SNAPSHOT_REQUEST_SIZE;
 	case WIRE_SNAPSHOT_CHUNK:
 		return encode_chunk(at, message);
 	case WIRE_NOT_A_MEMBER:
-		put_u64(at, message->not_a_member.config_index);
+		put_le64(at, message->not_a_member.config_index);
 		return at + NOT_A_MEMBER_SIZE;
 	case WIRE_CHECKPOINT:
-		put_u64(at, message->checkpoint.index);
-		put_u64(at + 8, message->checkpoint.hash);
-		put_u64(at + 16, flags_word(message->checkpoint.majority, message->checkpoint.undecided));
+		put_le64(at, message->checkpoint.index);
+		put_le64(at + 8, message->checkpoint.hash);
+		put_le64(at + 16, flags_word(message->checkpoint.majority, message->checkpoint.undecided));
 		return at + CHECKPOINT_SIZE;
 	case WIRE_ENDPOINT:
 		memset(at, 0, ENDPOINT_SIZE);
 		memcpy(at, message->endpoint.peer, strnlen(message->endpoint.peer, WIRE_ENDPOINT_MAX));
 		return at + ENDPOINT_SIZE;
 	case WIRE_CLOCK_QUESTION:
-		put_u64(at, message->clock_question.number);
-		put_u64(at + 8, message->clock_question.majority_ms);
-		put_u64(at + 16, flags_word(message->clock_question.provisional, false));
+		put_le64(at, message->clock_question.number);
+		put_le64(at + 8, message->clock_question.majority_ms);
+		put_le64(at + 16, flags_word(message->clock_question.provisional, false));
 		return at + CLOCK_QUESTION_SIZE;
 	case WIRE_CLOCK_ANSWER:
-		put_u64(at, message->clock_answer.number);
-		put_u64(at + 8, message->clock_answer.wall_ms);
-		put_u64(at + 16, message->clock_answer.time_ms);
-		put_u64(at + 24, message->clock_answer.log_ms);
+		put_le64(at, message->clock_answer.number);
+		put_le64(at + 8, message->clock_answer.wall_ms);
+		put_le64(at + 16, message->clock_answer.time_ms);
+		put_le64(at + 24, message->clock_answer.log_ms);
 		return at + CLOCK_ANSWER_SIZE;
 	case WIRE_SUBMIT:
 		return encode_submit(at, message);
 	case WIRE_SUBMIT_REFUSAL:
-		put_u64(at, message->submit_refusal.run);
-		put_u64(at + 8, message->submit_refusal.next);
-		put_u64(at + 16, message->submit_refusal.refusals);
+		put_le64(at, message->submit_refusal.run);
+		put_le64(at + 8, message->submit_refusal.next);
+		put_le64(at + 16, message->submit_refusal.refusals);
 		return at + SUBMIT_REFUSAL_SIZE;
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
-		put_u64(at, message->read.run);
-		put_u64(at + 8, message->read.number);
-		put_u64(at + 16, message->read.index);
+		put_le64(at, message->read.run);
+		put_le64(at + 8, message->read.number);
+		put_le64(at + 16, message->read.index);
 		return at + READ_SIZE;
 	case WIRE_HASHES:
-		put_u64(at, message->hashes.first_index);
-		put_u64(at + 8, message->hashes.n);
+		put_le64(at, message->hashes.first_index);
+		put_le64(at + 8, message->hashes.n);
 		return mempcpy(at + HASHES_SIZE, message->hashes.data, message->hashes.n * sizeof(uint64_t));
 	case WIRE_KEYS:
 		return encode_keys(at, message);
@@ -442,16 +401,16 @@ void wire_encode(const struct wire_message *message, uint8_t *buf)
 	memcpy(buf, magic, sizeof(magic));
 	buf[AT_VERSION] = WIRE_VERSION;
 	buf[AT_TYPE] = message->type;
-	put_u16(buf + AT_RESERVED, 0);
-	put_u64(buf + AT_CHECKSUM, 0);
-	put_u64(buf + AT_CLUSTER, message->cluster);
-	put_u64(buf + AT_FROM, message->from);
-	put_u64(buf + AT_FROM_INCARNATION, message->from_incarnation);
-	put_u64(buf + AT_TO, message->to);
-	put_u64(buf + AT_TERM, message->term);
-	put_u32(buf + AT_SIZE, (uint32_t)size);
-	put_u32(buf + AT_SIZE_RESERVED, 0);
-	put_u64(buf + AT_CHECKSUM, hash_bytes(buf, size));
+	put_le16(buf + AT_RESERVED, 0);
+	put_le64(buf + AT_CHECKSUM, 0);
+	put_le64(buf + AT_CLUSTER, message->cluster);
+	put_le64(buf + AT_FROM, message->from);
+	put_le64(buf + AT_FROM_INCARNATION, message->from_incarnation);
+	put_le64(buf + AT_TO, message->to);
+	put_le64(buf + AT_TERM, message->term);
+	put_le32(buf + AT_SIZE, (uint32_t)size);
+	put_le32(buf + AT_SIZE_RESERVED, 0);
+	put_le64(buf + AT_CHECKSUM, hash_bytes(buf, size));
 }
 
 /* Decoding --------------------------------------------------------------------------------------------- */
@@ -464,9 +423,9 @@ static int decode_entry(const uint8_t **at, const uint8_t *end, struct raft_entr
 	raft_assert(cursor <= end);
 	if ((size_t)(end - cursor) < ENTRY_HEADER_SIZE)
 		return WIRE_E_SHORT;
-	uint32_t size = get_u32(cursor + 16);
-	uint32_t type = get_u32(cursor + 20);
-	uint64_t term = get_u64(cursor);
+	uint32_t size = get_le32(cursor + 16);
+	uint32_t type = get_le32(cursor + 20);
+	uint64_t term = get_le64(cursor);
 	if (size > RAFT_ENTRY_SIZE_MAX)
 		return WIRE_E_LIMIT;
 	if (type < RAFT_ENTRY_NOOP || type > RAFT_ENTRY_SUBMITTED || term == 0)
@@ -481,7 +440,7 @@ static int decode_entry(const uint8_t **at, const uint8_t *end, struct raft_entr
 		if (data[k] != 0)
 			return WIRE_E_FORMAT;
 	ret_entry->term = term;
-	ret_entry->time_ms = get_u64(cursor + 8);
+	ret_entry->time_ms = get_le64(cursor + 8);
 	ret_entry->type = (uint8_t)type;
 	ret_entry->size = size;
 	ret_entry->data = data;
@@ -507,7 +466,7 @@ static int decode_entries(const uint8_t *at, const uint8_t *end, uint64_t n, str
 /* The time behind the fixed part of an append; moves *at behind it. 0: there is none. */
 static int decode_time(const uint8_t *body, const uint8_t **at, const uint8_t *end, uint64_t *ret_time_ms)
 {
-	uint32_t flags = get_u32(body + 36);
+	uint32_t flags = get_le32(body + 36);
 
 	*ret_time_ms = 0;
 	if ((flags & ~(FLAG_0 | FLAG_1)) != 0)
@@ -516,7 +475,7 @@ static int decode_time(const uint8_t *body, const uint8_t **at, const uint8_t *e
 		return WIRE_OK;
 	if ((size_t)(end - *at) < APPEND_TIME_SIZE)
 		return WIRE_E_SHORT;
-	*ret_time_ms = get_u64(*at);
+	*ret_time_ms = get_le64(*at);
 	*at += APPEND_TIME_SIZE;
 	return *ret_time_ms != 0 ? WIRE_OK : WIRE_E_FORMAT;
 }
@@ -526,7 +485,7 @@ static int decode_append(const uint8_t *body, const uint8_t *end, struct raft_en
 			 struct wire_message *message)
 {
 	const uint8_t *at = body + APPEND_SIZE;
-	uint32_t n_entries = get_u32(body + 32);
+	uint32_t n_entries = get_le32(body + 32);
 
 	raft_assert(at <= end);
 	int r = decode_time(body, &at, end, &message->append.time_ms);
@@ -534,11 +493,11 @@ static int decode_append(const uint8_t *body, const uint8_t *end, struct raft_en
 		r = decode_entries(at, end, n_entries, entries, max_entries);
 	if (r != WIRE_OK)
 		return r;
-	message->append.prev_index = get_u64(body);
-	message->append.prev_term = get_u64(body + 8);
-	message->append.commit = get_u64(body + 16);
-	message->append.round = get_u64(body + 24);
-	message->append.calm = (get_u32(body + 36) & FLAG_1) != 0;
+	message->append.prev_index = get_le64(body);
+	message->append.prev_term = get_le64(body + 8);
+	message->append.commit = get_le64(body + 16);
+	message->append.round = get_le64(body + 24);
+	message->append.calm = (get_le32(body + 36) & FLAG_1) != 0;
 	message->append.n_entries = n_entries;
 	message->append.entries = entries;
 	return WIRE_OK;
@@ -552,12 +511,12 @@ static bool flags_valid(uint64_t flags, uint64_t known)
 
 static int decode_vote_request(const uint8_t *body, struct wire_message *message)
 {
-	uint64_t flags = get_u64(body + 16);
+	uint64_t flags = get_le64(body + 16);
 
 	if (!flags_valid(flags, FLAG_0 | FLAG_1))
 		return WIRE_E_FORMAT;
-	message->vote_request.last_index = get_u64(body);
-	message->vote_request.last_term = get_u64(body + 8);
+	message->vote_request.last_index = get_le64(body);
+	message->vote_request.last_term = get_le64(body + 8);
 	message->vote_request.pre_vote = (flags & FLAG_0) != 0;
 	message->vote_request.transfer = (flags & FLAG_1) != 0;
 	return WIRE_OK;
@@ -565,11 +524,11 @@ static int decode_vote_request(const uint8_t *body, struct wire_message *message
 
 static int decode_vote_reply(const uint8_t *body, struct wire_message *message)
 {
-	uint64_t flags = get_u64(body + 8);
+	uint64_t flags = get_le64(body + 8);
 
 	if (!flags_valid(flags, FLAG_0 | FLAG_1))
 		return WIRE_E_FORMAT;
-	message->vote_reply.request_term = get_u64(body);
+	message->vote_reply.request_term = get_le64(body);
 	message->vote_reply.granted = (flags & FLAG_0) != 0;
 	message->vote_reply.pre_vote = (flags & FLAG_1) != 0;
 	return WIRE_OK;
@@ -577,30 +536,30 @@ static int decode_vote_reply(const uint8_t *body, struct wire_message *message)
 
 static int decode_append_reply(const uint8_t *body, struct wire_message *message)
 {
-	uint64_t flags = get_u64(body + 40);
+	uint64_t flags = get_le64(body + 40);
 
 	if (!flags_valid(flags, FLAG_0))
 		return WIRE_E_FORMAT;
-	message->append_reply.match = get_u64(body);
-	message->append_reply.round = get_u64(body + 8);
+	message->append_reply.match = get_le64(body);
+	message->append_reply.round = get_le64(body + 8);
 	message->append_reply.rejected = (flags & FLAG_0) != 0;
 	if (message->append_reply.rejected) {
-		message->append_reply.prev_index = get_u64(body + 16);
-		message->append_reply.conflict_index = get_u64(body + 24);
-		message->append_reply.conflict_term = get_u64(body + 32);
+		message->append_reply.prev_index = get_le64(body + 16);
+		message->append_reply.conflict_index = get_le64(body + 24);
+		message->append_reply.conflict_term = get_le64(body + 32);
 	} else {
-		message->append_reply.promise_us = get_u64(body + 16);
-		message->append_reply.lost_clients = get_u64(body + 24);
-		message->append_reply.patience_us = get_u64(body + 32);
+		message->append_reply.promise_us = get_le64(body + 16);
+		message->append_reply.lost_clients = get_le64(body + 24);
+		message->append_reply.patience_us = get_le64(body + 32);
 	}
 	return WIRE_OK;
 }
 
 static int decode_hello(const uint8_t *body, struct wire_message *message)
 {
-	uint16_t version_min = get_u16(body);
-	uint16_t version_max = get_u16(body + 2);
-	uint32_t flags = get_u32(body + 4);
+	uint16_t version_min = get_le16(body);
+	uint16_t version_max = get_le16(body + 2);
+	uint32_t flags = get_le32(body + 4);
 
 	if (!flags_valid(flags, FLAG_0) || version_min > version_max)
 		return WIRE_E_FORMAT;
@@ -612,23 +571,23 @@ static int decode_hello(const uint8_t *body, struct wire_message *message)
 
 static int decode_offer(const uint8_t *body, struct wire_message *message)
 {
-	message->snapshot_offer.index = get_u64(body);
-	message->snapshot_offer.term = get_u64(body + 8);
-	message->snapshot_offer.size = get_u64(body + 16);
+	message->snapshot_offer.index = get_le64(body);
+	message->snapshot_offer.term = get_le64(body + 8);
+	message->snapshot_offer.size = get_le64(body + 16);
 	return WIRE_OK;
 }
 
 static int decode_request(const uint8_t *body, struct wire_message *message)
 {
-	uint32_t size = get_u32(body + 24);
+	uint32_t size = get_le32(body + 24);
 
-	if (size == 0 || get_u32(body + 28) != 0)
+	if (size == 0 || get_le32(body + 28) != 0)
 		return WIRE_E_FORMAT;
 	if (size > WIRE_CHUNK_BYTES_MAX)
 		return WIRE_E_LIMIT;
-	message->snapshot_request.index = get_u64(body);
-	message->snapshot_request.term = get_u64(body + 8);
-	message->snapshot_request.offset = get_u64(body + 16);
+	message->snapshot_request.index = get_le64(body);
+	message->snapshot_request.term = get_le64(body + 8);
+	message->snapshot_request.offset = get_le64(body + 16);
 	message->snapshot_request.size = size;
 	return WIRE_OK;
 }
@@ -637,11 +596,11 @@ static int decode_request(const uint8_t *body, struct wire_message *message)
 static int decode_chunk(const uint8_t *body, const uint8_t *end, struct wire_message *message)
 {
 	const uint8_t *data = body + SNAPSHOT_CHUNK_SIZE;
-	uint64_t offset = get_u64(body + 16);
-	uint64_t total = get_u64(body + 24);
-	uint32_t size = get_u32(body + 32);
+	uint64_t offset = get_le64(body + 16);
+	uint64_t total = get_le64(body + 24);
+	uint32_t size = get_le32(body + 32);
 
-	if (size == 0 || get_u32(body + 36) != 0)
+	if (size == 0 || get_le32(body + 36) != 0)
 		return WIRE_E_FORMAT;
 	if (size > WIRE_CHUNK_BYTES_MAX)
 		return WIRE_E_LIMIT;
@@ -652,8 +611,8 @@ static int decode_chunk(const uint8_t *body, const uint8_t *end, struct wire_mes
 	for (uint32_t k = size; k < padded_size(size); k++)
 		if (data[k] != 0)
 			return WIRE_E_FORMAT;
-	message->snapshot_chunk.index = get_u64(body);
-	message->snapshot_chunk.term = get_u64(body + 8);
+	message->snapshot_chunk.index = get_le64(body);
+	message->snapshot_chunk.term = get_le64(body + 8);
 	message->snapshot_chunk.offset = offset;
 	message->snapshot_chunk.total = total;
 	message->snapshot_chunk.size = size;
@@ -663,12 +622,12 @@ static int decode_chunk(const uint8_t *body, const uint8_t *end, struct wire_mes
 
 static int decode_checkpoint(const uint8_t *body, struct wire_message *message)
 {
-	uint64_t flags = get_u64(body + 16);
+	uint64_t flags = get_le64(body + 16);
 
 	if (flags > FLAG_1)
 		return WIRE_E_FORMAT; /* unknown ones, or both */
-	message->checkpoint.index = get_u64(body);
-	message->checkpoint.hash = get_u64(body + 8);
+	message->checkpoint.index = get_le64(body);
+	message->checkpoint.hash = get_le64(body + 8);
 	message->checkpoint.majority = (flags & FLAG_0) != 0;
 	message->checkpoint.undecided = (flags & FLAG_1) != 0;
 	return WIRE_OK;
@@ -692,33 +651,33 @@ static int decode_endpoint(const uint8_t *body, struct wire_message *message)
 
 static int decode_clock_question(const uint8_t *body, struct wire_message *message)
 {
-	uint64_t flags = get_u64(body + 16);
+	uint64_t flags = get_le64(body + 16);
 
 	if (!flags_valid(flags, FLAG_0))
 		return WIRE_E_FORMAT;
-	message->clock_question.number = get_u64(body);
-	message->clock_question.majority_ms = get_u64(body + 8);
+	message->clock_question.number = get_le64(body);
+	message->clock_question.majority_ms = get_le64(body + 8);
 	message->clock_question.provisional = flags != 0;
 	return WIRE_OK;
 }
 
 static int decode_clock_answer(const uint8_t *body, struct wire_message *message)
 {
-	message->clock_answer.number = get_u64(body);
-	message->clock_answer.wall_ms = get_u64(body + 8);
-	message->clock_answer.time_ms = get_u64(body + 16);
-	message->clock_answer.log_ms = get_u64(body + 24);
+	message->clock_answer.number = get_le64(body);
+	message->clock_answer.wall_ms = get_le64(body + 8);
+	message->clock_answer.time_ms = get_le64(body + 16);
+	message->clock_answer.log_ms = get_le64(body + 24);
 	return WIRE_OK;
 }
 
 static int decode_submit(const uint8_t *body, const uint8_t *end, struct raft_entry *entries, uint32_t max_entries,
 			 struct wire_message *message)
 {
-	uint64_t n = get_u64(body + 16);
+	uint64_t n = get_le64(body + 16);
 
-	message->submit.oldest = get_u64(body);
-	message->submit.applied = get_u64(body + 8);
-	message->submit.refusals = get_u64(body + 24);
+	message->submit.oldest = get_le64(body);
+	message->submit.applied = get_le64(body + 8);
+	message->submit.refusals = get_le64(body + 24);
 	message->submit.n_entries = (uint32_t)n;
 	message->submit.entries = entries;
 	return n > 0 ? decode_entries(body + SUBMIT_SIZE, end, n, entries, max_entries) : WIRE_E_FORMAT;
@@ -726,13 +685,13 @@ static int decode_submit(const uint8_t *body, const uint8_t *end, struct raft_en
 
 static int decode_hashes(const uint8_t *body, const uint8_t *end, struct wire_message *message)
 {
-	uint64_t n = get_u64(body + 8);
+	uint64_t n = get_le64(body + 8);
 
 	if (n > WIRE_HASHES_MAX)
 		return WIRE_E_LIMIT;
 	if (n == 0 || (size_t)(end - body) != HASHES_SIZE + n * sizeof(uint64_t))
 		return WIRE_E_FORMAT;
-	message->hashes.first_index = get_u64(body);
+	message->hashes.first_index = get_le64(body);
 	message->hashes.n = (uint32_t)n;
 	message->hashes.data = body + HASHES_SIZE;
 	return WIRE_OK;
@@ -742,7 +701,7 @@ static int decode_hashes(const uint8_t *body, const uint8_t *end, struct wire_me
 static int decode_keys(const uint8_t *body, const uint8_t *end, struct wire_message *message)
 {
 	const uint8_t *list = body + KEYS_SIZE;
-	uint64_t size = get_u64(body + 88);
+	uint64_t size = get_le64(body + 88);
 
 	if (size > WIRE_KEYS_LIST_MAX)
 		return WIRE_E_LIMIT;
@@ -751,9 +710,9 @@ static int decode_keys(const uint8_t *body, const uint8_t *end, struct wire_mess
 	for (const uint8_t *at = list + size; at < end; at++)
 		if (*at != 0)
 			return WIRE_E_FORMAT;
-	message->keys.asks = get_u64(body);
-	message->keys.answers = get_u64(body + 8);
-	message->keys.file_digest = get_u64(body + 16);
+	message->keys.asks = get_le64(body);
+	message->keys.answers = get_le64(body + 8);
+	message->keys.file_digest = get_le64(body + 16);
 	memcpy(message->keys.own, body + 24, WIRE_KEY_SIZE);
 	memcpy(message->keys.served, body + 56, WIRE_KEY_SIZE);
 	message->keys.size = (uint32_t)size;
@@ -772,13 +731,13 @@ static int check_frame(const uint8_t *frame, size_t len)
 		return WIRE_E_VERSION;
 	if (len > WIRE_FRAME_SIZE_MAX)
 		return WIRE_E_LIMIT;
-	if (get_u32(frame + AT_SIZE) > len)
+	if (get_le32(frame + AT_SIZE) > len)
 		return WIRE_E_SHORT;
-	if (get_u64(frame + AT_CHECKSUM) != checksum_frame(frame, len))
+	if (get_le64(frame + AT_CHECKSUM) != checksum_frame(frame, len))
 		return WIRE_E_CHECKSUM;
-	if (frame[AT_VERSION] != WIRE_VERSION || get_u32(frame + AT_SIZE) != len)
+	if (frame[AT_VERSION] != WIRE_VERSION || get_le32(frame + AT_SIZE) != len)
 		return WIRE_E_FORMAT;
-	if (get_u16(frame + AT_RESERVED) != 0 || get_u32(frame + AT_SIZE_RESERVED) != 0)
+	if (get_le16(frame + AT_RESERVED) != 0 || get_le32(frame + AT_SIZE_RESERVED) != 0)
 		return WIRE_E_FORMAT;
 	return WIRE_OK;
 }
@@ -807,7 +766,7 @@ static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entr
 	case WIRE_SNAPSHOT_CHUNK:
 		return decode_chunk(body, end, message);
 	case WIRE_NOT_A_MEMBER:
-		message->not_a_member.config_index = get_u64(body);
+		message->not_a_member.config_index = get_le64(body);
 		return WIRE_OK;
 	case WIRE_CHECKPOINT:
 		return decode_checkpoint(body, message);
@@ -820,15 +779,15 @@ static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entr
 	case WIRE_SUBMIT:
 		return decode_submit(body, end, entries, max_entries, message);
 	case WIRE_SUBMIT_REFUSAL:
-		message->submit_refusal.run = get_u64(body);
-		message->submit_refusal.next = get_u64(body + 8);
-		message->submit_refusal.refusals = get_u64(body + 16);
+		message->submit_refusal.run = get_le64(body);
+		message->submit_refusal.next = get_le64(body + 8);
+		message->submit_refusal.refusals = get_le64(body + 16);
 		return WIRE_OK;
 	case WIRE_READ_REQUEST:
 	case WIRE_READ_REPLY:
-		message->read.run = get_u64(body);
-		message->read.number = get_u64(body + 8);
-		message->read.index = get_u64(body + 16);
+		message->read.run = get_le64(body);
+		message->read.number = get_le64(body + 8);
+		message->read.index = get_le64(body + 16);
 		return WIRE_OK;
 	case WIRE_HASHES:
 		return decode_hashes(body, end, message);
@@ -862,11 +821,11 @@ int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, ui
 		return WIRE_E_SHORT;
 	if (has_fixed_size(message.type) && rest != (size_t)body)
 		return WIRE_E_FORMAT;
-	message.cluster = get_u64(frame + AT_CLUSTER);
-	message.from = get_u64(frame + AT_FROM);
-	message.from_incarnation = get_u64(frame + AT_FROM_INCARNATION);
-	message.to = get_u64(frame + AT_TO);
-	message.term = get_u64(frame + AT_TERM);
+	message.cluster = get_le64(frame + AT_CLUSTER);
+	message.from = get_le64(frame + AT_FROM);
+	message.from_incarnation = get_le64(frame + AT_FROM_INCARNATION);
+	message.to = get_le64(frame + AT_TO);
+	message.term = get_le64(frame + AT_TERM);
 	r = decode_body(frame + HEADER_SIZE, frame + len, entries, max_entries, &message);
 	if (r == WIRE_OK)
 		*ret_message = message;

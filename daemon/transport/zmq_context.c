@@ -26,15 +26,6 @@ int zmq_error(void)
 	return -r;
 }
 
-int64_t zmq_now_ms(void)
-{
-	struct timespec now;
-	int r = clock_gettime(CLOCK_MONOTONIC, &now);
-
-	raft_assert(r == 0);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 int zmq_start_thread(pthread_t *ret_thread, void *(*run)(void *), void *arg)
 {
 	sigset_t all, before;

@@ -25,7 +25,6 @@ struct zmq_context {
 /* The last error of a call that failed, as a negative errno. */
 int zmq_error(void);
 
-int64_t zmq_now_ms(void); /* monotonic clock */
 /* Starts a thread that takes no signals: those are for the program's own threads. */
 int zmq_start_thread(pthread_t *ret_thread, void *(*run)(void *), void *arg);
 

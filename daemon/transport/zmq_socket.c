@@ -12,6 +12,7 @@
 #include "daemon/transport/zmq_socket.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/transport/endpoint.h"
 #include "daemon/transport/lookup.h"
 #include "daemon/transport/strangers.h"
@@ -241,12 +242,13 @@ static void connect_again(struct zmq_socket *socket)
 	(void)zmq_disconnect(socket->handle, socket->endpoint); /* ENOENT when libzmq forgot it already */
 	if (set_client_keys(socket) == 0)
 		(void)zmq_connect(socket->handle, socket->endpoint); /* worked once; if not now, then the next time */
-	socket->revive_at_ms = zmq_now_ms() + REVIVE_AFTER_MS;
+	socket->revive_at_ms = (int64_t)clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
 }
 
 bool zmq_socket_revive(struct zmq_socket *socket)
 {
-	if (socket->revive_at_ms == 0 || zmq_now_ms() < socket->revive_at_ms || socket->endpoint[0] == '\0')
+	if (socket->revive_at_ms == 0 || (int64_t)clock_ms(CLOCK_MONOTONIC) < socket->revive_at_ms ||
+	    socket->endpoint[0] == '\0')
 		return false;
 	connect_again(socket);
 	return true;
@@ -256,7 +258,7 @@ bool zmq_socket_revive(struct zmq_socket *socket)
  * handshake failed because of it: the other end just closes the connection. */
 static void try_other_key(struct zmq_socket *socket)
 {
-	int64_t now = zmq_now_ms();
+	int64_t now = (int64_t)clock_ms(CLOCK_MONOTONIC);
 
 	if (!socket->keyed || socket->context->keys.n_cluster_keys < 2 || socket->endpoint[0] == '\0' ||
 	    now < socket->cluster_key_since_ms + OTHER_KEY_AFTER_MS)
@@ -528,7 +530,7 @@ static enum zmq_socket_link follow_monitor(struct zmq_socket *socket)
 			continue;
 		}
 		bool up = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
-		socket->revive_at_ms = up ? 0 : zmq_now_ms() + REVIVE_AFTER_MS;
+		socket->revive_at_ms = up ? 0 : (int64_t)clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
 		/* DISCONNECTED without a link: keys do not fit, or what answered there is no ZeroMQ peer. */
 		if (up == socket->link_up) {
 			if (!up && note_failure(socket))

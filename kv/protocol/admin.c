@@ -60,11 +60,11 @@ static uint8_t *encode_member(uint8_t *at, const struct kv_member *member)
 	size_t client = endpoint_size(member->client);
 
 	raft_assert(member->role >= KV_MEMBER_VOTER && member->role <= KV_MEMBER_JOINING);
-	kv_put_u64(at, member->id);
-	kv_put_u64(at + 8, member->incarnation);
-	kv_put_u32(at + 16, member->role);
-	kv_put_u16(at + 20, (uint16_t)peer);
-	kv_put_u16(at + 22, (uint16_t)client);
+	put_le64(at, member->id);
+	put_le64(at + 8, member->incarnation);
+	put_le32(at + 16, member->role);
+	put_le16(at + 20, (uint16_t)peer);
+	put_le16(at + 22, (uint16_t)client);
 	memcpy(at + MEMBER_HEADER_SIZE, member->peer, peer);
 	memcpy(at + MEMBER_HEADER_SIZE + peer, member->client, client);
 	return at + MEMBER_HEADER_SIZE + peer + client;
@@ -75,9 +75,9 @@ void kv_membership_encode(uint8_t *data, const struct kv_membership *membership)
 	uint8_t *at = data + MEMBERSHIP_HEADER_SIZE;
 
 	raft_assert(membership->count <= KV_MEMBERS_MAX);
-	kv_put_u64(data, membership->index);
-	kv_put_u32(data + 8, (membership->committed ? 1u : 0u) | (uint32_t)membership->n_cluster_keys << 8);
-	kv_put_u32(data + 12, membership->count);
+	put_le64(data, membership->index);
+	put_le32(data + 8, (membership->committed ? 1u : 0u) | (uint32_t)membership->n_cluster_keys << 8);
+	put_le32(data + 12, membership->count);
 	for (uint32_t i = 0; i < membership->count; i++)
 		at = encode_member(at, &membership->members[i]);
 	memcpy(at, membership->cluster_keys, (size_t)membership->n_cluster_keys * KV_CLUSTER_KEY_SIZE);
@@ -88,13 +88,13 @@ static size_t decode_member(const uint8_t *at, size_t left, struct kv_member *re
 {
 	if (left < MEMBER_HEADER_SIZE)
 		return 0;
-	uint32_t role = kv_take_u32(at + 16);
-	size_t peer = kv_take_u16(at + 20);
-	size_t client = kv_take_u16(at + 22);
+	uint32_t role = get_le32(at + 16);
+	size_t peer = get_le16(at + 20);
+	size_t client = get_le16(at + 22);
 	if (role < KV_MEMBER_VOTER || role > KV_MEMBER_JOINING || left - MEMBER_HEADER_SIZE < peer + client)
 		return 0;
-	ret_member->id = kv_take_u64(at);
-	ret_member->incarnation = kv_take_u64(at + 8);
+	ret_member->id = get_le64(at);
+	ret_member->incarnation = get_le64(at + 8);
 	ret_member->role = (uint8_t)role;
 	if (!take_endpoint(at + MEMBER_HEADER_SIZE, peer, ret_member->peer) ||
 	    !take_endpoint(at + MEMBER_HEADER_SIZE + peer, client, ret_member->client))
@@ -111,10 +111,10 @@ bool kv_membership_decode(const uint8_t *data, size_t size, struct kv_membership
 		return false;
 	uint8_t committed = data[8];
 	membership.n_cluster_keys = data[9];
-	membership.index = kv_take_u64(data);
+	membership.index = get_le64(data);
 	membership.committed = committed == 1;
-	membership.count = kv_take_u32(data + 12);
-	if (committed > 1 || membership.n_cluster_keys > KV_CLUSTER_KEYS_MAX || kv_take_u16(data + 10) != 0 ||
+	membership.count = get_le32(data + 12);
+	if (committed > 1 || membership.n_cluster_keys > KV_CLUSTER_KEYS_MAX || get_le16(data + 10) != 0 ||
 	    membership.count > KV_MEMBERS_MAX)
 		return false;
 	for (uint32_t i = 0; i < membership.count; i++) {
@@ -145,11 +145,11 @@ void kv_change_encode(uint8_t *body, const struct kv_change *change)
 	raft_assert(change->type >= KV_CHANGE_ADD && change->type <= KV_CHANGE_MOVE);
 	body[0] = change->type;
 	body[1] = change->flags;
-	kv_put_u16(body + 2, (uint16_t)peer);
-	kv_put_u16(body + 4, (uint16_t)client);
-	kv_put_u16(body + 6, 0);
-	kv_put_u64(body + 8, change->id);
-	kv_put_u64(body + 16, change->if_index);
+	put_le16(body + 2, (uint16_t)peer);
+	put_le16(body + 4, (uint16_t)client);
+	put_le16(body + 6, 0);
+	put_le64(body + 8, change->id);
+	put_le64(body + 16, change->if_index);
 	memcpy(body + CHANGE_HEADER_SIZE, change->peer, peer);
 	memcpy(body + CHANGE_HEADER_SIZE + peer, change->client, client);
 }
@@ -160,18 +160,18 @@ bool kv_change_decode(const uint8_t *body, size_t size, struct kv_change *ret_ch
 
 	if (size < CHANGE_HEADER_SIZE)
 		return false;
-	size_t peer = kv_take_u16(body + 2);
-	size_t client = kv_take_u16(body + 4);
+	size_t peer = get_le16(body + 2);
+	size_t client = get_le16(body + 4);
 	change.type = body[0];
 	change.flags = body[1];
 	if (change.type < KV_CHANGE_ADD || change.type > KV_CHANGE_MOVE)
 		return false;
-	if ((change.flags & ~KV_CHANGE_STAY_LEARNER) != 0 || kv_take_u16(body + 6) != 0)
+	if ((change.flags & ~KV_CHANGE_STAY_LEARNER) != 0 || get_le16(body + 6) != 0)
 		return false;
 	if (size != CHANGE_HEADER_SIZE + peer + client)
 		return false;
-	change.id = kv_take_u64(body + 8);
-	change.if_index = kv_take_u64(body + 16);
+	change.id = get_le64(body + 8);
+	change.if_index = get_le64(body + 16);
 	if (!take_endpoint(body + CHANGE_HEADER_SIZE, peer, change.peer) ||
 	    !take_endpoint(body + CHANGE_HEADER_SIZE + peer, client, change.client))
 		return false;
@@ -183,18 +183,18 @@ bool kv_change_decode(const uint8_t *body, size_t size, struct kv_change *ret_ch
 
 void kv_backup_encode(uint8_t *body, const struct kv_backup_request *request)
 {
-	kv_put_u64(body, request->pin);
-	kv_put_u64(body + 8, request->offset);
-	kv_put_u32(body + 16, request->size);
-	kv_put_u32(body + 20, 0);
+	put_le64(body, request->pin);
+	put_le64(body + 8, request->offset);
+	put_le32(body + 16, request->size);
+	put_le32(body + 20, 0);
 }
 
 bool kv_backup_decode(const uint8_t *body, size_t size, struct kv_backup_request *ret_request)
 {
-	if (size != KV_BACKUP_BODY_SIZE || kv_take_u32(body + 20) != 0 || kv_take_u32(body + 16) == 0)
+	if (size != KV_BACKUP_BODY_SIZE || get_le32(body + 20) != 0 || get_le32(body + 16) == 0)
 		return false;
 	*ret_request = (struct kv_backup_request){
-		.pin = kv_take_u64(body), .offset = kv_take_u64(body + 8), .size = kv_take_u32(body + 16)};
+		.pin = get_le64(body), .offset = get_le64(body + 8), .size = get_le32(body + 16)};
 	return true;
 }
 
@@ -206,14 +206,14 @@ bool kv_backup_decode(const uint8_t *body, size_t size, struct kv_backup_request
 
 void kv_beats_request_encode(uint8_t *body, uint64_t after)
 {
-	kv_put_u64(body, after);
+	put_le64(body, after);
 }
 
 bool kv_beats_request_decode(const uint8_t *body, size_t size, uint64_t *ret_after)
 {
 	if (size != KV_BEATS_BODY_SIZE)
 		return false;
-	*ret_after = kv_take_u64(body);
+	*ret_after = get_le64(body);
 	return true;
 }
 
@@ -230,7 +230,7 @@ size_t kv_beats_size(const struct kv_beats *beats)
 static uint8_t *put_numbers(uint8_t *at, const uint64_t *numbers, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		kv_put_u64(at + 8 * i, numbers[i]);
+		put_le64(at + 8 * i, numbers[i]);
 	return at + 8 * n;
 }
 
@@ -259,19 +259,19 @@ static size_t decode_beat(const uint8_t *at, size_t left, struct kv_beat *ret_be
 {
 	if (left < BEAT_HEADER_SIZE)
 		return 0;
-	ret_beat->number = kv_take_u64(at);
-	ret_beat->term = kv_take_u64(at + 8);
-	ret_beat->age_us = kv_take_u64(at + 16);
-	ret_beat->quorum = kv_take_u64(at + 24);
-	ret_beat->quorum_us = kv_take_u64(at + 32);
-	ret_beat->n_answers = kv_take_u64(at + 40);
+	ret_beat->number = get_le64(at);
+	ret_beat->term = get_le64(at + 8);
+	ret_beat->age_us = get_le64(at + 16);
+	ret_beat->quorum = get_le64(at + 24);
+	ret_beat->quorum_us = get_le64(at + 32);
+	ret_beat->n_answers = get_le64(at + 40);
 	if (ret_beat->quorum > 1 || ret_beat->n_answers > KV_MEMBERS_MAX ||
 	    left - BEAT_HEADER_SIZE < BEAT_ANSWER_SIZE * ret_beat->n_answers)
 		return 0;
 	for (uint64_t k = 0; k < ret_beat->n_answers; k++) {
 		const uint8_t *answer = at + BEAT_HEADER_SIZE + BEAT_ANSWER_SIZE * k;
-		ret_beat->answers[k].id = kv_take_u64(answer);
-		ret_beat->answers[k].after_us = kv_take_u64(answer + 8);
+		ret_beat->answers[k].id = get_le64(answer);
+		ret_beat->answers[k].after_us = get_le64(answer + 8);
 	}
 	return BEAT_HEADER_SIZE + BEAT_ANSWER_SIZE * (size_t)ret_beat->n_answers;
 }
@@ -283,14 +283,14 @@ bool kv_beats_decode(const uint8_t *data, size_t size, struct kv_beats *ret_beat
 
 	if (size < BEATS_HEADER_SIZE)
 		return false;
-	beats.id = kv_take_u64(data);
-	beats.role = kv_take_u64(data + 8);
-	beats.term = kv_take_u64(data + 16);
-	beats.leader = kv_take_u64(data + 24);
-	beats.heartbeat_us = kv_take_u64(data + 32);
-	beats.voters = kv_take_u64(data + 40);
-	beats.newest = kv_take_u64(data + 48);
-	beats.count = kv_take_u64(data + 56);
+	beats.id = get_le64(data);
+	beats.role = get_le64(data + 8);
+	beats.term = get_le64(data + 16);
+	beats.leader = get_le64(data + 24);
+	beats.heartbeat_us = get_le64(data + 32);
+	beats.voters = get_le64(data + 40);
+	beats.newest = get_le64(data + 48);
+	beats.count = get_le64(data + 56);
 	if (beats.count > KV_BEATS_MAX)
 		return false;
 	for (uint64_t i = 0; i < beats.count; i++) {
@@ -307,14 +307,14 @@ bool kv_beats_decode(const uint8_t *data, size_t size, struct kv_beats *ret_beat
 
 void kv_time_step_encode(uint8_t *body, const struct kv_time_step *step)
 {
-	kv_put_u64(body, (uint64_t)step->step_ms);
-	kv_put_u64(body + 8, step->moves_deadlines);
+	put_le64(body, (uint64_t)step->step_ms);
+	put_le64(body + 8, step->moves_deadlines);
 }
 
 bool kv_time_step_decode(const uint8_t *body, size_t size, struct kv_time_step *ret_step)
 {
-	if (size != KV_TIME_STEP_SIZE || kv_take_u64(body + 8) > 1)
+	if (size != KV_TIME_STEP_SIZE || get_le64(body + 8) > 1)
 		return false;
-	*ret_step = (struct kv_time_step){.step_ms = (int64_t)kv_take_u64(body), .moves_deadlines = body[8] != 0};
+	*ret_step = (struct kv_time_step){.step_ms = (int64_t)get_le64(body), .moves_deadlines = body[8] != 0};
 	return true;
 }

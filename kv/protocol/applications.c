@@ -36,11 +36,11 @@ void kv_applications_encode(uint8_t *data, const struct kv_applications *applica
 {
 	for (unsigned k = 0; k < applications->n; k++, data += KV_APPLICATION_SIZE) {
 		const struct kv_application *row = &applications->rows[k];
-		kv_put_u64(data + OFFSET_MAX, row->max);
-		kv_put_u64(data + OFFSET_BYTES, row->bytes);
-		kv_put_u64(data + OFFSET_KEYS, row->keys);
-		kv_put_u64(data + OFFSET_CONNECTIONS, row->connections);
-		kv_put_u64(data + OFFSET_REQUESTS, row->requests_per_s);
+		put_le64(data + OFFSET_MAX, row->max);
+		put_le64(data + OFFSET_BYTES, row->bytes);
+		put_le64(data + OFFSET_KEYS, row->keys);
+		put_le64(data + OFFSET_CONNECTIONS, row->connections);
+		put_le64(data + OFFSET_REQUESTS, row->requests_per_s);
 		memcpy(data + OFFSET_NAME, row->name, sizeof row->name);
 		memcpy(data + OFFSET_PREFIX, row->prefix, sizeof row->prefix);
 	}
@@ -53,7 +53,7 @@ static bool take_text(char *text, const uint8_t *data, size_t size)
 	while (len < size - 1 && (data[len] >= ' ' || data[len] == '\t') && data[len] != 0x7f)
 		len++;
 	memcpy(text, data, size);
-	return kv_all_zero(data + len, size - len);
+	return all_zero(data + len, size - len);
 }
 
 bool kv_applications_decode(const uint8_t *data, size_t size, struct kv_applications *ret_applications)
@@ -64,11 +64,11 @@ bool kv_applications_decode(const uint8_t *data, size_t size, struct kv_applicat
 	unsigned n = (unsigned)(size / KV_APPLICATION_SIZE);
 	for (unsigned k = 0; k < n; k++, data += KV_APPLICATION_SIZE) {
 		struct kv_application *row = &ret_applications->rows[k];
-		row->max = kv_take_u64(data + OFFSET_MAX);
-		row->bytes = kv_take_u64(data + OFFSET_BYTES);
-		row->keys = kv_take_u64(data + OFFSET_KEYS);
-		row->connections = kv_take_u64(data + OFFSET_CONNECTIONS);
-		row->requests_per_s = kv_take_u64(data + OFFSET_REQUESTS);
+		row->max = get_le64(data + OFFSET_MAX);
+		row->bytes = get_le64(data + OFFSET_BYTES);
+		row->keys = get_le64(data + OFFSET_KEYS);
+		row->connections = get_le64(data + OFFSET_CONNECTIONS);
+		row->requests_per_s = get_le64(data + OFFSET_REQUESTS);
 		if (!take_text(row->name, data + OFFSET_NAME, sizeof row->name) ||
 		    !take_text(row->prefix, data + OFFSET_PREFIX, sizeof row->prefix))
 			return false;

@@ -1,8 +1,8 @@
 /* See backup.h. */
 #include "kv/protocol/backup.h"
 
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 
 #define MAGIC "RKVB"
 
@@ -43,14 +43,14 @@ void kv_backup_header_encode(uint8_t *buf, const struct kv_backup_header *header
 {
 	memset(buf, 0, KV_BACKUP_HEADER_SIZE);
 	memcpy(buf + OFFSET_MAGIC, MAGIC, sizeof(MAGIC) - 1);
-	kv_put_u32(buf + OFFSET_VERSION, version_for(header->identity));
-	kv_put_u64(buf + OFFSET_CLUSTER, header->cluster);
-	kv_put_u64(buf + OFFSET_APPLIED, header->applied);
-	kv_put_u64(buf + OFFSET_SIZE, header->size);
-	kv_put_u64(buf + OFFSET_CHECKSUM, header->checksum);
-	kv_put_u64(buf + OFFSET_IDENTITY, header->identity);
-	kv_put_u64(buf + OFFSET_TIME, header->identity != 0 ? header->time_ms : 0);
-	kv_put_u64(buf + OFFSET_HEADER_CHECKSUM, hash_bytes(buf, OFFSET_HEADER_CHECKSUM));
+	put_le32(buf + OFFSET_VERSION, version_for(header->identity));
+	put_le64(buf + OFFSET_CLUSTER, header->cluster);
+	put_le64(buf + OFFSET_APPLIED, header->applied);
+	put_le64(buf + OFFSET_SIZE, header->size);
+	put_le64(buf + OFFSET_CHECKSUM, header->checksum);
+	put_le64(buf + OFFSET_IDENTITY, header->identity);
+	put_le64(buf + OFFSET_TIME, header->identity != 0 ? header->time_ms : 0);
+	put_le64(buf + OFFSET_HEADER_CHECKSUM, hash_bytes(buf, OFFSET_HEADER_CHECKSUM));
 }
 
 int kv_backup_header_decode(const uint8_t *buf, size_t size, struct kv_backup_header *ret_header)
@@ -59,17 +59,17 @@ int kv_backup_header_decode(const uint8_t *buf, size_t size, struct kv_backup_he
 		return KV_BACKUP_SHORT;
 	if (memcmp(buf + OFFSET_MAGIC, MAGIC, sizeof(MAGIC) - 1) != 0)
 		return KV_BACKUP_MAGIC;
-	if (kv_take_u64(buf + OFFSET_HEADER_CHECKSUM) != hash_bytes(buf, OFFSET_HEADER_CHECKSUM))
+	if (get_le64(buf + OFFSET_HEADER_CHECKSUM) != hash_bytes(buf, OFFSET_HEADER_CHECKSUM))
 		return KV_BACKUP_DAMAGED;
-	uint64_t identity = kv_take_u64(buf + OFFSET_IDENTITY);
-	uint64_t time_ms = kv_take_u64(buf + OFFSET_TIME);
-	if (kv_take_u32(buf + OFFSET_VERSION) != version_for(identity) || (identity == 0 && time_ms != 0))
+	uint64_t identity = get_le64(buf + OFFSET_IDENTITY);
+	uint64_t time_ms = get_le64(buf + OFFSET_TIME);
+	if (get_le32(buf + OFFSET_VERSION) != version_for(identity) || (identity == 0 && time_ms != 0))
 		return KV_BACKUP_BAD_VERSION;
 	*ret_header = (struct kv_backup_header){
-		.cluster = kv_take_u64(buf + OFFSET_CLUSTER),
-		.applied = kv_take_u64(buf + OFFSET_APPLIED),
-		.size = kv_take_u64(buf + OFFSET_SIZE),
-		.checksum = kv_take_u64(buf + OFFSET_CHECKSUM),
+		.cluster = get_le64(buf + OFFSET_CLUSTER),
+		.applied = get_le64(buf + OFFSET_APPLIED),
+		.size = get_le64(buf + OFFSET_SIZE),
+		.checksum = get_le64(buf + OFFSET_CHECKSUM),
 		.identity = identity,
 		.time_ms = time_ms,
 	};

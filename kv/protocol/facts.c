@@ -30,7 +30,7 @@ bool kv_status_tells(const struct kv_member_status *status, enum kv_fact fact)
 void kv_status_encode(uint8_t *data, const struct kv_member_status *status)
 {
 	for (unsigned i = 0; i < KV_FACTS; i++)
-		kv_put_u64(data + i * sizeof(uint64_t), kv_status_fact(status, (enum kv_fact)i));
+		put_le64(data + i * sizeof(uint64_t), kv_status_fact(status, (enum kv_fact)i));
 }
 
 bool kv_status_decode(const uint8_t *data, size_t size, struct kv_member_status *ret_status)
@@ -43,7 +43,7 @@ bool kv_status_decode(const uint8_t *data, size_t size, struct kv_member_status 
 	if (n > KV_FACTS)
 		n = KV_FACTS;
 	for (size_t i = 0; i < n; i++)
-		numbers[i] = kv_take_u64(data + i * sizeof(uint64_t));
+		numbers[i] = get_le64(data + i * sizeof(uint64_t));
 	numbers[KV_FACTS] = n;
 	memcpy(ret_status, numbers, sizeof(*ret_status));
 	return true;

@@ -8,8 +8,8 @@
 #include "kv/protocol/request.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 
 #include <stdlib.h>
 
@@ -106,10 +106,10 @@ uint8_t *kv_frame_add(struct kv_frame *frame, uint64_t id, uint8_t type, uint32_
 	if (end > KV_FRAME_SIZE_MAX || !reserve(frame, end))
 		return NULL;
 	item = frame->buf + start;
-	kv_put_u64(item + ITEM_OFFSET_ID, id);
+	put_le64(item + ITEM_OFFSET_ID, id);
 	item[ITEM_OFFSET_TYPE] = type;
 	memset(item + ITEM_OFFSET_RESERVED, 0, ITEM_OFFSET_SIZE - ITEM_OFFSET_RESERVED);
-	kv_put_u32(item + ITEM_OFFSET_SIZE, size);
+	put_le32(item + ITEM_OFFSET_SIZE, size);
 	memset(item + KV_ITEM_HEADER_SIZE + size, 0, padded(size) - size);
 	frame->len = end;
 	frame->n_items++;
@@ -123,12 +123,12 @@ void kv_frame_finish(struct kv_frame *frame, uint8_t kind, uint64_t cluster)
 	memcpy(frame->buf + OFFSET_MAGIC, FRAME_MAGIC, FRAME_MAGIC_SIZE);
 	frame->buf[OFFSET_VERSION] = KV_FRAME_VERSION;
 	frame->buf[OFFSET_KIND] = kind;
-	kv_put_u16(frame->buf + OFFSET_RESERVED, 0);
-	kv_put_u32(frame->buf + OFFSET_N_ITEMS, frame->n_items);
-	kv_put_u32(frame->buf + OFFSET_SIZE, (uint32_t)frame->len);
-	kv_put_u64(frame->buf + OFFSET_CLUSTER, cluster);
-	kv_put_u64(frame->buf + OFFSET_CHECKSUM, 0);
-	kv_put_u64(frame->buf + OFFSET_CHECKSUM, hash_bytes(frame->buf, frame->len));
+	put_le16(frame->buf + OFFSET_RESERVED, 0);
+	put_le32(frame->buf + OFFSET_N_ITEMS, frame->n_items);
+	put_le32(frame->buf + OFFSET_SIZE, (uint32_t)frame->len);
+	put_le64(frame->buf + OFFSET_CLUSTER, cluster);
+	put_le64(frame->buf + OFFSET_CHECKSUM, 0);
+	put_le64(frame->buf + OFFSET_CHECKSUM, hash_bytes(frame->buf, frame->len));
 }
 
 /* Reading ------------------------------------------------------------------------------------------------ */
@@ -157,14 +157,14 @@ static size_t item_read(const uint8_t *cursor, const uint8_t *end, struct kv_fra
 
 	if (left < KV_ITEM_HEADER_SIZE)
 		return 0;
-	size = kv_take_u32(cursor + ITEM_OFFSET_SIZE);
+	size = get_le32(cursor + ITEM_OFFSET_SIZE);
 	if (padded(size) > left - KV_ITEM_HEADER_SIZE)
 		return 0;
-	if (!kv_all_zero(cursor + ITEM_OFFSET_RESERVED, ITEM_OFFSET_SIZE - ITEM_OFFSET_RESERVED) ||
-	    !kv_all_zero(cursor + KV_ITEM_HEADER_SIZE + size, padded(size) - size))
+	if (!all_zero(cursor + ITEM_OFFSET_RESERVED, ITEM_OFFSET_SIZE - ITEM_OFFSET_RESERVED) ||
+	    !all_zero(cursor + KV_ITEM_HEADER_SIZE + size, padded(size) - size))
 		return 0;
 	*ret_item = (struct kv_frame_item){
-		.id = kv_take_u64(cursor + ITEM_OFFSET_ID),
+		.id = get_le64(cursor + ITEM_OFFSET_ID),
 		.type = cursor[ITEM_OFFSET_TYPE],
 		.body = cursor + KV_ITEM_HEADER_SIZE,
 		.size = size,
@@ -197,21 +197,21 @@ int kv_frame_read(const uint8_t *buf, size_t len, uint8_t kind, uint64_t cluster
 		return KV_FRAME_MAGIC;
 	if (buf[OFFSET_VERSION] != KV_FRAME_VERSION)
 		return KV_FRAME_BAD_VERSION;
-	size = kv_take_u32(buf + OFFSET_SIZE);
+	size = get_le32(buf + OFFSET_SIZE);
 	if (size > len && size <= KV_FRAME_SIZE_MAX)
 		return KV_FRAME_SHORT;
 	if (size != len || len > KV_FRAME_SIZE_MAX)
 		return KV_FRAME_FORMAT;
-	if (kv_take_u64(buf + OFFSET_CHECKSUM) != frame_checksum(buf, len))
+	if (get_le64(buf + OFFSET_CHECKSUM) != frame_checksum(buf, len))
 		return KV_FRAME_CHECKSUM;
-	if (kv_take_u64(buf + OFFSET_CLUSTER) != cluster)
+	if (get_le64(buf + OFFSET_CLUSTER) != cluster)
 		return KV_FRAME_CLUSTER;
 	reader = (struct kv_frame_reader){
 		.cursor = buf + KV_FRAME_HEADER_SIZE,
 		.end = buf + len,
-		.left = kv_take_u32(buf + OFFSET_N_ITEMS),
+		.left = get_le32(buf + OFFSET_N_ITEMS),
 	};
-	if (buf[OFFSET_KIND] != kind || kv_take_u16(buf + OFFSET_RESERVED) != 0 || !items_fit(reader))
+	if (buf[OFFSET_KIND] != kind || get_le16(buf + OFFSET_RESERVED) != 0 || !items_fit(reader))
 		return KV_FRAME_FORMAT;
 	*ret_reader = reader;
 	return KV_FRAME_OK;

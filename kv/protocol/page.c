@@ -7,8 +7,8 @@
 #include "kv/protocol/request.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/entry.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/entry.h"
 
 enum {
 	DUMP_OFFSET_APPLIED = 0,
@@ -42,10 +42,10 @@ _Static_assert(KV_LOG_ITEM_SIZE(0) == LOG_ITEM_OFFSET_DATA, "the data follow the
 
 void kv_dump_page_encode(uint8_t *data, const struct kv_dump_page *page)
 {
-	kv_put_u64(data + DUMP_OFFSET_APPLIED, page->applied);
-	kv_put_u64(data + DUMP_OFFSET_HASH, page->hash);
-	kv_put_u32(data + DUMP_OFFSET_FLAGS, page->more ? DUMP_FLAG_MORE : 0);
-	kv_put_u32(data + DUMP_OFFSET_COUNT, page->count);
+	put_le64(data + DUMP_OFFSET_APPLIED, page->applied);
+	put_le64(data + DUMP_OFFSET_HASH, page->hash);
+	put_le32(data + DUMP_OFFSET_FLAGS, page->more ? DUMP_FLAG_MORE : 0);
+	put_le32(data + DUMP_OFFSET_COUNT, page->count);
 }
 
 bool kv_dump_item_decode(struct kv_dump_page *page, struct kv_item *ret_item)
@@ -72,12 +72,12 @@ bool kv_dump_page_decode(const uint8_t *data, size_t size, struct kv_dump_page *
 
 	if (size < DUMP_OFFSET_ITEMS)
 		return false;
-	flags = kv_take_u32(data + DUMP_OFFSET_FLAGS);
+	flags = get_le32(data + DUMP_OFFSET_FLAGS);
 	page = (struct kv_dump_page){
-		.applied = kv_take_u64(data + DUMP_OFFSET_APPLIED),
-		.hash = kv_take_u64(data + DUMP_OFFSET_HASH),
+		.applied = get_le64(data + DUMP_OFFSET_APPLIED),
+		.hash = get_le64(data + DUMP_OFFSET_HASH),
 		.more = (flags & DUMP_FLAG_MORE) != 0,
-		.count = kv_take_u32(data + DUMP_OFFSET_COUNT),
+		.count = get_le32(data + DUMP_OFFSET_COUNT),
 		.items = data + DUMP_OFFSET_ITEMS,
 		.items_size = size - DUMP_OFFSET_ITEMS,
 	};
@@ -91,24 +91,24 @@ bool kv_dump_page_decode(const uint8_t *data, size_t size, struct kv_dump_page *
 
 void kv_log_page_encode(uint8_t *data, const struct kv_log_page *page)
 {
-	kv_put_u64(data + LOG_OFFSET_LAST, page->last);
-	kv_put_u64(data + LOG_OFFSET_COMMIT, page->commit);
-	kv_put_u64(data + LOG_OFFSET_FIRST, page->first);
-	kv_put_u32(data + LOG_OFFSET_COUNT, page->count);
-	kv_put_u32(data + LOG_OFFSET_RESERVED, 0);
+	put_le64(data + LOG_OFFSET_LAST, page->last);
+	put_le64(data + LOG_OFFSET_COMMIT, page->commit);
+	put_le64(data + LOG_OFFSET_FIRST, page->first);
+	put_le32(data + LOG_OFFSET_COUNT, page->count);
+	put_le32(data + LOG_OFFSET_RESERVED, 0);
 }
 
 void kv_log_item_encode(uint8_t *data, const struct kv_log_item *item)
 {
 	raft_assert(item->size <= RAFT_ENTRY_SIZE_MAX);
 	raft_assert(item->size == 0 || item->data != NULL);
-	kv_put_u64(data + LOG_ITEM_OFFSET_INDEX, item->index);
-	kv_put_u64(data + LOG_ITEM_OFFSET_TERM, item->term);
-	kv_put_u64(data + LOG_ITEM_OFFSET_TIME, item->time_ms);
+	put_le64(data + LOG_ITEM_OFFSET_INDEX, item->index);
+	put_le64(data + LOG_ITEM_OFFSET_TERM, item->term);
+	put_le64(data + LOG_ITEM_OFFSET_TIME, item->time_ms);
 	data[LOG_ITEM_OFFSET_TYPE] = item->type;
 	memset(data + LOG_ITEM_OFFSET_RESERVED, 0, LOG_ITEM_OFFSET_SIZE - LOG_ITEM_OFFSET_RESERVED);
-	kv_put_u32(data + LOG_ITEM_OFFSET_SIZE, item->size);
-	kv_put_bytes(data + LOG_ITEM_OFFSET_DATA, item->data, item->size);
+	put_le32(data + LOG_ITEM_OFFSET_SIZE, item->size);
+	put_bytes(data + LOG_ITEM_OFFSET_DATA, item->data, item->size);
 }
 
 bool kv_log_item_decode(struct kv_log_page *page, struct kv_log_item *ret_item)
@@ -120,18 +120,18 @@ bool kv_log_item_decode(struct kv_log_page *page, struct kv_log_item *ret_item)
 	if (page->count == 0 || page->entries_size < LOG_ITEM_OFFSET_DATA)
 		return false;
 	item = (struct kv_log_item){
-		.index = kv_take_u64(data + LOG_ITEM_OFFSET_INDEX),
-		.term = kv_take_u64(data + LOG_ITEM_OFFSET_TERM),
-		.time_ms = kv_take_u64(data + LOG_ITEM_OFFSET_TIME),
+		.index = get_le64(data + LOG_ITEM_OFFSET_INDEX),
+		.term = get_le64(data + LOG_ITEM_OFFSET_TERM),
+		.time_ms = get_le64(data + LOG_ITEM_OFFSET_TIME),
 		.type = data[LOG_ITEM_OFFSET_TYPE],
 		.data = data + LOG_ITEM_OFFSET_DATA,
-		.size = kv_take_u32(data + LOG_ITEM_OFFSET_SIZE),
+		.size = get_le32(data + LOG_ITEM_OFFSET_SIZE),
 	};
 	if (item.size > RAFT_ENTRY_SIZE_MAX)
 		return false;
 	size = KV_LOG_ITEM_SIZE(item.size);
 	if (size > page->entries_size ||
-	    !kv_all_zero(data + LOG_ITEM_OFFSET_RESERVED, LOG_ITEM_OFFSET_SIZE - LOG_ITEM_OFFSET_RESERVED))
+	    !all_zero(data + LOG_ITEM_OFFSET_RESERVED, LOG_ITEM_OFFSET_SIZE - LOG_ITEM_OFFSET_RESERVED))
 		return false;
 	page->count--;
 	page->entries += size;
@@ -153,13 +153,13 @@ bool kv_log_page_decode(const uint8_t *data, size_t size, struct kv_log_page *re
 {
 	struct kv_log_page page;
 
-	if (size < LOG_OFFSET_ENTRIES || kv_take_u32(data + LOG_OFFSET_RESERVED) != 0)
+	if (size < LOG_OFFSET_ENTRIES || get_le32(data + LOG_OFFSET_RESERVED) != 0)
 		return false;
 	page = (struct kv_log_page){
-		.last = kv_take_u64(data + LOG_OFFSET_LAST),
-		.commit = kv_take_u64(data + LOG_OFFSET_COMMIT),
-		.first = kv_take_u64(data + LOG_OFFSET_FIRST),
-		.count = kv_take_u32(data + LOG_OFFSET_COUNT),
+		.last = get_le64(data + LOG_OFFSET_LAST),
+		.commit = get_le64(data + LOG_OFFSET_COMMIT),
+		.first = get_le64(data + LOG_OFFSET_FIRST),
+		.count = get_le32(data + LOG_OFFSET_COUNT),
 		.entries = data + LOG_OFFSET_ENTRIES,
 		.entries_size = size - LOG_OFFSET_ENTRIES,
 	};

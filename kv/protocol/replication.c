@@ -24,15 +24,15 @@ size_t kv_replication_size(const struct kv_replication *replication)
 
 void kv_replication_encode(uint8_t *data, const struct kv_replication *replication)
 {
-	kv_put_u64(data, replication->count);
-	kv_put_u64(data + 8, ROW_NUMBERS);
+	put_le64(data, replication->count);
+	put_le64(data + 8, ROW_NUMBERS);
 	data += HEADER_SIZE;
 	for (uint64_t k = 0; k < replication->count; k++) {
 		const struct kv_follower *follower = &replication->followers[k];
 		const uint64_t row[ROW_NUMBERS] = {follower->id,	  follower->state,  follower->match,
 						   follower->lag_entries, follower->lag_us, follower->silence_us};
 		for (unsigned j = 0; j < ROW_NUMBERS; j++, data += sizeof(uint64_t))
-			kv_put_u64(data, row[j]);
+			put_le64(data, row[j]);
 	}
 }
 
@@ -40,19 +40,19 @@ bool kv_replication_decode(const uint8_t *data, size_t size, struct kv_replicati
 {
 	if (size < HEADER_SIZE)
 		return false;
-	uint64_t count = kv_take_u64(data), numbers = kv_take_u64(data + 8);
+	uint64_t count = get_le64(data), numbers = get_le64(data + 8);
 	if (count > KV_MEMBERS_MAX || numbers < ROW_NUMBERS || numbers > UINT16_MAX ||
 	    size != HEADER_SIZE + count * numbers * sizeof(uint64_t))
 		return false;
 	*ret_replication = (struct kv_replication){.count = count};
 	for (uint64_t k = 0; k < count; k++) {
 		const uint8_t *row = data + HEADER_SIZE + k * numbers * sizeof(uint64_t);
-		ret_replication->followers[k] = (struct kv_follower){.id = kv_take_u64(row),
-								     .state = kv_take_u64(row + 8),
-								     .match = kv_take_u64(row + 16),
-								     .lag_entries = kv_take_u64(row + 24),
-								     .lag_us = kv_take_u64(row + 32),
-								     .silence_us = kv_take_u64(row + 40)};
+		ret_replication->followers[k] = (struct kv_follower){.id = get_le64(row),
+								     .state = get_le64(row + 8),
+								     .match = get_le64(row + 16),
+								     .lag_entries = get_le64(row + 24),
+								     .lag_us = get_le64(row + 32),
+								     .silence_us = get_le64(row + 40)};
 	}
 	return true;
 }

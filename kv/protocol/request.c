@@ -6,8 +6,8 @@
 #include "kv/protocol/request.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 #include "kv/store/transaction.h"
 
 enum {
@@ -39,7 +39,7 @@ static void encode_flagged(uint8_t *body, uint8_t flags, const uint8_t *bytes, s
 	raft_assert((flags & ~(KV_GET_STALE | KV_GET_ORDERED)) == 0);
 	memset(body, 0, GET_OFFSET_KEY);
 	body[GET_OFFSET_FLAGS] = flags;
-	kv_put_bytes(body + GET_OFFSET_KEY, bytes, size);
+	put_bytes(body + GET_OFFSET_KEY, bytes, size);
 }
 
 static bool decode_flagged(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_bytes,
@@ -47,7 +47,7 @@ static bool decode_flagged(const uint8_t *body, size_t size, uint8_t *ret_flags,
 {
 	if (size < GET_OFFSET_KEY || (body[GET_OFFSET_FLAGS] & ~(KV_GET_STALE | KV_GET_ORDERED)) != 0)
 		return false;
-	if (!kv_all_zero(body + GET_OFFSET_FLAGS + 1, GET_OFFSET_KEY - GET_OFFSET_FLAGS - 1))
+	if (!all_zero(body + GET_OFFSET_FLAGS + 1, GET_OFFSET_KEY - GET_OFFSET_FLAGS - 1))
 		return false;
 	*ret_flags = body[GET_OFFSET_FLAGS];
 	*ret_bytes = body + GET_OFFSET_KEY;
@@ -86,8 +86,8 @@ void kv_dump_encode(uint8_t *body, const struct kv_dump_request *request)
 	raft_assert((request->flags & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES)) == 0);
 	memset(body, 0, DUMP_OFFSET_APPLIED);
 	body[DUMP_OFFSET_FLAGS] = request->flags;
-	kv_put_u64(body + DUMP_OFFSET_APPLIED, request->applied);
-	kv_put_bytes(body + DUMP_OFFSET_KEY, request->key, request->key_size);
+	put_le64(body + DUMP_OFFSET_APPLIED, request->applied);
+	put_bytes(body + DUMP_OFFSET_KEY, request->key, request->key_size);
 }
 
 bool kv_dump_decode(const uint8_t *body, size_t size, struct kv_dump_request *ret_request)
@@ -95,10 +95,10 @@ bool kv_dump_decode(const uint8_t *body, size_t size, struct kv_dump_request *re
 	if (size < DUMP_OFFSET_KEY || size - DUMP_OFFSET_KEY > KV_KEY_SIZE_MAX)
 		return false;
 	if ((body[DUMP_OFFSET_FLAGS] & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES)) != 0 ||
-	    !kv_all_zero(body + DUMP_OFFSET_FLAGS + 1, DUMP_OFFSET_APPLIED - DUMP_OFFSET_FLAGS - 1))
+	    !all_zero(body + DUMP_OFFSET_FLAGS + 1, DUMP_OFFSET_APPLIED - DUMP_OFFSET_FLAGS - 1))
 		return false;
 	*ret_request = (struct kv_dump_request){.flags = body[DUMP_OFFSET_FLAGS],
-						.applied = kv_take_u64(body + DUMP_OFFSET_APPLIED),
+						.applied = get_le64(body + DUMP_OFFSET_APPLIED),
 						.key = body + DUMP_OFFSET_KEY,
 						.key_size = size - DUMP_OFFSET_KEY};
 	return true;
@@ -106,30 +106,30 @@ bool kv_dump_decode(const uint8_t *body, size_t size, struct kv_dump_request *re
 
 void kv_log_encode(uint8_t *body, uint64_t first_index, uint32_t max_entries)
 {
-	kv_put_u64(body + LOG_OFFSET_FIRST, first_index);
-	kv_put_u32(body + LOG_OFFSET_MAX, max_entries);
-	kv_put_u32(body + LOG_OFFSET_RESERVED, 0);
+	put_le64(body + LOG_OFFSET_FIRST, first_index);
+	put_le32(body + LOG_OFFSET_MAX, max_entries);
+	put_le32(body + LOG_OFFSET_RESERVED, 0);
 }
 
 bool kv_log_decode(const uint8_t *body, size_t size, uint64_t *ret_first_index, uint32_t *ret_max_entries)
 {
-	if (size != KV_LOG_BODY_SIZE || kv_take_u32(body + LOG_OFFSET_RESERVED) != 0)
+	if (size != KV_LOG_BODY_SIZE || get_le32(body + LOG_OFFSET_RESERVED) != 0)
 		return false;
-	*ret_first_index = kv_take_u64(body + LOG_OFFSET_FIRST);
-	*ret_max_entries = kv_take_u32(body + LOG_OFFSET_MAX);
+	*ret_first_index = get_le64(body + LOG_OFFSET_FIRST);
+	*ret_max_entries = get_le32(body + LOG_OFFSET_MAX);
 	return true;
 }
 
 void kv_transfer_encode(uint8_t *body, uint64_t target)
 {
-	kv_put_u64(body, target);
+	put_le64(body, target);
 }
 
 bool kv_transfer_decode(const uint8_t *body, size_t size, uint64_t *ret_target)
 {
 	if (size != KV_TRANSFER_BODY_SIZE)
 		return false;
-	*ret_target = kv_take_u64(body);
+	*ret_target = get_le64(body);
 	return true;
 }
 
@@ -142,9 +142,9 @@ void kv_reply_encode(uint8_t *body, const struct kv_answer_body *answer)
 	memset(body, 0, REPLY_OFFSET_NUMBER);
 	body[REPLY_OFFSET_ANSWER] = answer->answer;
 	body[REPLY_OFFSET_STATUS] = answer->status;
-	kv_put_u64(body + REPLY_OFFSET_NUMBER, answer->number);
-	kv_put_u64(body + REPLY_OFFSET_TERM, answer->term);
-	kv_put_bytes(body + REPLY_OFFSET_DATA, answer->data, answer->size);
+	put_le64(body + REPLY_OFFSET_NUMBER, answer->number);
+	put_le64(body + REPLY_OFFSET_TERM, answer->term);
+	put_bytes(body + REPLY_OFFSET_DATA, answer->data, answer->size);
 }
 
 bool kv_reply_decode(const uint8_t *body, size_t size, struct kv_answer_body *ret_answer)
@@ -153,13 +153,13 @@ bool kv_reply_decode(const uint8_t *body, size_t size, struct kv_answer_body *re
 		return false;
 	if (body[REPLY_OFFSET_ANSWER] > KV_ANSWER_REFUSED || body[REPLY_OFFSET_STATUS] > KV_RESULTS_GONE)
 		return false;
-	if (!kv_all_zero(body + REPLY_OFFSET_RESERVED, REPLY_OFFSET_NUMBER - REPLY_OFFSET_RESERVED))
+	if (!all_zero(body + REPLY_OFFSET_RESERVED, REPLY_OFFSET_NUMBER - REPLY_OFFSET_RESERVED))
 		return false;
 	*ret_answer = (struct kv_answer_body){
 		.answer = body[REPLY_OFFSET_ANSWER],
 		.status = body[REPLY_OFFSET_STATUS],
-		.number = kv_take_u64(body + REPLY_OFFSET_NUMBER),
-		.term = kv_take_u64(body + REPLY_OFFSET_TERM),
+		.number = get_le64(body + REPLY_OFFSET_NUMBER),
+		.term = get_le64(body + REPLY_OFFSET_TERM),
 		.data = body + REPLY_OFFSET_DATA,
 		.size = (uint32_t)(size - REPLY_OFFSET_DATA),
 	};

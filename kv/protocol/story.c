@@ -188,14 +188,14 @@ static void add(struct kv_story *story, struct kv_story_event *event)
 
 void kv_story_request_encode(uint8_t *body, uint64_t after)
 {
-	kv_put_u64(body, after);
+	put_le64(body, after);
 }
 
 bool kv_story_request_decode(const uint8_t *body, size_t size, uint64_t *ret_after)
 {
 	if (size != KV_STORY_BODY_SIZE)
 		return false;
-	*ret_after = kv_take_u64(body);
+	*ret_after = get_le64(body);
 	return true;
 }
 
@@ -214,14 +214,14 @@ static uint8_t *encode_event(uint8_t *at, const struct kv_story_event *event, ui
 	size_t text_size = strlen(event->text);
 	raft_assert(name_size <= KV_EVENT_NAME_MAX && text_size <= KV_EVENT_TEXT_MAX);
 	memset(at, 0, EVENT_HEADER_SIZE);
-	kv_put_u64(at, event->number);
-	kv_put_u64(at + 8, now_ms > event->at_ms ? now_ms - event->at_ms : 0);
-	kv_put_u64(at + 16, event->term);
-	kv_put_u64(at + 24, event->leader);
-	kv_put_u64(at + 32, event->peer);
+	put_le64(at, event->number);
+	put_le64(at + 8, now_ms > event->at_ms ? now_ms - event->at_ms : 0);
+	put_le64(at + 16, event->term);
+	put_le64(at + 24, event->leader);
+	put_le64(at + 32, event->peer);
 	at[40] = event->level;
 	at[41] = (uint8_t)name_size;
-	kv_put_u16(at + 42, (uint16_t)text_size);
+	put_le16(at + 42, (uint16_t)text_size);
 	at += EVENT_HEADER_SIZE;
 	memcpy(at, event->name, name_size);
 	memcpy(at + name_size, event->text, text_size);
@@ -239,8 +239,8 @@ void kv_story_encode(uint8_t *data, const struct kv_story *story, uint64_t after
 		n++;
 	}
 	memset(data, 0, HEADER_SIZE);
-	kv_put_u64(data, story->newest);
-	kv_put_u32(data + 8, n);
+	put_le64(data, story->newest);
+	put_le32(data + 8, n);
 }
 
 /* What is read here is shown to people: no byte of it may move a cursor. */
@@ -259,17 +259,17 @@ static bool take_text(char *to, size_t size_max, const uint8_t *from, size_t siz
 /* Returns the size of the event, 0: it is malformed. */
 static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, struct kv_story_event *ret_event)
 {
-	if (left < EVENT_HEADER_SIZE || !kv_all_zero(at + 44, 4))
+	if (left < EVENT_HEADER_SIZE || !all_zero(at + 44, 4))
 		return 0;
-	size_t name_size = at[41], text_size = kv_take_u16(at + 42);
-	uint64_t age_ms = kv_take_u64(at + 8);
+	size_t name_size = at[41], text_size = get_le16(at + 42);
+	uint64_t age_ms = get_le64(at + 8);
 	if (left - EVENT_HEADER_SIZE < name_size + text_size)
 		return 0;
-	*ret_event = (struct kv_story_event){.number = kv_take_u64(at),
+	*ret_event = (struct kv_story_event){.number = get_le64(at),
 					     .at_ms = now_ms > age_ms ? now_ms - age_ms : 0,
-					     .term = kv_take_u64(at + 16),
-					     .leader = kv_take_u64(at + 24),
-					     .peer = kv_take_u64(at + 32),
+					     .term = get_le64(at + 16),
+					     .leader = get_le64(at + 24),
+					     .peer = get_le64(at + 32),
 					     .level = at[40]};
 	at += EVENT_HEADER_SIZE;
 	if (!take_text(ret_event->name, KV_EVENT_NAME_MAX, at, name_size) ||
@@ -281,7 +281,7 @@ static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, stru
 /* With a story: adds the events to it. Without: says whether they are well-formed. */
 static bool walk(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms)
 {
-	uint32_t n = kv_take_u32(data + 8);
+	uint32_t n = get_le32(data + 8);
 	size_t at = HEADER_SIZE;
 	for (uint32_t k = 0; k < n; k++) {
 		struct kv_story_event event;
@@ -299,9 +299,9 @@ static bool walk(struct kv_story *story, uint64_t member, const uint8_t *data, s
 bool kv_story_merge(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms,
 		    uint64_t *ret_newest)
 {
-	if (size < HEADER_SIZE || !kv_all_zero(data + 12, 4) || !walk(NULL, member, data, size, now_ms))
+	if (size < HEADER_SIZE || !all_zero(data + 12, 4) || !walk(NULL, member, data, size, now_ms))
 		return false;
 	(void)walk(story, member, data, size, now_ms);
-	*ret_newest = kv_take_u64(data);
+	*ret_newest = get_le64(data);
 	return true;
 }

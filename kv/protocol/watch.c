@@ -47,15 +47,15 @@ void kv_watch_encode(uint8_t *body, const struct kv_watch *watch)
 	uint8_t *at = body + BODY_OFFSET_PREFIXES;
 
 	raft_assert(watch->n_prefixes > 0 && watch->n_prefixes <= KV_WATCH_PREFIXES_MAX);
-	kv_put_u64(body + BODY_OFFSET_AFTER, watch->position.after);
-	kv_put_u32(body + BODY_OFFSET_SKIP, watch->position.skip);
+	put_le64(body + BODY_OFFSET_AFTER, watch->position.after);
+	put_le32(body + BODY_OFFSET_SKIP, watch->position.skip);
 	body[BODY_OFFSET_FLAGS] = watch->flags;
 	body[BODY_OFFSET_COUNT] = watch->n_prefixes;
-	kv_put_u16(body + BODY_OFFSET_RESERVED, 0);
+	put_le16(body + BODY_OFFSET_RESERVED, 0);
 	for (unsigned i = 0; i < watch->n_prefixes; i++) {
 		raft_assert(watch->prefixes[i].size <= KV_KEY_SIZE_MAX);
-		kv_put_u16(at, watch->prefixes[i].size);
-		kv_put_bytes(at + sizeof(uint16_t), watch->prefixes[i].bytes, watch->prefixes[i].size);
+		put_le16(at, watch->prefixes[i].size);
+		put_bytes(at + sizeof(uint16_t), watch->prefixes[i].bytes, watch->prefixes[i].size);
 		at += sizeof(uint16_t) + watch->prefixes[i].size;
 	}
 }
@@ -68,7 +68,7 @@ static size_t decode_prefixes(const uint8_t *at, size_t size, struct kv_watch *w
 
 		if (size < sizeof(uint16_t))
 			return SIZE_MAX;
-		prefix->size = kv_take_u16(at);
+		prefix->size = get_le16(at);
 		prefix->bytes = at + sizeof(uint16_t);
 		if (prefix->size > KV_KEY_SIZE_MAX || prefix->size > size - sizeof(uint16_t))
 			return SIZE_MAX;
@@ -91,10 +91,10 @@ bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watc
 {
 	struct kv_watch watch;
 
-	if (size < BODY_OFFSET_PREFIXES || kv_take_u16(body + BODY_OFFSET_RESERVED) != 0)
+	if (size < BODY_OFFSET_PREFIXES || get_le16(body + BODY_OFFSET_RESERVED) != 0)
 		return false;
-	watch.position.after = kv_take_u64(body + BODY_OFFSET_AFTER);
-	watch.position.skip = kv_take_u32(body + BODY_OFFSET_SKIP);
+	watch.position.after = get_le64(body + BODY_OFFSET_AFTER);
+	watch.position.skip = get_le32(body + BODY_OFFSET_SKIP);
 	watch.flags = body[BODY_OFFSET_FLAGS];
 	watch.n_prefixes = body[BODY_OFFSET_COUNT];
 	if (watch.position.after > KV_REVISION_MAX || !are_flags_possible(&watch) || watch.n_prefixes == 0 ||
@@ -165,14 +165,14 @@ uint32_t kv_watch_comparisons(const struct kv_watch *watch)
 
 static void encode_event(uint8_t *at, const struct kv_event *event)
 {
-	kv_put_u64(at + EVENT_OFFSET_INDEX, event->index);
+	put_le64(at + EVENT_OFFSET_INDEX, event->index);
 	at[EVENT_OFFSET_KIND] = event->kind;
-	kv_put_u32(at + EVENT_OFFSET_VALUE_SIZE, event->value_size);
-	kv_put_u16(at + EVENT_OFFSET_KEY_SIZE, event->key_size);
+	put_le32(at + EVENT_OFFSET_VALUE_SIZE, event->value_size);
+	put_le16(at + EVENT_OFFSET_KEY_SIZE, event->key_size);
 	at[EVENT_OFFSET_CAUSE] = event->cause;
 	at[EVENT_OFFSET_TIMED] = event->timed;
-	kv_put_bytes(at + EVENT_OFFSET_KEY, event->key, event->key_size);
-	kv_put_bytes(at + EVENT_OFFSET_KEY + event->key_size, event->value, event->value_size);
+	put_bytes(at + EVENT_OFFSET_KEY, event->key, event->key_size);
+	put_bytes(at + EVENT_OFFSET_KEY + event->key_size, event->value, event->value_size);
 }
 
 /* False: the page is full. */
@@ -219,11 +219,11 @@ size_t kv_watch_page_end(struct kv_watch_writer *writer)
 {
 	const struct kv_watch_page *page = &writer->page;
 
-	kv_put_u64(writer->data + PAGE_OFFSET_BEGIN, page->begin);
-	kv_put_u64(writer->data + PAGE_OFFSET_AFTER, page->position.after);
-	kv_put_u32(writer->data + PAGE_OFFSET_SKIP, page->position.skip);
-	kv_put_u32(writer->data + PAGE_OFFSET_COUNT, page->count);
-	kv_put_u64(writer->data + PAGE_OFFSET_RESERVED, 0);
+	put_le64(writer->data + PAGE_OFFSET_BEGIN, page->begin);
+	put_le64(writer->data + PAGE_OFFSET_AFTER, page->position.after);
+	put_le32(writer->data + PAGE_OFFSET_SKIP, page->position.skip);
+	put_le32(writer->data + PAGE_OFFSET_COUNT, page->count);
+	put_le64(writer->data + PAGE_OFFSET_RESERVED, 0);
 	return writer->size;
 }
 
@@ -249,12 +249,12 @@ bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_even
 	if (page->count == 0 || page->events_size < KV_WATCH_EVENT_HEADER_SIZE || at[EVENT_OFFSET_TIMED] > 1)
 		return false;
 	event = (struct kv_event){
-		.index = kv_take_u64(at + EVENT_OFFSET_INDEX) & KV_REVISION_MAX,
+		.index = get_le64(at + EVENT_OFFSET_INDEX) & KV_REVISION_MAX,
 		.kind = at[EVENT_OFFSET_KIND],
 		.cause = at[EVENT_OFFSET_CAUSE],
 		.timed = at[EVENT_OFFSET_TIMED] == 1,
-		.key_size = kv_take_u16(at + EVENT_OFFSET_KEY_SIZE),
-		.value_size = kv_take_u32(at + EVENT_OFFSET_VALUE_SIZE),
+		.key_size = get_le16(at + EVENT_OFFSET_KEY_SIZE),
+		.value_size = get_le32(at + EVENT_OFFSET_VALUE_SIZE),
 		.key = at + EVENT_OFFSET_KEY,
 	};
 	size = KV_WATCH_EVENT_HEADER_SIZE + (size_t)event.key_size + event.value_size;
@@ -274,13 +274,12 @@ bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page
 	struct kv_event event;
 	uint64_t last = 0;
 
-	if (size < PAGE_OFFSET_EVENTS || kv_take_u64(data + PAGE_OFFSET_RESERVED) != 0)
+	if (size < PAGE_OFFSET_EVENTS || get_le64(data + PAGE_OFFSET_RESERVED) != 0)
 		return false;
 	page = (struct kv_watch_page){
-		.begin = kv_take_u64(data + PAGE_OFFSET_BEGIN),
-		.position = {.after = kv_take_u64(data + PAGE_OFFSET_AFTER),
-			     .skip = kv_take_u32(data + PAGE_OFFSET_SKIP)},
-		.count = kv_take_u32(data + PAGE_OFFSET_COUNT),
+		.begin = get_le64(data + PAGE_OFFSET_BEGIN),
+		.position = {.after = get_le64(data + PAGE_OFFSET_AFTER), .skip = get_le32(data + PAGE_OFFSET_SKIP)},
+		.count = get_le32(data + PAGE_OFFSET_COUNT),
 		.events = data + PAGE_OFFSET_EVENTS,
 		.events_size = size - PAGE_OFFSET_EVENTS,
 	};

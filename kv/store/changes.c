@@ -235,8 +235,8 @@ void kv_changes_note(struct kv_changes *changes, const struct kv_event *event)
 		return;
 	}
 	memcpy(at, &noted, sizeof(noted));
-	kv_put_bytes(at + sizeof(noted), event->key, key_size);
-	kv_put_bytes(at + sizeof(noted) + key_size, value, value_size);
+	put_bytes(at + sizeof(noted), event->key, key_size);
+	put_bytes(at + sizeof(noted) + key_size, value, value_size);
 	raft_assert(changes->newest != NULL);
 	at = changes->newest->bytes + changes->newest->last_at;
 	memcpy(&note, at, sizeof(note));

@@ -83,15 +83,15 @@ void kv_command_encode(const struct kv_command *command, uint8_t *buf)
 
 	buf[OFFSET_VERSION] = version_of(&copy);
 	buf[OFFSET_OPERATION] = command->operation;
-	kv_put_u16(buf + OFFSET_KEY_SIZE, command->key_size);
-	kv_put_u32(buf + OFFSET_VALUE_SIZE, command->value_size);
-	kv_put_u64(buf + OFFSET_SESSION, command->session);
-	kv_put_u64(buf + OFFSET_SEQUENCE, command->sequence);
-	kv_put_u64(buf + OFFSET_ACKNOWLEDGED, command->acknowledged);
-	kv_put_u64(buf + OFFSET_EXPECTED, command->expected);
-	kv_put_u64(buf + OFFSET_NONCE, command->nonce);
-	kv_put_bytes(buf + KV_COMMAND_HEADER_SIZE, command->key, command->key_size);
-	kv_put_bytes(buf + KV_COMMAND_HEADER_SIZE + command->key_size, command->value, command->value_size);
+	put_le16(buf + OFFSET_KEY_SIZE, command->key_size);
+	put_le32(buf + OFFSET_VALUE_SIZE, command->value_size);
+	put_le64(buf + OFFSET_SESSION, command->session);
+	put_le64(buf + OFFSET_SEQUENCE, command->sequence);
+	put_le64(buf + OFFSET_ACKNOWLEDGED, command->acknowledged);
+	put_le64(buf + OFFSET_EXPECTED, command->expected);
+	put_le64(buf + OFFSET_NONCE, command->nonce);
+	put_bytes(buf + KV_COMMAND_HEADER_SIZE, command->key, command->key_size);
+	put_bytes(buf + KV_COMMAND_HEADER_SIZE + command->key_size, command->value, command->value_size);
 }
 
 /* Which parts an operation has is part of the format: a part that it has no use for must be absent. */
@@ -123,7 +123,7 @@ static bool parts_fit_operation(const struct kv_command *command)
 uint32_t kv_command_lease_ms(const struct kv_command *command)
 {
 	raft_assert(command->operation == KV_LEASE && command->value_size == KV_LEASE_VALUE_SIZE);
-	return kv_take_u32(command->value);
+	return get_le32(command->value);
 }
 
 static bool value_fits_operation(struct kv_command *command)
@@ -148,13 +148,13 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 		return KV_DECODE_SHORT;
 	command = (struct kv_command){
 		.operation = buf[OFFSET_OPERATION],
-		.session = kv_take_u64(buf + OFFSET_SESSION),
-		.sequence = kv_take_u64(buf + OFFSET_SEQUENCE),
-		.acknowledged = kv_take_u64(buf + OFFSET_ACKNOWLEDGED),
-		.expected = kv_take_u64(buf + OFFSET_EXPECTED),
-		.nonce = kv_take_u64(buf + OFFSET_NONCE),
-		.key_size = kv_take_u16(buf + OFFSET_KEY_SIZE),
-		.value_size = kv_take_u32(buf + OFFSET_VALUE_SIZE),
+		.session = get_le64(buf + OFFSET_SESSION),
+		.sequence = get_le64(buf + OFFSET_SEQUENCE),
+		.acknowledged = get_le64(buf + OFFSET_ACKNOWLEDGED),
+		.expected = get_le64(buf + OFFSET_EXPECTED),
+		.nonce = get_le64(buf + OFFSET_NONCE),
+		.key_size = get_le16(buf + OFFSET_KEY_SIZE),
+		.value_size = get_le32(buf + OFFSET_VALUE_SIZE),
 	};
 	if (command.key_size > KV_KEY_SIZE_MAX || command.value_size > value_size_max(command.operation))
 		return KV_DECODE_FORMAT;
@@ -176,7 +176,7 @@ bool kv_command_peek_key(const uint8_t *buf, size_t len, const uint8_t **ret_key
 		return false;
 	if (buf[OFFSET_OPERATION] == KV_TRANSACTION)
 		return kv_steps_peek_key(buf + KV_COMMAND_HEADER_SIZE, len - KV_COMMAND_HEADER_SIZE, ret_key, ret_size);
-	uint16_t size = kv_take_u16(buf + OFFSET_KEY_SIZE);
+	uint16_t size = get_le16(buf + OFFSET_KEY_SIZE);
 	if (size == 0 || size > len - KV_COMMAND_HEADER_SIZE)
 		return false;
 	*ret_key = buf + KV_COMMAND_HEADER_SIZE;

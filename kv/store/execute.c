@@ -7,8 +7,8 @@
 #include "kv/store/transaction.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 #include "kv/store/number.h"
 #include "kv/store/range.h"
 #include "kv/store/state.h"
@@ -71,7 +71,7 @@ static bool give(struct operation *operation, const uint8_t *value, uint32_t val
 		return false;
 	run->returned += value_size;
 	run->store->effort += value_size / KV_EFFORT_BYTES;
-	kv_put_bytes(extend(&run->store->results, value_size), value, value_size);
+	put_bytes(extend(&run->store->results, value_size), value, value_size);
 	operation->result.has_value = true;
 	operation->result.value_size = value_size;
 	return true;
@@ -410,9 +410,9 @@ static uint8_t write_at(struct operation *operation, uint64_t place)
 	buffer->size = 0;
 	uint8_t *value = extend(buffer, new_size + 1); /* never nothing */
 	if (operation->record != NULL)
-		kv_put_bytes(value, kv_record_value(operation->record), size);
+		put_bytes(value, kv_record_value(operation->record), size);
 	memset(value + size, 0, new_size - size);
-	kv_put_bytes(value + place, step->argument, step->argument_size);
+	put_bytes(value + place, step->argument, step->argument_size);
 	operation->result.number = (int64_t)new_size;
 	write_value(operation, value, (uint32_t)new_size);
 	return KV_STEP_OK;
@@ -578,8 +578,8 @@ static uint8_t run_keys(struct operation *operation)
 		if (size > KV_RETURNED_SIZE_MAX - run->returned)
 			return KV_STEP_LIMIT;
 		uint8_t *item = extend(&run->store->results, size);
-		kv_put_u16(item, key_size);
-		kv_put_bytes(item + sizeof(key_size), kv_record_key(record), key_size);
+		put_le16(item, key_size);
+		put_bytes(item + sizeof(key_size), kv_record_key(record), key_size);
 		run->store->effort += result->number % KV_RANGE_ITEMS_PER_EFFORT == 0;
 		run->returned += size;
 		result->value_size += size;
@@ -684,7 +684,7 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 	store->changes.command_value = bytes;
 	store->changes.command_value_size = size;
 	store->results.size = 0;
-	kv_put_u64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
+	put_le64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
 	for (unsigned number = 0; kv_steps_next(&steps, &step); number++) {
 		uint8_t status = run_step(&run, &step, number);
 

@@ -4,6 +4,7 @@
  */
 #include "kv/store/growth.h"
 
+#include "daemon/base/minmax.h"
 #include "kv/store/number.h"
 #include "kv/store/state.h"
 #include "kv/store/transaction.h"
@@ -26,16 +27,6 @@ struct estimate {
 	uint64_t computed; /* bytes of values that are not in the command; KV_TOUCHED_SIZE_MAX limits them */
 	struct kv_growth growth;
 };
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
 
 static bool has_prefix(const struct estimate *estimate, const uint8_t *key, size_t key_size)
 {
@@ -97,7 +88,7 @@ static bool add_computed_value(struct estimate *estimate, const struct kv_record
 	uint64_t old_size = value_size_of(record);
 	uint64_t gain = value_size > old_size ? value_size - old_size : 0;
 
-	gain = smaller(gain, (uint64_t)KV_TOUCHED_SIZE_MAX - estimate->computed);
+	gain = min_u64(gain, (uint64_t)KV_TOUCHED_SIZE_MAX - estimate->computed);
 	estimate->computed += gain;
 	return add_value(estimate, record, key_size, old_size + gain);
 }
@@ -132,7 +123,7 @@ static uint64_t written_size(const struct estimate *estimate, const struct kv_st
 		return step->first <= (int64_t)KV_VALUE_SIZE_MAX ? (uint64_t)step->first + step->argument_size : 0;
 	case KV_STEP_COPY:
 	case KV_STEP_MOVE:
-		return larger(estimate->largest, source_size(estimate, step));
+		return max_u64(estimate->largest, source_size(estimate, step));
 	default:
 		return 0;
 	}
@@ -197,8 +188,9 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 		uint64_t appended = step.operation == KV_STEP_APPEND ? step.argument_size : 0;
 		uint64_t reached = appended > 0 && estimate->store == NULL ? (uint64_t)KV_VALUE_SIZE_MAX : size;
 
-		estimate->largest = smaller(larger(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
-		estimate->growth.largest = larger(estimate->growth.largest, smaller(reached, estimate->largest));
+		estimate->largest =
+			min_u64(max_u64(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
+		estimate->growth.largest = max_u64(estimate->growth.largest, min_u64(reached, estimate->largest));
 		/* After a move, a key of the state before may be written anew beside the key that it became. */
 		if (estimate->growth.moves) {
 			size = step.operation == KV_STEP_APPEND ? appended : size;

@@ -6,8 +6,8 @@
 #include "kv/store/lease.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 
 #include <stdlib.h>
 
@@ -180,12 +180,12 @@ uint64_t kv_leases_hash(const struct kv_leases *leases)
 
 	if (leases->count == 0)
 		return 0;
-	kv_put_u64(bytes, leases->now);
-	kv_put_u64(bytes + 8, leases->time_ms);
+	put_le64(bytes, leases->now);
+	put_le64(bytes + 8, leases->time_ms);
 	hash = hash_seeded(bytes, sizeof(bytes), TIME_HASH_SEED);
 	for (uint32_t i = 0; i < leases->count; i++) {
-		kv_put_u64(bytes, leases->slots[i].id);
-		kv_put_u64(bytes + 8, leases->slots[i].ends);
+		put_le64(bytes, leases->slots[i].id);
+		put_le64(bytes + 8, leases->slots[i].ends);
 		hash += hash_seeded(bytes, sizeof(bytes), HASH_SEED);
 	}
 	return hash;

@@ -4,8 +4,8 @@
 #include "kv/store/node.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 #include "kv/store/limits.h"
 #include "kv/store/reference.h"
 
@@ -69,7 +69,7 @@ struct kv_record *kv_record_alloc(size_t key_size, uint32_t value_size, uint64_t
 
 uint64_t kv_record_deadline(const struct kv_record *record)
 {
-	return kv_record_has_deadline(record) ? kv_take_u64(kv_record_value(record) + kv_record_value_size(record)) : 0;
+	return kv_record_has_deadline(record) ? get_le64(kv_record_value(record) + kv_record_value_size(record)) : 0;
 }
 
 uint64_t kv_record_lease(const struct kv_record *record)
@@ -78,8 +78,8 @@ uint64_t kv_record_lease(const struct kv_record *record)
 
 	if ((flags & KV_RECORD_HAS_LEASE) == 0)
 		return 0;
-	return kv_take_u64(kv_record_value(record) + kv_record_value_size(record) +
-			   kv_record_numbers_size(flags & KV_RECORD_HAS_DEADLINE));
+	return get_le64(kv_record_value(record) + kv_record_value_size(record) +
+			kv_record_numbers_size(flags & KV_RECORD_HAS_DEADLINE));
 }
 
 static uint16_t flags_of(const struct kv_content *content)
@@ -93,13 +93,13 @@ static void fill_in(struct kv_record *record, size_t key_size, const struct kv_c
 	uint8_t *value = record->bytes + key_size, *numbers = value + content->value_size;
 
 	if (content->value != value)
-		kv_put_bytes(value, content->value, content->value_size);
+		put_bytes(value, content->value, content->value_size);
 	if (content->deadline != 0) {
-		kv_put_u64(numbers, content->deadline);
+		put_le64(numbers, content->deadline);
 		numbers += KV_RECORD_NUMBER_SIZE;
 	}
 	if (content->lease != 0)
-		kv_put_u64(numbers, content->lease);
+		put_le64(numbers, content->lease);
 }
 
 struct kv_record *kv_record_new(const uint8_t *key, size_t key_size, const struct kv_content *content)
@@ -107,7 +107,7 @@ struct kv_record *kv_record_new(const uint8_t *key, size_t key_size, const struc
 	struct kv_record *record = kv_record_alloc(key_size, content->value_size, content->revision, flags_of(content));
 
 	raft_assert(record != NULL);
-	kv_put_bytes(record->bytes, key, key_size);
+	put_bytes(record->bytes, key, key_size);
 	fill_in(record, key_size, content);
 	return record;
 }

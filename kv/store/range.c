@@ -45,26 +45,26 @@ void kv_item_encode(uint8_t *data, const struct kv_item *item)
 {
 	raft_assert(item->key_size > 0 && item->key_size <= KV_KEY_SIZE_MAX);
 	raft_assert(item->value_size <= KV_VALUE_SIZE_MAX);
-	kv_put_u64(data + ITEM_OFFSET_REVISION, item->revision);
-	kv_put_u32(data + ITEM_OFFSET_VALUE_SIZE, item->value_size);
-	kv_put_u16(data + ITEM_OFFSET_KEY_SIZE, item->key_size);
-	kv_put_u16(data + ITEM_OFFSET_FLAGS, (uint16_t)((item->deadline != 0 ? ITEM_FLAG_DEADLINE : 0) |
-							     (item->lease != 0 ? ITEM_FLAG_LEASE : 0)));
-	kv_put_bytes(data + ITEM_OFFSET_KEY, item->key, item->key_size);
-	kv_put_bytes(data + ITEM_OFFSET_KEY + item->key_size, item->value, item->value_size);
+	put_le64(data + ITEM_OFFSET_REVISION, item->revision);
+	put_le32(data + ITEM_OFFSET_VALUE_SIZE, item->value_size);
+	put_le16(data + ITEM_OFFSET_KEY_SIZE, item->key_size);
+	put_le16(data + ITEM_OFFSET_FLAGS,
+		 (uint16_t)((item->deadline != 0 ? ITEM_FLAG_DEADLINE : 0) | (item->lease != 0 ? ITEM_FLAG_LEASE : 0)));
+	put_bytes(data + ITEM_OFFSET_KEY, item->key, item->key_size);
+	put_bytes(data + ITEM_OFFSET_KEY + item->key_size, item->value, item->value_size);
 	data += KV_ITEM_SIZE(item->key_size, item->value_size);
 	if (item->deadline != 0) {
-		kv_put_u64(data, item->deadline);
+		put_le64(data, item->deadline);
 		data += ITEM_NUMBER_SIZE;
 	}
 	if (item->lease != 0)
-		kv_put_u64(data, item->lease);
+		put_le64(data, item->lease);
 }
 
 /* The deadline and the lease behind the item, if its flags say that there are any. False: malformed. */
 static bool take_numbers(const uint8_t *data, size_t size, size_t items_size, struct kv_item *item)
 {
-	uint16_t flags = kv_take_u16(data + ITEM_OFFSET_FLAGS);
+	uint16_t flags = get_le16(data + ITEM_OFFSET_FLAGS);
 	uint64_t *const numbers[] = {(flags & ITEM_FLAG_DEADLINE) != 0 ? &item->deadline : NULL,
 				     (flags & ITEM_FLAG_LEASE) != 0 ? &item->lease : NULL};
 
@@ -75,7 +75,7 @@ static bool take_numbers(const uint8_t *data, size_t size, size_t items_size, st
 			continue;
 		if (items_size - size < ITEM_NUMBER_SIZE)
 			return false;
-		*numbers[i] = kv_take_u64(data + size);
+		*numbers[i] = get_le64(data + size);
 		if (*numbers[i] == 0)
 			return false;
 		size += ITEM_NUMBER_SIZE;
@@ -91,9 +91,9 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 	if (*items_size < ITEM_OFFSET_KEY)
 		return false;
 	item = (struct kv_item){
-		.revision = kv_take_u64(data + ITEM_OFFSET_REVISION),
-		.value_size = kv_take_u32(data + ITEM_OFFSET_VALUE_SIZE),
-		.key_size = kv_take_u16(data + ITEM_OFFSET_KEY_SIZE),
+		.revision = get_le64(data + ITEM_OFFSET_REVISION),
+		.value_size = get_le32(data + ITEM_OFFSET_VALUE_SIZE),
+		.key_size = get_le16(data + ITEM_OFFSET_KEY_SIZE),
 	};
 	if (item.key_size == 0 || item.key_size > KV_KEY_SIZE_MAX || item.value_size > KV_VALUE_SIZE_MAX)
 		return false;
@@ -115,10 +115,10 @@ void kv_range_encode(uint8_t *body, const struct kv_range *range)
 	raft_assert((range->flags & ~FLAGS) == 0);
 	body[BODY_OFFSET_FLAGS] = range->flags;
 	body[BODY_OFFSET_RESERVED] = 0;
-	kv_put_u16(body + BODY_OFFSET_FROM_SIZE, (uint16_t)range->from_size);
-	kv_put_u32(body + BODY_OFFSET_LIMIT, range->limit);
-	kv_put_bytes(body + BODY_OFFSET_FROM, range->from, range->from_size);
-	kv_put_bytes(body + BODY_OFFSET_FROM + range->from_size, range->end, range->end_size);
+	put_le16(body + BODY_OFFSET_FROM_SIZE, (uint16_t)range->from_size);
+	put_le32(body + BODY_OFFSET_LIMIT, range->limit);
+	put_bytes(body + BODY_OFFSET_FROM, range->from, range->from_size);
+	put_bytes(body + BODY_OFFSET_FROM + range->from_size, range->end, range->end_size);
 }
 
 bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_range)
@@ -127,13 +127,13 @@ bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_rang
 
 	if (size < BODY_OFFSET_FROM || size > KV_RANGE_BODY_SIZE_MAX)
 		return false;
-	from_size = kv_take_u16(body + BODY_OFFSET_FROM_SIZE);
+	from_size = get_le16(body + BODY_OFFSET_FROM_SIZE);
 	if ((body[BODY_OFFSET_FLAGS] & ~FLAGS) != 0 || body[BODY_OFFSET_RESERVED] != 0 || from_size > KV_KEY_SIZE_MAX ||
 	    from_size > size - BODY_OFFSET_FROM || size - BODY_OFFSET_FROM - from_size > KV_KEY_SIZE_MAX)
 		return false;
 	*ret_range = (struct kv_range){
 		.flags = body[BODY_OFFSET_FLAGS],
-		.limit = kv_take_u32(body + BODY_OFFSET_LIMIT),
+		.limit = get_le32(body + BODY_OFFSET_LIMIT),
 		.from = body + BODY_OFFSET_FROM,
 		.from_size = from_size,
 		.end = body + BODY_OFFSET_FROM + from_size,
@@ -261,9 +261,9 @@ size_t kv_range_read(const struct kv_store *store, const struct kv_range *range,
 	else
 		size = read_items(store, range, data, &page);
 	raft_assert(size <= KV_RANGE_DATA_SIZE_MAX);
-	kv_put_u64(data + PAGE_OFFSET_COUNT, page.count);
-	kv_put_u32(data + PAGE_OFFSET_FLAGS, (page.more ? PAGE_FLAG_MORE : 0) | (only_counts ? PAGE_FLAG_COUNT : 0));
-	kv_put_u32(data + PAGE_OFFSET_RESERVED, 0);
+	put_le64(data + PAGE_OFFSET_COUNT, page.count);
+	put_le32(data + PAGE_OFFSET_FLAGS, (page.more ? PAGE_FLAG_MORE : 0) | (only_counts ? PAGE_FLAG_COUNT : 0));
+	put_le32(data + PAGE_OFFSET_RESERVED, 0);
 	*ret_page = page;
 	return size;
 }
@@ -284,11 +284,11 @@ bool kv_range_page_decode(const uint8_t *data, size_t size, struct kv_range_page
 	struct kv_item item;
 	uint32_t flags;
 
-	if (size < PAGE_OFFSET_ITEMS || kv_take_u32(data + PAGE_OFFSET_RESERVED) != 0)
+	if (size < PAGE_OFFSET_ITEMS || get_le32(data + PAGE_OFFSET_RESERVED) != 0)
 		return false;
-	flags = kv_take_u32(data + PAGE_OFFSET_FLAGS);
+	flags = get_le32(data + PAGE_OFFSET_FLAGS);
 	page = (struct kv_range_page){
-		.count = kv_take_u64(data + PAGE_OFFSET_COUNT),
+		.count = get_le64(data + PAGE_OFFSET_COUNT),
 		.more = (flags & PAGE_FLAG_MORE) != 0,
 		.items = data + PAGE_OFFSET_ITEMS,
 		.items_size = size - PAGE_OFFSET_ITEMS,

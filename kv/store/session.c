@@ -6,8 +6,8 @@
 #include "kv/store/session.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 
 #include <stdlib.h>
 
@@ -23,11 +23,11 @@ static uint64_t session_hash(const struct kv_session *session)
 {
 	uint8_t bytes[40];
 
-	kv_put_u64(bytes, session->id);
-	kv_put_u64(bytes + 8, session->last);
-	kv_put_u64(bytes + 16, session->acknowledged);
-	kv_put_u64(bytes + 24, session->used);
-	kv_put_u64(bytes + 32, session->nonce);
+	put_le64(bytes, session->id);
+	put_le64(bytes + 8, session->last);
+	put_le64(bytes + 16, session->acknowledged);
+	put_le64(bytes + 24, session->used);
+	put_le64(bytes + 32, session->nonce);
 	/* Without a nonce the hash is that of members which know none. */
 	return hash_seeded(bytes, session->nonce != 0 ? 40 : 32, HASH_SEED);
 }

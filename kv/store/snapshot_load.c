@@ -8,8 +8,8 @@
 #include "kv/store/snapshot_stream.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 #include "kv/store/snapshot_format.h"
 #include "kv/store/state.h"
 #include "kv/store/transaction.h"
@@ -116,17 +116,17 @@ static void expect_next_item(struct kv_store_loader *loader)
 static int take_header(struct kv_store_loader *loader)
 {
 	const uint8_t *bytes = loader->buf;
-	uint64_t applied = kv_take_u64(bytes + KV_SNAPSHOT_OFFSET_APPLIED);
-	uint64_t keys = kv_take_u64(bytes + KV_SNAPSHOT_OFFSET_KEYS);
-	uint32_t sessions = kv_take_u32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS);
-	uint32_t results = kv_take_u32(bytes + KV_SNAPSHOT_OFFSET_RESULTS);
+	uint64_t applied = get_le64(bytes + KV_SNAPSHOT_OFFSET_APPLIED);
+	uint64_t keys = get_le64(bytes + KV_SNAPSHOT_OFFSET_KEYS);
+	uint32_t sessions = get_le32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS);
+	uint32_t results = get_le32(bytes + KV_SNAPSHOT_OFFSET_RESULTS);
 
 	if (memcmp(bytes + KV_SNAPSHOT_OFFSET_MAGIC, KV_SNAPSHOT_MAGIC, strlen(KV_SNAPSHOT_MAGIC)) != 0)
 		return KV_LOAD_MAGIC;
-	uint16_t version = kv_take_u16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
+	uint16_t version = get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
 	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_LEASES)
 		return KV_LOAD_VERSION;
-	if (kv_take_u16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 ||
+	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 ||
 	    (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
 		return KV_LOAD_RESERVED;
 	/* An entry opens one session, or changes as many keys as a transaction has steps. */
@@ -185,14 +185,14 @@ static int take_session(struct kv_store_loader *loader)
 {
 	const struct kv_sessions *sessions = &loader->store->sessions;
 	struct kv_session_image session = {
-		.id = kv_take_u64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_ID),
-		.last = kv_take_u64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_LAST),
-		.acknowledged = kv_take_u64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED),
-		.used = kv_take_u64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_USED),
+		.id = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_ID),
+		.last = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_LAST),
+		.acknowledged = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED),
+		.used = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_USED),
 	};
 
 	if (loader->version != KV_SNAPSHOT_VERSION)
-		session.nonce = kv_take_u64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_NONCE);
+		session.nonce = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_NONCE);
 	if (!is_session_possible(&session, loader->store->applied))
 		return KV_LOAD_SESSION;
 	if (sessions->newest != NULL && session.used <= sessions->newest->used)
@@ -213,7 +213,7 @@ static int take_session(struct kv_store_loader *loader)
 static int take_replies(struct kv_store_loader *loader)
 {
 	for (size_t at = 0; at < loader->size; at += KV_SNAPSHOT_REPLY_SIZE) {
-		uint64_t kept = kv_take_u64(loader->buf + at);
+		uint64_t kept = get_le64(loader->buf + at);
 		struct kv_reply reply = kv_kept_unpack(kept);
 
 		if (!kv_is_kept_status(reply.status) || reply.revision > loader->session.used)
@@ -233,8 +233,8 @@ static int take_replies(struct kv_store_loader *loader)
 static int take_results(struct kv_store_loader *loader)
 {
 	struct kv_kept_results *kept = &loader->store->sessions.results;
-	uint64_t index = kv_take_u64(loader->buf + KV_SNAPSHOT_RESULTS_OFFSET_INDEX);
-	uint32_t size = kv_take_u32(loader->buf + KV_SNAPSHOT_RESULTS_OFFSET_SIZE);
+	uint64_t index = get_le64(loader->buf + KV_SNAPSHOT_RESULTS_OFFSET_INDEX);
+	uint32_t size = get_le32(loader->buf + KV_SNAPSHOT_RESULTS_OFFSET_SIZE);
 
 	if (size > KV_RESULTS_SIZE_MAX || index > loader->store->applied ||
 	    !kv_kept_results_fit((uint64_t)kept->count + 1, kept->bytes + size))
@@ -276,11 +276,11 @@ static int take_leases(struct kv_store_loader *loader)
 {
 	struct kv_leases *leases = &loader->store->leases;
 
-	if (kv_take_u32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_RESERVED) != 0)
+	if (get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_RESERVED) != 0)
 		return KV_LOAD_RESERVED;
-	leases->now = kv_take_u64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_NOW);
-	leases->time_ms = kv_take_u64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_TIME);
-	loader->leases_left = kv_take_u32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT);
+	leases->now = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_NOW);
+	leases->time_ms = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_TIME);
+	loader->leases_left = get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT);
 	loader->leases_read = true;
 	if (loader->leases_left == 0 || loader->leases_left > KV_LEASES_MAX || leases->now > KV_LEASE_TIME_MAX)
 		return KV_LOAD_LEASE;
@@ -292,8 +292,8 @@ static int take_leases(struct kv_store_loader *loader)
 
 static int take_lease(struct kv_store_loader *loader)
 {
-	const struct kv_lease lease = {.id = kv_take_u64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ID),
-				       .ends = kv_take_u64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS)};
+	const struct kv_lease lease = {.id = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ID),
+				       .ends = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS)};
 
 	if (lease.id > loader->store->applied || !kv_leases_restore(&loader->store->leases, &lease))
 		return KV_LOAD_LEASE;
@@ -311,9 +311,9 @@ static uint16_t flags_of_version(uint16_t version)
 
 static int take_record(struct kv_store_loader *loader)
 {
-	uint32_t value_size = kv_take_u32(loader->buf + KV_RECORD_IMAGE_OFFSET_VALUE_SIZE);
-	uint64_t revision = kv_take_u64(loader->buf + KV_RECORD_IMAGE_OFFSET_REVISION);
-	uint16_t key_size = kv_take_u16(loader->buf + KV_RECORD_IMAGE_OFFSET_KEY_SIZE);
+	uint32_t value_size = get_le32(loader->buf + KV_RECORD_IMAGE_OFFSET_VALUE_SIZE);
+	uint64_t revision = get_le64(loader->buf + KV_RECORD_IMAGE_OFFSET_REVISION);
+	uint16_t key_size = get_le16(loader->buf + KV_RECORD_IMAGE_OFFSET_KEY_SIZE);
 	uint16_t flags = key_size & flags_of_version(loader->version);
 
 	key_size &= (uint16_t)~flags;
@@ -374,9 +374,9 @@ static int take_record_bytes(struct kv_store_loader *loader)
 
 static int take_end(struct kv_store_loader *loader)
 {
-	if (kv_take_u64(loader->buf + KV_SNAPSHOT_END_OFFSET_CHECKSUM) != XXH3_64bits_digest(loader->checksum))
+	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_CHECKSUM) != XXH3_64bits_digest(loader->checksum))
 		return KV_LOAD_CHECKSUM;
-	if (kv_take_u64(loader->buf + KV_SNAPSHOT_END_OFFSET_HASH) != kv_store_hash(loader->store))
+	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_HASH) != kv_store_hash(loader->store))
 		return KV_LOAD_HASH;
 	expect_item(loader, KV_SNAPSHOT_NOTHING, 0);
 	return KV_LOAD_OK;

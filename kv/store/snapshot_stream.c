@@ -7,8 +7,8 @@
 #include "kv/store/snapshot_stream.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
 #include "kv/store/snapshot_format.h"
 #include "kv/store/state.h"
 
@@ -101,12 +101,12 @@ static void write_header(struct kv_snapshot_stream *stream)
 	const struct kv_snapshot *snapshot = stream->snapshot;
 
 	memcpy(stream->buf + KV_SNAPSHOT_OFFSET_MAGIC, KV_SNAPSHOT_MAGIC, strlen(KV_SNAPSHOT_MAGIC));
-	kv_put_u16(stream->buf + KV_SNAPSHOT_OFFSET_VERSION, version_of(snapshot));
-	kv_put_u16(stream->buf + KV_SNAPSHOT_OFFSET_RESERVED, 0);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_OFFSET_APPLIED, snapshot->applied);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_OFFSET_KEYS, snapshot->keys);
-	kv_put_u32(stream->buf + KV_SNAPSHOT_OFFSET_SESSIONS, snapshot->session_count);
-	kv_put_u32(stream->buf + KV_SNAPSHOT_OFFSET_RESULTS, snapshot->results.count);
+	put_le16(stream->buf + KV_SNAPSHOT_OFFSET_VERSION, version_of(snapshot));
+	put_le16(stream->buf + KV_SNAPSHOT_OFFSET_RESERVED, 0);
+	put_le64(stream->buf + KV_SNAPSHOT_OFFSET_APPLIED, snapshot->applied);
+	put_le64(stream->buf + KV_SNAPSHOT_OFFSET_KEYS, snapshot->keys);
+	put_le32(stream->buf + KV_SNAPSHOT_OFFSET_SESSIONS, snapshot->session_count);
+	put_le32(stream->buf + KV_SNAPSHOT_OFFSET_RESULTS, snapshot->results.count);
 	span_from_buf(stream, KV_SNAPSHOT_HEADER_SIZE);
 	stream->next = KV_SNAPSHOT_SESSION;
 }
@@ -142,11 +142,11 @@ static void write_session(struct kv_snapshot_stream *stream)
 		begin_results(stream);
 		return;
 	}
-	kv_put_u64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_ID, session->id);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_LAST, session->last);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED, session->acknowledged);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_USED, session->used);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_NONCE, session->nonce);
+	put_le64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_ID, session->id);
+	put_le64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_LAST, session->last);
+	put_le64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED, session->acknowledged);
+	put_le64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_USED, session->used);
+	put_le64(stream->buf + KV_SNAPSHOT_SESSION_OFFSET_NONCE, session->nonce);
 	span_from_buf(stream, session_size(stream->snapshot));
 	stream->reply = session->acknowledged;
 	stream->next = KV_SNAPSHOT_REPLIES;
@@ -158,7 +158,7 @@ static void write_replies(struct kv_snapshot_stream *stream)
 	size_t size = 0;
 
 	for (; stream->reply <= session->last && size < sizeof(stream->buf); stream->reply++) {
-		kv_put_u64(stream->buf + size, *kv_ring_at(session->ring, stream->reply));
+		put_le64(stream->buf + size, *kv_ring_at(session->ring, stream->reply));
 		size += KV_SNAPSHOT_REPLY_SIZE;
 	}
 	span_from_buf(stream, size);
@@ -172,8 +172,8 @@ static void write_results(struct kv_snapshot_stream *stream)
 {
 	const struct kv_record *record = kv_path_record(&stream->path);
 
-	kv_put_u64(stream->buf + KV_SNAPSHOT_RESULTS_OFFSET_INDEX, kv_record_revision(record));
-	kv_put_u32(stream->buf + KV_SNAPSHOT_RESULTS_OFFSET_SIZE, kv_record_value_size(record));
+	put_le64(stream->buf + KV_SNAPSHOT_RESULTS_OFFSET_INDEX, kv_record_revision(record));
+	put_le32(stream->buf + KV_SNAPSHOT_RESULTS_OFFSET_SIZE, kv_record_value_size(record));
 	span_from_buf(stream, KV_SNAPSHOT_RESULTS_OFFSET_BYTES);
 	stream->next = KV_SNAPSHOT_RESULTS_BYTES;
 }
@@ -194,10 +194,10 @@ static void write_leases(struct kv_snapshot_stream *stream)
 {
 	const struct kv_leases *leases = &stream->snapshot->leases;
 
-	kv_put_u64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_NOW, leases->now);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_TIME, leases->time_ms);
-	kv_put_u32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT, leases->count);
-	kv_put_u32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_RESERVED, 0);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_NOW, leases->now);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_TIME, leases->time_ms);
+	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT, leases->count);
+	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_RESERVED, 0);
 	span_from_buf(stream, KV_SNAPSHOT_LEASES_SIZE);
 	stream->next = KV_SNAPSHOT_LEASE;
 }
@@ -207,8 +207,8 @@ static void write_lease(struct kv_snapshot_stream *stream)
 	const struct kv_leases *leases = &stream->snapshot->leases;
 	const struct kv_lease *lease = &leases->slots[stream->lease++];
 
-	kv_put_u64(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_ID, lease->id);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS, lease->ends);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_ID, lease->id);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS, lease->ends);
 	span_from_buf(stream, KV_SNAPSHOT_LEASE_SIZE);
 	if (stream->lease == leases->count)
 		begin_records(stream);
@@ -222,8 +222,8 @@ static void write_record(struct kv_snapshot_stream *stream)
 
 static void write_end(struct kv_snapshot_stream *stream)
 {
-	kv_put_u64(stream->buf + KV_SNAPSHOT_END_OFFSET_HASH, stream->snapshot->hash);
-	kv_put_u64(stream->buf + KV_SNAPSHOT_END_OFFSET_CHECKSUM, XXH3_64bits_digest(stream->checksum));
+	put_le64(stream->buf + KV_SNAPSHOT_END_OFFSET_HASH, stream->snapshot->hash);
+	put_le64(stream->buf + KV_SNAPSHOT_END_OFFSET_CHECKSUM, XXH3_64bits_digest(stream->checksum));
 	span_from_buf(stream, KV_SNAPSHOT_END_SIZE);
 	stream->next = KV_SNAPSHOT_NOTHING;
 }

@@ -158,16 +158,16 @@ void kv_step_encode(const struct kv_step *step, uint8_t *buf)
 	buf[STEP_OFFSET_CONDITION] = step->condition;
 	buf[STEP_OFFSET_DEADLINE] = step->deadline;
 	buf[STEP_OFFSET_FLAGS] = step->flags;
-	kv_put_u16(buf + STEP_OFFSET_KEY_SIZE, step->key_size);
-	kv_put_u16(buf + STEP_OFFSET_RESERVED, 0);
-	kv_put_u32(buf + STEP_OFFSET_WANTED_SIZE, step->wanted_size);
-	kv_put_u32(buf + STEP_OFFSET_ARGUMENT_SIZE, step->argument_size);
+	put_le16(buf + STEP_OFFSET_KEY_SIZE, step->key_size);
+	put_le16(buf + STEP_OFFSET_RESERVED, 0);
+	put_le32(buf + STEP_OFFSET_WANTED_SIZE, step->wanted_size);
+	put_le32(buf + STEP_OFFSET_ARGUMENT_SIZE, step->argument_size);
 	buf += KV_STEP_HEADER_SIZE;
 	for (unsigned i = 0; i < n; i++, buf += NUMBER_SIZE)
-		kv_put_u64(buf, *numbers[i]);
-	kv_put_bytes(buf, step->key, step->key_size);
-	kv_put_bytes(buf + step->key_size, step->wanted, step->wanted_size);
-	kv_put_bytes(buf + step->key_size + step->wanted_size, step->argument, step->argument_size);
+		put_le64(buf, *numbers[i]);
+	put_bytes(buf, step->key, step->key_size);
+	put_bytes(buf + step->key_size, step->wanted, step->wanted_size);
+	put_bytes(buf + step->key_size + step->wanted_size, step->argument, step->argument_size);
 }
 
 /* Whether the step is one that kv_step_encode can have made of a sensible one: sizes are checked by the caller. */
@@ -218,12 +218,12 @@ static bool decode_header(const uint8_t *bytes, struct kv_step *ret_step)
 		.condition = bytes[STEP_OFFSET_CONDITION],
 		.deadline = bytes[STEP_OFFSET_DEADLINE],
 		.flags = bytes[STEP_OFFSET_FLAGS],
-		.key_size = kv_take_u16(bytes + STEP_OFFSET_KEY_SIZE),
-		.wanted_size = kv_take_u32(bytes + STEP_OFFSET_WANTED_SIZE),
-		.argument_size = kv_take_u32(bytes + STEP_OFFSET_ARGUMENT_SIZE),
+		.key_size = get_le16(bytes + STEP_OFFSET_KEY_SIZE),
+		.wanted_size = get_le32(bytes + STEP_OFFSET_WANTED_SIZE),
+		.argument_size = get_le32(bytes + STEP_OFFSET_ARGUMENT_SIZE),
 	};
 
-	if (kv_step_name(step.operation) == NULL || kv_take_u16(bytes + STEP_OFFSET_RESERVED) != 0)
+	if (kv_step_name(step.operation) == NULL || get_le16(bytes + STEP_OFFSET_RESERVED) != 0)
 		return false;
 	if (step.deadline > KV_DEADLINE_LATER ||
 	    (operations[step.operation].deadlines & DEADLINE_BIT(step.deadline)) == 0)
@@ -250,7 +250,7 @@ static size_t decode_step(const uint8_t *bytes, size_t size, struct kv_step *ret
 	if (step_size > size)
 		return 0;
 	for (unsigned i = 0; i < n; i++)
-		*numbers[i] = kv_take_u64(bytes + KV_STEP_HEADER_SIZE + (size_t)i * NUMBER_SIZE);
+		*numbers[i] = get_le64(bytes + KV_STEP_HEADER_SIZE + (size_t)i * NUMBER_SIZE);
 	if (!numbers_in_range(&step))
 		return 0;
 	step.key = bytes + KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE;
@@ -347,8 +347,8 @@ bool kv_steps_mute(uint8_t *bytes, size_t size)
 			continue;
 		header[STEP_OFFSET_OPERATION] = KV_MUTED_OPERATION;
 		header[STEP_OFFSET_CONDITION] = KV_MUTED_CONDITION;
-		kv_put_u32(header + STEP_OFFSET_WANTED_SIZE, step.argument_size);
-		kv_put_u32(header + STEP_OFFSET_ARGUMENT_SIZE, 0);
+		put_le32(header + STEP_OFFSET_WANTED_SIZE, step.argument_size);
+		put_le32(header + STEP_OFFSET_ARGUMENT_SIZE, 0);
 		muted = true;
 	}
 	return muted;
@@ -362,10 +362,10 @@ void kv_result_encode(const struct kv_result *result, uint8_t *buf)
 	buf[RESULT_OFFSET_STATUS] = result->status;
 	buf[RESULT_OFFSET_FLAGS] =
 		(uint8_t)((result->has_value ? RESULT_FLAG_VALUE : 0) | (result->more ? RESULT_FLAG_MORE : 0));
-	kv_put_u16(buf + RESULT_OFFSET_RESERVED, 0);
-	kv_put_u32(buf + RESULT_OFFSET_VALUE_SIZE, result->value_size);
-	kv_put_u64(buf + RESULT_OFFSET_REVISION, result->revision);
-	kv_put_u64(buf + RESULT_OFFSET_NUMBER, (uint64_t)result->number);
+	put_le16(buf + RESULT_OFFSET_RESERVED, 0);
+	put_le32(buf + RESULT_OFFSET_VALUE_SIZE, result->value_size);
+	put_le64(buf + RESULT_OFFSET_REVISION, result->revision);
+	put_le64(buf + RESULT_OFFSET_NUMBER, (uint64_t)result->number);
 }
 
 /* The first result of the bytes. Returns its size, 0: there is none. */
@@ -379,12 +379,12 @@ static size_t decode_result(const uint8_t *bytes, size_t size, struct kv_result 
 		.status = bytes[RESULT_OFFSET_STATUS],
 		.has_value = (bytes[RESULT_OFFSET_FLAGS] & RESULT_FLAG_VALUE) != 0,
 		.more = (bytes[RESULT_OFFSET_FLAGS] & RESULT_FLAG_MORE) != 0,
-		.revision = kv_take_u64(bytes + RESULT_OFFSET_REVISION),
-		.number = (int64_t)kv_take_u64(bytes + RESULT_OFFSET_NUMBER),
+		.revision = get_le64(bytes + RESULT_OFFSET_REVISION),
+		.number = (int64_t)get_le64(bytes + RESULT_OFFSET_NUMBER),
 		.value = bytes + KV_RESULT_HEADER_SIZE,
-		.value_size = kv_take_u32(bytes + RESULT_OFFSET_VALUE_SIZE),
+		.value_size = get_le32(bytes + RESULT_OFFSET_VALUE_SIZE),
 	};
-	if (kv_step_status_name(result.status) == NULL || kv_take_u16(bytes + RESULT_OFFSET_RESERVED) != 0 ||
+	if (kv_step_status_name(result.status) == NULL || get_le16(bytes + RESULT_OFFSET_RESERVED) != 0 ||
 	    (bytes[RESULT_OFFSET_FLAGS] & ~(RESULT_FLAG_VALUE | RESULT_FLAG_MORE)) != 0)
 		return 0;
 	if (result.value_size > (result.has_value ? size - KV_RESULT_HEADER_SIZE : 0))
@@ -406,7 +406,7 @@ bool kv_results_decode(const uint8_t *bytes, size_t size, struct kv_results *ret
 			return false;
 		at += result_size;
 	}
-	*ret_results = (struct kv_results){.time_ms = kv_take_u64(bytes),
+	*ret_results = (struct kv_results){.time_ms = get_le64(bytes),
 					   .cursor = bytes + KV_RESULTS_HEADER_SIZE,
 					   .size = size - KV_RESULTS_HEADER_SIZE};
 	return true;

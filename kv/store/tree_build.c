@@ -120,7 +120,7 @@ static bool open_leaf(struct kv_tree_builder *builder, const struct kv_record *r
 	separator = kv_record_alloc(size, 0, 0, 0);
 	if (separator == NULL)
 		return false;
-	kv_put_bytes(separator->bytes, kv_record_key(record), size);
+	put_bytes(separator->bytes, kv_record_key(record), size);
 	if (!alloc_branch(nodes, top)) {
 		kv_record_unref(separator);
 		return false;

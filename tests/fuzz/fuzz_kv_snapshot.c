@@ -58,16 +58,16 @@ static int try_load(const uint8_t *data, size_t size, size_t block)
  * before the bytes do. The fuzzer finds such an end, with its checksum, by itself. */
 static bool hash_of(const uint8_t *data, size_t size, uint64_t *ret_hash)
 {
-	uint32_t sessions = kv_take_u32(data + 24);
+	uint32_t sessions = get_le32(data + 24);
 	const uint8_t *at = data + 32;
 
 	*ret_hash = 0;
 	for (; sessions > 0; sessions--) {
 		*ret_hash += XXH3_64bits_withSeed(at, 32, 1);
-		at += 32 + 8 * (kv_take_u64(at + 8) + 1 - kv_take_u64(at + 16));
+		at += 32 + 8 * (get_le64(at + 8) + 1 - get_le64(at + 16));
 	}
-	for (uint64_t keys = kv_take_u64(data + 16); keys > 0; keys--) {
-		size_t record = 14 + (size_t)kv_take_u32(at) + kv_take_u16(at + 12);
+	for (uint64_t keys = get_le64(data + 16); keys > 0; keys--) {
+		size_t record = 14 + (size_t)get_le32(at) + get_le16(at + 12);
 
 		*ret_hash += XXH3_64bits(at, record);
 		at += record;
@@ -90,9 +90,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	memcpy(copy, data + 1, size);
 	if ((data[0] & 1) != 0 && size >= 32 + END_SIZE) {
 		memcpy(copy, "RKVS\1\0\0\0", 8);
-		kv_put_u64(copy + size - 8, XXH3_64bits(copy, size - END_SIZE));
+		put_le64(copy + size - 8, XXH3_64bits(copy, size - END_SIZE));
 		if (try_load(copy, size, block) == KV_LOAD_HASH && hash_of(copy, size, &hash)) {
-			kv_put_u64(copy + size - END_SIZE, hash);
+			put_le64(copy + size - END_SIZE, hash);
 			raft_assert(try_load(copy, size, block) == KV_LOAD_OK);
 		}
 	} else {

@@ -2,6 +2,7 @@
  * What no log leads back to any more can be forgotten: a run of any length needs little memory. Logs are compacted by the members
  * themselves, so this follows the one that lags behind most.
  */
+#include "daemon/base/minmax.h"
 #include "tests/sim/check.h"
 
 #include <string.h>
@@ -9,18 +10,13 @@
 #define FORGET_EVERY 16384u  /* entries committed since the last time */
 #define RETIRE_AFTER 200000u /* a member that left the cluster, may have kept its log, and nobody cares */
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 static uint64_t needed_on(const struct sim_checks *checks, const struct sim_shadow *shadow)
 {
 	uint64_t index = checks->committed_last;
 	for (uint64_t k = 0; k < shadow->n_segments; k++)
-		index = least(index, shadow->segments[k].lowest);
+		index = min_u64(index, shadow->segments[k].lowest);
 	if (shadow->log.last > 0)
-		index = least(index, sim_log_committed(checks, &shadow->log));
+		index = min_u64(index, sim_log_committed(checks, &shadow->log));
 	return index;
 }
 
@@ -31,9 +27,9 @@ static uint64_t needed_by(const struct sim *sim, unsigned number)
 	const struct sim_watch *watch = &checks->members[number];
 	uint64_t index = needed_on(checks, &watch->shadow);
 	if (sim->members[number].up && watch->log.last > 0)
-		index = least(index, watch->before.base_index);
+		index = min_u64(index, watch->before.base_index);
 	if (sim->members[number].up && watch->applied > 0)
-		index = least(index, watch->applied);
+		index = min_u64(index, watch->applied);
 	return index;
 }
 
@@ -52,7 +48,7 @@ static bool is_named(const struct sim *sim, unsigned number)
 static uint64_t find_floor(struct sim *sim)
 {
 	struct sim_checks *checks = sim->checks;
-	uint64_t floor = least(sim_clients_floor(sim), checks->modelled);
+	uint64_t floor = min_u64(sim_clients_floor(sim), checks->modelled);
 	for (unsigned k = 0; k < sim_members(sim); k++) {
 		struct sim_watch *watch = &checks->members[k];
 		if (watch->retired || (sim->members[k].lost && !sim->members[k].up))
@@ -61,7 +57,7 @@ static uint64_t find_floor(struct sim *sim)
 		if (checks->committed_last - index > RETIRE_AFTER && !is_named(sim, k))
 			watch->retired = true;
 		else
-			floor = least(floor, index);
+			floor = min_u64(floor, index);
 	}
 	return floor;
 }

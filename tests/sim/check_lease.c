@@ -16,6 +16,7 @@
 #include "tests/sim/check.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/transport/wire.h"
 
 #include <inttypes.h>
@@ -66,18 +67,13 @@ void sim_leases_free(struct sim *sim)
 	sim->leases = NULL;
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 /* Promises ------------------------------------------------------------------------------------------------------ */
 
 static void end_now(const struct sim *sim, struct holder *holder, unsigned number)
 {
 	for (unsigned k = 0; k < DIRECTORIES; k++) {
 		struct given *given = &holder->given[number][k];
-		given->end_us = least(given->end_us, sim->now_us);
+		given->end_us = min_u64(given->end_us, sim->now_us);
 	}
 }
 
@@ -89,7 +85,7 @@ static void forget_promises(struct sim *sim, unsigned number)
 		for (unsigned k = 0; k < DIRECTORIES; k++) {
 			struct given *given = &sim->leases->holders[leader].given[number][k];
 			if (given->incarnation == sim->members[number].incarnation)
-				given->end_us = least(given->end_us, sim->now_us);
+				given->end_us = min_u64(given->end_us, sim->now_us);
 		}
 }
 
@@ -160,7 +156,7 @@ static void promise(struct sim *sim, unsigned from, struct holder *holder, const
 	if (end_us > lender->end_us)
 		lender->end_us = end_us;
 	if (holder->told_us != 0)
-		end_us = least(end_us, holder->told_us);
+		end_us = min_u64(end_us, holder->told_us);
 	if (end_us > given->end_us)
 		given->end_us = end_us;
 }
@@ -312,7 +308,7 @@ static void check_covered(const struct sim *sim, unsigned number, const struct r
 	if (status->lease_us <= clock_us || watch->retired || watch->cut_short || watch->config == 0)
 		return;
 	uint64_t left_us =
-		least(status->lease_us - clock_us, LEASE_MAX_US) * MILLION / (MILLION - sim->plan.lease_drift_ppm);
+		min_u64(status->lease_us - clock_us, LEASE_MAX_US) * MILLION / (MILLION - sim->plan.lease_drift_ppm);
 	uint64_t horizon_us =
 		sim_leases_horizon(sim, number, status->hard_state.term, &sim->checks->configs[watch->config]);
 	if (sim->now_us + left_us > horizon_us && sim->now_us + left_us - horizon_us > SIM_ROUNDING_US)

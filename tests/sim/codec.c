@@ -230,16 +230,16 @@ static void seal_frame(uint8_t *bytes, size_t size)
 {
 	if (size < KV_FRAME_HEADER_SIZE)
 		return;
-	kv_put_u32(bytes + FRAME_AT_SIZE, (uint32_t)size);
-	kv_put_u64(bytes + FRAME_AT_CHECKSUM, 0);
-	kv_put_u64(bytes + FRAME_AT_CHECKSUM, XXH3_64bits(bytes, size));
+	put_le32(bytes + FRAME_AT_SIZE, (uint32_t)size);
+	put_le64(bytes + FRAME_AT_CHECKSUM, 0);
+	put_le64(bytes + FRAME_AT_CHECKSUM, XXH3_64bits(bytes, size));
 }
 
 static void seal_backup_header(uint8_t *bytes, size_t size)
 {
 	size_t end = KV_BACKUP_HEADER_SIZE - sizeof(uint64_t);
 	if (size >= KV_BACKUP_HEADER_SIZE)
-		kv_put_u64(bytes + end, XXH3_64bits(bytes, end));
+		put_le64(bytes + end, XXH3_64bits(bytes, end));
 }
 
 static const struct {

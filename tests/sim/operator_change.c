@@ -25,8 +25,8 @@ static void check_long_endpoint(const struct sim *sim, struct sim_random *random
 	uint64_t at = CHANGE_AT_SIZES + 2 * sim_random_below(random, 2);
 	memcpy(copy, body, CHANGE_HEADER_SIZE);
 	memset(copy + CHANGE_HEADER_SIZE, 'x', endpoint);
-	kv_put_u32(copy + CHANGE_AT_SIZES, 0);
-	kv_put_u16(copy + at, (uint16_t)endpoint);
+	put_le32(copy + CHANGE_AT_SIZES, 0);
+	put_le16(copy + at, (uint16_t)endpoint);
 	if (kv_change_decode(copy, CHANGE_HEADER_SIZE + endpoint, &change))
 		sim_fail(sim, "an endpoint of %zu characters is taken", endpoint);
 }

@@ -141,7 +141,7 @@ static void check_damaged(struct sim *sim, struct sim_random *random, const uint
 /* Where an item begins: 0 is the header, then come sessions and records. */
 static size_t item_at(const uint8_t *bytes, size_t size, uint64_t number)
 {
-	uint32_t sessions = kv_take_u32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS);
+	uint32_t sessions = get_le32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS);
 	size_t end = size - KV_SNAPSHOT_END_SIZE;
 	size_t at = 0;
 	for (uint64_t k = 0; k < number && at < end; k++) {
@@ -149,12 +149,12 @@ static size_t item_at(const uint8_t *bytes, size_t size, uint64_t number)
 		if (k == 0)
 			at += KV_SNAPSHOT_HEADER_SIZE;
 		else if (k <= sessions)
-			at += KV_SNAPSHOT_SESSION_SIZE + (kv_take_u64(item + KV_SNAPSHOT_SESSION_OFFSET_LAST) + 1 -
-							  kv_take_u64(item + KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED)) *
+			at += KV_SNAPSHOT_SESSION_SIZE + (get_le64(item + KV_SNAPSHOT_SESSION_OFFSET_LAST) + 1 -
+							  get_le64(item + KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED)) *
 								 KV_SNAPSHOT_REPLY_SIZE;
 		else
-			at += KV_RECORD_IMAGE_OFFSET_KEY + (size_t)kv_take_u16(item + KV_RECORD_IMAGE_OFFSET_KEY_SIZE) +
-			      kv_take_u32(item + KV_RECORD_IMAGE_OFFSET_VALUE_SIZE);
+			at += KV_RECORD_IMAGE_OFFSET_KEY + (size_t)get_le16(item + KV_RECORD_IMAGE_OFFSET_KEY_SIZE) +
+			      get_le32(item + KV_RECORD_IMAGE_OFFSET_VALUE_SIZE);
 	}
 	return at;
 }
@@ -168,18 +168,17 @@ static void check_forged(struct sim *sim, struct sim_random *random, const uint8
 	int result;
 	raft_assert(copy != NULL);
 	memcpy(copy, bytes, size);
-	uint64_t items =
-		1 + kv_take_u32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS) + kv_take_u64(bytes + KV_SNAPSHOT_OFFSET_KEYS);
+	uint64_t items = 1 + get_le32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS) + get_le64(bytes + KV_SNAPSHOT_OFFSET_KEYS);
 	size_t at = item_at(bytes, size, sim_random_below(random, 4) == 0 ? 0 : sim_random_below(random, items));
 	at += sim_random_below(random, KV_SNAPSHOT_SESSION_SIZE + KV_SNAPSHOT_REPLY_SIZE);
 	if (at < end)
 		copy[at] ^= (uint8_t)(1u << sim_random_below(random, 8));
-	kv_put_u64(copy + end + KV_SNAPSHOT_END_OFFSET_CHECKSUM, XXH3_64bits(copy, end));
+	put_le64(copy + end + KV_SNAPSHOT_END_OFFSET_CHECKSUM, XXH3_64bits(copy, end));
 	struct kv_store *store = load(sim, random, copy, size, &result);
 	if (store != NULL) {
 		kv_store_check(store);
 		/* A later version than the state needs is taken, and not written again. */
-		if (kv_take_u16(copy + KV_SNAPSHOT_OFFSET_VERSION) == kv_take_u16(bytes + KV_SNAPSHOT_OFFSET_VERSION))
+		if (get_le16(copy + KV_SNAPSHOT_OFFSET_VERSION) == get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION))
 			check_bytes(sim, store, copy, size);
 	} else {
 		sim_note(sim, "a made-up backup is refused: %s", kv_load_result_name(result));

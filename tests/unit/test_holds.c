@@ -129,7 +129,7 @@ static void execute(struct world *world)
 	for (unsigned k = 0; k < world->n_writes; k++)
 		world->writes[k] = world->writes[k + 1];
 	if (write->operation == KV_LEASE) {
-		kv_put_u32(lasts, write->lasts_ms);
+		put_le32(lasts, write->lasts_ms);
 		reply = bench_apply(&world->bench, &(struct kv_command){.operation = KV_LEASE,
 									.expected = write->lease,
 									.value = lasts,

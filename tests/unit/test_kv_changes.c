@@ -64,7 +64,7 @@ static bool follow(void *arg, const struct kv_event *event)
 		key->exists = true;
 		key->revision = event->index;
 		key->size = event->value_size;
-		kv_put_bytes(key->value, event->value, event->value_size);
+		put_bytes(key->value, event->value, event->value_size);
 		return true;
 	case KV_EVENT_DELETE:
 	case KV_EVENT_EXPIRE:

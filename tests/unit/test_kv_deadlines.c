@@ -306,7 +306,7 @@ static void snapshot_has_the_documented_bytes(void **state)
 	(void)state;
 	assert_int_equal(size, END + 16);
 	assert_memory_equal(bytes, golden, END);
-	assert_true(kv_take_u64(bytes + END) == kv_store_hash(bench.store));
+	assert_true(get_le64(bytes + END) == kv_store_hash(bench.store));
 	assert_int_equal(kv_store_level(bench.store), KV_COMMAND_LEVEL_NONCE);
 	free(bytes);
 	bench_free(&bench);
@@ -350,7 +350,7 @@ static void loaded_state_goes_on_as_the_written_one(void **state)
 
 static void seal(uint8_t *bytes)
 {
-	kv_put_u64(bytes + END + 8, XXH3_64bits(bytes, END));
+	put_le64(bytes + END + 8, XXH3_64bits(bytes, END));
 }
 
 static void what_no_store_writes_is_refused(void **state)

@@ -10,7 +10,7 @@ static struct kv_reply lease(struct bench *bench, uint64_t id, uint32_t lasts_ms
 {
 	uint8_t value[KV_LEASE_VALUE_SIZE];
 
-	kv_put_u32(value, lasts_ms);
+	put_le32(value, lasts_ms);
 	return bench_apply(bench,
 			   &(struct kv_command){
 				   .operation = KV_LEASE, .expected = id, .value = value, .value_size = sizeof(value)});

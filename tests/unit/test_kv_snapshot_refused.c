@@ -144,7 +144,7 @@ static void no_flipped_bit_is_let_through(void **state)
 /* The checksum fits the bytes again: only what they say is wrong. */
 static void seal(struct bytes bytes)
 {
-	kv_put_u64(bytes.data + bytes.size - 8, XXH3_64bits(bytes.data, bytes.size - 16));
+	put_le64(bytes.data + bytes.size - 8, XXH3_64bits(bytes.data, bytes.size - 16));
 }
 
 static void what_cannot_be_is_refused_where_it_stands(void **state)
@@ -199,7 +199,7 @@ static void what_cannot_be_is_refused_where_it_stands(void **state)
 		struct bytes bytes = known_stream();
 		uint8_t value[8];
 
-		kv_put_u64(value, forgeries[i].value);
+		put_le64(value, forgeries[i].value);
 		memcpy(bytes.data + forgeries[i].at, value, forgeries[i].width);
 		seal(bytes);
 		assert_refused(bytes, forgeries[i].result, forgeries[i].offset);
@@ -230,7 +230,7 @@ static void state_of_another_entry_is_refused(void **state)
 		struct kv_store_loader *loader = kv_store_load_new();
 
 		assert_non_null(loader);
-		assert_int_equal(kv_take_u64(bytes.data + KV_SNAPSHOT_OFFSET_APPLIED), 5);
+		assert_int_equal(get_le64(bytes.data + KV_SNAPSHOT_OFFSET_APPLIED), 5);
 		kv_store_load_between(loader, cases[i].min, cases[i].max);
 		assert_int_equal(kv_store_load_feed(loader, bytes.data, KV_SNAPSHOT_HEADER_SIZE), cases[i].result);
 		if (cases[i].result != KV_LOAD_OK) {
@@ -247,11 +247,11 @@ static void window_wider_than_allowed_is_refused(void **state)
 	struct bytes bytes = known_stream();
 
 	(void)state;
-	kv_put_u64(bytes.data + 8, 1000000);
-	kv_put_u64(bytes.data + BUSY + 24, 1000000);
-	kv_put_u64(bytes.data + BUSY + 8, KV_SESSION_WINDOW + 1);
+	put_le64(bytes.data + 8, 1000000);
+	put_le64(bytes.data + BUSY + 24, 1000000);
+	put_le64(bytes.data + BUSY + 8, KV_SESSION_WINDOW + 1);
 	assert_refused(bytes, KV_LOAD_SESSION, BUSY);
-	kv_put_u64(bytes.data + BUSY + 8, KV_SESSION_WINDOW);
+	put_le64(bytes.data + BUSY + 8, KV_SESSION_WINDOW);
 	assert_refused(bytes, KV_LOAD_SHORT, BUSY); /* as many are let through, but do not come */
 	free(bytes.data);
 }

@@ -1,5 +1,6 @@
 /* Prometheus' text format: escaping, numbers, histograms, what happens at the end of the buffer, and that equal input gives
  * equal bytes. */
+#include "daemon/base/clock.h"
 #include "daemon/metrics/process.h"
 #include "daemon/metrics/text.h"
 
@@ -169,7 +170,7 @@ static void test_a_process_starts_once(void **state)
 {
 	(void)state;
 	static const char name[] = "\nprocess_start_time_seconds ";
-	uint64_t started_us = metrics_now_us();
+	uint64_t started_us = clock_us(CLOCK_MONOTONIC);
 	char buf[2][4096];
 
 	for (unsigned k = 0; k < 100; k++) {
