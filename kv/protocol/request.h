@@ -15,7 +15,7 @@
  *               zeros to a multiple of 8
  *
  * A client numbers its requests with ids of its own choosing; every request is answered by one reply with its id,
- * in the order in which the member executed them, or by nothing when the connection or the member is lost. README.md describes each body.
+ * in the order in which the member executed them, or by nothing when the connection or the member is lost.
  */
 #ifndef KV_REQUEST_H
 #define KV_REQUEST_H
@@ -36,7 +36,7 @@
 
 enum kv_request_type {
 	KV_REQUEST_COMMAND = 1, /* body: an encoded kv_command; goes through the log */
-	KV_REQUEST_GET = 2,	/* body: flags u8 (KV_GET_STALE), 7 zero bytes, key */
+	KV_REQUEST_GET = 2,	/* body: flags u8 (KV_GET_STALE), 7 zero bytes, key, which may be empty */
 	KV_REQUEST_STATUS = 3,	/* body: empty. Reply: KV_ANSWER_OK with an encoded kv_member_status */
 	KV_REQUEST_DUMP =
 		4, /* body: flags u8 (KV_DUMP_AFTER: start after the key, not at it), 7 zero, applied u64 (of the first
@@ -191,8 +191,8 @@ void kv_reply_encode(uint8_t *body, const struct kv_answer_body *answer); /* KV_
 bool kv_reply_decode(const uint8_t *body, size_t size, struct kv_answer_body *ret_answer);
 
 /* DUMP data: applied u64, hash u64, flags u32 (1: more follows; continue after the last key), count u32, then for each
- * item: revision u64, value size u32, key size u16, flags u16 (1: a deadline), key, value, deadline u64 if there is one
- * (unpadded).
+ * item: revision u64, value size u32, key size u16, flags u16 (1: a deadline, 2: a lease), key, value, and a u64 for each
+ * flag in this order (unpadded).
  * LOG data: last index u64, commit u64, first index u64 of this page, count u32, 4 zero; then for each entry: index u64, term u64,
  * time_ms u64, type u8, 3 zero, size u32, data (unpadded).
  * A page never exceeds KV_PAGE_SIZE_MAX unless it holds a single item. */
@@ -227,7 +227,7 @@ void kv_log_item_encode(uint8_t *data, const struct kv_log_item *item);
 bool kv_log_page_decode(const uint8_t *data, size_t size, struct kv_log_page *ret_page);
 bool kv_log_item_decode(struct kv_log_page *page, struct kv_log_item *ret_item);
 
-/* The number that stands for a cluster's name in every frame and file: XXH3-64 of it, never 0. */
+/* The number that stands for a cluster's name in every frame and file: XXH3-64 of it, or 1 if that is 0. */
 uint64_t kv_cluster_id(const char *name);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * The request for changes of keys, and the pages of events that a member answers with. Pure functions over bytes; README.md has them.
+ * The request for changes of keys, and the pages of events that a member answers with. Pure functions over bytes; kv/README.md has them.
  * changes.h finds the events.
  *
  * The client keeps its position and sends it with each request. A page says how far it reaches. It can end between two changes of one

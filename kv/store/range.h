@@ -2,7 +2,7 @@
  * Ranges of keys: what a client asks for, a page of the store as it is, and the bytes of both. A page is of one state. The next
  * page continues after the last key of this one, in the state of its time: nothing is kept in between.
  *
- * README.md has the bytes.
+ * kv/README.md has the bytes.
  */
 #ifndef KV_RANGE_H
 #define KV_RANGE_H

@@ -1,5 +1,5 @@
 /*
- * Where the fields of a snapshot's stream are: what its writer and its reader share. README.md describes them.
+ * Where the fields of a snapshot's stream are: what its writer and its reader share. kv/README.md describes them.
  */
 #ifndef KV_SNAPSHOT_FORMAT_H
 #define KV_SNAPSHOT_FORMAT_H

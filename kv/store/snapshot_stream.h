@@ -1,5 +1,5 @@
 /*
- * A snapshot as bytes: written in blocks on demand, read in blocks as they come. README.md describes the bytes.
+ * A snapshot as bytes: written in blocks on demand, read in blocks as they come. kv/README.md describes the bytes.
  *
  * The same state gives the same bytes on every member, whatever the sizes of the blocks. Pure functions over bytes, like
  * everything here: who calls decides when, how much, and where the bytes go.

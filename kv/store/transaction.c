@@ -1,5 +1,5 @@
 /*
- * Encodes and decodes transactions and their results: see transaction.h, and README.md for the bytes.
+ * Encodes and decodes transactions and their results: see transaction.h, and kv/README.md for the bytes.
  *
  * Every bit pattern decodes to the same steps on every member: nothing here depends on the process.
  */

@@ -7,7 +7,7 @@
  * - An operation reads or writes one key, and sees what the operations before it wrote. It can have a condition of its own.
  *   An operation that fails changes nothing and says so in its result; the other operations take effect.
  *
- * README.md has the bytes. transaction.c encodes and decodes them; execute.c runs the steps.
+ * kv/README.md has the bytes. transaction.c encodes and decodes them; execute.c runs the steps.
  */
 #ifndef KV_TRANSACTION_H
 #define KV_TRANSACTION_H
