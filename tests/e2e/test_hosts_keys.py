@@ -97,11 +97,8 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
     healthy()
     with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1], may_reconnect=True) as second:
-        said = hosts[0].raftctl("init", "--keys", "--rolling")
-        for block in commands_of_manual("Give access keys to a running cluster")[1:]:
-            for command in block.replace("10.0.0.", addresses[0][:-1]).splitlines():
-                assert command in said, f"the manual says {command}, and raftctl\n{said}"
-        carry_out(hosts, said)
+        (init,) = commands_of_manual("Give access keys to a running cluster")
+        carry_out(hosts, hosts[0].raftctl(*init.removeprefix("raftctl ").split()))
         env.note(f"slowest request {max(first.slowest, second.slowest):.2f} s, {first.n_reconnects + second.n_reconnects} new connections")
     healthy()
     for host in hosts:

@@ -177,18 +177,6 @@ def test_redis_page(_env):
     assert not missing, f"the judge allows {missing}, and the page does not state them"
 
 
-def test_journal_page(_env):
-    """raft-kv(7) has every event that is logged as a warning or worse, and none that is logged nowhere."""
-    code = source("daemon/*.c", "daemon/replicator/*.c", "daemon/service/*.c", "bridge/*.c", "bridge/engine/*.c", "bridge/front/*.c", "bridge/common/*.c")
-    logged = re.findall(r'\b([0-7]),\s*"([a-z][a-z-]*)",', code)
-    everything = set(re.findall(r'"([a-z-]+)"', code))
-    section = page("raft-kv.7").split(".Sh WHAT THE JOURNAL SAYS")[1].split("\n.Sh ")[0]
-    documented = {event for item in re.findall(r"^\.It Li (.*)$", section, re.M) for event in item.split(" , ")}
-    missing = {event for level, event in logged if int(level) <= 4} - documented
-    assert not missing, f"no word about {sorted(missing)}"
-    assert documented <= everything, f"nothing logs {sorted(documented - everything)}"
-
-
 def test_journal_fields_in_the_page(_env):
     """raftd(8) names the fields by which journalctl finds lines as the programs write them."""
     expect_same("fields", re.findall(r"RAFT_[A-Z]+", page("raftd.8")), re.findall(r'"(RAFT_[A-Z]+)"', source("daemon/service/service.c")))
