@@ -79,7 +79,6 @@ void raft_follow(struct raft *core, uint64_t leader)
 		core->leader = leader;
 		raft_trace(core, RAFT_TRACE_FOLLOWER, core->hard.term, leader);
 	}
-	core->ask.late_us = 0;
 	core->following.heard_us = core->now_us;
 	core->following.patience_us = 0;
 	core->following.sticky = true;
@@ -283,17 +282,6 @@ static void tally(struct raft *core)
 	}
 }
 
-/* Whether or not the vote still counts: late ones tell why nobody wins. */
-static void time_vote(struct raft *core, const struct raft_message *message)
-{
-	uint64_t took_us = core->now_us - core->ask.at_us;
-
-	if (message->vote_reply.pre_vote || message->vote_reply.request_term != core->ask.term)
-		return;
-	if (core->leader == RAFT_NO_MEMBER && took_us > core->options.election_timeout_min_us)
-		core->ask.late_us = took_us;
-}
-
 void raft_on_vote_reply(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
 {
 	bool pre_vote = message->vote_reply.pre_vote;
@@ -303,7 +291,6 @@ void raft_on_vote_reply(struct raft *core, struct raft_peer *peer, const struct 
 
 	raft_assert(message->term <= core->hard.term);
 	raft_assert(peer->id == message->from);
-	time_vote(core, message);
 	if (core->role != role || message->vote_reply.request_term != asked || !peer->voter)
 		return;
 	if (role == RAFT_CANDIDATE && (!core->own_vote || (!refused && message->term != asked)))
@@ -319,7 +306,6 @@ void raft_on_own_vote_durable(struct raft *core)
 	raft_assert(core->role == RAFT_CANDIDATE && core->hard.vote == core->options.id);
 	raft_assert(raft_hard_durable(core));
 	core->own_vote = true;
-	core->ask = (struct raft_ask){.term = core->hard.term, .at_us = core->now_us, .late_us = core->ask.late_us};
 	raft_reset_election_timer(core); /* the election begins now; a slow disk must not use up its time */
 	ask_for_votes(core);
 	tally(core);

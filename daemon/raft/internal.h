@@ -65,7 +65,6 @@ struct raft_peer {
 	uint64_t trip_us;  /* to the peer and back; 0: not known yet */
 	uint64_t trip_min; /* of the answers that are counted now … */
 	unsigned n_trips;  /* … and how many they are */
-	uint64_t beat;	   /* the newest beat of this leader that it has answered */
 
 	/* While this member campaigns. */
 	enum raft_ballot ballot;
@@ -136,13 +135,6 @@ struct raft_promise {
 	bool unsettled;	   /* it began when now_us was read last, or later */
 };
 
-/* Beats of this member as leader, for whoever watches: beats.c. */
-struct raft_beats {
-	uint64_t number; /* of the newest, 0: none yet; never reused */
-	uint64_t began_us;
-	struct raft_beat ring[RAFT_BEATS_KEPT]; /* by number */
-};
-
 struct raft_transfer {
 	uint64_t target; /* RAFT_NO_MEMBER: none under way */
 	uint64_t deadline_us;
@@ -163,12 +155,6 @@ struct raft_configs {
 	struct raft_keys *spare_keys; /* reserved for the lists of access keys that this step may push */
 	uint8_t *keyed_bytes;	      /* room to encode a configuration with the largest list so far; NULL: there was none */
 	size_t keyed_bytes_size;
-};
-
-struct raft_ask {
-	uint64_t term; /* 0: never */
-	uint64_t at_us;
-	uint64_t late_us; /* an answer took so long, more than an election lasts; 0: none since the last leader */
 };
 
 struct raft {
@@ -196,7 +182,6 @@ struct raft {
 	uint64_t election_deadline_us;
 	bool own_vote;		/* candidate: the vote for itself is durable and counted */
 	bool campaign_transfer; /* candidate: the leader asked for it */
-	struct raft_ask ask;	/* for votes, the last time */
 	bool disk_stalled;
 	uint64_t term_start; /* leader: index of the no-op of its term */
 
@@ -205,7 +190,6 @@ struct raft {
 	struct raft_lease lease;
 	struct raft_promise promise;
 	struct raft_transfer transfer;
-	struct raft_beats beats;
 	unsigned n_peers; /* slots in use, free ones among them */
 	struct raft_peer peers[RAFT_PEERS_MAX];
 
@@ -266,10 +250,6 @@ uint64_t raft_leader_deadline(const struct raft *core);
 void raft_advance_commit(struct raft *core);
 void raft_flush_leader(struct raft *core);
 uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer);
-
-/* beats.c */
-void raft_beats_on_send(struct raft *core, const struct raft_peer *peer);
-void raft_beats_on_reply(struct raft *core, struct raft_peer *peer);
 
 /* calm.c */
 uint64_t raft_patience_us(const struct raft *core);

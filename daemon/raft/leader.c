@@ -82,7 +82,6 @@ void raft_lead(struct raft *core, unsigned n_votes)
 		/* Everybody hears of it at once: the voters by the entry of this term, which the others get later. */
 		core->peers[i].heartbeat_due = !core->peers[i].voter;
 	}
-	core->ask.late_us = 0;
 	raft_trace(core, RAFT_TRACE_LEADER, core->hard.term, n_votes);
 	raft_append_own(core, &noop_size, 1);
 	core->out->write.noop = true;
@@ -227,7 +226,6 @@ void raft_on_append_reply(struct raft *core, struct raft_peer *peer, const struc
 	if (message->append_reply.rejected && message->append_reply.prev_index == 0)
 		return; /* it told its term to whoever led an earlier one (follower.c) */
 	peer->last_ack_us = core->now_us;
-	raft_beats_on_reply(core, peer);
 	if (message->append_reply.round > peer->round) {
 		peer->round = message->append_reply.round;
 		measure_trip(core, peer, peer->round);
@@ -263,7 +261,6 @@ static void send_append(struct raft *core, struct raft_peer *peer, uint32_t n_en
 	message->append.calm = peer->calm_us > 0;
 	peer->last_sent_us = core->now_us;
 	peer->heartbeat_due = false;
-	raft_beats_on_send(core, peer);
 }
 
 /* Up to where the log goes to the peer. To a learner only what a quorum holds: who takes it for a voter already, by a change that it has not

@@ -7,6 +7,7 @@
 #ifndef RAFT_KV_REPLICA_INTERNAL_H
 #define RAFT_KV_REPLICA_INTERNAL_H
 
+#include "daemon/replicator/observer.h"
 #include "daemon/replicator/replica.h"
 
 struct wire_message; /* ../transport/wire.h */
@@ -27,6 +28,8 @@ struct replica {
 	uint64_t incarnation;
 	bool has_set_aside; /* damaged data, or a snapshot that cannot be read: no cluster is founded with this directory */
 	uint64_t promises_end_us; /* longer promises of earlier starts are over then; 0: there were none */
+
+	struct observer observer;
 
 	unsigned level; /* the feature level of the configuration in force */
 

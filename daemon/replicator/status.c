@@ -100,7 +100,7 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.lease = replica->options.raft.lease,
 		.lease_us = left_us(replica, core.lease_us),
 		.promise_us = left_us(replica, core.promise_us),
-		.late_vote_us = core.late_vote_us,
+		.late_vote_us = replica->observer.late_vote_us,
 		.round_trip_us = replica_farthest_us(&core),
 		.leased_reads = replica->requests->n_leased_reads,
 		.bad_frames = replica->frames->n_bad,
@@ -199,7 +199,7 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 	storage_get_stats(replica->storage, &disk);
 	*ret_metrics = (struct replicator_metrics){
 		.n_voters = core.n_voters,
-		.beat = core.beat,
+		.beat = replica->observer.newest_beat,
 		.leader_changes = replica->trace->n_leader_changes,
 		.transferring = core.transferring,
 		.disk_full = disk.full,
@@ -233,25 +233,7 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 unsigned replica_get_beats(const struct replica *replica, uint64_t now_us, uint64_t after,
 			   struct replicator_beat *ret_beats, unsigned max)
 {
-	const struct raft_beat *from;
-	unsigned n = 0;
-	for (; n < max && (from = raft_next_beat(replica->core, after)) != NULL; n++) {
-		struct replicator_beat *to = &ret_beats[n];
-		after = from->number;
-		*to = (struct replicator_beat){
-			.number = from->number,
-			.term = from->term,
-			.age_us = now_us > from->began_us ? now_us - from->began_us : 0,
-			.quorum = from->quorum,
-			.quorum_us = from->quorum_us,
-			.n_answers = from->n_answers,
-		};
-		for (unsigned k = 0; k < from->n_answers; k++) {
-			to->answers[k].id = from->answers[k].id;
-			to->answers[k].after_us = from->answers[k].after_us;
-		}
-	}
-	return n;
+	return observer_get_beats(&replica->observer, now_us, after, ret_beats, max);
 }
 
 int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_entry *ret_entries,

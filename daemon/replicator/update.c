@@ -28,6 +28,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	replica->core_deadline_us = update.deadline_us;
 	if (result != RAFT_OK)
 		return result;
+	observer_note_step(&replica->observer, replica->core, &replica->options.raft, event, &update);
 	if (update.level != replica->level)
 		replica_adopt_level(replica, update.level);
 	if (update.write.needed) {

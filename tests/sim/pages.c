@@ -106,6 +106,8 @@ static void answer_beats(const struct question *question)
 		answer_plain(question, KV_ANSWER_BAD_REQUEST);
 		return;
 	}
+	struct replicator_metrics metrics;
+	replica_get_metrics(replica, sim_clock_us(question->sim, question->number), &metrics);
 	raft_get_status(replica_core(replica), &status);
 	struct kv_beats answer = {.id = question->number + 1,
 				  .role = status.role,
@@ -113,7 +115,7 @@ static void answer_beats(const struct question *question)
 				  .leader = status.leader,
 				  .heartbeat_us = question->sim->plan.heartbeat_us,
 				  .voters = status.n_voters,
-				  .newest = status.beat};
+				  .newest = metrics.beat};
 	unsigned n =
 		replica_get_beats(replica, sim_clock_us(question->sim, question->number), after, beats, KV_BEATS_MAX);
 	answers_beats(beats, n, &answer);

@@ -407,6 +407,8 @@ int rc_step(struct rc_cluster *cluster, uint64_t id, const struct raft_event *ev
 	node->deadline_us = node->last.deadline_us;
 	cluster->n_steps++;
 	if (result == RAFT_OK) {
+		if (cluster->after_step != NULL)
+			cluster->after_step(node, &now);
 		take_update(cluster, node, &now);
 	} else {
 		/* Refused: the core did not change, but for a promise that counts from the time that it was told. */

@@ -127,6 +127,9 @@ struct rc_cluster {
 	struct rc_config **configs; /* [number - 1]: all that ever were in an entry */
 	size_t n_configs, configs_capacity;
 
+	/* Called after each step that a core has accepted. May be NULL. */
+	void (*after_step)(const struct rc_node *node, const struct raft_event *event);
+
 	/* What has happened so far. */
 	struct rc_log committed;
 	uint64_t *leaders; /* [term]: who led it */

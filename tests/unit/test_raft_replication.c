@@ -749,6 +749,20 @@ static void test_refusal_that_was_overtaken_changes_nothing(void **state)
 	assert_int_equal(rc_progress(&c, 1, 2)->losses, 0);
 }
 
+static void test_leader_measures_how_far_the_others_are(void **state)
+{
+	const struct rc_options options = {.n_nodes = 3, .seed = 5};
+
+	(void)state;
+	rc_init(&c, &options);
+	rc_elect(&c, 1);
+	c.delay_min_us = c.delay_max_us = 60 * RC_MS;
+	c.disk_min_us = c.disk_max_us = 0;
+	rc_run_us(&c, 40 * RC_HEARTBEAT_US);
+	assert_int_equal(rc_leader(&c), 1);
+	assert_in_range(rc_progress(&c, 1, 2)->trip_us, 120 * RC_MS, 125 * RC_MS);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -787,6 +801,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_follower_that_lost_what_it_acknowledged_gets_it_again, end),
 		cmocka_unit_test_teardown(test_refusal_of_the_beginning_is_no_answer, end),
 		cmocka_unit_test_teardown(test_refusal_that_was_overtaken_changes_nothing, end),
+		cmocka_unit_test_teardown(test_leader_measures_how_far_the_others_are, end),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

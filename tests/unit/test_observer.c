@@ -1,20 +1,31 @@
-/* A leader's beats: what begins one, whose answers count for it, what is kept of them. Through raft.h only. */
+/* The observer beside real cores: when a beat begins, which answers count for it, and how many beats are kept. */
+#include "daemon/replicator/observer.h"
 #include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
 static struct rc_cluster c;
+static struct observer observers[RC_NODES_MAX + 1];
+
+static void observe(const struct rc_node *node, const struct raft_event *event)
+{
+	const struct raft_options options = {.heartbeat_us = RC_HEARTBEAT_US,
+					     .election_timeout_min_us = RC_TIMEOUT_MIN_US};
+
+	observer_note_step(&observers[node->id], node->core, &options, event, &node->last);
+}
 
 static void begin(unsigned n_nodes, unsigned n_learners)
 {
 	struct rc_options options = {.n_nodes = n_nodes, .n_learners = n_learners, .seed = 23};
 
 	rc_init(&c, &options);
+	memset(observers, 0, sizeof observers);
+	c.after_step = observe;
 }
 
 static int end(void **state)
@@ -24,17 +35,20 @@ static int end(void **state)
 	return 0;
 }
 
-static const struct raft_beat *newest(uint64_t id)
+/* Returns NULL if there is no such beat. The next call overwrites the result. */
+static const struct replicator_beat *beat_after(uint64_t id, uint64_t number)
 {
-	const struct raft_beat *found = NULL;
-	const struct raft_beat *beat = raft_next_beat(c.nodes[id].core, 0);
+	static struct replicator_beat beat;
 
-	for (; beat != NULL; beat = raft_next_beat(c.nodes[id].core, beat->number))
-		found = beat;
-	return found;
+	return observer_get_beats(&observers[id], c.now_us, number, &beat, 1) == 1 ? &beat : NULL;
 }
 
-/* The first answer of the member on its way to the leader arrives; all others of it are lost. */
+static const struct replicator_beat *newest(uint64_t id)
+{
+	return beat_after(id, observers[id].newest_beat - 1);
+}
+
+/* The member answers the oldest append that member 1 has sent to it. */
 static void answer(uint64_t from)
 {
 	struct raft_message append = {0};
@@ -57,11 +71,11 @@ static void test_an_idle_leader_beats_less_often_and_all_answer(void **state)
 	uint64_t first = newest(leader)->number;
 	rc_run_us(&c, 10 * RC_CALM_US);
 	assert_in_range(newest(leader)->number - first, 9, 11);
-	const struct raft_beat *beat = raft_next_beat(c.nodes[leader].core, first);
-	const struct raft_beat before = *beat;
-	beat = raft_next_beat(c.nodes[leader].core, beat->number);
+	const struct replicator_beat *beat = beat_after(leader, first);
+	const struct replicator_beat before = *beat;
+	beat = beat_after(leader, beat->number);
 	assert_int_equal(beat->number, before.number + 1);
-	assert_int_equal(beat->began_us - before.began_us, RC_CALM_US);
+	assert_int_equal(before.age_us - beat->age_us, RC_CALM_US);
 	assert_int_equal(before.n_answers, 2);
 	assert_true(before.quorum && before.quorum_us == before.answers[0].after_us);
 	assert_true(before.answers[0].id != before.answers[1].id && before.answers[0].id != leader);
@@ -81,8 +95,8 @@ static void test_a_dead_member_begins_no_beat_of_its_own(void **state)
 	uint64_t first = newest(leader)->number;
 	rc_run_us(&c, 20 * RC_CALM_US);
 	assert_in_range(newest(leader)->number - first, 19, 41);
-	for (const struct raft_beat *beat = raft_next_beat(c.nodes[leader].core, first);
-	     beat->number < newest(leader)->number; beat = raft_next_beat(c.nodes[leader].core, beat->number))
+	for (const struct replicator_beat *beat = beat_after(leader, first);
+	     beat->number < observers[leader].newest_beat; beat = beat_after(leader, beat->number))
 		assert_true(beat->quorum && beat->n_answers == 1);
 }
 
@@ -103,7 +117,7 @@ static void test_the_first_answer_of_a_member_counts_once_and_a_quorum_needs_vot
 	assert_false(newest(1)->quorum); /* the leader and one voter of four; a learner does not count */
 	c.now_us += 100;
 	answer(4);
-	const struct raft_beat *beat = newest(1);
+	const struct replicator_beat *beat = newest(1);
 	assert_int_equal(beat->number, number);
 	assert_true(beat->quorum);
 	assert_int_equal(beat->quorum_us, 500);
@@ -111,7 +125,7 @@ static void test_the_first_answer_of_a_member_counts_once_and_a_quorum_needs_vot
 	assert_int_equal(beat->answers[0].after_us, 300);
 	assert_int_equal(beat->answers[1].id, 2);
 	assert_int_equal(beat->answers[1].after_us, 400);
-	/* The same one again. */
+	/* A second answer of member 4 does not count. */
 	struct raft_message m = {.type = RAFT_MESSAGE_APPEND_REPLY, .from = 4, .to = 1, .term = beat->term};
 	assert_int_equal(rc_message(&c, &m), RAFT_OK);
 	assert_int_equal(newest(1)->n_answers, 3);
@@ -161,29 +175,14 @@ static void test_the_newest_are_kept(void **state)
 	rc_start_all(&c);
 	assert_true(rc_run_until_leader(&c, 5000 * RC_MS));
 	uint64_t leader = rc_leader(&c);
-	const struct raft *core = c.nodes[leader].core;
-	rc_run_us(&c, (RAFT_BEATS_KEPT + 20) * RC_CALM_US);
+	rc_run_us(&c, (OBSERVER_BEATS_KEPT + 20) * RC_CALM_US);
 	uint64_t last = newest(leader)->number;
-	assert_true(last > RAFT_BEATS_KEPT);
-	assert_int_equal(raft_next_beat(core, 0)->number, last - RAFT_BEATS_KEPT + 1);
-	assert_int_equal(raft_next_beat(core, last - 1)->number, last);
-	assert_null(raft_next_beat(core, last));
-	assert_null(raft_next_beat(core, UINT64_MAX));
-	assert_null(raft_next_beat(c.nodes[leader % 3 + 1].core, 0));
-}
-
-static void test_leader_measures_how_far_the_others_are(void **state)
-{
-	const struct rc_options options = {.n_nodes = 3, .seed = 5};
-
-	(void)state;
-	rc_init(&c, &options);
-	rc_elect(&c, 1);
-	c.delay_min_us = c.delay_max_us = 60 * RC_MS;
-	c.disk_min_us = c.disk_max_us = 0;
-	rc_run_us(&c, 40 * RC_HEARTBEAT_US);
-	assert_int_equal(rc_leader(&c), 1);
-	assert_in_range(rc_progress(&c, 1, 2)->trip_us, 120 * RC_MS, 125 * RC_MS);
+	assert_true(last > OBSERVER_BEATS_KEPT);
+	assert_int_equal(beat_after(leader, 0)->number, last - OBSERVER_BEATS_KEPT + 1);
+	assert_int_equal(beat_after(leader, last - 1)->number, last);
+	assert_null(beat_after(leader, last));
+	assert_null(beat_after(leader, UINT64_MAX));
+	assert_null(beat_after(leader % 3 + 1, 0));
 }
 
 int main(void)
@@ -195,7 +194,6 @@ int main(void)
 		cmocka_unit_test_teardown(test_entries_beat_as_well_but_not_more_often, end),
 		cmocka_unit_test_teardown(test_nothing_beats_without_a_quorum_and_numbers_go_on_afterwards, end),
 		cmocka_unit_test_teardown(test_the_newest_are_kept, end),
-		cmocka_unit_test_teardown(test_leader_measures_how_far_the_others_are, end),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

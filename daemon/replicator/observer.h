@@ -1,0 +1,36 @@
+/*
+ * Measurements for operators, taken from the messages that enter and leave the consensus core. No decision rests on them.
+ *
+ * Beats show a leader's heartbeats: which members answered, and how fast. replicator_get_beats in replicator.h defines a beat.
+ * A late vote shows why no candidate wins: the members are too far apart for their election timeouts.
+ */
+#ifndef RAFT_KV_REPLICATOR_OBSERVER_H
+#define RAFT_KV_REPLICATOR_OBSERVER_H
+
+#include "daemon/raft/raft.h"
+#include "daemon/replicator/replicator.h"
+
+#define OBSERVER_BEATS_KEPT 64u
+
+/* All zeros is a new observer. */
+struct observer {
+	uint64_t newest_beat; /* 0: this member has never led */
+	struct observer_beat {
+		struct replicator_beat shown; /* age_us is filled in when the beat is read */
+		uint64_t began_us;
+	} beats[OBSERVER_BEATS_KEPT];
+
+	uint64_t campaign_term;
+	uint64_t votes_asked_us;
+	uint64_t late_vote_us; /* the duration of a vote that outlasted its election; 0 while there is a leader */
+};
+
+/* Call this after each step that the core has accepted. */
+void observer_note_step(struct observer *observer, const struct raft *core, const struct raft_options *options,
+			const struct raft_event *event, const struct raft_update *update);
+
+/* Copies up to `max` beats with a number above `after`, oldest first, and returns their count. */
+unsigned observer_get_beats(const struct observer *observer, uint64_t now_us, uint64_t after,
+			    struct replicator_beat *ret_beats, unsigned max);
+
+#endif
