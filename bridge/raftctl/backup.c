@@ -30,7 +30,7 @@
 
 struct backup {
 	struct ctl_call call;
-	uint32_t timeout_ms; /* for each piece */
+	uint64_t timeout_ms; /* for each piece */
 	FILE *file;
 	XXH3_state_t *hash;
 	struct kv_backup_header header; /* `applied` names the state that the member keeps for this backup */
@@ -46,7 +46,7 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 	struct kv_answer_body answer;
 	struct ctl_question question = {.type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
 	kv_backup_encode(body, &request);
-	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)backup->timeout_ms * 1000u;
+	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + backup->timeout_ms * 1000u;
 	int code = ctl_call_any(&backup->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -97,7 +97,7 @@ static int ask_identity_and_time(struct backup *backup)
 	const struct ctl_question question = {.type = KV_REQUEST_STATUS};
 	struct kv_answer_body answer;
 	struct kv_member_status status;
-	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)backup->timeout_ms * 1000u;
+	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + backup->timeout_ms * 1000u;
 	int code = ctl_call_any(&backup->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -333,5 +333,6 @@ int ctl_backup(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "the name of the directory is too long");
 	backups_name(target, ctl->config.cluster_name, path);
 	code = backup_file(ctl, path, &header);
-	return code == CTL_OK ? backups_prune(path, ctl->config.cluster_name, header.identity, ctl->options.keep) : code;
+	return code == CTL_OK ? backups_prune(path, ctl->config.cluster_name, header.identity, ctl->options.keep)
+			      : code;
 }

@@ -76,12 +76,12 @@ bool ctl_read_access(struct ctl *ctl)
 
 uint64_t ctl_deadline_us(const struct ctl *ctl)
 {
-	return clock_us(CLOCK_MONOTONIC) + (uint64_t)ctl->options.timeout_ms * 1000u;
+	return clock_us(CLOCK_MONOTONIC) + ctl->options.timeout_ms * 1000u;
 }
 
 static int open_links(const struct ctl *ctl, const struct config *config, uint64_t id, struct ctl_links *ret_links)
 {
-	uint64_t timeout_us = (uint64_t)ctl->options.timeout_ms * 1000u;
+	uint64_t timeout_us = ctl->options.timeout_ms * 1000u;
 	int r = ctl_links_open(&ctl->access, config, id, ret_links);
 	if (ctl->options.timeout_given)
 		ret_links->connect_us = timeout_us < CONNECT_US_MAX ? timeout_us : CONNECT_US_MAX;

@@ -23,7 +23,7 @@
 
 struct dump {
 	struct ctl_call call;
-	uint32_t timeout_ms; /* for each page */
+	uint64_t timeout_ms; /* for each page */
 	bool revisions;
 	struct ctl_words words; /* into a temporary file */
 	uint8_t unknown;	/* KV_DUMP_ flags that the member does not know, and refuses */
@@ -79,7 +79,7 @@ static int take_page(struct dump *dump, bool *ret_changed)
 		.type = KV_REQUEST_DUMP, .body = body, .size = KV_DUMP_BODY_SIZE(dump->key_size)};
 	struct kv_answer_body answer;
 	struct kv_dump_page page;
-	dump->call.deadline_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)dump->timeout_ms * 1000u;
+	dump->call.deadline_us = clock_us(CLOCK_MONOTONIC) + dump->timeout_ms * 1000u;
 	int code = ctl_call_any(&dump->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -121,7 +121,7 @@ static int take_all(struct dump *dump, bool *ret_changed)
 
 static int retry_all(struct dump *dump)
 {
-	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + (uint64_t)dump->timeout_ms * 1000u;
+	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + dump->timeout_ms * 1000u;
 	unsigned tries = 0;
 	while (tries < TRIES_MIN || clock_us(CLOCK_MONOTONIC) < end_us) {
 		bool changed = false;

@@ -23,7 +23,7 @@ struct job_options {
 	char *const *command;
 	const sigset_t *signal_mask; /* for the command */
 	void (*on_pipe)(int);	     /* the command's handler of SIGPIPE */
-	uint32_t grace_ms;	     /* longest time from SIGTERM to SIGKILL */
+	uint64_t grace_ms;	     /* longest time from SIGTERM to SIGKILL */
 	struct job_deadlines deadlines;
 	int guarded_fd; /* stays open until the job has ended, even if raftctl is killed */
 };

@@ -18,38 +18,10 @@
 #include <stdint.h>
 
 struct ctl_options {
-	const char *config_path;
-	uint32_t timeout_ms;
+#define OPTION(type, member, ...) type member;
+#include "bridge/raftctl/options.def"
+#undef OPTION
 	bool timeout_given;
-	uint64_t id;	  /* 0: not given */
-	const char *data; /* NULL: not given */
-	const char *name; /* NULL: not given */
-	uint64_t from;	  /* 0: not given */
-	uint64_t to;	  /* 0: not given */
-	bool json;
-	bool revisions;
-	bool stale;
-	bool values;
-	bool learner;
-	bool force;
-	bool yes;
-	bool rolling;
-	bool bridge;
-	bool dry_run;
-	uint64_t count; /* 0: not given */
-	bool live;
-	bool ready;
-	bool from_cluster;
-	bool keys;
-	bool add;
-	const char *key_path; /* NULL: not given */
-	uint64_t keep;	      /* 0: not given */
-	const char *ttl;      /* NULL: not given */
-	bool prefix;
-	const char *value; /* NULL: not given */
-	const char *wait;  /* the same */
-	bool keep_running;
-	bool list; /* -i */
 };
 
 #define CTL_CONFIG_FOLDER "/etc/raft/"
@@ -62,8 +34,8 @@ struct ctl {
 	struct config known;		 /* after ctl_discover: the same, then the members that only the file names */
 	struct kv_membership membership; /* count 0: no member has answered */
 	const char *command;
-	bool asks_bridge;		 /* for keys, in place of the members */
-	int n_arguments;		 /* the words after the command and its options */
+	bool asks_bridge; /* for keys, in place of the members */
+	int n_arguments;  /* the words after the command and its options */
 	char **arguments;
 };
 

@@ -324,7 +324,7 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 
 static uint64_t member_us(const struct ctl *ctl)
 {
-	return ctl->options.timeout_given ? (uint64_t)ctl->options.timeout_ms * 1000u : MEMBER_US;
+	return ctl->options.timeout_given ? ctl->options.timeout_ms * 1000u : MEMBER_US;
 }
 
 static int restart_member(struct restart *restart, uint64_t id)

@@ -35,10 +35,10 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 }
 
 /* Asks all members. 0 or negative errno. */
-static int ask_all(struct survey *survey, uint32_t timeout_ms)
+static int ask_all(struct survey *survey, uint64_t timeout_ms)
 {
 	uint64_t start = clock_us(CLOCK_MONOTONIC);
-	uint64_t timeout_us = (uint64_t)timeout_ms * 1000u;
+	uint64_t timeout_us = timeout_ms * 1000u;
 	uint64_t patience_us = survey->links.connect_us;
 	struct questions questions = {.survey = survey, .start_us = start};
 	questions.round = (struct ctl_round){

@@ -112,10 +112,10 @@ static int report(const struct verification *verification, enum compare_verdict 
 	return CTL_OK;
 }
 
-static int verify(struct verification *verification, uint32_t timeout_ms)
+static int verify(struct verification *verification, uint64_t timeout_ms)
 {
 	uint64_t start = clock_us(CLOCK_MONOTONIC);
-	uint64_t end = start + (uint64_t)timeout_ms * 1000u;
+	uint64_t end = start + timeout_ms * 1000u;
 	unsigned members[RAFT_MEMBERS_MAX];
 	for (;;) {
 		uint64_t round_end = clock_us(CLOCK_MONOTONIC) + PAUSE_US;

@@ -40,16 +40,16 @@ _raftctl() {
 		_filedir conf
 		return
 		;;
-	--key)
-		_filedir
-		return
-		;;
-	--data)
-		_filedir -d
-		return
-		;;
 	--id) ;;
-	--*) [[ $table != *"$prev="* ]] || return ;;
+	--*)
+		if [[ $table == *"$prev="* ]]; then
+			case $("${words[0]}" help) in # The help names the kind of the option's value.
+			*"$prev FILE"*) _filedir ;;
+			*"$prev DIR"*) _filedir -d ;;
+			esac
+			return
+		fi
+		;;
 	esac
 
 	local ids

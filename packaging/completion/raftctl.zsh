@@ -23,13 +23,14 @@ _raftctl() {
 	done
 
 	case ${words[CURRENT - 1]} in
-	(--config) _files; return ;;
-	(--key) _files; return ;;
-	(--data) _files -/; return ;;
 	(--id) ;;
 	(--*)
 		if [[ $table == *"${words[CURRENT - 1]}="* ]]; then
-			_message "value of ${words[CURRENT - 1]}"
+			case $(${words[1]} help) in # The help names the kind of the option's value.
+			(*"${words[CURRENT - 1]} FILE"*) _files ;;
+			(*"${words[CURRENT - 1]} DIR"*) _files -/ ;;
+			(*) _message "value of ${words[CURRENT - 1]}" ;;
+			esac
 			return
 		fi
 		;;

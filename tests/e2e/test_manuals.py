@@ -77,6 +77,25 @@ def test_raftctl_page(env):
     expect_same("exit codes", exit_statuses(text), re.findall(r"= (\d+)", codes))
 
 
+def test_raftctl_options(env):
+    """raftctl(1) gives each command the options that it accepts, with the letters and values of their rows in options.def."""
+    rows = re.findall(r'^OPTION\(([^,]+), \w+(?:, \.name = "([a-z-]+)")?(?:, \.letter = \'(\w)\')?', source("bridge/raftctl/options.def"), re.M)
+    table = {(name, letter, kind != "bool") for kind, name, letter in rows}
+    documented = {}
+    for line in re.findall(r"^\.It ((?:Ic|Fl) .*)$", page("raftctl.1"), re.M):
+        options = documented.setdefault(line.split()[1] if line.startswith("Ic") else "", set())
+        for letter, name, value in re.findall(r"(?:Fl (\w)\b(?: \| | , )?)?(?:(?:Fl |(?<=\| ))-([a-z][a-z-]*))?( Ar)?", line):
+            if name or letter:
+                # In "init --add host", the host is an argument of the command.
+                options.add((name, letter, bool(value) and name != "add"))
+    everywhere = {name for name, _, _ in documented[""]}
+    for command, (accepted, _) in commands_of(env).items():
+        own = {name for name, _, _ in documented[command] if name and (not command or name not in everywhere)}
+        expect_same(f"options of '{command}'", own, [option.removeprefix("--") for option in accepted])
+    named = set().union(*documented.values())
+    expect_same("rows", named - {(name, "", value) for name, letter, value in table if letter}, table)
+
+
 def exit_statuses(text):
     """The numbers below EXIT STATUS, with their asterisks."""
     section = text.split(".Sh EXIT STATUS")[1].split("\n.Sh ")[0]
@@ -218,6 +237,7 @@ class Bash(Completion):
         script = f"""
             . /usr/share/bash-completion/bash_completion
             . {COMPLETION}/raftctl.bash
+            _filedir() {{ [[ $1 == -d ]] && COMPREPLY=(directories) || COMPREPLY=(files); }}
             COMP_WORDS=({shlex.join(words)}) COMP_CWORD={len(words) - 1}
             COMP_LINE={shlex.quote(" ".join(words))} COMP_POINT={len(" ".join(words))}
             _raftctl; printf '%s\\n' "${{COMPREPLY[@]}}"
@@ -230,7 +250,7 @@ class Zsh(Completion):
         script = f"""
             compadd() {{ if [[ $1 == -a ]]; then print -l -- ${{(P)2}}; else shift; print -l -- "$@"; fi }}
             _describe() {{ print -l -- ${{(P)2%%:*}} }}
-            _files() {{ print files }}
+            _files() {{ [[ $1 == -/ ]] && print directories || print files }}
             _message() {{ }}
             words=({shlex.join(words)}) CURRENT={len(words)} PREFIX={shlex.quote(words[-1])}
             . {COMPLETION}/raftctl.zsh
@@ -258,6 +278,8 @@ def check_completion(env, completion):
     expect_same("after an id", completion.words("--config CONFIG member remove 7 "), [])
     assert completion.words("--config CONFIG --timeout 5 --id 1") == ["12"]
     assert completion.words("log --from ") == [], "a number"
+    assert completion.words("--key ") == ["files"]
+    assert completion.words("log --data ") == ["directories"]
 
 
 def test_bash_completion(env):
