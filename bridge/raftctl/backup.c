@@ -5,14 +5,17 @@
  * The header has the checksum of all that follows it. So a backup for a pipe is collected in memory first.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/backups.h"
-#include "bridge/raftctl/call.h"
-#include "daemon/base/hash.h"
-#include "bridge/raftctl/data.h"
-#include "daemon/base/clock.h"
 
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/data.h"
+#include "bridge/raftctl/fail.h"
+#include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
+#include "daemon/base/hash.h"
+#include "daemon/metrics/json.h"
 #include "kv/protocol/backup.h"
 
+#include <dirent.h>
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -23,14 +26,16 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
+#define BACKUPS_PATH_SIZE (CONFIG_PATH_MAX + CONFIG_NAME_MAX + 40u)
 #define TRIES 5u
 #define READER_LOOK_US 20000u
 
 struct backup {
 	struct ctl_call call;
-	uint64_t timeout_ms; /* for each piece */
+	const struct ctl *ctl;
 	FILE *file;
 	XXH3_state_t *hash;
 	struct kv_backup_header header; /* `applied` names the state that the member keeps for this backup */
@@ -46,7 +51,7 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 	struct kv_answer_body answer;
 	struct ctl_question question = {.type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
 	kv_backup_encode(body, &request);
-	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + backup->timeout_ms * 1000u;
+	backup->call.deadline_us = ctl_deadline_us(backup->ctl);
 	int code = ctl_call_any(&backup->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -57,7 +62,7 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 		return ctl_call_refused(&answer);
 	uint64_t total;
 	if (answer.size < KV_BACKUP_DATA_HEADER_SIZE)
-		return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+		return ctl_unreadable_answer();
 	memcpy(&total, answer.data, sizeof total);
 	const uint8_t *bytes = answer.data + KV_BACKUP_DATA_HEADER_SIZE;
 	size_t size = answer.size - KV_BACKUP_DATA_HEADER_SIZE;
@@ -66,7 +71,7 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 	if (backup->header.applied == 0)
 		return ctl_fail(CTL_FAILED, "the store is empty. There is nothing to back up");
 	if (size > backup->header.size - backup->offset || (size == 0 && backup->offset < backup->header.size))
-		return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+		return ctl_unreadable_answer();
 	backup->offset += size;
 	hash_add(backup->hash, bytes, size); /* cannot fail with a state */
 	if (fwrite(bytes, 1, size, backup->file) != size)
@@ -91,32 +96,17 @@ static int take_all(struct backup *backup, bool *ret_gone)
 	return CTL_OK;
 }
 
-/* Asks after the last piece, so that the time is not before that of any entry in the backup. */
-static int ask_identity_and_time(struct backup *backup)
-{
-	const struct ctl_question question = {.type = KV_REQUEST_STATUS};
-	struct kv_answer_body answer;
-	struct kv_member_status status;
-	backup->call.deadline_us = clock_us(CLOCK_MONOTONIC) + backup->timeout_ms * 1000u;
-	int code = ctl_call_any(&backup->call, &question, &answer);
-	if (code != CTL_OK)
-		return code;
-	if (answer.answer != KV_ANSWER_OK)
-		return ctl_call_refused(&answer);
-	if (!kv_status_decode(answer.data, answer.size, &status))
-		return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
-	backup->header.identity = status.identity;
-	backup->header.time_ms = status.time_ms;
-	return CTL_OK;
-}
-
 /* The header is written last: a file without it is no backup. */
 static int complete(struct backup *backup)
 {
 	uint8_t buf[KV_BACKUP_HEADER_SIZE];
-	int code = ask_identity_and_time(backup);
+	struct kv_member_status status;
+	/* The status is read after the last piece, so that its time is not earlier than any entry in the backup. */
+	int code = ctl_ask_status(backup->ctl, &backup->call, &status);
 	if (code != CTL_OK)
 		return code;
+	backup->header.identity = status.identity;
+	backup->header.time_ms = status.time_ms;
 	backup->header.checksum = XXH3_64bits_digest(backup->hash);
 	kv_backup_header_encode(buf, &backup->header);
 	if (fseek(backup->file, 0, SEEK_SET) != 0 || fwrite(buf, 1, sizeof buf, backup->file) != sizeof buf ||
@@ -161,12 +151,12 @@ static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_heade
 {
 	struct ctl_links links;
 	struct backup backup = {.call.links = &links,
-				.timeout_ms = ctl->options.timeout_ms,
+				.ctl = ctl,
 				.file = file,
 				.header.cluster = kv_cluster_id(ctl->config.cluster_name)};
 	backup.hash = XXH3_createState();
 	if (backup.hash == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	int code = ctl_open(ctl, ctl->options.id, &links) == 0 ? take(&backup) : CTL_FAILED;
 	ctl_links_close(&links);
 	(void)XXH3_freeState(backup.hash); /* always succeeds */
@@ -224,7 +214,7 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 	if (fclose(file) != 0 && code == CTL_OK)
 		code = ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
 	if (code == CTL_OK)
-		code = ctl_verify_backup(temporary);
+		code = ctl_read_backup(temporary, &(struct kv_backup_header){0}, NULL);
 	if (code == CTL_OK)
 		code = name_it(ctl, temporary, path);
 	if (code == CTL_OK)
@@ -311,6 +301,198 @@ static int open_stream(struct ctl *ctl, const char *path)
 	int code = backup_stream(ctl, to, path);
 	(void)fclose(to); /* has been flushed */
 	return code;
+}
+
+/* A directory with the newest backups ----------------------------------------------------------------- */
+
+#define SUFFIX ".backup"
+#define PARTIAL_SUFFIX SUFFIX ".partial"
+#define TIME_FORMAT "%Y%m%d-%H%M%S"
+#define TIME_SIZE 15u
+
+/* As in raft-backup.service. */
+#define TIMER_DIRECTORY "/var/lib/raft-backup"
+/* `systemctl enable raft-backup.timer` makes this link. */
+#define TIMER_ENABLED_LINK "/etc/systemd/system/timers.target.wants/raft-backup.timer"
+/* The timer runs once a day. */
+#define AGE_MAX_S (2 * 86400)
+#define PARTIAL_AGE_MAX_S 86400
+
+/* The clock of a file server may be this far ahead. A file with a later date was written while a clock was wrong. */
+#define AHEAD_MAX_S 3600
+
+struct old_backup {
+	struct kv_backup_header header;
+	char name[NAME_MAX + 1];
+};
+
+struct old_backups {
+	struct old_backup *items;
+	size_t n;
+	size_t n_without_identity; /* backups without an identity; they are not among the items */
+};
+
+/* Makes the path for a new backup: DIRECTORY/CLUSTER-YYYYMMDD-HHMMSS.backup, in UTC. */
+static void backups_name(const char *directory, const char *cluster, char ret[BACKUPS_PATH_SIZE])
+{
+	char text[TIME_SIZE + 1];
+	struct tm tm;
+	time_t now = time(NULL);
+	bool known = gmtime_r(&now, &tm) != NULL && strftime(text, sizeof text, TIME_FORMAT, &tm) == TIME_SIZE;
+	raft_assert(known);
+	int n = snprintf(ret, BACKUPS_PATH_SIZE, "%s/%s-%s" SUFFIX, directory, cluster, text);
+	raft_assert(n > 0 && (size_t)n < BACKUPS_PATH_SIZE);
+}
+
+/* Whether backups_name made this name, with another suffix perhaps. */
+static bool has_backup_name(const char *name, const char *cluster, const char *suffix)
+{
+	size_t prefix = strlen(cluster);
+	if (strncmp(name, cluster, prefix) != 0 || name[prefix] != '-')
+		return false;
+	const char *at = name + prefix + 1;
+	return strspn(at, "0123456789-") == TIME_SIZE && strcmp(at + TIME_SIZE, suffix) == 0;
+}
+
+static void remove_if_old(int directory, const char *name)
+{
+	struct stat info;
+	if (fstatat(directory, name, &info, 0) == 0 && info.st_mtime < time(NULL) - PARTIAL_AGE_MAX_S)
+		(void)unlinkat(directory, name, 0); /* if it stays, the next backup tries again */
+}
+
+static bool read_header(int directory, const char *name, struct kv_backup_header *ret_header)
+{
+	uint8_t buf[KV_BACKUP_HEADER_SIZE];
+	int fd = openat(directory, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	ssize_t size = read(fd, buf, sizeof buf);
+	(void)close(fd); /* only read */
+	return size > 0 && kv_backup_header_decode(buf, (size_t)size, ret_header) == KV_BACKUP_OK;
+}
+
+/* False: no memory. */
+static bool add_old_backup(struct old_backups *old, int directory, const char *name, uint64_t identity)
+{
+	struct old_backup backup;
+	if (!read_header(directory, name, &backup.header))
+		return true;
+	old->n_without_identity += backup.header.identity == 0;
+	if (backup.header.identity == 0 || backup.header.identity != identity)
+		return true;
+	struct old_backup *items = reallocarray(old->items, old->n + 1, sizeof *items);
+	if (items == NULL)
+		return false;
+	(void)snprintf(backup.name, sizeof backup.name, "%s", name);
+	old->items = items;
+	items[old->n++] = backup;
+	return true;
+}
+
+static int oldest_first(const void *first, const void *second)
+{
+	const struct kv_backup_header *a = &((const struct old_backup *)first)->header;
+	const struct kv_backup_header *b = &((const struct old_backup *)second)->header;
+	if (a->applied != b->applied)
+		return a->applied < b->applied ? -1 : 1;
+	return (a->time_ms > b->time_ms) - (a->time_ms < b->time_ms);
+}
+
+static int delete_oldest(struct old_backups *old, int fd, const char *directory, uint64_t n_kept)
+{
+	if (old->n > 0)
+		qsort(old->items, old->n, sizeof *old->items, oldest_first);
+	for (size_t k = 0; old->n - k > n_kept; k++) {
+		const char *name = old->items[k].name;
+		if (unlinkat(fd, name, 0) < 0 && errno != ENOENT)
+			return ctl_fail(CTL_FAILED, "cannot delete the old backup %s/%s: %s", directory, name,
+					strerror(errno));
+		printf("deleted %s/%s\n", directory, name);
+	}
+	return CTL_OK;
+}
+
+/* Deletes old backups with this identity until `keep` are left, including the new backup. Revisions decide the age, not dates.
+ * Also deletes the files that interrupted backups have left. */
+static int backups_prune(const char *new_path, const char *cluster, uint64_t identity, uint64_t keep)
+{
+	char directory[BACKUPS_PATH_SIZE];
+	struct old_backups old = {0};
+	const struct dirent *entry;
+	const char *new_name = strrchr(new_path, '/') + 1;
+	int code = CTL_OK;
+	(void)snprintf(directory, sizeof directory, "%.*s", (int)(new_name - 1 - new_path), new_path);
+	DIR *dir = opendir(directory);
+	if (dir == NULL)
+		return ctl_fail(CTL_FAILED, "cannot read %s: %s", directory, strerror(errno));
+	while (code == CTL_OK && (entry = readdir(dir)) != NULL) {
+		if (has_backup_name(entry->d_name, cluster, PARTIAL_SUFFIX))
+			remove_if_old(dirfd(dir), entry->d_name);
+		else if (has_backup_name(entry->d_name, cluster, SUFFIX) && strcmp(entry->d_name, new_name) != 0 &&
+			 !add_old_backup(&old, dirfd(dir), entry->d_name, identity))
+			code = ctl_out_of_memory();
+	}
+	if (code == CTL_OK)
+		code = delete_oldest(&old, dirfd(dir), directory, keep - 1);
+	if (code == CTL_OK && old.n_without_identity > 0)
+		ctl_note("kept %zu backups in %s that were made below feature level 5: they may be those of "
+			 "another cluster with this name. Delete them when you do not need them",
+			 old.n_without_identity, directory);
+	free(old.items);
+	(void)closedir(dir); /* only read */
+	return code;
+}
+
+/* The latest date of a backup that is not in the future; 0: there is none. Users who may not read backups can see their dates. */
+static time_t newest_date(const char *cluster, time_t now)
+{
+	const struct dirent *entry;
+	struct stat info;
+	time_t newest = 0;
+	DIR *dir = opendir(TIMER_DIRECTORY);
+	if (dir == NULL)
+		return 0;
+	while ((entry = readdir(dir)) != NULL)
+		if (has_backup_name(entry->d_name, cluster, SUFFIX) &&
+		    fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && info.st_mtime > newest &&
+		    info.st_mtime <= now + AHEAD_MAX_S)
+			newest = info.st_mtime;
+	(void)closedir(dir); /* only read */
+	return newest;
+}
+
+static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh)
+{
+	if (json != NULL) {
+		json_begin_object(json, "backups");
+		json_bool(json, "fresh", fresh);
+		if (any)
+			json_u64(json, "age_seconds", age_s);
+		else
+			json_null(json, "age_seconds");
+		json_end_object(json);
+		return;
+	}
+	if (any)
+		printf("backups: the newest one in " TIMER_DIRECTORY " is %" PRIu64 " hours old\n", age_s / 3600u);
+	else
+		printf("backups: none yet in " TIMER_DIRECTORY "\n");
+	if (!fresh)
+		printf("  [-]too old: the timer runs daily. See: journalctl -u raft-backup\n");
+}
+
+bool backups_report(const char *cluster, struct json *json)
+{
+	struct stat enabled;
+	if (lstat(TIMER_ENABLED_LINK, &enabled) < 0)
+		return true;
+	time_t now = time(NULL);
+	time_t newest = newest_date(cluster, now);
+	bool just_enabled = enabled.st_mtime <= now + AHEAD_MAX_S && now - enabled.st_mtime <= AGE_MAX_S;
+	bool fresh = just_enabled || now - newest <= AGE_MAX_S;
+	print_age(json, newest != 0, now > newest ? (uint64_t)(now - newest) : 0, fresh);
+	return fresh;
 }
 
 int ctl_backup(struct ctl *ctl)

@@ -4,16 +4,17 @@
  * It is a client of the bridge on this host. When the bridge restarts, it goes on after the last position that it was told.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/connection.h"
-#include "bridge/raftctl/items.h"
 
 #include "bridge/common/line.h"
+#include "bridge/raftctl/connection.h"
+#include "bridge/raftctl/items.h"
 
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 struct changes {
 	struct connection connection;
@@ -28,7 +29,7 @@ struct changes {
 static void wait_for(struct changes *changes, const char *whom, const char *why)
 {
 	if (!changes->waits)
-		(void)ctl_fail(CTL_OK, "waiting for the %s: %s", whom, why);
+		ctl_note("waiting for the %s: %s", whom, why);
 	changes->waits = true;
 }
 
@@ -85,15 +86,17 @@ static int print(struct changes *changes, const struct ctl *ctl, char *line)
 	bool is_complete = false;
 	do {
 		/* A bridge that stops ends the watch with "OK REVISION". The next one continues after the last position. */
-		bool is_passing = connection_is_passing(line);
-		if (is_passing && !is_complete)
+		bool is_temporary = connection_is_temporary_error(line);
+		if (is_temporary && !is_complete)
 			wait_for(changes, "members", line);
-		if (is_passing || strncmp(line, "OK ", 3) == 0)
+		if (is_temporary || begins(line, "OK "))
 			break;
-		if (strncmp(line, "ERR ", 4) == 0)
-			return ctl_fail(strncmp(line, "ERR bad_request ", 16) == 0 && connection_explain(line) == line ? CTL_USAGE : CTL_FAILED,
+		if (begins(line, "ERR "))
+			return ctl_fail(begins(line, "ERR bad_request ") && connection_explain(line) == line
+						? CTL_USAGE
+						: CTL_FAILED,
 					"cannot watch %s: %s", prefix, connection_explain(line));
-		bool is_position = strncmp(line, "AT ", 3) == 0;
+		bool is_position = begins(line, "AT ");
 		uint64_t revision = strtoull(strchr(line, ' ') + 1, NULL, 10);
 		bool is_listed = ctl->options.list && *changes->at == '\0'; /* in the order of the keys */
 		bool ends = is_complete && print_end(changes, line, is_position, revision);
@@ -136,14 +139,10 @@ static int follow(struct changes *changes, const struct ctl *ctl)
 
 int ctl_changes(struct ctl *ctl)
 {
-	struct changes changes = {.connection = {.fd = -1}};
+	struct changes changes = {.connection = {.fd = -1}, .items = ctl_items_for(ctl)};
 	int code = CTL_UNREACHABLE;
 	if (!connection_open(&changes.connection, ctl->options.config_path))
 		return ctl_fail(CTL_UNREACHABLE, "%s", changes.connection.why);
-	if (ctl_items_init(&changes.items, ctl) < 0) {
-		connection_close(&changes.connection);
-		return CTL_FAILED;
-	}
 	while (code == CTL_UNREACHABLE) {
 		if (connection_open(&changes.connection, ctl->options.config_path)) {
 			code = follow(&changes, ctl);
@@ -152,8 +151,7 @@ int ctl_changes(struct ctl *ctl)
 			wait_for(&changes, "bridge", changes.connection.why);
 		}
 		if (code == CTL_UNREACHABLE)
-			connection_pause();
+			(void)usleep(CONNECTION_RETRY_US);
 	}
-	ctl_items_fini(&changes.items);
 	return code;
 }

@@ -1,7 +1,7 @@
 /* raftctl check: verifies every byte of a stopped member's directory, and changes nothing. */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/data.h"
 
+#include "bridge/raftctl/data.h"
 #include "daemon/storage/check.h"
 
 #include <inttypes.h>

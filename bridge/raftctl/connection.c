@@ -2,6 +2,7 @@
 #include "bridge/raftctl/connection.h"
 
 #include "bridge/common/line.h"
+#include "bridge/raftctl/fail.h"
 #include "daemon/config/config.h"
 
 #include <errno.h>
@@ -16,20 +17,14 @@
 
 #define READ_SIZE 65536u
 
-static void ignore_mistake(void *arg, const char *line)
-{
-	(void)arg; /* the bridge reports it */
-	(void)line;
-}
-
 bool connection_open(struct connection *connection, const char *config_path)
 {
 	static struct config config;
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (connection->fd >= 0)
 		return true;
-	const char *path = config_read(config_path, &config, ignore_mistake, NULL) == 0 ? config.bridge_socket
-											: "/run/raft/kv.sock";
+	const char *path = config_read(config_path, &config, ctl_ignore_mistake, NULL) == 0 ? config.bridge_socket
+											    : "/run/raft/kv.sock";
 	if (strlen(path) >= sizeof address.sun_path) {
 		(void)snprintf(connection->why, sizeof connection->why, "the path of the socket is too long");
 		return false;
@@ -175,27 +170,17 @@ bool connection_read(struct connection *connection, char **ret_line)
 	}
 }
 
-bool connection_is_passing(const char *answer)
+bool connection_is_temporary_error(const char *answer)
 {
-	static const char *const errors[] = {"ERR no_quorum ", "ERR unknown ", "ERR busy "};
-	for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
-		if (strncmp(answer, errors[i], strlen(errors[i])) == 0)
-			return true;
-	return false;
+	return begins(answer, "ERR no_quorum ") || begins(answer, "ERR unknown ") || begins(answer, "ERR busy ");
 }
 
 const char *connection_explain(const char *answer)
 {
 	/* An old bridge counts the words before it looks at the first one. */
-	if (strstr(answer, "ERR unknown_command the first word is not a command") != answer &&
-	    strstr(answer, "ERR bad_request too many words") != answer)
+	if (!begins(answer, "ERR unknown_command the first word is not a command") &&
+	    !begins(answer, "ERR bad_request too many words"))
 		return answer;
 	return "the bridge of this host is too old: this needs version 0.3 or newer. After an upgrade, run 'systemctl "
 	       "restart raft-bridge'";
-}
-
-void connection_pause(void)
-{
-	const struct timespec pause = {.tv_nsec = CONNECTION_PAUSE_MS * 1000000L};
-	(void)nanosleep(&pause, NULL);
 }

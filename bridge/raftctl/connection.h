@@ -8,6 +8,12 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
+
+static inline bool begins(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
 
 struct connection {
 	int fd; /* -1: none */
@@ -37,11 +43,10 @@ bool connection_is_unread(const struct connection *connection);
 bool connection_read(struct connection *connection, char **ret_line);
 
 /* An error that may be over soon: no leader, no room, a bridge that stops. */
-bool connection_is_passing(const char *answer);
+bool connection_is_temporary_error(const char *answer);
 /* An answer that is an error, for people. For requests that came with version 0.3, such as hold and watch. */
 const char *connection_explain(const char *answer);
-/* Before another attempt. */
-#define CONNECTION_PAUSE_MS 200u
-void connection_pause(void);
+
+#define CONNECTION_RETRY_US 200000u
 
 #endif

@@ -2,7 +2,6 @@
 #include "bridge/raftctl/data.h"
 
 #include "bridge/raftctl/links.h"
-
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
 #include "daemon/replicator/snapshot_meta.h"
@@ -29,6 +28,11 @@
 #define TERMS_ABOVE 100000u
 #define LOOK_MS 100 /* the disk wakes us; this is for deadlines of its own */
 
+const char *ctl_data_error(int result)
+{
+	return result < 0 ? strerror(-result) : storage_result_name(result);
+}
+
 uint64_t ctl_data_owner(const struct ctl *ctl)
 {
 	uint64_t id = ctl->options.id;
@@ -41,9 +45,8 @@ uint64_t ctl_data_owner(const struct ctl *ctl)
 	}
 	free(wanted);
 	if (id == 0)
-		(void)ctl_fail(CTL_USAGE,
-			       "%s names no member with the data directory %s. Add --id N, the id of the member",
-			       ctl->options.config_path, ctl->options.data);
+		ctl_note("%s names no member with the data directory %s. Add --id N, the id of the member",
+			 ctl->options.config_path, ctl->options.data);
 	return id;
 }
 
@@ -83,10 +86,7 @@ static int report_open(const struct ctl *ctl, const char *directory, int r, cons
 				"%s has data of another cluster than %s, the one in %s. Use another directory, or the "
 				"configuration of that cluster",
 				directory, ctl->config.cluster_name, ctl->options.config_path);
-	return ctl_fail(CTL_FAILED, "%s: %s", directory,
-			message[0] != '\0' ? message
-			: r < 0		   ? strerror(-r)
-					   : storage_result_name(r));
+	return ctl_fail(CTL_FAILED, "%s: %s", directory, message[0] != '\0' ? message : ctl_data_error(r));
 }
 
 static int open_storage(const struct ctl *ctl, const char *directory, struct disk *disk,
@@ -131,7 +131,70 @@ int ctl_sync_directory(const char *directory)
 	return r;
 }
 
-/* Making one ------------------------------------------------------------------------------------------- */
+/* Reading the list of access keys --------------------------------------------------------------------- */
+
+#define PAGE_ENTRIES 1024u
+#define PAGE_BYTES (4u * 1024u * 1024u)
+
+/* Replaces *ring by the list of this configuration, if it has one. */
+static int take_list(const struct raft_config *config, struct keyring **ring)
+{
+	if (config->keys_size == 0)
+		return 0;
+	*ring = keyring_free(*ring);
+	return keyring_decode(config->keys, config->keys_size, ring) == -ENOMEM ? -ENOMEM : 0;
+}
+
+static int read_snapshot(struct storage *storage, uint64_t index, struct keyring **ring)
+{
+	struct snapshot_reader *reader = NULL;
+	struct storage_snapshot_info info;
+	struct raft_config config;
+	const uint8_t *meta = NULL;
+	uint64_t time_ms = 0;
+	int r = snapshot_reader_new(storage, index, &reader, &info, &meta);
+	if (r == 0)
+		r = snapshot_meta_decode(meta, info.config_size, &time_ms, &config) ? take_list(&config, ring)
+										    : STORAGE_E_CORRUPT;
+	(void)snapshot_reader_free(reader); /* always NULL */
+	return r;
+}
+
+static int read_log(struct storage *storage, uint64_t index, uint64_t last, struct keyring **ring)
+{
+	static struct raft_entry entries[PAGE_ENTRIES];
+	struct raft_config config;
+	uint32_t n = 1;
+	int r = 0;
+	for (; r == 0 && n > 0 && index <= last; index += n) {
+		r = storage_read(storage, index, PAGE_ENTRIES, PAGE_BYTES, entries, &n);
+		for (uint32_t k = 0; r == 0 && k < n; k++)
+			if (entries[k].type == RAFT_ENTRY_CONFIG &&
+			    raft_config_decode(entries[k].data, entries[k].size, &config) == RAFT_CONFIG_OK)
+				r = take_list(&config, ring);
+	}
+	return r;
+}
+
+int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
+{
+	struct storage *storage = NULL;
+	struct storage_state state;
+	*ret = NULL;
+	int code = ctl_data_open(ctl, directory, id, &storage, &state);
+	if (code != CTL_OK)
+		return code;
+	int r = state.snapshot_index > 0 ? read_snapshot(storage, state.snapshot_index, ret) : 0;
+	if (r == 0 && !state.snapshot_beyond_log)
+		r = read_log(storage, state.snapshot_index + 1, state.last_index, ret);
+	storage_free(storage);
+	if (r == 0)
+		return CTL_OK;
+	*ret = keyring_free(*ret);
+	return ctl_fail(CTL_FAILED, "cannot read the list of keys in %s: %s", directory, ctl_data_error(r));
+}
+
+/* Creating a data directory --------------------------------------------------------------------------- */
 
 static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, uint64_t incarnation,
 			struct raft_config *ret)
@@ -314,5 +377,5 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 		r = give_to_owner(directory);
 	if (r == 0)
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED, "cannot write to %s: %s", directory, r < 0 ? strerror(-r) : storage_result_name(r));
+	return ctl_fail(CTL_FAILED, "cannot write to %s: %s", directory, ctl_data_error(r));
 }

@@ -5,9 +5,12 @@
 #ifndef RAFTCTL_DATA_H
 #define RAFTCTL_DATA_H
 
+#include "bridge/raftctl/raftctl.h"
 #include "daemon/storage/storage.h"
 #include "kv/store/store.h"
-#include "bridge/raftctl/raftctl.h"
+
+/* Returns the text for a result of the storage, which is a STORAGE_E_ value or a negative errno. */
+const char *ctl_data_error(int result);
 
 /* The id of the member that the directory of --data belongs to: that of --id, or of the member with this directory in raft.conf.
  * 0: there is none; this was reported. */
@@ -23,6 +26,10 @@ int ctl_data_hold(const char *directory, int *ret_fd) __attribute__((warn_unused
 /* Opens the directory of a stopped member for reading. Says what is wrong. CTL_OK: *ret_storage is to be freed. */
 int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
 		  struct storage_state *ret_state) __attribute__((warn_unused_result));
+
+/* Reads the newest list of access keys from the directory of a stopped member. *ret is NULL if its log has no list. */
+int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
+	__attribute__((warn_unused_result));
 
 struct ctl_new_data {
 	uint64_t id;
@@ -43,8 +50,6 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 struct kv_backup_header;
 int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store)
 	__attribute__((warn_unused_result));
-/* The same, only for the checksum. */
-int ctl_verify_backup(const char *path) __attribute__((warn_unused_result));
 
 /* Makes names in the directory durable. 0 or negative errno. */
 int ctl_sync_directory(const char *directory) __attribute__((warn_unused_result));

@@ -3,9 +3,9 @@
  * asked first. When none answers in time, the file's members are used.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/call.h"
 
 #include "bridge/common/membership.h"
+#include "bridge/raftctl/call.h"
 #include "daemon/base/clock.h"
 
 #include <inttypes.h>
@@ -53,6 +53,14 @@ static void find_known(struct ctl *ctl, const struct config *file)
 			known->members[known->n_members++] = file->members[k];
 }
 
+int ctl_read_config(struct ctl *ctl)
+{
+	if (config_read(ctl->options.config_path, &ctl->config, ctl_print_mistake, NULL) == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "cannot use the configuration %s. Correct it, or name another file with --config",
+			ctl->options.config_path);
+}
+
 bool ctl_read_access(struct ctl *ctl)
 {
 	char path[KEY_PATH_SIZE], member[40];
@@ -97,6 +105,28 @@ int ctl_open(const struct ctl *ctl, uint64_t id, struct ctl_links *ret_links)
 int ctl_open_known(const struct ctl *ctl, struct ctl_links *ret_links)
 {
 	return open_links(ctl, &ctl->known, 0, ret_links);
+}
+
+int ctl_ask_all(struct ctl_links *links, uint8_t type, uint64_t wait_us,
+		bool (*take)(void *arg, unsigned link, const struct kv_answer_body *answer), void *arg)
+{
+	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + wait_us;
+	const struct ctl_round round = {
+		.type = type, .connect_us = end_us, .answer_us = end_us, .take = take, .arg = arg};
+	return ctl_call_all(links, &round);
+}
+
+int ctl_ask_status(const struct ctl *ctl, struct ctl_call *call, struct kv_member_status *ret)
+{
+	const struct ctl_question question = {.type = KV_REQUEST_STATUS};
+	struct kv_answer_body answer;
+	call->deadline_us = ctl_deadline_us(ctl);
+	int code = ctl_call_any(call, &question, &answer);
+	if (code != CTL_OK)
+		return code;
+	if (answer.answer != KV_ANSWER_OK)
+		return ctl_call_refused(&answer);
+	return kv_status_decode(answer.data, answer.size, ret) ? CTL_OK : ctl_unreadable_answer();
 }
 
 int ctl_call_membership(struct ctl_call *call, struct kv_membership *ret)
@@ -149,4 +179,58 @@ void ctl_discover_any(struct ctl *ctl)
 bool ctl_discover_or_report(struct ctl *ctl)
 {
 	return discover(ctl, false, true);
+}
+
+/* Running members with the data of a former cluster --------------------------------------------------- */
+
+struct neighbours {
+	struct ctl_links links;
+	struct ctl_neighbour newest;
+};
+
+/* A member with a term or entries has data. The one with the newest entry is reported. */
+static bool take_neighbour(void *arg, unsigned link, const struct kv_answer_body *answer)
+{
+	struct neighbours *neighbours = arg;
+	struct ctl_neighbour *newest = &neighbours->newest;
+	struct kv_member_status status;
+	if (!kv_status_decode(answer->data, answer->size, &status) || (status.term == 0 && status.last == 0))
+		return false;
+	newest->has_leader |= status.leader != 0;
+	if (newest->id != 0 && status.last <= newest->last)
+		return false;
+	newest->id = neighbours->links.links[link].member->id;
+	newest->last = status.last;
+	return false;
+}
+
+int ctl_find_neighbour(const struct ctl *ctl, uint64_t id, struct ctl_neighbour *ret)
+{
+	static struct config others;
+	struct neighbours neighbours = {.newest = {.id = 0}};
+	*ret = neighbours.newest;
+	others = ctl->config;
+	others.n_members = 0;
+	for (unsigned k = 0; k < ctl->config.n_members; k++)
+		if (ctl->config.members[k].id != id)
+			others.members[others.n_members++] = ctl->config.members[k];
+	if (others.n_members == 0 || ctl->options.force)
+		return CTL_OK;
+	int r = ctl_links_open(&ctl->access, &others, 0, &neighbours.links);
+	if (r == 0) {
+		r = ctl_ask_all(&neighbours.links, KV_REQUEST_STATUS, 2 * neighbours.links.connect_us, take_neighbour,
+				&neighbours);
+		if (r < 0)
+			ctl_note("cannot use the connections to the members: %s", strerror(-r));
+	}
+	ctl_links_close(&neighbours.links);
+	*ret = neighbours.newest;
+	return r < 0 ? CTL_FAILED /* and it was said why */ : CTL_OK;
+}
+
+int ctl_refuse_neighbour(const struct ctl *ctl, const struct ctl_neighbour *neighbour, const char *advice)
+{
+	const struct config_member *member = config_find_member(&ctl->config, neighbour->id);
+	return ctl_fail(CTL_FAILED, "member %" PRIu64 " at %s is running and has data of cluster %s. %s", member->id,
+			member->client, ctl->config.cluster_name, advice);
 }

@@ -5,11 +5,10 @@
  * again. Nothing is printed before the dump is complete.
  */
 #include "bridge/raftctl/raftctl.h"
+
 #include "bridge/raftctl/call.h"
 #include "bridge/raftctl/data.h"
-#include "bridge/raftctl/words.h"
-
-#include "daemon/base/assert.h"
+#include "bridge/raftctl/items.h"
 #include "daemon/base/clock.h"
 #include "kv/protocol/backup.h"
 
@@ -23,10 +22,9 @@
 
 struct dump {
 	struct ctl_call call;
-	uint64_t timeout_ms; /* for each page */
-	bool revisions;
-	struct ctl_words words; /* into a temporary file */
-	uint8_t unknown;	/* KV_DUMP_ flags that the member does not know, and refuses */
+	const struct ctl *ctl;
+	FILE *file;	 /* a temporary file; stdout when a backup is dumped */
+	uint8_t unknown; /* KV_DUMP_ flags that the member does not know, and refuses */
 	bool begun;
 	bool more;
 	uint64_t applied, hash;	      /* of the first page */
@@ -36,16 +34,16 @@ struct dump {
 
 static void write_item(struct dump *dump, const struct kv_item *item)
 {
-	if (dump->revisions)
-		(void)fprintf(dump->words.file, "%llu ", (unsigned long long)item->revision);
+	if (dump->ctl->options.revisions)
+		(void)fprintf(dump->file, "%llu ", (unsigned long long)item->revision);
 	/* What belongs to a lease belongs to a client: the line for it asks for the key as that client did. */
-	(void)fputs(item->lease == 0 ? "put " : item->key[0] == '-' ? "hold -- " : "hold ", dump->words.file);
+	(void)fputs(item->lease == 0 ? "put " : item->key[0] == '-' ? "hold -- " : "hold ", dump->file);
 	if (item->deadline != 0 && item->lease == 0)
-		(void)fprintf(dump->words.file, "-t @%llu ", (unsigned long long)item->deadline);
-	ctl_words_write(&dump->words, item->key, item->key_size);
-	(void)fputc(' ', dump->words.file);
-	ctl_words_write(&dump->words, item->value, item->value_size);
-	(void)fputc('\n', dump->words.file);
+		(void)fprintf(dump->file, "-t @%llu ", (unsigned long long)item->deadline);
+	ctl_print_word(dump->file, item->key, item->key_size);
+	(void)fputc(' ', dump->file);
+	ctl_print_word(dump->file, item->value, item->value_size);
+	(void)fputc('\n', dump->file);
 }
 
 /* Writes the page's items. False: the page is malformed. */
@@ -79,7 +77,7 @@ static int take_page(struct dump *dump, bool *ret_changed)
 		.type = KV_REQUEST_DUMP, .body = body, .size = KV_DUMP_BODY_SIZE(dump->key_size)};
 	struct kv_answer_body answer;
 	struct kv_dump_page page;
-	dump->call.deadline_us = clock_us(CLOCK_MONOTONIC) + dump->timeout_ms * 1000u;
+	dump->call.deadline_us = ctl_deadline_us(dump->ctl);
 	int code = ctl_call_any(&dump->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
@@ -93,7 +91,7 @@ static int take_page(struct dump *dump, bool *ret_changed)
 	if (answer.answer != KV_ANSWER_OK)
 		return ctl_call_refused(&answer);
 	if (!kv_dump_page_decode(answer.data, answer.size, &page))
-		return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+		return ctl_unreadable_answer();
 	*ret_changed = dump->begun && (page.applied != dump->applied || page.hash != dump->hash);
 	if (*ret_changed)
 		return CTL_OK;
@@ -101,9 +99,7 @@ static int take_page(struct dump *dump, bool *ret_changed)
 	dump->applied = page.applied;
 	dump->hash = page.hash;
 	dump->more = page.more;
-	return write_page(dump, &page)
-		       ? CTL_OK
-		       : ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+	return write_page(dump, &page) ? CTL_OK : ctl_unreadable_answer();
 }
 
 /* One attempt from the beginning, with an empty file. *ret_changed: the member lost the state, try again. */
@@ -121,16 +117,16 @@ static int take_all(struct dump *dump, bool *ret_changed)
 
 static int retry_all(struct dump *dump)
 {
-	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + dump->timeout_ms * 1000u;
+	uint64_t end_us = ctl_deadline_us(dump->ctl);
 	unsigned tries = 0;
 	while (tries < TRIES_MIN || clock_us(CLOCK_MONOTONIC) < end_us) {
 		bool changed = false;
 		FILE *file = tmpfile();
 		if (file == NULL)
 			return ctl_fail(CTL_FAILED, "cannot create a temporary file: %s", strerror(errno));
-		if (dump->words.file != NULL)
-			(void)fclose(dump->words.file); /* of an attempt that failed */
-		dump->words.file = file;
+		if (dump->file != NULL)
+			(void)fclose(dump->file); /* of an attempt that failed */
+		dump->file = file;
 		int code = take_all(dump, &changed);
 		if (code != CTL_OK || !changed)
 			return code;
@@ -182,7 +178,7 @@ static int dump_backup(const struct ctl *ctl)
 {
 	struct kv_backup_header header;
 	struct kv_store *store = NULL;
-	struct dump dump = {.revisions = ctl->options.revisions};
+	struct dump dump = {.ctl = ctl, .file = stdout};
 	struct selection selection = {.dump = &dump, .prefix = ctl->n_arguments > 1 ? ctl->arguments[1] : ""};
 	selection.prefix_size = strlen(selection.prefix);
 	if (ctl->options.id != 0)
@@ -192,13 +188,10 @@ static int dump_backup(const struct ctl *ctl)
 		return code;
 	struct kv_snapshot *snapshot = kv_store_snapshot(store);
 	if (snapshot == NULL)
-		code = ctl_fail(CTL_FAILED, "out of memory");
-	else if (ctl_words_init(&dump.words, stdout) < 0)
-		code = CTL_FAILED;
+		code = ctl_out_of_memory();
 	else
 		kv_snapshot_walk(snapshot, (const uint8_t *)selection.prefix, selection.prefix_size, false,
 				 write_selected, &selection);
-	ctl_words_fini(&dump.words);
 	kv_snapshot_free(snapshot);
 	kv_store_free(store);
 	return code;
@@ -207,22 +200,19 @@ static int dump_backup(const struct ctl *ctl)
 int ctl_dump(struct ctl *ctl)
 {
 	struct ctl_links links;
-	struct dump dump = {.timeout_ms = ctl->options.timeout_ms, .revisions = ctl->options.revisions};
+	struct dump dump = {.ctl = ctl};
 	if (ctl->n_arguments > 0)
 		return dump_backup(ctl);
 	if (ctl->options.id == 0)
 		return ctl_fail(CTL_USAGE, "--id N is missing: the member whose data to print. Or name a backup");
-	if (ctl_words_init(&dump.words, NULL) < 0)
-		return CTL_FAILED;
 	int code = CTL_FAILED;
 	dump.call.links = &links;
 	if (ctl_open(ctl, ctl->options.id, &links) == 0)
 		code = retry_all(&dump);
 	if (code == CTL_OK)
-		code = print_file(dump.words.file);
-	if (dump.words.file != NULL)
-		(void)fclose(dump.words.file); /* temporary */
-	ctl_words_fini(&dump.words);
+		code = print_file(dump.file);
+	if (dump.file != NULL)
+		(void)fclose(dump.file); /* temporary */
 	ctl_links_close(&links);
 	return code;
 }

@@ -5,15 +5,55 @@
 #include <stdio.h>
 #include <unistd.h>
 
+static void __attribute__((format(printf, 1, 0))) print_line(const char *format, va_list arguments)
+{
+	(void)fputs("raftctl: ", stderr);
+	(void)vfprintf(stderr, format, arguments);
+	(void)fputc('\n', stderr);
+}
+
+void ctl_note(const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	print_line(format, arguments);
+	va_end(arguments);
+}
+
 int ctl_fail(enum ctl_exit code, const char *format, ...)
 {
 	va_list arguments;
 	va_start(arguments, format);
-	(void)fputs("raftctl: ", stderr); /* nothing can be done when even stderr fails */
-	(void)vfprintf(stderr, format, arguments);
-	(void)fputc('\n', stderr);
+	print_line(format, arguments);
 	va_end(arguments);
 	return (int)code;
+}
+
+int ctl_out_of_memory(void)
+{
+	return ctl_fail(CTL_FAILED, "out of memory");
+}
+
+int ctl_path_too_long(void)
+{
+	return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+}
+
+int ctl_unreadable_answer(void)
+{
+	return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+}
+
+void ctl_print_mistake(void *arg, const char *line)
+{
+	(void)arg;
+	(void)fprintf(stderr, "%s\n", line);
+}
+
+void ctl_ignore_mistake(void *arg, const char *line)
+{
+	(void)arg;
+	(void)line;
 }
 
 /* A pipe hides the exit status. With an open quote and no line feed the mark is no item: `while read` skips it, and xargs and the line

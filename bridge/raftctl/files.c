@@ -1,5 +1,6 @@
 /* See files.h. */
 #include "bridge/raftctl/files.h"
+
 #include "bridge/raftctl/fail.h"
 
 #include <errno.h>
@@ -53,7 +54,7 @@ int file_write(const struct new_file *file, const char *text, size_t len)
 {
 	char path[FILES_PATH_MAX];
 	if (snprintf(path, sizeof path, "%s.new", file->path) >= (int)sizeof path)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	int code = create(path, file->mode, text, len);
 	if (code != CTL_OK)
 		return code;
@@ -89,4 +90,9 @@ int file_make_directory(const char *path, mode_t mode)
 	if ((mkdir(path, mode) == 0 || errno == EEXIST) && chmod(path, mode) == 0)
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED, "cannot create the directory %s: %s%s", path, strerror(errno), advice(errno));
+}
+
+int file_close_text(FILE *file)
+{
+	return file != NULL && fclose(file) == 0 ? CTL_OK : ctl_out_of_memory();
 }

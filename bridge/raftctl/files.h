@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <sys/types.h>
 
 #define FILES_PATH_MAX 4200u
@@ -27,5 +28,8 @@ int file_read(const char *path, size_t max, char **ret_text, size_t *ret_len) __
 
 /* A directory with exactly this mode. One that exists gets it, too. */
 int file_make_directory(const char *path, mode_t mode) __attribute__((warn_unused_result));
+
+/* Closes a stream from open_memstream, which may be NULL. Returns CTL_OK if the text is complete. */
+int file_close_text(FILE *file) __attribute__((warn_unused_result));
 
 #endif

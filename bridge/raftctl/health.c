@@ -3,12 +3,12 @@
  * needs no metrics_listen.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/backups.h"
-#include "daemon/metrics/json.h"
+
 #include "bridge/raftctl/key_list.h"
 #include "bridge/raftctl/next_start.h"
-#include "bridge/raftctl/span.h"
 #include "bridge/raftctl/survey.h"
+#include "bridge/raftctl/terminal.h"
+#include "daemon/metrics/json.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -193,6 +193,6 @@ int ctl_health(struct ctl *ctl)
 		for (unsigned k = 0; k < survey->links.n && code == CTL_OK; k++)
 			code = !survey_shows(survey, k) || judge(&health, k) == PAGE_PASSES ? CTL_OK : CTL_NEGATIVE;
 	}
-	survey_close(&health.survey);
+	ctl_links_close(&health.survey.links);
 	return code;
 }

@@ -1,12 +1,11 @@
 /* See hostfiles.h. */
 #include "bridge/raftctl/hostfiles.h"
+
 #include "bridge/raftctl/fail.h"
 #include "bridge/raftctl/files.h"
 #include "bridge/raftctl/key_list.h"
 #include "bridge/raftctl/keyfiles.h"
 #include "bridge/raftctl/raftctl.h"
-
-#include "daemon/base/assert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -65,10 +64,12 @@ static void print_pair(FILE *file, enum key_role role, uint64_t member, const st
 	keyfiles_print_line(file, &line);
 }
 
-static void print_authorized(FILE *file, const void *arg)
+static int format_authorized(const struct cluster_keys *keys, char **ret_text, size_t *ret_len)
 {
-	const struct cluster_keys *keys = arg;
 	const struct places *places = &keys->places;
+	FILE *file = open_memstream(ret_text, ret_len);
+	if (file == NULL)
+		return ctl_out_of_memory();
 	fprintf(file,
 		"# Who may connect to the members of cluster %s when it is founded. Afterwards its log has the list.\n"
 		"# Each line has a role, a public key and a name. To change it: man raftctl, \"key\".\n\n",
@@ -82,6 +83,7 @@ static void print_authorized(FILE *file, const void *arg)
 		print_pair(file, KEY_CLIENT, 0, &keys->hosts[k].bridge, keys->hosts[k].name);
 	for (unsigned k = 0; k < places->n; k++)
 		print_pair(file, KEY_OPERATOR, 0, &keys->hosts[k].operator, keys->hosts[k].name);
+	return file_close_text(file);
 }
 
 /* Writing ------------------------------------------------------------------------------------------------ */
@@ -95,7 +97,7 @@ static int find_folder(const struct host_files *files, const struct place *place
 		return CTL_OK;
 	if (snprintf(path, sizeof path, "%shosts", here) >= (int)sizeof path ||
 	    snprintf(ret, FILES_PATH_MAX, "%shosts/%s/", here, place->host) >= (int)FILES_PATH_MAX)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	int code = file_make_directory(path, 0700);
 	/* The copy gives /etc/raft the mode of this directory. */
 	return code == CTL_OK ? file_make_directory(ret, 0755) : code;
@@ -109,8 +111,8 @@ static int write_pair(const struct host_files *files, const char *folder, const 
 	return keyfiles_write_private(folder, name, about, pair, files->replace);
 }
 
-static int write_private(const struct host_files *files, const struct cluster_keys *all, const struct host_keys *keys,
-			 const struct place *place)
+static int write_host_keys(const struct host_files *files, const struct cluster_keys *all, const struct host_keys *keys,
+			   const struct place *place)
 {
 	char name[64], what[64];
 	int code = CTL_OK;
@@ -135,7 +137,7 @@ static int write_named(const char *folder, const char *name, const char *text, s
 {
 	char path[FILES_PATH_MAX];
 	if (snprintf(path, sizeof path, "%s%s", folder, name) >= (int)sizeof path)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	if (strcmp(name, "authorized_keys") == 0)
 		return keyfiles_write_authorized(path, text, len, replace);
 	return file_write(&(struct new_file){.path = path, .mode = 0644, .replace = replace}, text, len);
@@ -149,21 +151,12 @@ static int write_host(const struct host_files *files, const struct cluster_keys 
 	const struct place *place = &all->places.places[k];
 	if (place->here && files->replace)
 		keyfiles_remove_members(keys->folder);
-	int code = write_private(files, all, keys, place);
+	int code = write_host_keys(files, all, keys, place);
 	if (code == CTL_OK)
 		code = write_named(keys->folder, "authorized_keys", authorized, authorized_len, files->replace);
 	if (code == CTL_OK && !place->here)
 		code = write_named(keys->folder, "raft.conf", files->text, files->len, files->replace);
 	return code;
-}
-
-/* The text of a file that `print` writes. */
-static int make_text(void (*print)(FILE *file, const void *arg), const void *arg, char **ret_text, size_t *ret_len)
-{
-	FILE *file = open_memstream(ret_text, ret_len);
-	if (file != NULL)
-		print(file, arg);
-	return file != NULL && fclose(file) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "out of memory");
 }
 
 /* A new cluster ------------------------------------------------------------------------------------------ */
@@ -180,7 +173,7 @@ static int write_cluster(const struct host_files *files, struct cluster_keys *ke
 			code = find_folder(files, &keys->places.places[k], keys->hosts[k].folder);
 	}
 	if (code == CTL_OK)
-		code = make_text(print_authorized, keys, &text, &len);
+		code = format_authorized(keys, &text, &len);
 	for (unsigned k = 0; k < keys->places.n && code == CTL_OK; k++)
 		code = write_host(files, keys, k, text, len);
 	free(text);
@@ -194,7 +187,7 @@ int host_files_write_cluster(const struct host_files *files, const struct places
 	bool here = false;
 	int code = CTL_OK;
 	if (keys == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	keys->name = files->cluster;
 	keys->places = *places;
 	for (unsigned k = 0; k < places->n; k++)
@@ -220,7 +213,7 @@ struct installation {
 static int install_keys(void *arg, const char *path)
 {
 	struct installation *installation = arg;
-	if (config_read(path, installation->config, keyfiles_report_mistake, NULL) != 0)
+	if (config_read(path, installation->config, ctl_print_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
 	places_find(installation->config, installation->places);
 	return host_files_write_cluster(installation->files, installation->places);
@@ -265,10 +258,11 @@ static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 	if (code == CTL_OK && !found)
 		return ctl_fail(CTL_FAILED,
 				"this host has no private/cluster.key. Run the command on the host of a member");
-	if (code == CTL_OK && !keyfiles_is_cluster_key(list->ring, &ret->public_key))
-		return ctl_fail(CTL_FAILED,
-				"private/cluster.key of this host belongs to another cluster: the list of keys does not "
-				"have its public key. Run the command on the host of a member");
+	if (code == CTL_OK && !keyring_has(list->ring, &ret->public_key, KEY_CLUSTER, 0))
+		return ctl_fail(
+			CTL_FAILED,
+			"private/cluster.key of this host belongs to another cluster: the list of keys does not "
+			"have its public key. Run the command on the host of a member");
 	return code;
 }
 
@@ -310,7 +304,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 {
 	struct cluster_keys *keys = calloc(1, sizeof *keys);
 	if (keys == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	struct place *place = &keys->places.places[0];
 	*place = (struct place){.n_members = member != 0 ? 1 : 0, .members = {member}};
 	(void)snprintf(place->host, sizeof place->host, "%s", host);

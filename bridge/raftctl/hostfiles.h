@@ -6,7 +6,6 @@
 #define RAFTCTL_HOSTFILES_H
 
 #include "bridge/raftctl/places.h"
-
 #include "daemon/config/config.h"
 #include "daemon/keys/keys.h"
 

@@ -3,23 +3,21 @@
  * sample, or from the file that is there. The new file is checked as raftd would before it gets its name.
  */
 #include "bridge/raftctl/raftctl.h"
+
 #include "bridge/raftctl/call.h"
+#include "bridge/raftctl/conf_edit.h"
 #include "bridge/raftctl/files.h"
 #include "bridge/raftctl/hostfiles.h"
 #include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/keyfiles.h"
 #include "bridge/raftctl/places.h"
-#include "bridge/raftctl/ports.h"
-#include "bridge/raftctl/refresh.h"
-
 #include "daemon/base/assert.h"
 #include "daemon/config/scan.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #define NAME_DEFAULT "example"
@@ -102,17 +100,11 @@ static void write_layout(FILE *file, const struct layout *layout)
 
 /* Files ------------------------------------------------------------------------------------------------ */
 
-static void report_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)fprintf(stderr, "%s\n", line);
-}
-
 /* What raftd would refuse is not written. */
 static int check_config(void *arg, const char *path)
 {
 	struct config *config = arg;
-	if (config_read(path, config, report_mistake, NULL) == 0)
+	if (config_read(path, config, ctl_print_mistake, NULL) == 0)
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
 }
@@ -184,7 +176,7 @@ static int refuse_existing(const struct ctl *ctl)
 	char keys[KEY_PATH_SIZE];
 	const char *existing = NULL;
 	if (key_path(ctl->options.config_path, "authorized_keys", keys) == NULL)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	if (access(keys, F_OK) == 0)
 		existing = keys;
 	if (access(ctl->options.config_path, F_OK) == 0)
@@ -211,8 +203,7 @@ static int init_new(const struct ctl *ctl)
 	FILE *file = open_memstream(&text, &len);
 	if (file != NULL)
 		write_layout(file, &layout);
-	if (file == NULL || fclose(file) != 0)
-		code = ctl_fail(CTL_FAILED, "out of memory");
+	code = file_close_text(file);
 	struct host_files files = {.config_path = ctl->options.config_path,
 				   .cluster = layout.name,
 				   .text = text,
@@ -263,8 +254,7 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 /* All ports of the cluster use keys, as they do without a line keyed_ports where there is a file authorized_keys. */
 static bool is_all_keyed(const struct ctl *ctl, const struct kv_membership *membership)
 {
-	char path[KEY_PATH_SIZE];
-	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL || access(path, F_OK) != 0)
+	if (!keyfiles_exists(ctl->options.config_path, "authorized_keys"))
 		return false;
 	for (uint32_t k = 0; k < membership->count; k++) {
 		const char *endpoints[] = {membership->members[k].peer, membership->members[k].client};
@@ -280,42 +270,32 @@ static int init_from_cluster(struct ctl *ctl)
 {
 	struct kv_membership membership = {0};
 	const char *target = ctl->options.config_path;
-	char *old = NULL;
-	char *text = NULL;
-	size_t old_len = 0;
-	size_t len = 0;
-	unsigned changes = 0;
+	struct conf_text conf = {0};
 	if (ctl->options.name != NULL || ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE,
 				"--from-cluster takes at most one argument, the client endpoint of a member");
-	if (config_read(target, &ctl->config, report_mistake, NULL) != 0)
+	if (config_read(target, &ctl->config, ctl_print_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE,
 				"--from-cluster changes the members in %s and keeps the rest. Copy the file from "
 				"another host first",
 				target);
 	int code = ask_cluster(ctl, &membership);
-	struct refresh_options refresh = {.membership = &membership,
-					  .drop_keyed_ports = code == CTL_OK && is_all_keyed(ctl, &membership)};
 	if (code == CTL_OK)
-		code = file_read(target, CONFIG_FILE_SIZE_MAX, &old, &old_len);
-	FILE *file = code == CTL_OK ? open_memstream(&text, &len) : NULL;
-	bool written = file != NULL && refresh_members(old, old_len, &refresh, file, &changes) == 0;
-	if ((file == NULL || fclose(file) != 0 || !written) && code == CTL_OK)
-		code = ctl_fail(CTL_FAILED, "out of memory");
+		code = conf_edit_members(target, &membership, is_all_keyed(ctl, &membership), &conf);
 	struct new_file config = {
 		.path = target, .mode = 0644, .replace = true, .check = check_config, .arg = &ctl->config};
-	if (code == CTL_OK && changes > 0)
-		code = file_write(&config, text, len);
+	if (code == CTL_OK && conf.is_changed)
+		code = file_write(&config, conf.text, conf.len);
 	if (code == CTL_OK)
-		printf(changes == 0 ? "%s was up to date\n"
+		printf(!conf.is_changed ? "%s was up to date\n"
 		       : places_is_usual(target)
 			       ? "%s is up to date. Programs that run read it after: systemctl reload 'raft@*' "
 				 "raft-bridge\n"
 			       : "%s is up to date. Programs that run with this file read it after SIGHUP\n",
 		       target);
-	free(old);
-	free(text);
-	return code == CTL_OK ? key_list_refresh(ctl) : code; /* a member with an empty directory starts with that copy */
+	free(conf.text);
+	return code == CTL_OK ? key_list_refresh(ctl)
+			      : code; /* a member with an empty directory starts with that copy */
 }
 
 int ctl_init(struct ctl *ctl)

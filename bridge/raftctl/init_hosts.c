@@ -2,17 +2,14 @@
  * raftctl init for a cluster that exists: keys for its members (--keys), and the files of one more host (--add).
  */
 #include "bridge/raftctl/raftctl.h"
+
+#include "bridge/common/membership.h"
+#include "bridge/raftctl/conf_edit.h"
 #include "bridge/raftctl/files.h"
 #include "bridge/raftctl/hostfiles.h"
 #include "bridge/raftctl/key.h"
 #include "bridge/raftctl/keyfiles.h"
 #include "bridge/raftctl/places.h"
-#include "bridge/raftctl/ports.h"
-#include "bridge/raftctl/refresh.h"
-#include "bridge/raftctl/stage.h"
-
-#include "bridge/common/membership.h"
-#include "daemon/base/assert.h"
 #include "daemon/config/scan.h"
 
 #include <inttypes.h>
@@ -23,36 +20,13 @@
 
 #define SHIFT_MAX 1000u
 
-/* Reads raft.conf and whether there are keys beside it. ask: asks for the members of the cluster, too. */
-static int look(struct ctl *ctl, bool ask, bool *ret_has_keys)
+static struct host_files files_of(const struct ctl *ctl, const char *text, size_t len)
 {
-	char path[KEY_PATH_SIZE];
-	if (config_read(ctl->options.config_path, &ctl->config, keyfiles_report_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE, "cannot use the configuration %s", ctl->options.config_path);
-	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
-	*ret_has_keys = access(path, F_OK) == 0;
-	if (ask)
-		ctl_discover(ctl);
-	return CTL_OK;
-}
-
-/* The text of raft.conf with these members. */
-static int make_config(const struct ctl *ctl, const struct kv_membership *membership, char **ret_text, size_t *ret_len)
-{
-	struct refresh_options refresh = {.membership = membership};
-	char *old = NULL;
-	size_t old_len = 0;
-	unsigned changes;
-	int code = file_read(ctl->options.config_path, CONFIG_FILE_SIZE_MAX, &old, &old_len);
-	if (code != CTL_OK)
-		return code;
-	FILE *file = open_memstream(ret_text, ret_len);
-	bool written = file != NULL && refresh_members(old, old_len, &refresh, file, &changes) == 0;
-	if ((file != NULL && fclose(file) != 0) || !written)
-		code = ctl_fail(CTL_FAILED, "out of memory");
-	free(old);
-	return code;
+	return (struct host_files){.config_path = ctl->options.config_path,
+				   .cluster = ctl->config.cluster_name,
+				   .text = text,
+				   .len = len,
+				   .replace = ctl->options.force};
 }
 
 /* Keys for a cluster without -------------------------------------------------------------------------------- */
@@ -85,11 +59,7 @@ static int add_keys(const struct ctl *ctl)
 	int code = file_read(ctl->options.config_path, CONFIG_FILE_SIZE_MAX, &text, &len);
 	if (code != CTL_OK)
 		return code;
-	struct host_files files = {.config_path = ctl->options.config_path,
-				   .cluster = ctl->config.cluster_name,
-				   .text = text,
-				   .len = len,
-				   .replace = ctl->options.force};
+	const struct host_files files = files_of(ctl, text, len);
 	places_find(&ctl->config, &places);
 	code = host_files_write_cluster(&files, &places);
 	free(text);
@@ -108,8 +78,8 @@ static void print_moves(const struct config *config, unsigned shift, unsigned st
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct config_member *member = &config->members[k];
 		printf("     raftctl member move %" PRIu64 " %s %s\n", member->id,
-		       stage_shift(member->peer, shift, peer) ? peer : member->peer,
-		       stage_shift(member->client, shift, client) ? client : member->client);
+		       conf_edit_shift(member->peer, shift, peer) ? peer : member->peer,
+		       conf_edit_shift(member->client, shift, client) ? client : member->client);
 	}
 }
 
@@ -145,58 +115,41 @@ static void print_stages(const struct ctl *ctl, const struct config *config, con
 	puts(".");
 }
 
-static int write_stage(const struct ctl *ctl, const char *text, size_t len, unsigned shift)
+/* Prepares a running cluster for access keys. Its members then move to the ports with keys one after another. */
+static int add_keys_rolling(const struct ctl *ctl)
 {
 	static struct config config;
 	static struct places places;
-	char *staged = NULL;
-	size_t staged_len = 0;
-	FILE *file = open_memstream(&staged, &staged_len);
-	bool written = file != NULL && stage_write(text, len, &ctl->config, shift, file) == 0;
-	int code = CTL_OK;
-	if ((file != NULL && fclose(file) != 0) || !written)
-		code = ctl_fail(CTL_FAILED, "out of memory");
-	struct host_files files = {.config_path = ctl->options.config_path,
-				   .cluster = ctl->config.cluster_name,
-				   .text = staged,
-				   .len = staged_len,
-				   .replace = ctl->options.force};
-	if (code == CTL_OK)
-		code = host_files_install(&files, true, &config, &places);
-	free(staged);
-	if (code == CTL_OK)
-		print_stages(ctl, &config, &places, shift);
-	return code;
-}
-
-/* The members run: they change to ports with keys one after another. */
-static int add_keys_rolling(const struct ctl *ctl)
-{
 	struct kv_membership membership;
-	char *text = NULL;
-	size_t len = 0;
-	unsigned shift = stage_find_shift(&ctl->config);
+	struct conf_text present = {0}, staged = {0};
+	unsigned shift = conf_edit_find_shift(&ctl->config);
 	if (shift == 0)
 		return ctl_fail(CTL_FAILED, "there are no free ports above those of the members");
 	membership_from_config(&ctl->config, &membership);
-	int code = make_config(ctl, &membership, &text, &len);
+	int code = conf_edit_members(ctl->options.config_path, &membership, false, &present);
 	if (code == CTL_OK)
-		code = write_stage(ctl, text, len, shift);
-	free(text);
+		code = conf_edit_second_ports(&present, &ctl->config, shift, &staged);
+	const struct host_files files = files_of(ctl, staged.text, staged.len);
+	if (code == CTL_OK)
+		code = host_files_install(&files, true, &config, &places);
+	if (code == CTL_OK)
+		print_stages(ctl, &config, &places, shift);
+	free(present.text);
+	free(staged.text);
 	return code;
 }
 
 int ctl_init_keys(struct ctl *ctl)
 {
-	bool has_keys = false;
 	if (ctl->n_arguments > 0 || ctl->options.name != NULL)
 		return ctl_fail(CTL_USAGE, "--keys is for the cluster in %s and takes no names",
 				ctl->options.config_path);
-	/* With --force nobody is asked: the packages know that no member can run yet. */
-	int code = look(ctl, ctl->options.rolling || !ctl->options.force, &has_keys);
-	if (code != CTL_OK)
-		return code;
-	if (has_keys && !ctl->options.force)
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
+	/* The packages pass --force when no member can run yet, so no member is asked then. */
+	if (ctl->options.rolling || !ctl->options.force)
+		ctl_discover(ctl);
+	if (keyfiles_exists(ctl->options.config_path, "authorized_keys") && !ctl->options.force)
 		return ctl_fail(CTL_FAILED,
 				"this cluster has keys already. 'raftctl key new' replaces them one at a time");
 	if (ctl->options.rolling)
@@ -230,7 +183,7 @@ static int make_short_config(const struct config *config, char **ret_text, size_
 {
 	FILE *file = open_memstream(ret_text, ret_len);
 	if (file == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	fprintf(file,
 		"# Where raft-bridge and raftctl find the members of cluster %s. This host has no member.\n"
 		"# 'raftctl init --from-cluster' brings the file up to date. raft.conf(5) has more settings.\n\n"
@@ -243,7 +196,7 @@ static int make_short_config(const struct config *config, char **ret_text, size_
 		fprintf(file, "\n[member %" PRIu64 "]\npeer = %s\nclient = %s\n", member->id,
 			choose(member->peer, member->also_peer), choose(member->client, member->also_client));
 	}
-	return fclose(file) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "out of memory");
+	return file_close_text(file);
 }
 
 static bool is_taken(const struct config *config, const char *endpoint)
@@ -374,7 +327,7 @@ static int add_member_host(struct key_list *list, struct host_files *files, cons
 {
 	const struct ctl *ctl = list->ctl;
 	struct kv_membership membership;
-	char *text = NULL;
+	struct conf_text conf = {0};
 	int code = choose_endpoints(ctl, host, member);
 	if (code != CTL_OK)
 		return code;
@@ -383,11 +336,12 @@ static int add_member_host(struct key_list *list, struct host_files *files, cons
 				RAFT_MEMBERS_MAX);
 	membership_from_config(&ctl->config, &membership);
 	membership.members[membership.count++] = *member;
-	code = make_config(ctl, &membership, &text, &files->len);
-	files->text = text;
+	code = conf_edit_members(ctl->options.config_path, &membership, false, &conf);
+	files->text = conf.text;
+	files->len = conf.len;
 	if (code == CTL_OK)
 		code = host_files_write_host(files, list, host, member->id);
-	free(text);
+	free(conf.text);
 	return code;
 }
 
@@ -407,11 +361,10 @@ int ctl_init_add(struct ctl *ctl)
 	static struct places added;
 	static struct key_list list;
 	struct kv_member member = {.id = ctl->options.id};
-	bool has_keys = false;
 	if (ctl->n_arguments == 0 || (member.id != 0 && ctl->n_arguments != 1))
 		return ctl_fail(CTL_USAGE, "--add takes the addresses of hosts, and with --id of one host");
-	int code = look(ctl, false, &has_keys);
-	if (code == CTL_OK && !has_keys)
+	int code = ctl_read_config(ctl);
+	if (code == CTL_OK && !keyfiles_exists(ctl->options.config_path, "authorized_keys"))
 		return ctl_fail(CTL_FAILED,
 				"this cluster has no access keys. Copy %s to the new host and delete authorized_keys "
 				"and private/ there, or first give the cluster access keys: raftctl init --keys "
@@ -426,9 +379,7 @@ int ctl_init_add(struct ctl *ctl)
 		code = take_hosts(ctl, &added);
 	if (code == CTL_OK)
 		code = key_list_check(&list);
-	struct host_files files = {.config_path = ctl->options.config_path,
-				   .cluster = ctl->config.cluster_name,
-				   .replace = ctl->options.force};
+	struct host_files files = files_of(ctl, NULL, 0);
 	if (code == CTL_OK)
 		code = member.id != 0 ? add_member_host(&list, &files, ctl->arguments[0], &member)
 				      : add_program_hosts(&list, &files, &added);

@@ -4,25 +4,22 @@
 #ifndef RAFTCTL_ITEMS_H
 #define RAFTCTL_ITEMS_H
 
-#include "daemon/metrics/json.h"
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/words.h"
-
+#include "daemon/metrics/json.h"
 #include "kv/store/store.h"
 
+/* Writes the bytes as one word of the line protocol, so that the output can be sent to the bridge. The caller checks ferror(file). */
+void ctl_print_word(FILE *file, const uint8_t *data, size_t size);
+
 struct ctl_items {
-	struct ctl_words words;
 	struct json json;
 	bool as_json;
-	bool revisions; /* in front of each line */
+	bool with_revisions;
 	bool keys_only;
-	bool has_lines; /* ctl_items_print has printed one */
-	uint8_t *text;	/* a key or a value, and a NUL byte */
+	bool has_printed;
 };
 
-int ctl_items_init(struct ctl_items *items, const struct ctl *ctl)
-	__attribute__((warn_unused_result)); /* 0, or -ENOMEM after saying so */
-void ctl_items_fini(struct ctl_items *items);
+struct ctl_items ctl_items_for(const struct ctl *ctl);
 
 /* Around a list of items. After a failure (`code`, which is returned) the list does not end like a complete one. */
 void ctl_items_begin(struct ctl_items *items);

@@ -127,7 +127,7 @@ static _Noreturn void run_command(const struct job_options *options, pid_t keepe
 		_exit(CTL_FAILED);
 	(void)execvp(options->command[0], options->command);
 	int error = errno;
-	(void)ctl_fail(CTL_FAILED, "cannot run %s: %s", options->command[0], strerror(error));
+	ctl_note("cannot run %s: %s", options->command[0], strerror(error));
 	_exit(error == ENOENT ? 127 : 126);
 }
 

@@ -3,6 +3,7 @@
  * prints the steps that remain after it.
  */
 #include "bridge/raftctl/key.h"
+
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/keyfiles.h"
 #include "bridge/raftctl/places.h"
@@ -115,11 +116,12 @@ unsigned key_print_spread(const struct key_list *list, unsigned step)
 	return print_spread_by_host(&places, config_path, step);
 }
 
-unsigned key_print_save(unsigned step)
+unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)
 {
-	printf("%u. On every host, also those without a member:\n"
-	       "     raftctl key save && systemctl try-reload-or-restart raft-bridge\n",
+	printf(list->in_log ? "%u. On every host, also those without a member:\n     raftctl key save && "
+			    : "%u. Make the bridges read it, on each host with a member:\n     ",
 	       step);
+	puts("systemctl try-reload-or-restart raft-bridge");
 	return step + 1;
 }
 
@@ -216,10 +218,10 @@ static int key_save(struct key_list *list)
 
 static int save_from_data(struct ctl *ctl)
 {
-	if (config_read(ctl->options.config_path, &ctl->config, keyfiles_report_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE, "cannot use the configuration %s", ctl->options.config_path);
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
 	uint64_t id = ctl_data_owner(ctl);
-	return id != 0 ? key_data_save(ctl, ctl->options.data, id) : CTL_USAGE;
+	return id != 0 ? key_list_save_from_data(ctl, ctl->options.data, id) : CTL_USAGE;
 }
 
 /* -------------------------------------------------------------------------------------------------------- */

@@ -11,8 +11,8 @@ int key_parse_names(const struct ctl *ctl, int at, struct key_line *line) __attr
 
 /* Prints which steps make a change of authorized_keys count: none with a list in the log. Returns the number of the next step. */
 unsigned key_print_spread(const struct key_list *list, unsigned step);
-/* Prints the step that gives bridges and raftctl on all hosts the cluster's public keys from the log. */
-unsigned key_print_save(unsigned step);
+/* Prints the step after which the bridges know the current cluster keys. Returns the number of the next step. */
+unsigned key_print_reload_bridges(const struct key_list *list, unsigned step);
 
 int key_new(struct key_list *list);
 int key_remove(struct key_list *list);

@@ -1,9 +1,10 @@
 /* See key_list.h. */
 #include "bridge/raftctl/key_list.h"
+
 #include "bridge/raftctl/call.h"
+#include "bridge/raftctl/data.h"
 #include "bridge/raftctl/keyfiles.h"
 #include "daemon/base/clock.h"
-
 #include "daemon/transport/curve.h"
 
 #include <errno.h>
@@ -112,17 +113,11 @@ static void survey(struct key_list *list)
 	choose_ring(list);
 	for (uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US;
 	     is_moving(list) && clock_us(CLOCK_MONOTONIC) < until_us;) {
-		(void)usleep(PAUSE_US); /* a shorter pause does no harm */
+		(void)usleep(PAUSE_US);
 		ask_views(&links, 0, &list->members);
 		choose_ring(list);
 	}
 	ctl_links_close(&links);
-}
-
-static void ignore_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)line;
 }
 
 enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links)
@@ -134,8 +129,8 @@ enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links)
 	if (views_differ(&list.members))
 		result = KEY_LISTS_DIFFER;
 	else if (list.in_log && key_path(ctl->options.config_path, "authorized_keys", list.path) != NULL &&
-		 keyring_read(list.path, &list.file, ignore_mistake, NULL) == 0 && keyfiles_has_members(list.file) &&
-		 keyring_digest(list.file) != keyring_digest(list.ring))
+		 keyring_read(list.path, &list.file, ctl_ignore_mistake, NULL) == 0 &&
+		 keyfiles_has_members(list.file) && keyring_digest(list.file) != keyring_digest(list.ring))
 		result = KEY_LISTS_COPY_OUTDATED;
 	key_list_close(&list);
 	return result;
@@ -189,10 +184,10 @@ bool key_list_may_change(struct key_list *list, const struct key_change *change)
 int key_list_open(struct ctl *ctl, struct key_list *ret)
 {
 	*ret = (struct key_list){.ctl = ctl, .has_key_option = ctl->options.key_path != NULL};
-	if (config_read(ctl->options.config_path, &ctl->config, keyfiles_report_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE, "cannot use the configuration %s", ctl->options.config_path);
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
 	if (key_path(ctl->options.config_path, "authorized_keys", ret->path) == NULL)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	if (access(ret->path, F_OK) != 0)
 		return ctl_fail(
 			CTL_NEGATIVE,
@@ -236,7 +231,7 @@ static bool has_list_in_data(const struct ctl *ctl)
 		struct keyring *ring = NULL;
 		(void)snprintf(lock, sizeof lock, "%.4000s/lock", member->data);
 		if (member->data[0] == '\0' || access(lock, R_OK) != 0 ||
-		    key_data_read(ctl, member->data, member->id, &ring) != CTL_OK || ring == NULL)
+		    ctl_data_read_keys(ctl, member->data, member->id, &ring) != CTL_OK || ring == NULL)
 			continue;
 		(void)keyring_free(ring); /* always NULL */
 		return true;
@@ -285,11 +280,39 @@ int key_list_save(struct key_list *list, bool *ret_changed)
 	return code;
 }
 
+int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id)
+{
+	char path[KEY_PATH_SIZE];
+	struct keyring *file = NULL, *ring = NULL;
+	bool changed = false;
+	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL || access(path, F_OK) != 0)
+		return CTL_OK;
+	int code = keyfiles_read_ring(path, &file);
+	if (code == CTL_OK)
+		code = ctl_data_read_keys(ctl, directory, id, &ring);
+	if (code == CTL_OK && ring != NULL) {
+		struct key_stamp saved = keyring_stamp(file), stamp = keyring_stamp(ring);
+		struct key cluster;
+		bool found = false;
+		/* After 'raftctl init --keys --force' the file has the keys of the hosts, and the log has former ones. */
+		code = keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found);
+		bool is_older = (saved.identity == stamp.identity && saved.version > stamp.version) ||
+				(found && !keyring_has(ring, &cluster, KEY_CLUSTER, 0));
+		keyring_set_stamp(ring, (struct key_stamp){0}); /* the last change may never have been committed */
+		if (code == CTL_OK && !is_older && keyring_digest(ring) != keyring_digest(file))
+			code = keyfiles_save(path, ring, true, &changed);
+	}
+	if (changed)
+		ctl_note("%s has got the list of keys from %s", path, directory);
+	(void)keyring_free(file); /* always NULL */
+	(void)keyring_free(ring); /* always NULL */
+	return code;
+}
+
 int key_list_refresh(struct ctl *ctl)
 {
 	static struct key_list list;
-	char path[KEY_PATH_SIZE];
-	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL || access(path, F_OK) != 0)
+	if (!keyfiles_exists(ctl->options.config_path, "authorized_keys"))
 		return CTL_OK;
 	int code = key_list_open(ctl, &list);
 	if (code == CTL_OK)
@@ -365,7 +388,7 @@ static int propose(struct ctl_call *call, const struct keyring *next)
 				KEYRING_BYTES_MAX);
 	uint8_t *body = malloc(size);
 	if (body == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	keyring_encode(next, body);
 	const struct ctl_question question = {
 		.type = KV_REQUEST_CHANGE_KEYS, .body = body, .size = (uint32_t)size, .write = true};
@@ -422,16 +445,15 @@ static void await_members(struct key_list *list, struct ctl_links *links, uint64
 		for (unsigned k = 0; k < members->n; k++)
 			waits = waits || !has_version(members, members->ids[k], version);
 		if (waits)
-			(void)usleep(PAUSE_US); /* a shorter pause does no harm */
+			(void)usleep(PAUSE_US);
 	}
 	choose_ring(list);
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (!has_version(members, config->members[k].id, version))
-			(void)ctl_fail(CTL_OK,
-				       "member %" PRIu64
-				       " does not have the new list yet. When it is back, it learns it from a member "
-				       "whose key it knows; otherwise run 'raftctl key save' on its host and reload it",
-				       config->members[k].id);
+			ctl_note("member %" PRIu64
+				 " does not have the new list yet. When it is back, it learns it from a member "
+				 "whose key it knows; otherwise run 'raftctl key save' on its host and reload it",
+				 config->members[k].id);
 }
 
 static int change_log(struct key_list *list, const struct key_change *change, const struct keyring *first)
@@ -450,7 +472,7 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 			code = ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be. Run the "
 						     "command again");
 		if (code == CTL_OK && !done)
-			(void)usleep(PAUSE_US); /* a shorter pause does no harm */
+			(void)usleep(PAUSE_US);
 	}
 	if (code == CTL_OK)
 		await_members(list, &links, version);
@@ -518,11 +540,9 @@ static void check_old_members(const struct ctl *ctl, uint64_t id, const struct k
 	}
 	access.keys.own_private = keys->own_private;
 	access.keys.own_public = keys->own_public;
-	struct ctl_round round = {.type = KV_REQUEST_STATUS, .take = take_nothing};
 	int r = ctl_links_open(&access, &ctl->config, 0, &links);
-	round.connect_us = round.answer_us = clock_us(CLOCK_MONOTONIC) + links.connect_us;
 	if (r == 0)
-		r = ctl_call_all(&links, &round);
+		r = ctl_ask_all(&links, KV_REQUEST_STATUS, links.connect_us, take_nothing, NULL);
 	for (unsigned k = 0; r == 0 && k < links.n; k++) {
 		const struct ctl_link *link = &links.links[k];
 		if (link->refused && link->refusal == TRANSPORT_REFUSAL_KEY && link->member->id != id)

@@ -6,7 +6,6 @@
 #define RAFTCTL_KEY_LIST_H
 
 #include "bridge/raftctl/raftctl.h"
-
 #include "daemon/keys/view.h"
 
 #include <stdbool.h>
@@ -70,11 +69,8 @@ enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links)
 /* False: member `id` of this host would not start with the keys that are here now, or the others would refuse it; `why` has the reason. */
 bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
 
-/* key_data.c: the list in the data directory of a stopped member. */
-/* *ret is NULL if its log has none. */
-int key_data_read(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
-	__attribute__((warn_unused_result));
 /* Writes it to authorized_keys, where a restored or recovered cluster finds it. A newer copy there stays. */
-int key_data_save(const struct ctl *ctl, const char *directory, uint64_t id) __attribute__((warn_unused_result));
+int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id)
+	__attribute__((warn_unused_result));
 
 #endif

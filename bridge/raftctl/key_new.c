@@ -3,11 +3,10 @@
  * members must know the new key before.
  */
 #include "bridge/raftctl/key.h"
+
 #include "bridge/raftctl/files.h"
 #include "bridge/raftctl/keyfiles.h"
 #include "bridge/raftctl/places.h"
-
-#include "daemon/base/assert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -83,7 +82,7 @@ static int check_encrypted(const struct ctl *ctl, struct fresh *fresh)
 	char folder[KEY_PATH_SIZE], path[FILES_PATH_MAX];
 	places_folder(ctl->options.config_path, folder, sizeof folder);
 	if (snprintf(path, sizeof path, "%sprivate/%s.encrypted", folder, fresh->name) >= (int)sizeof path)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	fresh->is_encrypted = access(path, F_OK) == 0;
 	if (fresh->is_encrypted && !fresh->has_old)
 		return ctl_fail(CTL_FAILED,
@@ -122,7 +121,7 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	(void)snprintf(about, sizeof about, "%.*s of cluster %s", (int)(strlen(fresh->name) - strlen(".key")),
 		       fresh->name, ctl->config.cluster_name);
 	if (snprintf(fresh->path, sizeof fresh->path, "%sprivate/%s", folder, file) >= (int)sizeof fresh->path)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	code = keyfiles_write_private(folder, file, about, &pair,
 				      !fresh->waits); /* a file without a key may be there */
 	explicit_bzero(&pair, sizeof pair);
@@ -185,12 +184,8 @@ static unsigned print_use_cluster(const struct key_list *list, const struct fres
 	char text[KEY_TEXT_SIZE];
 	int len = (int)(strlen(fresh->path) - strlen(".new"));
 	places_find(&list->ctl->config, &places);
-	if (list->in_log) {
-		step = key_print_save(step);
-	} else {
-		printf("%u. Make the bridges read it, on each host with a member:\n     systemctl "
-		       "try-reload-or-restart raft-bridge\n",
-		       step++);
+	step = key_print_reload_bridges(list, step);
+	if (!list->in_log) {
 		printf("%u. On each host without a member:\n     raftctl key add cluster %s && systemctl "
 		       "try-reload-or-restart raft-bridge\n",
 		       step++, key_format(&fresh->line.key, text));
@@ -217,7 +212,7 @@ static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->name, &old, &found);
 	if (code == CTL_OK && !found)
 		code = check_encrypted(list->ctl, fresh);
-	if (code == CTL_OK && (!found || !list->is_member_host || !keyfiles_is_cluster_key(list->ring, &old)))
+	if (code == CTL_OK && (!found || !list->is_member_host || !keyring_has(list->ring, &old, KEY_CLUSTER, 0)))
 		code = ctl_fail(CTL_FAILED,
 				"this host does not have the key of the cluster. Run the command on the host of a "
 				"member");

@@ -1,5 +1,6 @@
 /* raftctl key remove: takes away one key, all keys of a name or a host, or what a host had because of a member. */
 #include "bridge/raftctl/key.h"
+
 #include "bridge/raftctl/places.h"
 
 #include <inttypes.h>
@@ -144,12 +145,8 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 	for (size_t k = 0; k < change.n_removed; k++)
 		printf("%s no longer has %s\n", where, key_format(&keys[k], text));
 	unsigned step = key_print_spread(list, 1);
-	if (of_cluster && list->in_log)
-		(void)key_print_save(step);
-	else if (of_cluster && list->is_member_host)
-		printf("%u. Make the bridges read it, on each host with a member:\n     systemctl "
-		       "try-reload-or-restart raft-bridge\n",
-		       step);
+	if (of_cluster && (list->in_log || list->is_member_host))
+		(void)key_print_reload_bridges(list, step);
 	if (!choice->is_key)
 		print_remains(list->ring, lines, change.n_removed);
 	return CTL_OK;
@@ -167,8 +164,7 @@ int key_remove(struct key_list *list)
 		find_host(list->ring, &choice);
 	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);
 	struct key *keys = calloc(keyring_size(list->ring), sizeof *keys);
-	code = lines != NULL && keys != NULL ? remove_chosen(list, &choice, lines, keys)
-					     : ctl_fail(CTL_FAILED, "out of memory");
+	code = lines != NULL && keys != NULL ? remove_chosen(list, &choice, lines, keys) : ctl_out_of_memory();
 	free(lines);
 	free(keys);
 	return code;

@@ -1,7 +1,8 @@
 /* raftctl key show: who may connect, and the keys of this host. */
 #include "bridge/raftctl/key.h"
-#include "daemon/metrics/json.h"
+
 #include "bridge/raftctl/keyfiles.h"
+#include "daemon/metrics/json.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -192,7 +193,7 @@ static int show_all_private(const struct key_list *list, struct json *json)
 	bool found;
 	int code = CTL_OK;
 	if (key_path(list->ctl->options.config_path, "private", folder) == NULL)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	int n = scandir(folder, &entries, is_key_file, versionsort);
 	if (n < 0 && errno != ENOENT)
 		return ctl_fail(CTL_OK, "cannot show the keys of this host: %s: %s%s", folder, strerror(errno),
@@ -216,9 +217,8 @@ int key_show(struct key_list *list)
 	struct json json = {.file = stdout};
 	struct json *used = list->ctl->options.json ? &json : NULL;
 	if (list->members.n == 0 && list->is_member_host)
-		(void)ctl_fail(CTL_OK,
-			       "no member has told its list. This is what %s has; the members may accept other keys",
-			       list->path);
+		ctl_note("no member has told its list. This is what %s has; the members may accept other keys",
+			 list->path);
 	if (used != NULL) {
 		json_begin_object(used, NULL);
 		json_bool(used, "in_log", list->in_log);

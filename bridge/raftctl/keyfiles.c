@@ -1,8 +1,8 @@
 /* See keyfiles.h. */
 #include "bridge/raftctl/keyfiles.h"
+
 #include "bridge/raftctl/fail.h"
 #include "bridge/raftctl/files.h"
-
 #include "daemon/base/assert.h"
 #include "daemon/transport/curve.h"
 
@@ -12,6 +12,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+bool keyfiles_exists(const char *config_path, const char *name)
+{
+	char path[KEY_PATH_SIZE];
+	return key_path(config_path, name, path) != NULL && access(path, F_OK) == 0;
+}
 
 static int report_curve(int error)
 {
@@ -56,12 +62,12 @@ static int write_private(const char *folder, const char *name, const char *text,
 {
 	char path[FILES_PATH_MAX];
 	if (snprintf(path, sizeof path, "%sprivate", folder) >= (int)sizeof path)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	int code = file_make_directory(path, 0700);
 	if (code != CTL_OK)
 		return code;
 	if (snprintf(path, sizeof path, "%sprivate/%s", folder, name) >= (int)sizeof path)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	return file_write(&(struct new_file){.path = path, .mode = 0600, .replace = replace}, text, strlen(text));
 }
 
@@ -105,7 +111,7 @@ int keyfiles_put_cluster_key_aside(const char *folder)
 	char path[FILES_PATH_MAX], old[FILES_PATH_MAX];
 	if (snprintf(path, sizeof path, "%sprivate/cluster.key", folder) >= (int)sizeof path ||
 	    snprintf(old, sizeof old, "%sprivate/cluster.key.old", folder) >= (int)sizeof old)
-		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+		return ctl_path_too_long();
 	if (access(path, F_OK) != 0)
 		return CTL_OK;
 	if (access(old, F_OK) == 0)
@@ -113,10 +119,9 @@ int keyfiles_put_cluster_key_aside(const char *folder)
 				old);
 	if (rename(path, old) != 0)
 		return ctl_fail(CTL_FAILED, "cannot rename %s: %s", path, strerror(errno));
-	(void)ctl_fail(CTL_OK,
-		       "this host has no member of the new cluster. The key of the former cluster is now %s. Delete it "
-		       "if you do not need that cluster",
-		       old);
+	ctl_note("this host has no member of the new cluster. The key of the former cluster is now %s. Delete it "
+		 "if you do not need that cluster",
+		 old);
 	return CTL_OK;
 }
 
@@ -152,7 +157,7 @@ int keyfiles_format(const struct keyring *ring, bool whole, char **ret_text, siz
 	struct key_stamp stamp = keyring_stamp(ring);
 	FILE *file = open_memstream(ret_text, ret_len);
 	if (file == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	fputs(whole ? "# A copy of the list in the cluster's log. Editing it changes nothing: man raftctl, \"key\".\n"
 		    : "# The public key of the cluster. This host connects only to members that have the private "
 		      "one.\n",
@@ -165,7 +170,7 @@ int keyfiles_format(const struct keyring *ring, bool whole, char **ret_text, siz
 		else if (keyring_at(ring, k)->role == KEY_CLUSTER)
 			keyfiles_print_line(file, keyring_at(ring, k));
 	}
-	return fclose(file) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "out of memory");
+	return file_close_text(file);
 }
 
 int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed)
@@ -191,30 +196,17 @@ bool keyfiles_has_members(const struct keyring *ring)
 	return false;
 }
 
-bool keyfiles_is_cluster_key(const struct keyring *ring, const struct key *key)
-{
-	const struct key_line *line = keyring_find(ring, key);
-	return line != NULL && line->role == KEY_CLUSTER;
-}
-
-void keyfiles_report_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)fprintf(stderr, "%s\n", line);
-}
-
 int keyfiles_read_ring(const char *path, struct keyring **ret)
 {
-	return keyring_read(path, ret, keyfiles_report_mistake, NULL) == 0
-		       ? CTL_OK
-		       : ctl_fail(CTL_USAGE, "correct %s first", path);
+	return keyring_read(path, ret, ctl_print_mistake, NULL) == 0 ? CTL_OK
+								     : ctl_fail(CTL_USAGE, "correct %s first", path);
 }
 
 static int check_authorized(void *arg, const char *path)
 {
 	(void)arg;
 	struct keyring *ring = NULL;
-	if (keyring_read(path, &ring, keyfiles_report_mistake, NULL) != 0)
+	if (keyring_read(path, &ring, ctl_print_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "members would refuse this file: nothing was changed");
 	(void)keyring_free(ring); /* always NULL */
 	return CTL_OK;
@@ -270,9 +262,8 @@ static int change(const char *path, const struct edit *edit)
 	FILE *file = open_memstream(&text, &len);
 	if (file != NULL)
 		write_edited(file, old, old_len, *edit);
-	if (file == NULL || fclose(file) != 0)
-		code = ctl_fail(CTL_FAILED, "out of memory");
-	else
+	code = file_close_text(file);
+	if (code == CTL_OK)
 		code = keyfiles_write_authorized(path, text, len, true);
 	free(old);
 	free(text);

@@ -16,6 +16,9 @@ struct key_pair {
 	struct key private_key, public_key;
 };
 
+/* `name` is relative to the folder of raft.conf. */
+bool keyfiles_exists(const char *config_path, const char *name);
+
 int keyfiles_make_pair(struct key_pair *ret) __attribute__((warn_unused_result));
 
 /* The private key in private/NAME with its public half, or only the latter. CTL_OK: *ret_found tells whether there is one. */
@@ -37,7 +40,6 @@ void keyfiles_remove_members(const char *folder);
 /* Renames private/cluster.key to cluster.key.old and says so: it belongs to a former cluster, whose other hosts may have lost it. */
 int keyfiles_put_cluster_key_aside(const char *folder) __attribute__((warn_unused_result));
 
-void keyfiles_report_mistake(void *arg, const char *line); /* to stderr; for config_read and keyring_read */
 int keyfiles_read_ring(const char *path, struct keyring **ret) __attribute__((warn_unused_result));
 
 /* The text of an authorized_keys with this list. whole: otherwise only the cluster's keys, for a host without a member. CTL_OK: *ret_text
@@ -53,9 +55,6 @@ void keyfiles_print_line(FILE *file, const struct key_line *line);
 
 /* The file is one of members: that of a host with programs only has just the cluster's key. */
 bool keyfiles_has_members(const struct keyring *ring);
-
-/* The key belongs to the cluster of this file, and not to a former one. */
-bool keyfiles_is_cluster_key(const struct keyring *ring, const struct key *key);
 
 /* Writes a whole authorized_keys. */
 int keyfiles_write_authorized(const char *path, const char *text, size_t len, bool replace)

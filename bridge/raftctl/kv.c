@@ -4,11 +4,11 @@
  * also for status.
  */
 #include "bridge/raftctl/raftctl.h"
+
+#include "bridge/line/line_protocol.h"
 #include "bridge/raftctl/call.h"
 #include "bridge/raftctl/connection.h"
 #include "bridge/raftctl/items.h"
-
-#include "bridge/line/line_protocol.h"
 #include "daemon/base/clock.h"
 
 #include <errno.h>
@@ -18,6 +18,12 @@
 #include <string.h>
 #include <unistd.h>
 
+struct value {
+	int argument_index;
+	uint8_t *data; /* allocated; NULL: no value was read */
+	uint32_t size;
+};
+
 struct client {
 	const struct ctl *ctl;
 	struct ctl_links *links;    /* NULL: the bridge is asked */
@@ -26,18 +32,13 @@ struct client {
 	struct line_protocol protocol;
 	struct speaker speaker;
 	const char *command;
-	struct ctl_value value;	       /* in place of its argument */
+	struct value value;	       /* in place of its argument */
 	uint8_t last[KV_KEY_SIZE_MAX]; /* scan, range: continue after this key */
 	size_t last_size;	       /* 0: from the beginning */
 	struct connection connection;  /* has the request, too */
 	struct ctl_items items;
 	int code; /* the exit status, once there is no next line */
 };
-
-static bool begins(const char *text, const char *word)
-{
-	return strncmp(text, word, strlen(word)) == 0;
-}
 
 /* Arguments and results ----------------------------------------------------------------------------------- */
 
@@ -47,6 +48,71 @@ int ctl_check_key(const char *key)
 	if (size >= 1 && size <= KV_KEY_SIZE_MAX)
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE, "the key has %zu bytes. 1 to %u are allowed", size, KV_KEY_SIZE_MAX);
+}
+
+static bool is_dash(const char *text)
+{
+	return strcmp(text, "-") == 0;
+}
+
+/* Copies the argument with this index into *ret_value. For "-" it reads standard input. After an error nothing has to be freed. */
+static int read_value(const struct ctl *ctl, int argument, struct value *ret_value)
+{
+	const char *text = ctl->arguments[argument];
+	bool reads = is_dash(text);
+	uint8_t *data = malloc(KV_VALUE_SIZE_MAX + 1u);
+	*ret_value = (struct value){.argument_index = argument};
+	if (data == NULL)
+		return ctl_out_of_memory();
+	size_t size = reads ? fread(data, 1, KV_VALUE_SIZE_MAX + 1u, stdin) : strlen(text);
+	int code = CTL_OK;
+	if (reads && ferror(stdin) != 0)
+		code = ctl_fail(CTL_FAILED, "cannot read the value from standard input: %s", strerror(errno));
+	else if (size > KV_VALUE_SIZE_MAX)
+		code = ctl_fail(CTL_USAGE, "the value is too long: at most %u bytes are allowed", KV_VALUE_SIZE_MAX);
+	else if (!reads)
+		memcpy(data, text, size);
+	if (code != CTL_OK) {
+		free(data);
+		return code;
+	}
+	ret_value->data = data;
+	ret_value->size = (uint32_t)size;
+	return CTL_OK;
+}
+
+/* The number of the argument with the value of the step that begins at *at, which moves to the next step. 0: the step has none, or is not one:
+ * reading the steps reports that. */
+static int next_value(const struct ctl *ctl, int *at)
+{
+	const char *step = ctl->arguments[*at];
+	bool puts = strcmp(step, "put") == 0;
+	int key = *at + 1;
+	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "-t") == 0)
+		key += 2;
+	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "--") == 0)
+		key++;
+	bool has_value = puts || strcmp(step, "equal") == 0;
+	*at = key + (has_value || strcmp(step, "if") == 0 ? 2 : 1);
+	return has_value && key + 1 < ctl->n_arguments ? key + 1 : 0;
+}
+
+/* Reads standard input if one value in the steps of txn is "-". */
+static int read_step_value(const struct ctl *ctl, struct value *ret_value)
+{
+	int from_input = 0;
+	*ret_value = (struct value){.argument_index = 0};
+	for (int at = 0; at < ctl->n_arguments;) {
+		int argument = next_value(ctl, &at);
+		if (argument == 0 || !is_dash(ctl->arguments[argument]))
+			continue;
+		if (from_input != 0)
+			return ctl_fail(CTL_USAGE,
+					"two values are '-', but standard input has only one value. Nothing was "
+					"written");
+		from_input = argument;
+	}
+	return from_input != 0 ? read_value(ctl, from_input, ret_value) : CTL_OK;
 }
 
 static int check_delete(const struct ctl *ctl)
@@ -84,7 +150,7 @@ static int print_value(const struct ctl *ctl, struct ctl_items *items, const str
 	if (ctl->options.json)
 		ctl_items_print(items, item);
 	else if (isatty(STDOUT_FILENO) == 1 && controls_terminal(item->value, item->value_size))
-		ctl_words_write(&items->words, item->value, item->value_size); /* as scan shows it */
+		ctl_print_word(stdout, item->value, item->value_size); /* as scan shows it */
 	else
 		(void)fwrite(item->value, 1, item->value_size, stdout); /* main checks stdout once, at the end */
 	/* On a terminal the prompt starts on a new line; a script gets the exact bytes. */
@@ -125,14 +191,11 @@ static int print_ttl(const struct ctl *ctl, uint64_t revision, const uint64_t *l
 	return CTL_OK;
 }
 
-/* In a shell, 'put a b' in quotes is one argument. */
+/* Recognizes a txn step that was quoted as one argument, such as 'put a b'. */
 static bool is_whole_step(const char *argument)
 {
-	static const char *const begins[] = {"if ", "equal ", "get ", "put ", "delete "};
-	for (size_t k = 0; k < sizeof begins / sizeof begins[0]; k++)
-		if (strncmp(argument, begins[k], strlen(begins[k])) == 0)
-			return true;
-	return false;
+	return begins(argument, "if ") || begins(argument, "equal ") || begins(argument, "get ") ||
+	       begins(argument, "put ") || begins(argument, "delete ");
 }
 
 static int refuse_steps(const struct ctl *ctl, const char *problem)
@@ -185,7 +248,7 @@ static bool add_request(struct client *client)
 		if (strcmp(client->command, take_dashes[k]) == 0)
 			done = done && connection_add(connection, "--");
 	for (int k = 0; done && k < client->ctl->n_arguments; k++)
-		done = client->value.data != NULL && k == client->value.argument
+		done = client->value.data != NULL && k == client->value.argument_index
 			       ? connection_add_bytes(connection, client->value.data, client->value.size)
 			       : connection_add(connection, client->ctl->arguments[k]);
 	return done;
@@ -206,8 +269,12 @@ static int report(const struct client *client, const char *error)
 	static const struct {
 		const char *begin;
 		enum ctl_exit code;
-	} rows[] = {{"ERR bad_request ", CTL_USAGE}, {"ERR too_big ", CTL_USAGE}, {"ERR no_quorum ", CTL_TIMEOUT},
-		    {"ERR unknown ", CTL_TIMEOUT},   {"ERR busy ", CTL_TIMEOUT},  {"ERR quota ", CTL_FAILED},
+	} rows[] = {{"ERR bad_request ", CTL_USAGE},
+		    {"ERR too_big ", CTL_USAGE},
+		    {"ERR no_quorum ", CTL_TIMEOUT},
+		    {"ERR unknown ", CTL_TIMEOUT},
+		    {"ERR busy ", CTL_TIMEOUT},
+		    {"ERR quota ", CTL_FAILED},
 		    {"ERR ", CTL_FAILED}};
 	if (error != NULL && strcmp(client->command, "txn") == 0 && begins(error, rows[0].begin))
 		return refuse_steps(client->ctl, error + strlen(rows[0].begin));
@@ -251,7 +318,7 @@ static char *read_next(struct client *client)
 		return connection_read(&client->connection, &line) ? line : give_up(client, report(client, NULL));
 	char *end = lines->len > 0 ? memchr(lines->bytes + lines->at, '\n', lines->len) : NULL;
 	if (end == NULL)
-		return give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+		return give_up(client, ctl_out_of_memory());
 	line = (char *)lines->bytes + lines->at;
 	*end = '\0';
 	lines->at += (uint32_t)(end + 1 - line);
@@ -275,7 +342,7 @@ static char *ask_bridge(struct client *client)
 		connection_limit(&client->connection,
 				 options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
 		if (!add_request(client))
-			return give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+			return give_up(client, ctl_out_of_memory());
 		if (connection_ask(&client->connection, &line))
 			return line;
 	} while (connection_is_unread(&client->connection) && clock_us(CLOCK_MONOTONIC) < end_us);
@@ -298,7 +365,7 @@ static char *ask_engine(struct client *client)
 	struct codec_input input = {0};
 	int code = CTL_OK;
 	if (!add_request(client) || !connection_end(request))
-		return give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+		return give_up(client, ctl_out_of_memory());
 	if (client->protocol.codec.read(&client->speaker, (uint8_t *)request->line, request->len, &input) != CODEC_CALL)
 		take_answer(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
 	else if (client->links->engine == NULL && ctl_open(client->ctl, client->ctl->options.id, client->links) != 0)
@@ -489,7 +556,7 @@ static int print_transaction(struct client *client)
 	size_t keys_size = 0;
 	FILE *memory = open_memstream(&keys, &keys_size);
 	if (memory == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	items->json.file = memory;
 	char *text = ask(client);
 	while (text != NULL && begins(text, "KEY ")) {
@@ -501,7 +568,7 @@ static int print_transaction(struct client *client)
 		text = read_next(client);
 	}
 	if (fclose(memory) != 0 && text != NULL)
-		text = give_up(client, ctl_fail(CTL_FAILED, "out of memory"));
+		text = give_up(client, ctl_out_of_memory());
 	items->json = (struct json){.file = stdout};
 	int code = text != NULL ? print_end(client, text, keys, keys_size) : client->code;
 	free(keys);
@@ -539,22 +606,19 @@ int ctl_kv(struct ctl *ctl)
 	struct client client = {.ctl = ctl,
 				.links = ctl->asks_bridge ? NULL : &links,
 				.command = ctl->command,
-				.connection = {.fd = -1}};
+				.connection = {.fd = -1},
+				.items = ctl_items_for(ctl)};
 	int code = check_id(ctl);
 	line_protocol_init(&client.protocol);
 	client.speaker = (struct speaker){.codec = &client.protocol.codec, .space = &key_space_all};
 	if (code == CTL_OK && strcmp(client.command, "delete") == 0)
 		code = check_delete(ctl);
 	else if (code == CTL_OK && strcmp(client.command, "put") == 0)
-		code = ctl_read_value(ctl, 1, &client.value);
+		code = read_value(ctl, 1, &client.value);
 	else if (code == CTL_OK && strcmp(client.command, "txn") == 0)
-		code = ctl_read_step_value(ctl, &client.value);
+		code = read_step_value(ctl, &client.value);
 	if (code == CTL_OK)
-		code = ctl_items_init(&client.items, ctl) == 0 ? CTL_OK : CTL_FAILED;
-	if (code == CTL_OK) {
 		code = run(&client);
-		ctl_items_fini(&client.items);
-	}
 	buffer_release(&links.pool, &client.lines);
 	ctl_links_close(&links);
 	line_protocol_fini(&client.protocol);

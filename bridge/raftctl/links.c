@@ -1,10 +1,9 @@
 /* See links.h. */
 #include "bridge/raftctl/links.h"
 
-#include "bridge/raftctl/fail.h"
-
 #include "bridge/common/membership.h"
 #include "bridge/common/wires.h"
+#include "bridge/raftctl/fail.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
 
@@ -50,7 +49,7 @@ static void on_note(void *arg, const struct engine_note *note)
 {
 	(void)arg;
 	if (strcmp(note->event, "bad-reply-frame") == 0 || note->level <= 3)
-		(void)ctl_fail(CTL_FAILED, "%s", note->text);
+		ctl_note("%s", note->text);
 }
 
 static void on_answered(void *owner, const struct answer *answer)
@@ -105,9 +104,9 @@ int ctl_links_open(const struct access *access, const struct config *config, uin
 	members.count = links->n;
 	int r = start_engine(links, config, &members);
 	if (r == -ENOKEY)
-		(void)ctl_fail(CTL_FAILED, "%s", access->why);
+		ctl_note("%s", access->why);
 	else if (r < 0)
-		(void)ctl_fail(CTL_FAILED, "cannot open the connections to the members: %s", strerror(-r));
+		ctl_note("cannot open the connections to the members: %s", strerror(-r));
 	return r;
 }
 
@@ -128,9 +127,8 @@ bool ctl_links_report_refusal(const struct ctl_links *links)
 		const struct ctl_link *link = &links->links[k];
 		if (!link->refused)
 			continue;
-		(void)ctl_fail(CTL_UNREACHABLE, "member %llu at %s refuses the connection: %s",
-			       (unsigned long long)link->member->id, link->member->client,
-			       access_explain(links->access, link->refusal, text));
+		ctl_note("member %llu at %s refuses the connection: %s", (unsigned long long)link->member->id,
+			 link->member->client, access_explain(links->access, link->refusal, text));
 		return true;
 	}
 	return false;

@@ -84,5 +84,4 @@ int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_eve
 /* What to look at when no member can be connected to. */
 #define CTL_ARE_THEY_RUNNING "Are they running, and does the packet filter there let this host through?"
 
-
 #endif

@@ -8,10 +8,10 @@
  * happens to the bridge or the network. raftctl reads the key all the time, and each answer moves the deadlines of the job.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/connection.h"
-#include "bridge/raftctl/job.h"
 
 #include "bridge/common/line.h"
+#include "bridge/raftctl/connection.h"
+#include "bridge/raftctl/job.h"
 #include "daemon/base/clock.h"
 
 #include <errno.h>
@@ -53,11 +53,6 @@ static bool ask(struct lock *lock, const char *request, const char *value, char 
 	       connection_ask(&lock->connection, ret_answer);
 }
 
-static bool begins(const char *text, const char *word)
-{
-	return strncmp(text, word, strlen(word)) == 0;
-}
-
 /* One attempt. CTL_OK; CTL_HELD: another client has the key; CTL_UNREACHABLE: another attempt makes sense; CTL_FAILED. */
 static int try(struct lock *lock, const char *wait, char **ret_answer)
 {
@@ -75,7 +70,7 @@ static int try(struct lock *lock, const char *wait, char **ret_answer)
 	}
 	if (begins(*ret_answer, "HELD "))
 		return CTL_HELD;
-	return connection_is_passing(*ret_answer) ? CTL_UNREACHABLE : CTL_FAILED;
+	return connection_is_temporary_error(*ret_answer) ? CTL_UNREACHABLE : CTL_FAILED;
 }
 
 static int take(struct lock *lock)
@@ -101,11 +96,10 @@ static int take(struct lock *lock)
 			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot hold %s: %s",
 					lock->key, lock->connection.fd < 0 ? lock->connection.why : answer);
 		if (code == CTL_UNREACHABLE && !told)
-			(void)ctl_fail(CTL_OK, "waiting for the bridge: %s",
-				       lock->connection.fd < 0 ? lock->connection.why : answer);
+			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.why : answer);
 		told = true;
 		if (code == CTL_UNREACHABLE)
-			connection_pause();
+			(void)usleep(CONNECTION_RETRY_US);
 	}
 	return CTL_OK;
 }
@@ -162,7 +156,7 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 {
 	char *answer = NULL;
 	lock->read_in_flight = false;
-	for (; ms_until(end_ms) > 0; connection_pause()) {
+	for (; ms_until(end_ms) > 0; (void)usleep(CONNECTION_RETRY_US)) {
 		connection_close(&lock->connection);
 		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 			continue;
@@ -199,7 +193,7 @@ static int give_up(struct lock *lock, const char *why)
 		 latest_ms = deadlines_of(lock).kill_ms;
 	int code = CTL_FAILED;
 	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = kill_ms < latest_ms ? kill_ms : latest_ms});
-	(void)ctl_fail(CTL_FAILED, "lost %s: %s", lock->key, why);
+	ctl_note("lost %s: %s", lock->key, why);
 	(void)job_reap(&lock->job, true, &code);
 	return code != CTL_OK ? code : CTL_FAILED;
 }
@@ -225,8 +219,7 @@ static bool end_with_token(struct lock *lock, int *ret_code)
 	struct pollfd signals = {.fd = lock->signals, .events = POLLIN};
 	lock->token_ended = true;
 	job_set_deadlines(&lock->job, deadlines_of(lock));
-	(void)ctl_fail(CTL_OK, "the token of %s ends, because the bridge of this host has stopped: ending the command",
-		       lock->key);
+	ctl_note("the token of %s ends, because the bridge of this host has stopped: ending the command", lock->key);
 	while (poll(&signals, 1, ms_until(lock->confirmed_ms + TERM_AFTER_MS)) > 0)
 		if (take_signal(lock, ret_code))
 			return true;
@@ -243,7 +236,8 @@ static void print_token(const struct lock *lock)
 static bool outlive_bridge(struct lock *lock, int *ret_code)
 {
 	bool has_job = lock->job.keeper != 0;
-	bool job_ended = has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
+	bool job_ended =
+		has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
 	bool held = take_again(lock, lock->confirmed_ms + (lock->token_ended ? KILL_AFTER_MS : TERM_AFTER_MS));
 	if (job_ended && held)
 		release(lock);

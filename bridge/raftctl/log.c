@@ -8,11 +8,10 @@
  * are read; those that are not committed yet may be replaced later.
  */
 #include "bridge/raftctl/raftctl.h"
+
 #include "bridge/raftctl/call.h"
 #include "bridge/raftctl/data.h"
-#include "bridge/raftctl/words.h"
-
-#include "daemon/base/assert.h"
+#include "bridge/raftctl/items.h"
 #include "daemon/storage/storage.h"
 #include "kv/store/transaction.h"
 
@@ -27,51 +26,50 @@
 #define PAGE_BYTES_MAX (1024u * 1024u)
 
 struct log_view {
-	struct ctl_words words;
 	bool values;
-	bool has_lines;
+	bool has_printed;
 	uint64_t next, last; /* what is still to be printed */
 };
 
 /* One entry ------------------------------------------------------------------------------------------- */
 
-static void print_time(FILE *file, uint64_t time_ms)
+static void print_time(uint64_t time_ms)
 {
 	time_t seconds = (time_t)(time_ms / 1000u);
 	struct tm tm;
 	char text[64];
 	if (gmtime_r(&seconds, &tm) == NULL || strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
-		(void)fprintf(file, "%" PRIu64 "ms", time_ms); /* beyond the calendar */
+		printf("%" PRIu64 "ms", time_ms); /* beyond the calendar */
 	else
-		(void)fprintf(file, "%s.%03uZ", text, (unsigned)(time_ms % 1000u));
+		printf("%s.%03uZ", text, (unsigned)(time_ms % 1000u));
 }
 
 static void print_value(struct log_view *view, const struct kv_command *command)
 {
 	if (view->values)
-		ctl_words_write(&view->words, command->value, command->value_size);
+		ctl_print_word(stdout, command->value, command->value_size);
 	else
-		(void)fprintf(view->words.file, "%" PRIu32, command->value_size);
+		printf("%" PRIu32, command->value_size);
 }
 
 /* As the line protocol takes it, or what it has no word for. */
-static void print_deadline(FILE *file, const struct kv_step *step)
+static void print_deadline(const struct kv_step *step)
 {
 	switch ((enum kv_deadline)step->deadline) {
 	case KV_DEADLINE_NONE:
-		(void)fputs("never", file);
+		(void)fputs("never", stdout);
 		break;
 	case KV_DEADLINE_KEEP:
-		(void)fputs("kept", file);
+		(void)fputs("kept", stdout);
 		break;
 	case KV_DEADLINE_AT:
-		(void)fprintf(file, "@%" PRIu64, step->time);
+		printf("@%" PRIu64, step->time);
 		break;
 	case KV_DEADLINE_AFTER:
-		(void)fprintf(file, "%" PRIu64 "ms", step->time);
+		printf("%" PRIu64 "ms", step->time);
 		break;
 	case KV_DEADLINE_LATER:
-		(void)fprintf(file, "%" PRIu64 "ms-later", step->time);
+		printf("%" PRIu64 "ms-later", step->time);
 		break;
 	}
 }
@@ -80,34 +78,33 @@ static void print_check(struct log_view *view, const struct kv_step *step)
 {
 	const struct kv_command wanted = {.value = step->wanted, .value_size = step->wanted_size};
 	bool by_value = step->condition == KV_IF_EQUAL;
-	(void)fputs(by_value ? " equal " : step->condition == KV_IF_REVISION ? " if " : " check ", view->words.file);
-	ctl_words_write(&view->words, step->key, step->key_size);
+	(void)fputs(by_value ? " equal " : step->condition == KV_IF_REVISION ? " if " : " check ", stdout);
+	ctl_print_word(stdout, step->key, step->key_size);
 	if (step->condition == KV_IF_REVISION)
-		(void)fprintf(view->words.file, " %" PRIu64, step->revision);
+		printf(" %" PRIu64, step->revision);
 	if (!by_value)
 		return;
-	(void)fputc(' ', view->words.file);
+	(void)putchar(' ');
 	print_value(view, &wanted);
 }
 
 static void print_operation(struct log_view *view, const struct kv_step *step)
 {
-	FILE *file = view->words.file;
 	const struct kv_command argument = {.value = step->argument, .value_size = step->argument_size};
-	(void)fprintf(file, " %s ", kv_step_name(step->operation));
+	printf(" %s ", kv_step_name(step->operation));
 	if (step->operation == KV_STEP_PUT && step->deadline != KV_DEADLINE_NONE) {
-		(void)fputs("-t ", file);
-		print_deadline(file, step);
-		(void)fputc(' ', file);
+		(void)fputs("-t ", stdout);
+		print_deadline(step);
+		(void)putchar(' ');
 	}
-	ctl_words_write(&view->words, step->key, step->key_size);
+	ctl_print_word(stdout, step->key, step->key_size);
 	if (step->argument_size > 0 || step->operation == KV_STEP_PUT) {
-		(void)fputc(' ', file);
+		(void)putchar(' ');
 		print_value(view, &argument);
 	}
 	if (step->operation == KV_STEP_EXPIRE) {
-		(void)fputc(' ', file);
-		print_deadline(file, step);
+		(void)putchar(' ');
+		print_deadline(step);
 	}
 }
 
@@ -125,51 +122,49 @@ static void print_steps(struct log_view *view, const struct kv_command *command)
 
 static void print_command(struct log_view *view, const struct kv_command *command)
 {
-	FILE *file = view->words.file;
 	if (command->operation == KV_REGISTER)
-		(void)fprintf(file, "- register %016" PRIx64, command->expected);
+		printf("- register %016" PRIx64, command->expected);
 	else if (command->operation == KV_EXPIRE)
-		(void)fputs("- expire", file);
+		(void)fputs("- expire", stdout);
 	else if (command->operation == KV_MOVE_DEADLINES)
-		(void)fprintf(file, "- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
+		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
 	else
-		(void)fprintf(file, "%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence,
-			      kv_operation_name(command->operation));
+		printf("%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence,
+		       kv_operation_name(command->operation));
 	if (command->key_size > 0) {
-		(void)fputc(' ', file);
-		ctl_words_write(&view->words, command->key, command->key_size);
+		(void)putchar(' ');
+		ctl_print_word(stdout, command->key, command->key_size);
 	}
 	if (command->operation == KV_CAS)
-		(void)fprintf(file, " %" PRIu64, command->expected);
+		printf(" %" PRIu64, command->expected);
 	if (command->operation == KV_PUT || command->operation == KV_CAS) {
-		(void)fputc(' ', file);
+		(void)putchar(' ');
 		print_value(view, command);
 	}
 	if (command->operation == KV_TRANSACTION)
 		print_steps(view, command);
 	if (command->operation == KV_LEASE)
-		(void)fprintf(file, " %" PRIu64 " %" PRIu32 "ms", command->expected, kv_command_lease_ms(command));
+		printf(" %" PRIu64 " %" PRIu32 "ms", command->expected, kv_command_lease_ms(command));
 }
 
 static void print_entry(struct log_view *view, uint64_t index, const struct raft_entry *entry)
 {
-	view->has_lines = true;
-	FILE *file = view->words.file;
+	view->has_printed = true;
 	struct kv_command command;
-	(void)fprintf(file, "%" PRIu64 " %" PRIu64 " ", index, entry->term);
-	print_time(file, entry->time_ms);
-	(void)fputc(' ', file);
+	printf("%" PRIu64 " %" PRIu64 " ", index, entry->term);
+	print_time(entry->time_ms);
+	(void)putchar(' ');
 	if (entry->type == RAFT_ENTRY_NOOP)
-		(void)fputs("- leader", file);
+		(void)fputs("- leader", stdout);
 	else if (entry->type == RAFT_ENTRY_CONFIG)
-		(void)fprintf(file, "- members %" PRIu32, entry->size);
+		printf("- members %" PRIu32, entry->size);
 	else if (entry->type != RAFT_ENTRY_COMMAND)
-		(void)fprintf(file, "- unknown-type-%u %" PRIu32, entry->type, entry->size);
+		printf("- unknown-type-%u %" PRIu32, entry->type, entry->size);
 	else if (kv_command_decode(entry->data, entry->size, &command) != KV_DECODE_OK)
-		(void)fprintf(file, "- undecodable %" PRIu32, entry->size);
+		printf("- undecodable %" PRIu32, entry->size);
 	else
 		print_command(view, &command);
-	(void)fputc('\n', file);
+	(void)putchar('\n');
 	view->next = index + 1;
 }
 
@@ -185,18 +180,15 @@ static void report_missing(const struct ctl_options *options, const struct exten
 	if (log->term_before != 0)
 		(void)snprintf(term, sizeof term, " of term %" PRIu64, log->term_before);
 	if (log->last < log->first && log->last > 0)
-		(void)ctl_fail(CTL_OK,
-			       "the log has no entries after entry %" PRIu64 "%s, which is only in the snapshot",
-			       log->last, term);
+		ctl_note("the log has no entries after entry %" PRIu64 "%s, which is only in the snapshot", log->last,
+			 term);
 	else if (log->last < log->first)
-		(void)ctl_fail(CTL_OK, "the log has no entries");
+		ctl_note("the log has no entries");
 	else if ((options->from != 0 && options->from < log->first) || (options->to != 0 && options->to < log->first))
-		(void)ctl_fail(CTL_OK,
-			       "the log begins with entry %" PRIu64
-			       ". What the entries before it did is in the snapshot",
-			       log->first);
+		ctl_note("the log begins with entry %" PRIu64 ". What the entries before it did is in the snapshot",
+			 log->first);
 	else if (options->from > log->last)
-		(void)ctl_fail(CTL_OK, "the log ends with entry %" PRIu64, log->last);
+		ctl_note("the log ends with entry %" PRIu64, log->last);
 }
 
 /* Limits --from and --to to the entries in the log. False: none is left. */
@@ -209,16 +201,6 @@ static bool choose_range(struct log_view *view, const struct ctl_options *option
 }
 
 /* Of a running member --------------------------------------------------------------------------------- */
-
-static int ask(struct ctl *ctl, struct ctl_call *call, const struct ctl_question *question,
-	       struct kv_answer_body *ret_answer)
-{
-	call->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_call_any(call, question, ret_answer);
-	if (code == CTL_OK && ret_answer->answer != KV_ANSWER_OK)
-		return ctl_call_refused(ret_answer);
-	return code;
-}
 
 /* Prints one page from a member. False: the page is malformed. */
 static bool print_page(struct log_view *view, struct kv_log_page *page)
@@ -244,30 +226,30 @@ static bool print_page(struct log_view *view, struct kv_log_page *page)
 
 static int log_of_member(struct ctl *ctl, struct ctl_call *call, struct log_view *view)
 {
-	struct ctl_question question = {.type = KV_REQUEST_STATUS};
 	struct kv_answer_body answer;
 	struct kv_member_status status;
-	int code = ask(ctl, call, &question, &answer);
+	int code = ctl_ask_status(ctl, call, &status);
 	if (code != CTL_OK)
 		return code;
-	if (!kv_status_decode(answer.data, answer.size, &status))
-		return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
 	if (!choose_range(view, &ctl->options, &(struct extent){.first = status.first, .last = status.last}))
 		return CTL_OK;
 	while (view->next <= view->last && ferror(stdout) == 0) {
 		uint8_t body[KV_LOG_BODY_SIZE];
 		uint64_t left = view->last - view->next + 1;
 		kv_log_encode(body, view->next, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX);
-		question = (struct ctl_question){.type = KV_REQUEST_LOG, .body = body, .size = sizeof body};
-		code = ask(ctl, call, &question, &answer);
+		const struct ctl_question question = {.type = KV_REQUEST_LOG, .body = body, .size = sizeof body};
+		call->deadline_us = ctl_deadline_us(ctl);
+		code = ctl_call_any(call, &question, &answer);
 		if (code != CTL_OK)
 			return code;
+		if (answer.answer != KV_ANSWER_OK)
+			return ctl_call_refused(&answer);
 		struct kv_log_page page;
 		bool good = kv_log_page_decode(answer.data, answer.size, &page);
 		if (good && page.count == 0 && page.last < view->next)
 			break; /* the end was replaced meanwhile by a shorter one */
 		if (!good || !print_page(view, &page))
-			return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+			return ctl_unreadable_answer();
 	}
 	return CTL_OK;
 }
@@ -289,7 +271,7 @@ static int print_stored(struct log_view *view, struct storage *storage)
 {
 	struct raft_entry *entries = malloc(PAGE_ENTRIES_MAX * sizeof *entries);
 	if (entries == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	int code = CTL_OK;
 	while (code == CTL_OK && view->next <= view->last && ferror(stdout) == 0) {
 		uint64_t left = view->last - view->next + 1;
@@ -298,8 +280,7 @@ static int print_stored(struct log_view *view, struct storage *storage)
 		int r = storage_read(storage, first, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX,
 				     PAGE_BYTES_MAX, entries, &n);
 		if (r != 0 || n == 0)
-			code = ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", first,
-					r < 0 ? strerror(-r) : storage_result_name(r));
+			code = ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", first, ctl_data_error(r));
 		for (uint32_t k = 0; code == CTL_OK && k < n; k++)
 			print_entry(view, first + k, &entries[k]);
 	}
@@ -318,9 +299,8 @@ static int log_by_directory(struct ctl *ctl, struct log_view *view)
 	if (code != CTL_OK)
 		return code;
 	if (state.torn_bytes > 0)
-		(void)ctl_fail(CTL_OK,
-			       "the last write was never completed: %" PRIu64 " bytes at the end are skipped (%s)",
-			       state.torn_bytes, state.torn_where);
+		ctl_note("the last write was never completed: %" PRIu64 " bytes at the end are skipped (%s)",
+			 state.torn_bytes, state.torn_where);
 	const struct extent log = {
 		.first = state.base_index + 1, .last = state.last_index, .term_before = state.base_term};
 	if (choose_range(view, &ctl->options, &log))
@@ -336,9 +316,6 @@ int ctl_log(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--id N or --data DIR is missing: the member whose log to print");
 	if (ctl->options.to != 0 && ctl->options.to < ctl->options.from)
 		return ctl_fail(CTL_USAGE, "--to must not be less than --from");
-	if (ctl_words_init(&view.words, stdout) < 0)
-		return CTL_FAILED;
 	int code = ctl->options.data != NULL ? log_by_directory(ctl, &view) : log_by_id(ctl, &view);
-	ctl_words_fini(&view.words);
-	return code != CTL_OK && view.has_lines ? ctl_mark_incomplete(code) : code;
+	return code != CTL_OK && view.has_printed ? ctl_mark_incomplete(code) : code;
 }

@@ -3,20 +3,20 @@
  * shows it as committed.
  */
 #include "bridge/raftctl/raftctl.h"
+
 #include "bridge/raftctl/call.h"
-#include "bridge/raftctl/replication.h"
+#include "bridge/raftctl/survey.h"
 #include "daemon/base/clock.h"
 #include "daemon/metrics/json.h"
-
 #include "kv/protocol/admin.h"
 #include "kv/protocol/facts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
+#include <unistd.h>
 
-#define LOOK_AGAIN_US 50000u
+#define PAUSE_US 50000u
 #define LAST_LOOK_US 500000u /* with less time than this left an answer may not come any more */
 #define GONE_US 10000000u    /* a member that is silent for less may be paused, or restart */
 
@@ -123,8 +123,7 @@ static int await_change(struct ctl_call *call, const struct kv_change *change, u
 		if (clock_us(CLOCK_MONOTONIC) >= call->deadline_us)
 			return ctl_fail(CTL_TIMEOUT, "the change was accepted, but not committed in time. 'raftctl "
 						     "member list' shows when it is");
-		struct timespec pause = {.tv_nsec = LOOK_AGAIN_US * 1000};
-		(void)nanosleep(&pause, NULL); /* woken early it only looks early */
+		(void)usleep(PAUSE_US);
 	}
 }
 
@@ -242,16 +241,9 @@ static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *clie
 	alone.members[0] = known != NULL ? *known : (struct config_member){.id = id};
 	if (client[0] != '\0')
 		memcpy(alone.members[0].client, client, strlen(client) + 1);
-	if (ctl_links_open(&ctl->access, &alone, 0, &links) == 0) {
-		uint64_t end_us = clock_us(CLOCK_MONOTONIC) + 2 * links.connect_us;
-		struct ctl_round round = {.type = KV_REQUEST_STATUS,
-					  .connect_us = end_us,
-					  .answer_us = end_us,
-					  .take = take_id,
-					  .arg = &answered};
-		if (ctl_call_all(&links, &round) != 0)
-			answered = 0;
-	}
+	if (ctl_links_open(&ctl->access, &alone, 0, &links) != 0 ||
+	    ctl_ask_all(&links, KV_REQUEST_STATUS, 2 * links.connect_us, take_id, &answered) != 0)
+		answered = 0;
 	ctl_links_close(&links);
 	return answered;
 }
@@ -261,10 +253,9 @@ static bool report_other(const struct kv_change *change, uint64_t answered)
 {
 	if (answered == 0 || answered == change->id)
 		return false;
-	(void)ctl_fail(CTL_OK,
-		       "member %" PRIu64 " answers at %s. Give member %" PRIu64
-		       " its own addresses with 'raftctl member move'",
-		       answered, change->client, change->id);
+	ctl_note("member %" PRIu64 " answers at %s. Give member %" PRIu64
+		 " its own addresses with 'raftctl member move'",
+		 answered, change->client, change->id);
 	return true;
 }
 
@@ -273,10 +264,9 @@ static void check_new_member(const struct ctl *ctl, const struct kv_change *add)
 {
 	uint64_t answered = who_answers(ctl, add->id, add->client);
 	if (!report_other(add, answered) && answered == 0)
-		(void)ctl_fail(CTL_OK,
-			       "nobody answers at %s. Start member %" PRIu64
-			       ". If it runs, compare its addresses in raft.conf on its host",
-			       add->client, add->id);
+		ctl_note("nobody answers at %s. Start member %" PRIu64
+			 ". If it runs, compare its addresses in raft.conf on its host",
+			 add->client, add->id);
 }
 
 /* Says what is left to do after a move. Nothing, if the member answers at its new address already. */
@@ -292,11 +282,10 @@ static void check_moved_member(const struct ctl *ctl, const struct kv_change *mo
 	else
 		answered = who_answers(ctl, move->id, move->client);
 	if (!only_peer && !report_other(move, answered) && answered == 0)
-		(void)ctl_fail(CTL_OK,
-			       "member %" PRIu64
-			       " does not answer at %s. On its host, run 'raftctl init --from-cluster', then restart "
-			       "the member",
-			       move->id, move->client);
+		ctl_note("member %" PRIu64
+			 " does not answer at %s. On its host, run 'raftctl init --from-cluster', then restart "
+			 "the member",
+			 move->id, move->client);
 }
 
 static int await_voter(struct ctl_call *call, uint64_t id)
@@ -322,8 +311,7 @@ static int await_voter(struct ctl_call *call, uint64_t id)
 				" was added, but has no vote yet. Is it running? Then run the same command again; "
 				"--timeout lets it wait longer",
 				id);
-		struct timespec pause = {.tv_nsec = LOOK_AGAIN_US * 1000};
-		(void)nanosleep(&pause, NULL); /* woken early it only looks early */
+		(void)usleep(PAUSE_US);
 	}
 }
 
@@ -376,8 +364,7 @@ static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const 
 		call->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
 		if (heard || *ret_gone)
 			return CTL_OK;
-		struct timespec pause = {.tv_nsec = LOOK_AGAIN_US * 1000};
-		(void)nanosleep(&pause, NULL); /* woken early it only looks early */
+		(void)usleep(PAUSE_US);
 	}
 }
 
@@ -481,9 +468,9 @@ static void remind_of_keys(const struct ctl *ctl, const struct kv_change *change
 {
 	bool removes = change->type == KV_CHANGE_REMOVE || strcmp(ctl->arguments[0], "replace") == 0;
 	if (removes && ctl->config.keyed_ports.n_ranges > 0)
-		(void)ctl_fail(CTL_OK, "the host of member %s still has its access keys. Take them away: raftctl key remove "
-				       "member %s",
-			       ctl->arguments[1], ctl->arguments[1]);
+		ctl_note("the host of member %s still has its access keys. Take them away: raftctl key remove "
+			 "member %s",
+			 ctl->arguments[1], ctl->arguments[1]);
 }
 
 int ctl_member(struct ctl *ctl)
@@ -561,4 +548,67 @@ int ctl_reload(struct ctl *ctl)
 int ctl_snapshot(struct ctl *ctl)
 {
 	return ask_one(ctl, KV_REQUEST_SNAPSHOT, "the member writes a snapshot");
+}
+
+/* transfer -------------------------------------------------------------------------------------------- */
+
+/* Waits until another member leads. target 0: any member. */
+static int await_successor(struct ctl_call *call, uint64_t old, uint64_t target)
+{
+	uint64_t leader;
+	uint64_t term;
+	int code = ctl_call_find_leader(call, old, &leader, &term);
+	if (code != CTL_OK)
+		return code;
+	if (target != 0 && leader != target)
+		return ctl_fail(CTL_FAILED, "member %llu became the leader, not member %llu",
+				(unsigned long long)leader, (unsigned long long)target);
+	printf("leader %llu, term %llu\n", (unsigned long long)leader, (unsigned long long)term);
+	return CTL_OK;
+}
+
+static int transfer_to(struct ctl_call *call, uint64_t target)
+{
+	uint64_t old;
+	uint64_t term;
+	int code = ctl_call_find_leader(call, 0, &old, &term);
+	if (code != CTL_OK)
+		return code;
+	if (old == target) {
+		printf("leader %llu, term %llu\n", (unsigned long long)old, (unsigned long long)term);
+		return CTL_OK;
+	}
+	uint8_t body[KV_TRANSFER_BODY_SIZE];
+	kv_transfer_encode(body, target);
+	struct ctl_question question = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body};
+	struct kv_answer_body answer;
+	code = ctl_call_leader(call, &question, &answer);
+	if (code != CTL_OK)
+		return code;
+	old = call->links->links[call->link].member->id;
+	if (answer.answer != KV_ANSWER_OK && answer.size > 0)
+		return ctl_call_refused(&answer);
+	if (answer.answer != KV_ANSWER_OK)
+		return ctl_fail(CTL_FAILED,
+				"the leader, member %llu, refused: the other member has no vote, or is not up to date",
+				(unsigned long long)old);
+	return await_successor(call, old, target);
+}
+
+int ctl_transfer(struct ctl *ctl)
+{
+	uint64_t target = 0;
+	if (ctl->n_arguments == 1 && (!config_parse_u64(ctl->arguments[0], 1, INT64_MAX, &target) ||
+				      config_find_member(&ctl->config, target) == NULL))
+		return ctl_fail(CTL_USAGE, "there is no member %s. See 'raftctl member list'", ctl->arguments[0]);
+	if (ctl->options.id != 0)
+		return ctl_fail(CTL_USAGE, "transfer finds the leader itself. Leave out --id, and name the next "
+					   "leader: raftctl transfer N");
+	struct ctl_links links;
+	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
+	int code = CTL_FAILED;
+	if (ctl_open(ctl, 0, &links) == 0)
+		code = transfer_to(&call, target);
+	ctl_links_close(&links);
+	return code;
 }

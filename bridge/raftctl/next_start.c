@@ -1,7 +1,8 @@
 /* See next_start.h. */
 #include "bridge/raftctl/next_start.h"
-#include "bridge/raftctl/key_list.h"
 
+#include "bridge/raftctl/key_list.h"
+#include "bridge/raftctl/keyfiles.h"
 #include "daemon/transport/endpoint.h"
 
 #include <errno.h>
@@ -45,26 +46,22 @@ bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
 /* Only systemd can read such a key: raft-kv(7), "Encrypt private keys". */
 static bool has_encrypted_key(const struct ctl *ctl, uint64_t id)
 {
-	char own[64], path[KEY_PATH_SIZE];
-	const char *const names[] = {"private/cluster.key.encrypted", own};
+	char own[64];
 	(void)snprintf(own, sizeof own, "private/member-%" PRIu64 ".key.encrypted", id);
-	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
-		if (key_path(ctl->options.config_path, names[k], path) != NULL && access(path, F_OK) == 0)
-			return true;
-	return false;
+	return keyfiles_exists(ctl->options.config_path, "private/cluster.key.encrypted") ||
+	       keyfiles_exists(ctl->options.config_path, own);
 }
 
 /* A host with the cluster's private key needs authorized_keys, unless raft.conf says that no port uses keys: raftd has the same rule. */
 static bool lacks_key_file(const struct ctl *ctl)
 {
-	char path[KEY_PATH_SIZE], why[KEY_WHY_SIZE];
+	char why[KEY_WHY_SIZE];
 	struct key key;
 	if (file.keyed_ports.n_ranges > 0 || file.keyed_ports.is_given)
 		return false;
 	bool has_key = key_read_private(ctl->options.config_path, "cluster.key", &key, why) == 0;
 	explicit_bzero(&key, sizeof key);
-	return has_key || (key_path(ctl->options.config_path, "private/cluster.key.encrypted", path) != NULL &&
-			   access(path, F_OK) == 0);
+	return has_key || keyfiles_exists(ctl->options.config_path, "private/cluster.key.encrypted");
 }
 
 /* Needs no private key, so it counts for encrypted ones, too. */

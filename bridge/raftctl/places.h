@@ -9,6 +9,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 
 struct place {
 	char host[ENDPOINT_TEXT_SIZE]; /* as the members' endpoints name it; "": only sockets of this host */
@@ -45,5 +46,26 @@ void places_print_target(const char *host);
 
 /* The steps after a change of authorized_keys: copy it, then make the members read it. Returns the number of the next step. */
 unsigned places_print_spread(const struct places *places, const char *config_path, unsigned step);
+
+#define PORT_MAX 65535u
+
+struct ports {
+	bool has[PORT_MAX + 2]; /* the last one is never set */
+};
+
+/* The port of a checked endpoint; 0: it has none. */
+unsigned port_of(const char *endpoint);
+
+/* The first client port of the members, for an example. */
+unsigned port_of_clients(const struct config *config);
+
+/* Adds the port of the endpoint, if it has one. */
+void ports_add(struct ports *ports, const char *endpoint);
+
+/* Neighbours are written as a range. `between` separates the ranges, `before_last` the last two. */
+void ports_write(const struct ports *ports, const char *between, const char *before_last, FILE *file);
+
+/* "TCP port 7501", "TCP ports 7401 and 7501". */
+void ports_print(const struct ports *ports);
 
 #endif

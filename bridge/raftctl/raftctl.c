@@ -10,7 +10,6 @@
 #include <getopt.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum option_type { OPTION_FLAG, OPTION_NUMBER, OPTION_TEXT };
@@ -406,12 +405,6 @@ static int check_options(const struct ctl_command *command, const bool given[N_O
 	return CTL_OK;
 }
 
-static void report_config_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)fprintf(stderr, "%s\n", line);
-}
-
 static int check_output(int code)
 {
 	if (fflush(stdout) != 0 || ferror(stdout) != 0)
@@ -431,10 +424,8 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 		return command->run(ctl);
 	if ((command->flags & MAY_READ_FILE) != 0 && ctl->n_arguments > 0)
 		return check_output(command->run(ctl));
-	if (config_read(ctl->options.config_path, &ctl->config, report_config_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE,
-				"cannot use the configuration %s. Correct it, or name another file with --config",
-				ctl->options.config_path);
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
 	if ((command->flags & ASKS_BRIDGE) != 0)
 		return command->run(ctl);
 	ctl->command = command->name;

@@ -9,7 +9,6 @@
 
 #include "bridge/raftctl/fail.h"
 #include "bridge/raftctl/links.h"
-
 #include "daemon/config/config.h"
 #include "kv/protocol/admin.h"
 
@@ -45,6 +44,8 @@ struct ctl {
 int ctl_open(const struct ctl *ctl, uint64_t id, struct ctl_links *ret_links) __attribute__((warn_unused_result));
 /* The same for all of ctl->known. */
 int ctl_open_known(const struct ctl *ctl, struct ctl_links *ret_links) __attribute__((warn_unused_result));
+/* Reads raft.conf into ctl->config. Returns CTL_OK, or prints the mistakes and returns CTL_USAGE. */
+int ctl_read_config(struct ctl *ctl) __attribute__((warn_unused_result));
 /* Reads the keys that the configuration asks for. False: something is missing; opening a connection reports it. */
 bool ctl_read_access(struct ctl *ctl);
 /* The end of --timeout when it begins now. */
@@ -81,16 +82,6 @@ bool ctl_needs_bridge(struct ctl *ctl);
 
 /* CTL_OK, or reports that it is too long, or empty. */
 int ctl_check_key(const char *key);
-/* The bytes of an argument that is a value; "-": standard input. */
-struct ctl_value {
-	int argument;  /* its number */
-	uint8_t *data; /* to be freed; NULL: there is no such argument */
-	uint32_t size;
-};
-/* CTL_OK, or reports what is wrong; then there is nothing to be freed. */
-int ctl_read_value(const struct ctl *ctl, int argument, struct ctl_value *ret_value);
-/* The same for the value in the steps of txn that is "-", if there is one. */
-int ctl_read_step_value(const struct ctl *ctl, struct ctl_value *ret_value);
 
 /* Another member that runs and has data, before member `id` becomes the first of a new cluster. */
 struct ctl_neighbour {
@@ -114,5 +105,18 @@ bool ctl_discover_or_report(struct ctl *ctl);
 /* The members of the cluster as the leader has them. */
 struct ctl_call;
 int ctl_call_membership(struct ctl_call *call, struct kv_membership *ret) __attribute__((warn_unused_result));
+
+/* Sends a request without a body to all links, and waits at most wait_us. `take` gets each successful answer, and returns true to stop waiting.
+ * Returns 0 or a negative errno. */
+int ctl_ask_all(struct ctl_links *links, uint8_t type, uint64_t wait_us,
+		bool (*take)(void *arg, unsigned link, const struct kv_answer_body *answer), void *arg);
+/* Asks one member for its status, with a new deadline from --timeout. */
+int ctl_ask_status(const struct ctl *ctl, struct ctl_call *call, struct kv_member_status *ret)
+	__attribute__((warn_unused_result));
+
+/* If raft-backup.timer is enabled on this host, prints the age of the newest backup: into `json`, or as text if `json` is NULL.
+ * Returns false if the backup is too old. */
+struct json;
+bool backups_report(const char *cluster, struct json *json);
 
 #endif

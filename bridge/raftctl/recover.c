@@ -6,10 +6,10 @@
  * included. Nobody can know which: hence --yes.
  */
 #include "bridge/raftctl/raftctl.h"
+
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/key_list.h"
 #include "bridge/raftctl/replace.h"
-
 #include "daemon/base/untagged.h"
 #include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
@@ -41,8 +41,7 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 		size_t len;
 		int r = snapshot_reader_next(reader, &buf, &len);
 		if (r != 0)
-			return ctl_fail(CTL_FAILED, "cannot read the snapshot: %s",
-					r < 0 ? strerror(-r) : storage_result_name(r));
+			return ctl_fail(CTL_FAILED, "cannot read the snapshot: %s", ctl_data_error(r));
 		r = len > 0 ? kv_store_load_feed(loader, buf, len) : kv_store_load_finish(loader, ret_store);
 		if (r != KV_LOAD_OK)
 			return ctl_fail(CTL_FAILED, "cannot load the state in the snapshot: %s",
@@ -76,8 +75,7 @@ static int load_snapshot(struct storage *storage, uint64_t index, struct recover
 		kv_store_load_between(loader, 0, index); /* the log goes on behind it */
 	}
 	int code = r == 0 ? feed_snapshot(reader, loader, &recovered->store)
-			  : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s",
-				     r < 0 ? strerror(-r) : storage_result_name(r));
+			  : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
 	snapshot_reader_free(reader);
 	kv_store_load_free(loader);
 	return code;
@@ -91,7 +89,7 @@ static int apply_log(struct storage *storage, uint64_t last, struct recovered *r
 		int r = storage_read(storage, recovered->data.index + 1, PAGE_ENTRIES, PAGE_BYTES, entries, &n);
 		if (r != 0 || n == 0)
 			return ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", recovered->data.index + 1,
-					r < 0 ? strerror(-r) : storage_result_name(r));
+					ctl_data_error(r));
 		for (uint32_t k = 0; k < n; k++) {
 			recovered->data.index++;
 			recovered->data.entry_term = entries[k].term;
@@ -100,8 +98,8 @@ static int apply_log(struct storage *storage, uint64_t last, struct recovered *r
 				  is_config ? raft_config_level(entries[k].data, entries[k].size) : 0);
 			struct raft_entry entry = raft_entry_untagged(entries[k]);
 			if (entry.type == RAFT_ENTRY_COMMAND)
-				(void)kv_store_apply(recovered->store, recovered->data.index, entry.time_ms,
-						     entry.data, entry.size); /* nobody waits for a reply */
+				(void)kv_store_apply(recovered->store, recovered->data.index, entry.time_ms, entry.data,
+						     entry.size); /* nobody waits for a reply */
 		}
 	}
 	return CTL_OK;
@@ -127,7 +125,7 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 	if (state->snapshot_index > 0)
 		code = load_snapshot(storage, state->snapshot_index, recovered);
 	else if ((recovered->store = kv_store_new()) == NULL)
-		code = ctl_fail(CTL_FAILED, "out of memory");
+		code = ctl_out_of_memory();
 	if (code == CTL_OK && !state->snapshot_beyond_log)
 		code = apply_log(storage, state->last_index, recovered);
 	if (code == CTL_OK)
@@ -184,7 +182,8 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	warn(recovered, directory);
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
-	code = key_data_save(ctl, directory, recovered->data.id); /* the new cluster takes its list of keys from the file */
+	code = key_list_save_from_data(ctl, directory,
+				       recovered->data.id); /* the new cluster takes its list of keys from the file */
 	if (code == CTL_OK)
 		code = replace_begin(directory, &replacement);
 	if (code != CTL_OK)

@@ -4,21 +4,27 @@
  * when it stops. The first problem ends the command; members that were not restarted keep running.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/call.h"
-#include "bridge/raftctl/next_start.h"
-#include "bridge/raftctl/replication.h"
-#include "bridge/raftctl/systemctl.h"
-#include "bridge/raftctl/rolling.h"
 
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/links.h"
+#include "bridge/raftctl/next_start.h"
+#include "bridge/raftctl/rolling.h"
+#include "bridge/raftctl/survey.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
 #include "daemon/base/role.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #define UNIT_PREFIX "raft@"
 #define UNIT_SUFFIX ".service"
@@ -45,7 +51,90 @@ struct restart {
 	unsigned n_done;
 };
 
-/* What systemd runs here ------------------------------------------------------------------------------- */
+/* Running systemctl ----------------------------------------------------------------------------------- */
+
+#define ARGUMENTS_MAX 16u
+
+/* Starts it; 0 and *ret_fd, the end of its stdout, or an error number. */
+static int spawn_systemctl(const char *const *arguments, pid_t *ret_pid, int *ret_fd)
+{
+	char *argv[ARGUMENTS_MAX + 2] = {(char[]){"systemctl"}};
+	posix_spawn_file_actions_t actions;
+	int ends[2];
+	for (size_t k = 0; arguments[k] != NULL; k++) {
+		raft_assert(k < ARGUMENTS_MAX);
+		argv[k + 1] = (char *)(uintptr_t)arguments[k]; /* execve does not change them */
+	}
+	if (pipe2(ends, O_CLOEXEC) < 0)
+		return errno;
+	int r = posix_spawn_file_actions_init(&actions);
+	if (r == 0) {
+		r = posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
+		if (r == 0)
+			r = posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
+		if (r == 0)
+			r = posix_spawnp(ret_pid, "systemctl", &actions, NULL, argv, environ);
+		(void)posix_spawn_file_actions_destroy(&actions);
+	}
+	close(ends[1]);
+	if (r != 0)
+		close(ends[0]);
+	else
+		*ret_fd = ends[0];
+	return r;
+}
+
+/* Reads to the end of the pipe; what does not fit is dropped. False: the deadline came first. */
+static bool read_all(int fd, uint64_t deadline_us, char *output, size_t size)
+{
+	size_t len = 0;
+	char rest[256];
+	output[0] = '\0';
+	for (;;) {
+		uint64_t now = clock_us(CLOCK_MONOTONIC);
+		if (now >= deadline_us)
+			return false;
+		struct pollfd polled = {.fd = fd, .events = POLLIN};
+		uint64_t wait_ms = (deadline_us - now) / 1000u + 1;
+		int r = poll(&polled, 1, wait_ms > 60000 ? 60000 : (int)wait_ms);
+		if (r <= 0)
+			continue; /* the deadline, or a signal */
+		bool full = len + 1 >= size;
+		ssize_t n = full ? read(fd, rest, sizeof rest) : read(fd, output + len, size - 1 - len);
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n <= 0)
+			return true;
+		len += full ? 0 : (size_t)n;
+		output[len] = '\0';
+	}
+}
+
+/* Runs systemctl with a NULL-terminated list of arguments, and stores its stdout as a string. CTL_FAILED: the error was printed.
+ * CTL_TIMEOUT: systemctl was ended at the deadline, but systemd continues the job. */
+static int systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
+{
+	pid_t pid = 0;
+	int fd = -1;
+	int status;
+	int r = spawn_systemctl(arguments, &pid, &fd);
+	if (r != 0)
+		return ctl_fail(CTL_FAILED, "cannot run systemctl: %s", strerror(r));
+	bool ended = read_all(fd, deadline_us, ret_output, size);
+	if (!ended)
+		(void)kill(pid, SIGTERM); /* only the one that waits: the job is systemd's */
+	close(fd);
+	while (waitpid(pid, &status, 0) < 0)
+		if (errno != EINTR)
+			return ctl_fail(CTL_FAILED, "cannot wait for systemctl: %s", strerror(errno));
+	if (!ended)
+		return CTL_TIMEOUT;
+	if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED, "systemctl %s has failed", arguments[0]);
+}
+
+/* Finding the members that systemd runs on this host -------------------------------------------------- */
 
 static bool parse_unit(const char *unit, uint64_t *ret_id)
 {
@@ -74,8 +163,7 @@ static int take_unit(struct restart *restart, char *line)
 	if (restart->ctl->options.id != 0 && restart->ctl->options.id != id)
 		return CTL_OK;
 	if (strcmp(active, "failed") == 0) {
-		(void)fprintf(stderr, "raftctl: %s has failed and is not restarted. See: systemctl status %s\n", unit,
-			      unit);
+		ctl_note("%s has failed and is not restarted. See: systemctl status %s", unit, unit);
 		return CTL_OK;
 	}
 	if (strcmp(active, "active") != 0 && strcmp(active, "reloading") != 0)
@@ -98,7 +186,7 @@ static int find_units(struct restart *restart)
 					   NULL};
 	static char listing[LISTING_SIZE];
 	char *rest = NULL;
-	int code = ctl_systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
+	int code = systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code, "systemctl does not answer");
 	if (code != CTL_OK)
@@ -170,15 +258,9 @@ static void ask_leader(struct restart *restart, uint64_t leader)
 /* Asks all members again. Earlier answers do not count. */
 static int look(struct restart *restart)
 {
-	uint64_t until = clock_us(CLOCK_MONOTONIC) + ANSWER_US;
-	struct ctl_round round = {.type = KV_REQUEST_STATUS,
-				  .connect_us = until,
-				  .answer_us = until,
-				  .take = take_status,
-				  .arg = restart};
 	for (unsigned k = 0; k < restart->view.n; k++)
 		restart->view.members[k].answered = false;
-	int r = ctl_call_all(&restart->links, &round);
+	int r = ctl_ask_all(&restart->links, KV_REQUEST_STATUS, ANSWER_US, take_status, restart);
 	if (r < 0)
 		return ctl_fail(CTL_FAILED, "cannot use the connections to the members: %s", strerror(-r));
 	for (unsigned k = 0; k < restart->view.n; k++)
@@ -198,12 +280,6 @@ static void begin_wait(struct restart *restart)
 	restart->target = 0;
 	restart->target_term = 0;
 	restart->began_us = clock_us(CLOCK_MONOTONIC);
-}
-
-static void pause_a_little(void)
-{
-	struct timespec pause = {.tv_nsec = PAUSE_US * 1000};
-	(void)nanosleep(&pause, NULL); /* woken early it only looks early */
 }
 
 /* One member's turn ------------------------------------------------------------------------------------ */
@@ -244,7 +320,7 @@ static int await_turn(struct restart *restart, uint64_t id, uint64_t deadline_us
 			return CTL_OK;
 		if (clock_us(CLOCK_MONOTONIC) >= deadline_us)
 			return refuse(restart, id, &verdict);
-		pause_a_little();
+		(void)usleep(PAUSE_US);
 	}
 }
 
@@ -275,7 +351,7 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 					: member->leader == 0		    ? "it knows no leader"
 					: member->applied < restart->target ? "it lags"
 									    : "its answers do not reach the leader");
-		pause_a_little();
+		(void)usleep(PAUSE_US);
 	}
 }
 
@@ -288,7 +364,7 @@ static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadlin
 	static const char since[] = "ActiveEnterTimestampMonotonic=";
 	char state[256];
 	while (clock_us(CLOCK_MONOTONIC) < deadline_us) {
-		if (ctl_systemctl(show, deadline_us, state, sizeof state) != CTL_OK)
+		if (systemctl(show, deadline_us, state, sizeof state) != CTL_OK)
 			return false;
 		const char *entered = strstr(state, since);
 		if (strstr(state, "ActiveState=active\n") != NULL)
@@ -296,7 +372,7 @@ static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadlin
 		if (strstr(state, "ActiveState=activating\n") == NULL &&
 		    strstr(state, "ActiveState=deactivating\n") == NULL)
 			return false;
-		pause_a_little();
+		(void)usleep(PAUSE_US);
 	}
 	return false;
 }
@@ -306,7 +382,7 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 	char output[512];
 	const char *const arguments[] = {verb, unit, NULL};
 	uint64_t ordered_us = clock_us(CLOCK_MONOTONIC);
-	int code = ctl_systemctl(arguments, deadline_us, output, sizeof output);
+	int code = systemctl(arguments, deadline_us, output, sizeof output);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code,
 				"%s is not ready in time. systemd is still starting it. See: systemctl status %s; "
@@ -370,7 +446,7 @@ static bool bridge_is_stopped(void)
 {
 	static const char *const show[] = {"show", "--property=ActiveState", "raft-bridge" UNIT_SUFFIX, NULL};
 	char state[64];
-	return ctl_systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
+	return systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
 	       (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0);
 }
 

@@ -5,9 +5,9 @@
  * The whole file is read and checked before anything is written.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "daemon/base/hash.h"
-#include "bridge/raftctl/data.h"
 
+#include "bridge/raftctl/data.h"
+#include "daemon/base/hash.h"
 #include "kv/protocol/backup.h"
 #include "kv/store/snapshot_stream.h"
 
@@ -37,7 +37,7 @@ static int feed(const char *path, FILE *file, struct kv_store_loader *loader, ui
 {
 	uint8_t *buf = malloc(PIECE_BYTES);
 	XXH3_state_t *hash = XXH3_createState();
-	int code = buf != NULL && hash != NULL ? CTL_OK : ctl_fail(CTL_FAILED, "out of memory");
+	int code = buf != NULL && hash != NULL ? CTL_OK : ctl_out_of_memory();
 	size_t size;
 	*ret_size = 0;
 	if (code == CTL_OK)
@@ -66,7 +66,7 @@ static int load_store(const char *path, FILE *file, const struct kv_backup_heade
 	uint64_t checksum = 0;
 	struct kv_store_loader *loader = ret_store != NULL ? kv_store_load_new() : NULL;
 	if (ret_store != NULL && loader == NULL)
-		return ctl_fail(CTL_FAILED, "out of memory");
+		return ctl_out_of_memory();
 	int code = feed(path, file, loader, &size, &checksum);
 	if (code == CTL_OK && (size != header->size || checksum != header->checksum))
 		code = refuse(path, kv_backup_result_name(size < header->size ? KV_BACKUP_SHORT : KV_BACKUP_DAMAGED));
@@ -88,17 +88,11 @@ int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struc
 	(void)posix_fadvise(fileno(file), 0, 0, POSIX_FADV_DONTNEED); /* read the disk, not the cache */
 	size_t size = fread(buf, 1, sizeof buf, file);
 	int r = kv_backup_header_decode(buf, size, ret_header);
-	int code = ferror(file) != 0  ? ctl_fail(CTL_FAILED, "cannot read %s: %s", path, strerror(errno))
+	int code = ferror(file) != 0   ? ctl_fail(CTL_FAILED, "cannot read %s: %s", path, strerror(errno))
 		   : r == KV_BACKUP_OK ? load_store(path, file, ret_header, ret_store)
 				       : refuse(path, kv_backup_result_name(r));
 	(void)fclose(file); /* only read */
 	return code;
-}
-
-int ctl_verify_backup(const char *path)
-{
-	struct kv_backup_header header;
-	return ctl_read_backup(path, &header, NULL);
 }
 
 /*

@@ -35,12 +35,12 @@ struct rolling_view {
 };
 
 struct rolling_verdict {
-	bool led;	 /* there is a leader */
-	unsigned well;	 /* voters besides the one in question that are well */
-	unsigned needed; /* of them */
-	unsigned silent; /* voters that did not answer, without the one in question */
+	bool led;	  /* there is a leader */
+	unsigned well;	  /* voters besides the one in question that are well */
+	unsigned needed;  /* of them */
+	unsigned silent;  /* voters that did not answer, without the one in question */
 	unsigned unheard; /* voters that answered, but not to the leader, without the one in question */
-	bool joining;	 /* another member joins, and is needed */
+	bool joining;	  /* another member joins, and is needed */
 	bool can_be_spared;
 };
 

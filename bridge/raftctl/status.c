@@ -2,13 +2,12 @@
  * raftctl status: asks every member for itself and puts the answers side by side, as a table or as one JSON object.
  */
 #include "bridge/raftctl/raftctl.h"
-#include "bridge/raftctl/call.h"
-#include "bridge/raftctl/ports.h"
-#include "daemon/metrics/json.h"
-#include "bridge/raftctl/span.h"
-#include "bridge/raftctl/survey.h"
 
-#include "daemon/base/assert.h"
+#include "bridge/raftctl/call.h"
+#include "bridge/raftctl/places.h"
+#include "bridge/raftctl/survey.h"
+#include "bridge/raftctl/terminal.h"
+#include "daemon/metrics/json.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -255,8 +254,8 @@ static void print_applications(const struct kv_applications *applications)
 		format_bytes(bytes, row->bytes);
 		if (row->max != 0)
 			format_bytes(max, row->max);
-		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes, max,
-		       row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
+		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes,
+		       max, row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
 	}
 }
 
@@ -346,6 +345,6 @@ int ctl_status(struct ctl *ctl)
 	else if ((ctl->options.id == 0 && page_leader(survey.members, survey.n_members) == NULL) ||
 		 page_compare_copies(survey.members, survey.n_members) == PAGE_COPIES_DIFFER)
 		code = CTL_NEGATIVE;
-	survey_close(&survey);
+	ctl_links_close(&survey.links);
 	return code;
 }

@@ -51,6 +51,46 @@ static int ask_all(struct survey *survey, uint64_t timeout_ms)
 	return ctl_call_all(&survey->links, &questions.round);
 }
 
+static bool take_status(void *arg, unsigned link, const struct kv_answer_body *answer)
+{
+	(void)link;
+	return kv_status_decode(answer->data, answer->size, arg);
+}
+
+static bool take_table(void *arg, unsigned link, const struct kv_answer_body *answer)
+{
+	(void)link;
+	return kv_replication_decode(answer->data, answer->size, arg);
+}
+
+/* The status comes first, because an older member would report the unknown request in its journal. */
+void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret)
+{
+	struct ctl_links links;
+	struct kv_member_status status = {0};
+	*ret = (struct ctl_replication){0};
+	if (leader == 0 || config_find_member(&ctl->known, leader) == NULL)
+		return;
+	if (ctl_open(ctl, leader, &links) == 0 &&
+	    ctl_ask_all(&links, KV_REQUEST_STATUS, links.connect_us, take_status, &status) == 0 &&
+	    status.id == leader) {
+		ret->leader_is_old = !kv_status_tells(&status, KV_FACT_missing_followers);
+		ret->asked_us = clock_us(CLOCK_MONOTONIC);
+		if (!ret->leader_is_old)
+			(void)ctl_ask_all(&links, KV_REQUEST_REPLICATION, links.connect_us, take_table, &ret->table);
+	}
+	ctl_links_close(&links);
+}
+
+/* A new leader counts silence from its election, so the member must also have confirmed an entry to it. */
+const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us)
+{
+	const struct kv_follower *row = kv_replication_find(&replication->table, id);
+	bool heard = row != NULL && (row->match > 0 || row->state == KV_FOLLOWER_SNAPSHOT) &&
+		     replication->asked_us >= since_us && row->silence_us <= replication->asked_us - since_us;
+	return heard ? row : NULL;
+}
+
 static void ask_leader(const struct ctl *ctl, struct survey *survey)
 {
 	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
@@ -77,11 +117,6 @@ int survey_take(const struct ctl *ctl, struct survey *ret_survey)
 	if (r == 0 && !ctl->options.live)
 		ask_leader(ctl, ret_survey);
 	return r;
-}
-
-void survey_close(struct survey *survey)
-{
-	ctl_links_close(&survey->links);
 }
 
 /* What follows from it -------------------------------------------------------------------------------- */

@@ -4,12 +4,23 @@
 #ifndef RAFTCTL_SURVEY_H
 #define RAFTCTL_SURVEY_H
 
+#include "bridge/raftctl/links.h"
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/base/role.h"
-#include "bridge/raftctl/links.h"
-#include "bridge/raftctl/replication.h"
-
 #include "daemon/page/members.h"
+#include "kv/protocol/replication.h"
+
+struct ctl_replication {
+	struct kv_replication table; /* empty: the leader has not told */
+	bool leader_is_old;	     /* it runs a version before 0.5, which cannot tell */
+	uint64_t asked_us;
+};
+
+/* leader: the id of the member that is thought to lead; 0: none. */
+void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret);
+
+/* The member's row, if it has answered the leader after since_us, a time of CLOCK_MONOTONIC. Otherwise NULL. */
+const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us);
 
 struct survey {
 	const struct config *config;
@@ -23,7 +34,6 @@ struct survey {
 /* Asks the members of the cluster, and those that only the file names. With --id, it asks that member alone.
  * Returns 0 or a negative errno, and prints what went wrong. Call survey_close in both cases. */
 int survey_take(const struct ctl *ctl, struct survey *ret_survey) __attribute__((warn_unused_result));
-void survey_close(struct survey *survey);
 
 unsigned survey_reachable(const struct survey *survey); /* of the cluster */
 /* Why a member has not told its status, to be followed by " at ADDRESS". */

@@ -4,9 +4,10 @@
  * No program can tell whether time has passed unnoticed or the date was wrong, and deadlines need opposite treatment. So the operator says it.
  */
 #include "bridge/raftctl/raftctl.h"
+
 #include "bridge/raftctl/call.h"
-#include "bridge/raftctl/span.h"
 #include "bridge/raftctl/survey.h"
+#include "bridge/raftctl/terminal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -165,6 +166,6 @@ int ctl_time(struct ctl *ctl)
 		code = ctl_fail(CTL_NEGATIVE, "the cluster has no leader; see 'raftctl status'");
 	else if (code == CTL_OK)
 		code = shows ? show(&survey, leader) : correct(ctl, leader, was_wrong);
-	survey_close(&survey);
+	ctl_links_close(&survey.links);
 	return code;
 }

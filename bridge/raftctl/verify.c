@@ -2,8 +2,9 @@
  * raftctl verify: compares the copies of all members while clients write. Each member is asked repeatedly for the hash of its
  * state and of its state at the last mark, until every copy could be compared.
  */
-#include "bridge/raftctl/compare.h"
 #include "bridge/raftctl/raftctl.h"
+
+#include "bridge/raftctl/compare.h"
 #include "bridge/raftctl/links.h"
 #include "daemon/base/clock.h"
 

@@ -9,13 +9,11 @@
 
 #include <cmocka.h>
 
-/* These parts of raftctl are not linked to unit tests. Their static functions share some names. */
+/* These parts of raftctl are not linked to unit tests. */
 #include "bridge/raftctl/fail.c"
 #include "bridge/raftctl/files.c"
 #include "bridge/raftctl/places.c"
-#define write_private write_private_file
 #include "bridge/raftctl/keyfiles.c"
-#undef write_private
 #include "bridge/raftctl/hostfiles.c"
 
 struct fixture {

@@ -1,6 +1,9 @@
-/* See refresh.h. */
-#include "bridge/raftctl/refresh.h"
+/* See conf_edit.h. */
+#include "bridge/raftctl/conf_edit.h"
 
+#include "bridge/raftctl/fail.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/places.h"
 #include "daemon/base/assert.h"
 #include "daemon/config/scan.h"
 #include "daemon/config/schema.h"
@@ -8,7 +11,17 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
+
+/* Returns the size of the first line of the text, including its line feed. */
+static size_t line_size(const char *text, const char *end)
+{
+	const char *newline = memchr(text, '\n', (size_t)(end - text));
+	return (size_t)((newline != NULL ? newline + 1 : end) - text);
+}
+
+/* Updating the members -------------------------------------------------------------------------------- */
 
 struct refresh {
 	const struct kv_membership *membership;
@@ -20,12 +33,6 @@ struct refresh {
 	bool dropped;	      /* the line before: a blank line after it goes, too */
 	bool found[KV_MEMBERS_MAX];
 };
-
-static void ignore_mistake(void *arg, const char *line)
-{
-	(void)arg;
-	(void)line;
-}
 
 /* The id of the member whose section this is; 0: another section. */
 static uint64_t member_of(const char *section)
@@ -149,26 +156,130 @@ static void write_line(struct refresh *refresh, unsigned number, const char *lin
 		add_missing(refresh);
 }
 
-int refresh_members(const char *text, size_t len, const struct refresh_options *options, FILE *file,
-		    unsigned *ret_changes)
+static int write_members(struct refresh *refresh, const char *text, size_t len)
 {
-	struct refresh refresh = {
-		.membership = options->membership, .drop_keyed_ports = options->drop_keyed_ports, .file = file};
-	struct config_mistakes mistakes = {.path = "", .report = ignore_mistake};
-	if (scan_bytes(&mistakes, text, len, &refresh.scan) != 0)
-		return -ENOMEM;
-	for (size_t k = 0; k < refresh.scan.n_items; k++)
-		if (member_of(refresh.scan.items[k].section) != 0)
-			refresh.members_end = refresh.scan.items[k].line;
-	raft_assert(refresh.members_end > 0);
+	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_mistake};
+	if (scan_bytes(&mistakes, text, len, &refresh->scan) != 0)
+		return ctl_out_of_memory();
+	for (size_t k = 0; k < refresh->scan.n_items; k++)
+		if (member_of(refresh->scan.items[k].section) != 0)
+			refresh->members_end = refresh->scan.items[k].line;
+	raft_assert(refresh->members_end > 0);
 	unsigned number = 0;
-	for (const char *end = text + len; text < end;) {
-		const char *newline = memchr(text, '\n', (size_t)(end - text));
-		size_t size = newline != NULL ? (size_t)(newline + 1 - text) : (size_t)(end - text);
-		write_line(&refresh, ++number, text, size);
-		text += size;
+	for (const char *end = text + len; text < end; text += line_size(text, end))
+		write_line(refresh, ++number, text, line_size(text, end));
+	scan_fini(&refresh->scan);
+	return CTL_OK;
+}
+
+int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports,
+		      struct conf_text *ret)
+{
+	struct refresh refresh = {.membership = membership, .drop_keyed_ports = drop_keyed_ports};
+	char *old = NULL;
+	size_t old_len = 0;
+	int code = file_read(path, CONFIG_FILE_SIZE_MAX, &old, &old_len);
+	if (code != CTL_OK)
+		return code;
+	refresh.file = open_memstream(&ret->text, &ret->len);
+	if (refresh.file != NULL)
+		code = write_members(&refresh, old, old_len);
+	free(old);
+	ret->is_changed = refresh.changes > 0;
+	return file_close_text(refresh.file) == CTL_OK ? code : CTL_FAILED;
+}
+
+/* Adding second ports --------------------------------------------------------------------------------- */
+
+#define SHIFT_STEP 10u
+
+static void note_ports(const struct config *config, bool used[PORT_MAX + 1])
+{
+	for (unsigned k = 0; k < config->n_members; k++) {
+		used[port_of(config->members[k].peer)] = true;
+		used[port_of(config->members[k].client)] = true;
+		used[config->members[k].metrics.port] = true;
 	}
-	scan_fini(&refresh.scan);
-	*ret_changes = refresh.changes;
+	used[config->bridge_metrics.port] = true;
+}
+
+unsigned conf_edit_find_shift(const struct config *config)
+{
+	static bool used[PORT_MAX + 1];
+	note_ports(config, used);
+	for (unsigned shift = SHIFT_STEP; shift < PORT_MAX; shift += SHIFT_STEP) {
+		bool free = true;
+		for (unsigned k = 0; k < config->n_members; k++) {
+			unsigned peer = port_of(config->members[k].peer), client = port_of(config->members[k].client);
+			free = free && (peer == 0 || (peer + shift <= PORT_MAX && !used[peer + shift])) &&
+			       (client == 0 || (client + shift <= PORT_MAX && !used[client + shift]));
+		}
+		if (free)
+			return shift;
+	}
 	return 0;
+}
+
+bool conf_edit_shift(const char *endpoint, unsigned shift, char ret[CONFIG_ENDPOINT_MAX + 1])
+{
+	unsigned port = port_of(endpoint);
+	if (port == 0)
+		return false;
+	raft_assert(port + shift <= PORT_MAX);
+	int host = (int)(strrchr(endpoint, ':') - endpoint);
+	int len = snprintf(ret, CONFIG_ENDPOINT_MAX + 1, "%.*s:%u", host, endpoint, port + shift);
+	return len > 0 && (size_t)len <= CONFIG_ENDPOINT_MAX;
+}
+
+/* The second ports of all members. */
+static void print_keyed_ports(FILE *file, const struct config *config, unsigned shift)
+{
+	static struct ports keyed;
+	for (unsigned k = 0; k < config->n_members; k++) {
+		unsigned ports[] = {port_of(config->members[k].peer), port_of(config->members[k].client)};
+		for (unsigned j = 0; j < 2; j++)
+			if (ports[j] != 0)
+				keyed.has[ports[j] + shift] = true;
+	}
+	fputs("keyed_ports = ", file);
+	ports_write(&keyed, " ", " ", file);
+	fputc('\n', file);
+}
+
+/* What follows this line. */
+static void add_after(FILE *file, const struct scan_item *item, const struct config *config, unsigned shift)
+{
+	char endpoint[CONFIG_ENDPOINT_MAX + 1];
+	if (item->key == NULL || item->section == NULL)
+		return;
+	if (strcmp(item->section, "cluster") == 0 && strcmp(item->key, "name") == 0)
+		print_keyed_ports(file, config, shift);
+	if (strncmp(item->section, "member ", strlen("member ")) == 0 &&
+	    (strcmp(item->key, "peer") == 0 || strcmp(item->key, "client") == 0) &&
+	    conf_edit_shift(item->value, shift, endpoint))
+		fprintf(file, "also_%s = %s\n", item->key, endpoint);
+}
+
+int conf_edit_second_ports(const struct conf_text *old, const struct config *config, unsigned shift,
+			   struct conf_text *ret)
+{
+	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_mistake};
+	struct scan scan = {0};
+	unsigned number = 0;
+	size_t next = 0;
+	if (scan_bytes(&mistakes, old->text, old->len, &scan) != 0)
+		return ctl_out_of_memory();
+	FILE *file = open_memstream(&ret->text, &ret->len);
+	for (const char *line = old->text, *end = line + old->len; file != NULL && line < end;) {
+		size_t size = line_size(line, end);
+		(void)fwrite(line, 1, size, file);
+		if (line[size - 1] != '\n')
+			fputc('\n', file);
+		number++;
+		for (; next < scan.n_items && scan.items[next].line <= number; next++)
+			add_after(file, &scan.items[next], config, shift);
+		line += size;
+	}
+	scan_fini(&scan);
+	return file_close_text(file);
 }
