@@ -57,7 +57,7 @@ KV         := $(wildcard kv/*/*.c)
 RAFT       := $(wildcard daemon/raft/*.c)
 STORAGE    := $(wildcard daemon/storage/*.c)
 TRANSPORT  := $(wildcard daemon/transport/*.c)
-REPLICATOR := $(wildcard daemon/replicator/*.c)
+REPLICATOR := $(wildcard daemon/replicator/*.c daemon/replicator/*/*.c)
 CONFIG     := $(wildcard daemon/config/*.c)
 KEYS_SRC   := $(wildcard daemon/keys/*.c)
 SERVICE    := $(wildcard daemon/service/*.c)
@@ -319,7 +319,7 @@ tidy:
 	clang-tidy --quiet $(SOURCES) -- -std=gnu11 $(ALL_CPPFLAGS)
 
 format:
-	clang-format -i $(SOURCES) $(wildcard kv/*/*.h daemon/*.h daemon/*/*.h bridge/*.h bridge/*/*.h tests/*/*.h)
+	clang-format -i $(SOURCES) $(wildcard kv/*/*.h daemon/*.h daemon/*/*.h daemon/*/*/*.h bridge/*.h bridge/*/*.h tests/*/*.h)
 
 # install, deb, rpm
 include packaging/packages.mk

@@ -51,7 +51,7 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 	}
 }
 
-/* level: of a configuration that came with it, or 0. The first one of that level sets the clock (daemon/replicator/clock.c). */
+/* level: of a configuration that came with it, or 0. The first one of that level sets the clock (daemon/replicator/entries/clock.c). */
 static void note_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
 {
 	recovered->clock_set |= level >= RAFT_LEVEL_CLOCK;

@@ -19,7 +19,7 @@
 #include <string.h>
 
 #define PIECE_BYTES (256u * 1024u)
-#define YEAR_2001_MS UINT64_C(1000000000000) /* PLAUSIBLE_MS of daemon/replicator/clock_poll.c */
+#define YEAR_2001_MS UINT64_C(1000000000000) /* PLAUSIBLE_MS of daemon/replicator/entries/clock.c */
 
 /* The log goes on so many entries later, so that no revision from after the backup is given out again: watchers and tokens of locks rest on
  * that. A cluster that writes 100,000 entries a second needs 115 days for as many. */

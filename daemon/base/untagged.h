@@ -1,4 +1,4 @@
-/* Submitted entries (../replicator/submit.c) for those who apply or show the log. */
+/* Submitted entries (../replicator/entries/submit.c) for those who apply or show the log. */
 #ifndef RAFT_KV_UNTAGGED_H
 #define RAFT_KV_UNTAGGED_H
 

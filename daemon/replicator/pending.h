@@ -20,8 +20,8 @@ struct pending_read {
 	uint64_t read_id;
 	uint64_t read_index; /* UINT64_MAX while leadership is not confirmed */
 	uint64_t ticket;
-	bool failed; /* leadership was lost first */
-	bool leased; /* it is confirmed by a lease, not by a round */
+	bool failed;	/* leadership was lost first */
+	bool leased;	/* it is confirmed by a lease, not by a round */
 	bool submitted; /* it has no ticket: submit_leader.c knows who asked */
 };
 

@@ -1,43 +1,11 @@
 /*
  * A replica from opening to closing, and one turn of its loop. See replica.h.
  */
-#include "daemon/replicator/replica.h"
-
 #include "daemon/base/minmax.h"
-#include "daemon/replicator/access_keys.h"
-#include "daemon/replicator/apply.h"
-#include "daemon/replicator/clock.h"
-#include "daemon/replicator/clock_poll.h"
-#include "daemon/replicator/config_file.h"
-#include "daemon/replicator/connections.h"
-#include "daemon/replicator/damage.h"
-#include "daemon/replicator/distance.h"
-#include "daemon/replicator/divergence.h"
-#include "daemon/replicator/duplicates.h"
-#include "daemon/replicator/every_entry.h"
-#include "daemon/replicator/followers.h"
-#include "daemon/replicator/former.h"
-#include "daemon/replicator/founding.h"
-#include "daemon/replicator/leader_news.h"
-#include "daemon/replicator/level.h"
-#include "daemon/replicator/membership.h"
-#include "daemon/replicator/other_founding.h"
-#include "daemon/replicator/peers.h"
-#include "daemon/replicator/reach.h"
-#include "daemon/replicator/receive.h"
-#include "daemon/replicator/requests.h"
-#include "daemon/replicator/room.h"
-#include "daemon/replicator/snapshot_ahead.h"
-#include "daemon/replicator/snapshot_install.h"
-#include "daemon/replicator/snapshot_send.h"
-#include "daemon/replicator/snapshot_take.h"
-#include "daemon/replicator/start.h"
-#include "daemon/replicator/submit.h"
-#include "daemon/replicator/submit_leader.h"
-#include "daemon/replicator/trace.h"
-#include "daemon/replicator/writes.h"
-
-#include "daemon/transport/wire.h"
+#include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/members/members.h"
+#include "daemon/replicator/snapshots/snapshots.h"
+#include "daemon/replicator/turn.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -202,7 +170,7 @@ static int replica_tend(struct replica *replica)
 	if (r == 0)
 		r = replica_tend_level(replica);
 	if (r == 0)
-		r = replica_tend_room(replica);
+		r = replica_tend_room(replica, replica_log_waits_in_vain(replica));
 	if (r == 0)
 		r = replica_tend_reach(replica);
 	if (r == 0)
@@ -247,10 +215,10 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 		/* A write that has ended meanwhile took its signal with it: the core is told in the next turn, at once. */
 		replica->work_left |= replica_has_durable_news(replica);
 	}
-	if (r == 0) {
+	if (r == 0)
 		replica_drop_proposals(replica);
+	if (r == 0 && replica_make_way_for_entries(replica))
 		r = replica_apply(replica);
-	}
 	if (r == 0)
 		replica_release_reads(replica);
 	if (r == 0 && replica_has_submitted(replica))

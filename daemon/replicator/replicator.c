@@ -2,19 +2,13 @@
  * The embeddable replicator in a real process: configuration, descriptors, clocks and randomness around a replica.
  * What a member does is in replica.c; here is only when and with what.
  */
-#include "daemon/replicator/replicator.h"
-
-#include "daemon/replicator/code_config.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
-#include "daemon/base/hash.h"
-#include "daemon/config/config.h"
+#include "daemon/replicator/replica.h"
+#include "daemon/replicator/replicator.h"
+#include "daemon/replicator/setup.h"
 #include "daemon/transport/curve.h"
 #include "daemon/transport/wire.h"
-#include "daemon/replicator/member_keys.h"
-#include "daemon/replicator/old_status.h"
-#include "daemon/replicator/owner.h"
-#include "daemon/replicator/replica.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -22,10 +16,19 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <sys/random.h>
 #include <sys/timerfd.h>
-#include <time.h>
 #include <unistd.h>
+
+#define REMINDER_US 50000u
+
+/* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
+#define MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
+
+/* In all releases the fields before `blank` are the same. */
+#define COMMON_SIZE offsetof(struct replicator_status, blank)
+
+/* Release 0.2 has leased_reads, its last field, where late_vote_us is today. */
+#define LEASED_READS_0_2 offsetof(struct replicator_status, late_vote_us)
 
 _Static_assert(CONFIG_ENDPOINT_MAX <= RAFT_ENDPOINT_MAX && RAFT_ENDPOINT_MAX <= REPLICATOR_ENDPOINT_MAX &&
 		       RAFT_ENDPOINT_MAX <= TRANSPORT_ENDPOINT_MAX,
@@ -33,17 +36,6 @@ _Static_assert(CONFIG_ENDPOINT_MAX <= RAFT_ENDPOINT_MAX && RAFT_ENDPOINT_MAX <= 
 
 _Static_assert(REPLICATOR_COMMANDS_MAX == WIRE_ENTRIES_MAX, "commands of one call go into one frame");
 _Static_assert(REPLICATOR_KEY_SIZE == KEY_TEXT_SIZE, "a key is the same text as in files");
-
-/* Entries on their way to one follower; uncommitted entries of a leader. Reasons: one batch fits a frame and a flush; the
- * window keeps a link of 10 Gbit/s and 5 ms busy; uncommitted data bound a leader's memory when a quorum is slow. */
-#define BATCH_BYTES_MAX (512u * 1024u)
-#define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
-#define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
-
-#define REMINDER_US 50000u
-
-/* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
-#define MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
 
 struct replicator {
 	struct replica *replica;
@@ -53,7 +45,7 @@ struct replicator {
 	unsigned forks;			   /* before it was made */
 	int epoll_fd;
 	int timer_fd;
-	uint64_t armed_us; /* when the timer fires, or did, and is readable since; UINT64_MAX: not armed */
+	uint64_t armed_us;    /* when the timer fires, or did, and is readable since; UINT64_MAX: not armed */
 	uint64_t patience_us; /* the longest election timeout */
 	uint64_t reminder_us; /* the timer fires then at the latest, if that is in the future: see end_request */
 	bool is_in_call;      /* a call that finds this set comes from a function of the machine */
@@ -119,16 +111,6 @@ const char *replicator_result_name(int result)
 	return result < 0 ? strerror(-result) : "unknown result";
 }
 
-static uint64_t random_u64(void)
-{
-	uint64_t value = 0;
-	while (value == 0) {
-		ssize_t n = getrandom(&value, sizeof value, 0);
-		raft_assert(n == (ssize_t)sizeof value || (n < 0 && errno == EINTR));
-	}
-	return value;
-}
-
 /* Collects the mistakes of the configuration, one a line. */
 struct report {
 	char *message;
@@ -142,70 +124,6 @@ static void report_line(void *arg, const char *line)
 	int n = snprintf(report->message + report->used, room, "%s%s", report->used > 0 ? "\n" : "", line);
 	if (n > 0)
 		report->used += (size_t)n < room ? (size_t)n : room - 1;
-}
-
-static void fill_founders(const struct config *config, struct raft_config *ret)
-{
-	*ret = (struct raft_config){0};
-	for (unsigned k = 0; k < config->n_members; k++) {
-		const struct config_member *from = &config->members[k];
-		struct raft_config_member *to = &ret->members[ret->n_members++];
-		*to = (struct raft_config_member){.id = from->id, .role = RAFT_MEMBER_JOINING};
-		memcpy(to->peer_endpoint, from->peer, strlen(from->peer) + 1);
-		memcpy(to->client_endpoint, from->client, strlen(from->client) + 1);
-	}
-}
-
-static void fill_options(const struct config *config, uint64_t id, struct replica_options *ret)
-{
-	uint64_t cluster = hash_bytes(config->cluster_name, strlen(config->cluster_name));
-	memset(ret, 0, sizeof *ret);
-	ret->cluster = cluster != 0 ? cluster : 1;
-	ret->seed = random_u64();
-	fill_founders(config, &ret->founders);
-	ret->snapshot_log_bytes = config->snapshot_log_size;
-	ret->snapshot_log_percent = config->snapshot_log_percent;
-	ret->level_limit = config->feature_level_max;
-	ret->heal = true;
-	ret->raft = (struct raft_options){
-		.id = id,
-		.heartbeat_us = (uint64_t)config->heartbeat_ms * 1000u,
-		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
-		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
-		.batch_bytes_max = BATCH_BYTES_MAX,
-		.window_bytes_max = WINDOW_BYTES_MAX,
-		.uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX,
-	};
-	if (config->read_mode == CONFIG_READ_LEASE) {
-		ret->raft.lease = true;
-		ret->raft.promise_us = ret->raft.election_timeout_min_us;
-	}
-	ret->raft.clock_drift_ppm = config->clock_drift_percent * 10000u;
-	ret->storage = (struct storage_options){
-		.cluster_id = ret->cluster,
-		.member_id = id,
-		.incarnation = random_u64(),
-		.segment_size = config->segment_size,
-		.cache_bytes_max = config->log_cache_size,
-	};
-}
-
-static int open_disk(const struct config_member *member, struct disk **ret_disk, char *message)
-{
-	int r = disk_posix_open(member->data, ret_disk);
-	if (r == -EWOULDBLOCK)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
-			       "%s is in use by another process: is member %llu running already?", member->data,
-			       (unsigned long long)member->id);
-	else if (r == -ENOENT)
-		(void)snprintf(
-			message, REPLICATOR_MESSAGE_MAX,
-			"the data directory %s does not exist: create it, owned by the user that runs this member",
-			member->data);
-	else if (r < 0)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot open the data directory %s: %s", member->data,
-			       strerror(-r));
-	return r;
 }
 
 static int open_transport(struct replicator *replicator, const struct config *config, uint64_t id, char *message)
@@ -349,11 +267,11 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 	struct replica_options options;
 	struct disk *disk = NULL;
 
-	fill_options(config, id, &options);
+	setup_options(config, id, &options);
 	if (replicator->machine.size == MACHINE_SIZE_0_1)
 		memcpy((void *)&options.log_0_1, (const void *)&replicator->machine.log, sizeof options.log_0_1);
 	replicator->patience_us = options.raft.election_timeout_max_us;
-	int r = open_disk(config_find_member(config, id), &disk, message);
+	int r = setup_disk(config_find_member(config, id), &disk, message);
 	if (r < 0)
 		return r;
 	r = open_transport(replicator, config, id, message);
@@ -690,7 +608,7 @@ static int reload_members(struct replicator *replicator, const char *config_path
 		return -ENOMEM;
 	int r = config_read(config_path, config, ignore_line, NULL) == 0 ? 0 : REPLICATOR_E_CONFIG;
 	if (r == 0) {
-		fill_founders(config, &founders);
+		setup_founders(config, &founders);
 		r = replica_set_founders(replicator->replica, &founders, clock_us(CLOCK_BOOTTIME));
 	}
 	free(config);
@@ -792,6 +710,48 @@ static void copy_known(void *to, size_t to_size, const void *from, size_t from_s
 	memset((char *)to + known, 0, to_size - known);
 }
 
+struct status_0_1 {
+	uint64_t common[COMMON_SIZE / sizeof(uint64_t)];
+	bool blank;
+	unsigned n_peers;
+	struct {
+		uint64_t id;
+		bool voter, connected;
+		uint64_t match, dropped_frames;
+	} peers[RAFT_MEMBERS_MAX];
+};
+
+static void fill_0_1(const struct replicator_status *status, void *ret_old)
+{
+	struct status_0_1 old;
+	memset(&old, 0, sizeof old);
+	memcpy(&old, status, COMMON_SIZE);
+	old.blank = status->blank;
+	old.n_peers = status->n_peers;
+	for (unsigned k = 0; k < status->n_peers; k++) {
+		old.peers[k].id = status->peers[k].id;
+		old.peers[k].voter = status->peers[k].voter;
+		old.peers[k].connected = status->peers[k].connected;
+		old.peers[k].match = status->peers[k].match;
+		old.peers[k].dropped_frames = status->peers[k].dropped_frames;
+	}
+	memcpy(ret_old, &old, sizeof old);
+}
+
+/* If size is that of one of these layouts, fills ret_old in it and returns true. */
+static bool old_status_fill(const struct replicator_status *status, void *ret_old, size_t size)
+{
+	if (size == sizeof(struct status_0_1)) {
+		fill_0_1(status, ret_old);
+		return true;
+	}
+	if (size != LEASED_READS_0_2 + sizeof status->leased_reads)
+		return false;
+	memcpy(ret_old, status, LEASED_READS_0_2);
+	memcpy((char *)ret_old + LEASED_READS_0_2, &status->leased_reads, sizeof status->leased_reads);
+	return true;
+}
+
 void replicator_get_status(const struct replicator *replicator, struct replicator_status *ret_status, size_t size)
 {
 	struct replicator_status status;
@@ -830,3 +790,5 @@ uint64_t replicator_oldest_write_age_us(const struct replicator *replicator)
 {
 	return storage_oldest_write_age_us(replica_storage(replicator->replica));
 }
+
+/* The status of releases 0.1 and 0.2 ------------------------------------------------------------------ */

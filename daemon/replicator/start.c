@@ -2,20 +2,13 @@
  * From what the storage recovered to a member that can take its first step: the snapshot loaded, the core told of every
  * entry behind it.
  */
-#include "daemon/replicator/start.h"
-
-#include "daemon/replicator/apply.h"
-#include "daemon/replicator/clock.h"
-#include "daemon/replicator/journal.h"
-#include "daemon/replicator/level.h"
-#include "daemon/replicator/promise.h"
-#include "daemon/replicator/snapshot_install.h"
-#include "daemon/replicator/snapshot_meta.h"
-
-#include "daemon/transport/wire.h"
-
 #include "daemon/base/assert.h"
+#include "daemon/base/hash.h"
+#include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/snapshots/snapshots.h"
+#include "daemon/replicator/turn.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -25,6 +18,10 @@
 #define PROMISE_REMEDY                                                                                                 \
 	"Remove the file when the member has been stopped for longer than the longest election_timeout_min_ms that "   \
 	"it ever had"
+
+#define TEMPORARY_FILE PROMISE_FILE DISK_TEMPORARY_SUFFIX /* what a crash leaves of it is removed by the next start */
+#define FILE_SIZE 32u
+#define CHECKED_SIZE 24u
 
 /* A program that knows no leases looks at no such file, nor need it: no leader counts on its promises (../raft/lease.c). */
 int replica_begin_promises(struct replica *replica, char *message)
@@ -151,22 +148,6 @@ static int replica_recover_entries(struct replica *replica, const struct storage
 		index += n;
 	}
 	return 0;
-}
-
-int replica_result_from_storage(int r)
-{
-	switch (r) {
-	case STORAGE_E_CORRUPT:
-		return REPLICATOR_E_DAMAGED;
-	case STORAGE_E_WRONG_CLUSTER:
-		return REPLICATOR_E_CLUSTER;
-	case STORAGE_E_VERSION:
-		return REPLICATOR_E_LEVEL;
-	case STORAGE_E_FULL:
-		return REPLICATOR_E_DISK_FULL;
-	default:
-		return r;
-	}
 }
 
 static void log_healed(const struct replica *replica, const struct storage_state *state)
@@ -313,4 +294,81 @@ int replica_start(struct replica *replica, uint64_t now_us, char *message)
 	if (r == 0)
 		log_recovery(replica, &state);
 	return r;
+}
+
+/* The file of promises -------------------------------------------------------------------------------- */
+
+static const uint8_t head[16] = {'R', 'A', 'F', 'T', 'K', 'V', 'P', 'M', 1}; /* magic, version, zeros */
+
+static void encode_promise(uint8_t bytes[FILE_SIZE], uint64_t promise_us)
+{
+	uint64_t number = htole64(promise_us);
+	memcpy(bytes, head, sizeof head);
+	memcpy(bytes + sizeof head, &number, sizeof number);
+	uint64_t checksum = htole64(hash_bytes(bytes, CHECKED_SIZE));
+	memcpy(bytes + CHECKED_SIZE, &checksum, sizeof checksum);
+}
+
+static bool decode_promise(const uint8_t bytes[FILE_SIZE], uint64_t *ret_promise_us)
+{
+	uint8_t expected[FILE_SIZE];
+	uint64_t number;
+	memcpy(&number, bytes + sizeof head, sizeof number);
+	encode_promise(expected, le64toh(number));
+	if (memcmp(bytes, expected, FILE_SIZE) != 0)
+		return false;
+	*ret_promise_us = le64toh(number);
+	return true;
+}
+
+static int read_promise(struct disk *disk, uint64_t *ret_promise_us)
+{
+	uint8_t bytes[FILE_SIZE + 1];
+	int64_t n = disk->ops->read(disk, PROMISE_FILE, 0, bytes, sizeof bytes);
+	if (n == -ENOENT) {
+		*ret_promise_us = 0;
+		return 0;
+	}
+	if (n < 0)
+		return (int)n;
+	return n == FILE_SIZE && decode_promise(bytes, ret_promise_us) ? 0 : -EBADMSG;
+}
+
+/* The file is replaced whole, and only by one that is on the disk. */
+static int write_promise(struct disk *disk, uint64_t promise_us)
+{
+	uint8_t bytes[FILE_SIZE];
+	struct disk_job job = {.type = DISK_JOB_STREAM,
+			       .lane = DISK_LANE_BACKGROUND,
+			       .name = TEMPORARY_FILE,
+			       .new_name = PROMISE_FILE,
+			       .size = sizeof bytes,
+			       .buf = bytes};
+	encode_promise(bytes, promise_us);
+	int r = disk->ops->run(disk, &job);
+	job.type = DISK_JOB_SYNC;
+	if (r == 0)
+		r = disk->ops->run(disk, &job);
+	job.type = DISK_JOB_RENAME;
+	if (r == 0)
+		r = disk->ops->run(disk, &job);
+	return r;
+}
+
+int promise_begin(struct disk *disk, uint64_t promise_us, uint64_t *ret_promised_us)
+{
+	uint64_t promised_us = 0;
+	int r = read_promise(disk, &promised_us);
+	if (r == 0 && promise_us > promised_us)
+		r = write_promise(disk, promise_us);
+	if (r == 0)
+		*ret_promised_us = promised_us;
+	return r;
+}
+
+int promise_end(struct disk *disk, uint64_t promise_us)
+{
+	uint64_t promised_us = 0;
+	int r = read_promise(disk, &promised_us);
+	return r == 0 && promised_us > promise_us ? write_promise(disk, promise_us) : r;
 }

@@ -1,26 +1,9 @@
 /* What a replica tells about itself: status, membership, entries of its log. It changes nothing. */
-#include "daemon/replicator/replica_internal.h"
-
-#include "daemon/replicator/apply.h"
-#include "daemon/replicator/clock_poll.h"
-#include "daemon/replicator/distance.h"
-#include "daemon/replicator/duplicates.h"
-#include "daemon/replicator/followers.h"
-#include "daemon/replicator/former.h"
-#include "daemon/replicator/founding.h"
-#include "daemon/replicator/level.h"
-#include "daemon/replicator/membership.h"
-#include "daemon/replicator/other_founding.h"
-#include "daemon/replicator/receive.h"
-#include "daemon/replicator/requests.h"
-#include "daemon/replicator/room.h"
-#include "daemon/replicator/snapshot_install.h"
-#include "daemon/replicator/snapshot_take.h"
-#include "daemon/replicator/submit.h"
-#include "daemon/replicator/trace.h"
-
 #include "daemon/base/untagged.h"
-#include "daemon/storage/snapshots.h"
+#include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/members/members.h"
+#include "daemon/replicator/snapshots/snapshots.h"
+#include "daemon/replicator/turn.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * The time in entries (daemon/replicator/clock.c). It never goes back along the log, except in an entry that steps it, and in the one that
+ * The time in entries (daemon/replicator/entries/clock.c). It never goes back along the log, except in an entry that steps it, and in the one that
  * raises the cluster to RAFT_LEVEL_CLOCK. A leader that knows the time counts on from it, whatever the wall clocks show. From
  * RAFT_LEVEL_MAJORITY_TIME on no entry is dated later than the clocks of a majority have ever been, so no key goes before that.
  */

@@ -11,7 +11,7 @@
 #include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/replicator/access_keys.h"
+#include "daemon/replicator/member_keys.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /*
- * What a member's directory remembers of the promises that leases rest on (daemon/replicator/promise.h): which ones a member
+ * What a member's directory remembers of the promises that leases rest on (daemon/replicator/start.c): which ones a member
  * may give, by its own file; what it must still know of them after any crash; and the operator of one whose file is damaged.
  *
  * The simulator's own knowledge is promised_us: how long promises may be that were given, and may not be over.

@@ -1,5 +1,5 @@
 /* Two processes that run as the same member are named; a member that connects again is not taken for two. */
-#include "daemon/replicator/duplicates.h"
+#include "daemon/replicator/turn.h"
 #include "tests/unit/replica_cluster.h"
 
 /* Frames of member 2 that reach member 1 over these connections, every 100 ms for so long. */

@@ -1,0 +1,522 @@
+/*
+ * The time that entries carry: milliseconds since 1970, by one clock for the whole cluster. README.md, "The time of entries", has the rules.
+ *
+ * Below feature level RAFT_LEVEL_CLOCK a leader stamps its wall clock, and never a time before that of the entry before. From that level on
+ * it counts on from the time that it heard last, with the clock that its timeouts use. Appends carry the leader's time, so every member could
+ * go on with it. clock_poll.c decides how wall clocks start and correct it.
+ *
+ * An entry can step the time, and the state machine moves its deadlines in the same entry. The time from one side of a step must therefore
+ * never date entries of a log from the other side. So a leader tells only a time whose steps are committed, and a member forgets its time
+ * when its log may have passed a step, or lost one.
+ *
+ * What this must not know: who reads the time.
+ */
+#include "daemon/replicator/entries/entries.h"
+
+#include <stdlib.h>
+
+#define SLEW_DIVISOR 1000u
+#define STEP_BACK_MS 2000u /* a new command that is this much older than the member's time may be a step back */
+
+#define POLL_US 2000000u
+#define URGENT_POLL_US 100000u /* while the time is unknown, and at first while it is provisional */
+#define READING_US 10000000u   /* an answer counts so long after its question */
+#define PATIENCE_US 1000000u   /* a leader waits so long for further clocks, if those that it has heard do not agree */
+#define AGREEMENT_MS 1000u
+#define PLAUSIBLE_MS 1000000000000u /* the year 2001: an earlier date is that of a clock that was never set */
+
+static bool has_steps(const struct replica *replica)
+{
+	return replica->level >= RAFT_LEVEL_MAJORITY_TIME;
+}
+
+/* The part of the slew that has taken effect. */
+static int64_t slewed_ms(const struct replica *replica)
+{
+	const struct replica_clock *clock = replica->clock;
+	int64_t most = (int64_t)((replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR);
+	return clock->slew_ms > most ? most : clock->slew_ms < -most ? -most : clock->slew_ms;
+}
+
+static uint64_t counted_ms(const struct replica *replica)
+{
+	return replica_running_ms(replica, replica->clock->time) + (uint64_t)slewed_ms(replica);
+}
+
+uint64_t replica_clock_now_ms(const struct replica *replica)
+{
+	const struct replica_clock *clock = replica->clock;
+	uint64_t time_ms = !clock->shared			  ? replica->wall_ms
+			   : clock->state != REPLICA_TIME_UNKNOWN ? counted_ms(replica)
+								  : 0;
+	return time_ms > clock->last_ms ? time_ms : clock->last_ms;
+}
+
+bool replica_clock_is_waiting(const struct replica *replica)
+{
+	return replica->clock->shared && replica->clock->state == REPLICA_TIME_UNKNOWN;
+}
+
+static void set(struct replica *replica, uint64_t time_ms)
+{
+	replica->clock->time = (struct replica_running_time){.ms = time_ms, .at_us = replica->now_us};
+	replica->clock->slew_ms = 0;
+}
+
+static void forget(struct replica_clock *clock)
+{
+	clock->state = REPLICA_TIME_UNKNOWN;
+	clock->heard_term = 0;
+}
+
+/* Following the log ------------------------------------------------------------------------------------ */
+
+static bool raises(const struct replica_clock *clock, const struct raft_entry *entry)
+{
+	return !clock->shared && entry->type == RAFT_ENTRY_CONFIG &&
+	       raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_CLOCK;
+}
+
+void replica_clock_entries(struct replica *replica, uint64_t first_index, const struct raft_entry *entries, uint32_t n)
+{
+	struct replica_clock *clock = replica->clock;
+	uint64_t own_ms = has_steps(replica) && clock->state != REPLICA_TIME_UNKNOWN ? counted_ms(replica) : 0;
+
+	for (uint32_t k = 0; k < n; k++) {
+		const struct raft_entry *entry = &entries[k];
+		if (raises(clock, entry)) {
+			clock->shared = true;
+			clock->set_index = first_index + k;
+		}
+		if (clock->shared || entry->time_ms > clock->last_ms)
+			clock->last_ms = entry->time_ms;
+		if (entry->type == RAFT_ENTRY_COMMAND && entry->time_ms + STEP_BACK_MS < own_ms)
+			forget(clock);
+	}
+}
+
+void replica_clock_truncate(struct replica *replica, uint64_t from)
+{
+	struct replica_clock *clock = replica->clock;
+
+	clock->last_ms = 0; /* the new entries set it */
+	if (clock->has_led)
+		forget(clock); /* its time may rest on a step that is lost */
+	if (clock->set_index == 0 || from > clock->set_index)
+		return;
+	clock->shared = false;
+	clock->set_index = 0;
+}
+
+void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned level)
+{
+	replica->clock->shared = level >= RAFT_LEVEL_CLOCK;
+	replica->clock->set_index = 0;
+	replica->clock->last_ms = time_ms;
+	if (level >= RAFT_LEVEL_MAJORITY_TIME)
+		forget(replica->clock);
+}
+
+/* The leader has said that its time is provisional. */
+static bool replica_poll_is_provisional(const struct replica *replica)
+{
+	return replica->poll->is_provisional;
+}
+
+/* Only the newest append counts. An old one that arrives late, or again, would set the clock back, or undo a step. That would be the last
+ * word if the leader is gone. */
+void replica_clock_hear(struct replica *replica, const struct wire_message *append)
+{
+	struct replica_clock *clock = replica->clock;
+	struct raft_status status;
+	uint64_t round = append->append.round, time_ms = append->append.time_ms;
+
+	raft_get_own_status(replica->core, &status);
+	if (status.leader != append->from || status.hard_state.term != append->term)
+		return;
+	if (has_steps(replica) && append->append.prev_index + append->append.n_entries < status.last_index)
+		return;
+	if (append->term == clock->heard_term &&
+	    (round < clock->heard_round || (round == clock->heard_round && time_ms <= clock->heard_ms)))
+		return;
+	clock->heard_term = append->term;
+	clock->heard_round = round;
+	clock->heard_ms = time_ms;
+	clock->has_led = false;
+	clock->state = replica_poll_is_provisional(replica) ? REPLICA_TIME_PROVISIONAL : REPLICA_TIME_KNOWN;
+	set(replica, time_ms);
+}
+
+/* Leading ---------------------------------------------------------------------------------------------- */
+
+uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
+{
+	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) ||
+	    commit < replica->clock->tell_index)
+		return 0;
+	return replica_clock_now_ms(replica);
+}
+
+/* For a leader: the time goes on from time_ms, or from the log's if that is later. */
+static void replica_clock_start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
+{
+	struct replica_clock *clock = replica->clock;
+
+	clock->state = state;
+	clock->n_steps++;
+	set(replica, time_ms > clock->last_ms ? time_ms : clock->last_ms);
+}
+
+/* The first entry of this leader's term. */
+static void begin_term(struct replica *replica, uint64_t index)
+{
+	struct replica_clock *clock = replica->clock;
+
+	clock->has_led = true;
+	clock->tell_index = has_steps(replica) ? index : 0; /* entries before it may be steps that are not committed */
+	if (clock->state != REPLICA_TIME_UNKNOWN)
+		set(replica, replica_clock_now_ms(replica));
+	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
+		replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->wall_ms); /* it may ask no other clock */
+}
+
+static const struct raft_config *members_of(const struct replica *replica)
+{
+	const struct raft_config *config = replica_config(replica, NULL);
+	return config != NULL ? config : &replica->options.founders;
+}
+
+static unsigned count_voters(const struct replica *replica)
+{
+	const struct raft_config *config = replica_config(replica, NULL);
+	unsigned n = 0;
+	for (unsigned k = 0; config != NULL && k < config->n_members; k++)
+		n += config->members[k].role == RAFT_MEMBER_VOTER;
+	return n;
+}
+
+static void insert_sorted(uint64_t *times, unsigned n, uint64_t time_ms)
+{
+	for (; n > 0 && times[n - 1] > time_ms; n--)
+		times[n] = times[n - 1];
+	times[n] = time_ms;
+}
+
+static bool is_fresh(const struct replica *replica, uint64_t since_us)
+{
+	return since_us != 0 && replica->now_us - since_us < READING_US;
+}
+
+struct tally {
+	bool has_majority;
+	bool is_clear;	  /* no further answer would change much */
+	bool counts_file; /* the cluster has fewer voters than the configuration file has members */
+	unsigned n_old;	  /* members whose version cannot answer */
+	bool needs_old;	  /* the others are no majority */
+	uint64_t earliest_ms, latest_ms;
+	uint64_t known_ms; /* the latest cluster's time that another member knows; 0: none does */
+};
+
+/* False: the member's clock was not heard. */
+static bool read_member(const struct replica *replica, uint64_t id, struct tally *tally, uint64_t *ret_wall_ms)
+{
+	const struct replica_peer *peer = replica_look_up_peer(replica, id);
+
+	*ret_wall_ms = replica->wall_ms;
+	if (peer == NULL)
+		return id == replica->options.raft.id;
+	tally->n_old += peer->level != 0 && peer->level < RAFT_LEVEL_MAJORITY_TIME;
+	if (!is_fresh(replica, peer->reading.asked_us) || peer->reading.asked_us < replica->poll->began_us)
+		return false;
+	*ret_wall_ms = replica_running_ms(replica, peer->reading.wall);
+	if (peer->reading.time.ms != 0 && replica_running_ms(replica, peer->reading.time) > tally->known_ms)
+		tally->known_ms = replica_running_ms(replica, peer->reading.time);
+	return true;
+}
+
+/* After a founding, a restore or a recovery there is one voter, and its clock is no majority. So while voters are fewer than the members of
+ * the configuration file, the clocks of all members count, and it takes a majority of the file's. */
+static struct tally count_clocks(const struct replica *replica)
+{
+	const struct raft_config *config = members_of(replica);
+	unsigned n_file = replica->options.founders.n_members, n_counted = 0, n_heard = 0;
+	struct tally tally = {.counts_file = count_voters(replica) < n_file};
+	uint64_t times[RAFT_MEMBERS_MAX] = {0}, wall_ms;
+
+	for (unsigned k = 0; k < config->n_members; k++) {
+		if (!tally.counts_file && config->members[k].role != RAFT_MEMBER_VOTER)
+			continue;
+		n_counted++;
+		if (read_member(replica, config->members[k].id, &tally, &wall_ms))
+			insert_sorted(times, n_heard++, wall_ms);
+	}
+	unsigned majority = (n_counted > n_file ? n_counted : n_file) / 2 + 1;
+	tally.needs_old = n_counted - tally.n_old < majority;
+	if (n_heard < majority)
+		return tally;
+	tally.has_majority = true;
+	tally.earliest_ms = times[n_heard - majority];
+	tally.latest_ms = times[majority - 1];
+	tally.is_clear = n_heard == n_counted || tally.latest_ms - tally.earliest_ms <= AGREEMENT_MS;
+	return tally;
+}
+
+/* The time for such a configuration. */
+static uint64_t replica_poll_first_time_ms(struct replica *replica)
+{
+	struct tally tally = count_clocks(replica);
+	return tally.has_majority ? tally.earliest_ms : replica->wall_ms;
+}
+
+uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+{
+	if (entry->type == RAFT_ENTRY_NOOP)
+		begin_term(replica, index);
+	if (!raises(replica->clock, entry))
+		return replica_clock_now_ms(replica);
+	/* No key has a deadline yet, so the time may go back, too. */
+	replica->clock->state = REPLICA_TIME_KNOWN;
+	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
+	set(replica, has_asked ? replica_poll_first_time_ms(replica) : replica->wall_ms);
+	return replica->clock->time.ms;
+}
+
+/* For a leader: the time approaches target_ms by a thousandth of the time that passes. */
+static void replica_clock_slew(struct replica *replica, uint64_t target_ms)
+{
+	struct replica_clock *clock = replica->clock;
+	/* Whole units of the slew only, so that no fraction of a millisecond is lost. */
+	uint64_t passed_ms = (replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR * SLEW_DIVISOR;
+
+	clock->time.ms += passed_ms + (uint64_t)slewed_ms(replica);
+	clock->time.at_us += passed_ms * 1000u;
+	clock->slew_ms = (int64_t)(target_ms - replica_running_ms(replica, clock->time));
+}
+
+static void replica_poll_soon(struct replica *replica)
+{
+	replica->poll->due_us = replica->now_us;
+}
+
+void replica_clock_step(struct replica *replica, int64_t step_ms)
+{
+	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
+		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
+	replica_poll_soon(replica);
+	replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
+}
+
+/* The majority's time --------------------------------------------------------------------------------- */
+
+/*
+ * No single clock decides: the leader asks the members for their wall clocks, and only a majority of them starts or corrects the cluster's time.
+ *
+ * The answers give a range. Its earliest time is the latest that a majority's clocks have reached. Its latest time is the earliest that a
+ * majority's clocks have not passed. A minority of wrong clocks can widen the range, but the true time stays within it. A median would not do:
+ * two wrong clocks of five can be two of the three that were heard.
+ *
+ * What this must not know: how the time is counted and carried (clock.c).
+ */
+
+/* Counting --------------------------------------------------------------------------------------------- */
+
+/* The answers are enough to start the cluster's time. */
+static bool is_decided(struct replica *replica, const struct tally *tally)
+{
+	struct replica_poll *poll = replica->poll;
+
+	if (!tally->has_majority)
+		poll->majority_us = 0;
+	else if (poll->majority_us == 0)
+		poll->majority_us = replica->now_us;
+	return tally->has_majority && (tally->is_clear || replica->now_us - poll->majority_us >= PATIENCE_US);
+}
+
+bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_ms)
+{
+	if (!is_fresh(replica, replica->poll->majority.at_us))
+		return false;
+	*ret_time_ms = replica_running_ms(replica, replica->poll->majority);
+	return true;
+}
+
+/* Asking and answering --------------------------------------------------------------------------------- */
+
+/* Below the level, only members that have said that they know it are asked. */
+static void ask_member(struct replica *replica, uint64_t id)
+{
+	struct replica_peer *peer = replica_find_peer(replica, id);
+	struct wire_message wire = replica_wire_message(replica, WIRE_CLOCK_QUESTION, id);
+
+	if (peer == NULL || !replica_may_send_log(replica, id))
+		return;
+	if (replica->level < RAFT_LEVEL_MAJORITY_TIME && peer->level < RAFT_LEVEL_MAJORITY_TIME) {
+		replica_greet(replica, peer); /* its answer says which levels it knows */
+		return;
+	}
+	wire.term = replica->poll->term;
+	wire.clock_question.number = replica->now_us;
+	wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+	(void)replica_poll_majority_ms(replica, &wire.clock_question.majority_ms); /* else it stays 0 */
+	replica_send_wire(replica, &wire);
+}
+
+static void ask(struct replica *replica)
+{
+	const struct raft_config *config = members_of(replica);
+
+	replica->poll->asked_us = replica->now_us;
+	for (unsigned k = 0; k < config->n_members; k++)
+		ask_member(replica, config->members[k].id);
+}
+
+void replica_on_clock_question(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_poll *poll = replica->poll;
+	struct raft_status status;
+	struct wire_message answer = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
+
+	if (!replica_is_known(replica, wire->from))
+		return;
+	raft_get_own_status(replica->core, &status);
+	if (status.leader == wire->from && status.hard_state.term == wire->term) {
+		uint64_t majority_ms = wire->clock_question.majority_ms;
+		poll->majority = (struct replica_running_time){majority_ms, majority_ms != 0 ? replica->now_us : 0};
+		poll->is_provisional = wire->clock_question.provisional;
+	}
+	answer.clock_answer.number = wire->clock_question.number;
+	answer.clock_answer.wall_ms = replica->wall_ms < REPLICA_TIME_MAX_MS ? replica->wall_ms : REPLICA_TIME_MAX_MS;
+	answer.clock_answer.log_ms = replica->clock->last_ms;
+	if (replica->clock->shared && replica->clock->state == REPLICA_TIME_KNOWN)
+		answer.clock_answer.time_ms = replica_clock_now_ms(replica);
+	replica_send_wire(replica, &answer);
+}
+
+void replica_on_clock_answer(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_peer *peer = replica_find_peer(replica, wire->from);
+	uint64_t asked_us = wire->clock_answer.number;
+
+	if (peer == NULL || asked_us > replica->poll->asked_us || asked_us <= peer->reading.asked_us)
+		return;
+	/* The time of a member whose log ends elsewhere may be from the other side of a step. */
+	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock->last_ms ? wire->clock_answer.time_ms : 0;
+	peer->reading = (struct replica_reading){.asked_us = asked_us,
+						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
+						 .time = {time_ms, replica->now_us}};
+	replica->poll->has_news = true;
+	if (!replica->clock->shared)
+		replica->levels->look_us = replica->now_us; /* raising the level may wait for this answer */
+}
+
+/* The first time of a cluster -------------------------------------------------------------------------- */
+
+bool replica_poll_allows_level(struct replica *replica, unsigned level)
+{
+	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
+		return true;
+	struct tally tally = count_clocks(replica);
+	/* All members run, since their levels are known. If they are too few for a majority of the file, waiting would not help. */
+	if (is_decided(replica, &tally) || members_of(replica)->n_members <= replica->options.founders.n_members / 2)
+		return true;
+	if (replica->poll->asked_us == 0 || replica->now_us - replica->poll->asked_us >= URGENT_POLL_US)
+		ask(replica);
+	return false;
+}
+
+/* A time that a member has counted all along goes on. Otherwise all members were down, and only the wall clocks know for how long. */
+static void start_time(struct replica *replica, const struct tally *tally)
+{
+	const struct replica_clock *clock = replica->clock;
+	uint64_t own_ms = replica_clock_now_ms(replica);
+	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
+	uint64_t time_ms = tally->earliest_ms;
+
+	/* One member's count does not take the time past the clocks, unless they are earlier than the log and so were never set. */
+	if (waits && tally->known_ms != 0)
+		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
+											   : tally->known_ms;
+	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
+		time_ms = own_ms; /* the clocks were set meanwhile: those decades have not passed */
+	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
+	replica_poll_soon(replica);
+}
+
+static void find_time(struct replica *replica, const struct tally *tally)
+{
+	const struct replica_poll *poll = replica->poll;
+	bool has_waited = count_voters(replica) == 1 || replica->now_us - poll->began_us >= PATIENCE_US;
+	uint64_t own_ms = replica_clock_now_ms(replica);
+
+	if (is_decided(replica, tally))
+		start_time(replica, tally);
+	else if (tally->has_majority)
+		return;
+	else if (tally->n_old > 0 && (tally->needs_old || has_waited) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->wall_ms > own_ms ? replica->wall_ms : own_ms);
+	else if (tally->counts_file && has_waited && replica->clock->state == REPLICA_TIME_UNKNOWN)
+		replica_clock_start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
+}
+
+static void follow_majority(struct replica *replica, const struct tally *tally)
+{
+	uint64_t time_ms = replica_clock_now_ms(replica);
+
+	if (tally->has_majority) {
+		if (time_ms < tally->earliest_ms)
+			time_ms = tally->earliest_ms;
+		if (time_ms > tally->latest_ms)
+			time_ms = tally->latest_ms;
+		replica->poll->majority = (struct replica_running_time){time_ms, replica->now_us};
+	}
+	replica_clock_slew(replica, time_ms);
+}
+
+/* Once the leader's first entry is committed, a majority's logs end as its own, and the times that those members know can be used. */
+static bool is_polling(const struct replica *replica, const struct raft_status *status)
+{
+	if (status->role != RAFT_LEADER || !replica->clock->shared)
+		return false;
+	if (replica->clock->state == REPLICA_TIME_KNOWN && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		return false;
+	return status->term_committed || status->n_voters == 1;
+}
+
+void replica_tend_poll(struct replica *replica)
+{
+	struct replica_poll *poll = replica->poll;
+	struct raft_status status;
+
+	raft_get_own_status(replica->core, &status);
+	if (!is_polling(replica, &status)) {
+		poll->term = 0;
+		return;
+	}
+	if (poll->term != status.hard_state.term) {
+		poll->term = status.hard_state.term;
+		poll->began_us = poll->due_us = replica->now_us;
+		poll->majority_us = 0;
+	}
+	if (!poll->has_news && replica->now_us < poll->due_us)
+		return;
+	poll->has_news = false;
+	struct tally tally = count_clocks(replica);
+	if (replica->clock->state != REPLICA_TIME_KNOWN)
+		find_time(replica, &tally);
+	bool is_known = replica->clock->state == REPLICA_TIME_KNOWN;
+	poll->is_provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+	if (is_known && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		return;
+	if (is_known)
+		follow_majority(replica, &tally);
+	if (replica->now_us < poll->due_us)
+		return;
+	bool is_urgent = !is_known && (!poll->is_provisional || is_fresh(replica, poll->began_us));
+	poll->due_us = replica->now_us + (is_urgent ? URGENT_POLL_US : POLL_US);
+	ask(replica);
+}
+
+uint64_t replica_poll_deadline_us(const struct replica *replica)
+{
+	return replica->poll->term != 0 && replica->poll->due_us > replica->now_us ? replica->poll->due_us : UINT64_MAX;
+}

@@ -1,0 +1,223 @@
+/*
+ * A member whose disk is full: it refuses writes, keeps running, and takes writes again when there is room
+ * (daemon/README.md, rule 2).
+ *
+ * The storage keeps some room free in its last segment for term, vote and the core's own entries. An event whose write does not
+ * fit even there is not handed to the core: a message counts as lost, a tick and the disk's confirmations come later. So the
+ * member is silent instead of stopping. The storage asks the disk for room twice a second.
+ *
+ * A leader without room refuses writes, so it hands over. It cannot know which voters have room and tries one after the other;
+ * a voter without room ignores the request. Small entries may still fit where large ones do not: the leader hands over as soon
+ * as it has refused one. A follower without room lets others campaign first, and campaigns itself only when nobody has led for a
+ * long time: when all disks are full, reads still need a leader.
+ *
+ * A leader also hands over when its log waits for a snapshot that its disk does not get on with, and when its entries wait too
+ * long for a segment file while the others commit them: it refuses every write then, and nothing else would show that the disk
+ * hangs.
+ */
+#include "daemon/replicator/entries/entries.h"
+
+#define MORE_THAN_ANY ((uint64_t)1 << 40) /* bytes: no segment has so much room, no event needs it */
+#define PATIENCE 4u			  /* election timeouts that a follower without room waits longer than others */
+#define HELD_TICK_US 500000u		  /* a tick whose write has no room is tried again after this */
+#define HAND_OVER_PAUSE_US 5000000u	  /* after all voters were tried */
+
+#define COUNT_KEPT_US 3000000u	 /* a number that is not repeated is forgotten */
+#define SERVED_KEPT_US 12000000u /* clients that reach the leader ask it for something every few seconds */
+#define LOOK_US 500000u
+#define AGAIN_US 30000000u /* between two hand-overs */
+
+static bool disk_is_full(const struct replica *replica)
+{
+	return !storage_takes(replica->storage, 0, MORE_THAN_ANY, false);
+}
+
+/* False: clients' entries are refused, all of them or the large ones. */
+static bool takes_entries(const struct replica *replica)
+{
+	return storage_has_room(replica->storage) && !replica->room->refused_entries;
+}
+
+bool replica_has_room(struct replica *replica, const struct raft_event *event)
+{
+	if (!disk_is_full(replica))
+		return true;
+	if (event->type == RAFT_EVENT_MESSAGE && event->message->type == RAFT_MESSAGE_TIMEOUT_NOW)
+		return takes_entries(replica); /* the sender is a leader without room: another one is of no use */
+	struct raft_write_need need = raft_write_need(replica->core, event);
+	if (!need.any || storage_takes(replica->storage, need.n_entries, need.data_bytes, need.own))
+		return true;
+	replica->room->refused_entries |= need.n_entries > 0 && !need.own;
+	return false;
+}
+
+static bool is_leader(const struct replica *replica)
+{
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	return status.role == RAFT_LEADER;
+}
+
+uint64_t replica_tick_deadline_us(const struct replica *replica)
+{
+	uint64_t deadline = replica->core_deadline_us;
+	if (deadline == UINT64_MAX || takes_entries(replica) || is_leader(replica))
+		return deadline;
+	deadline += PATIENCE * replica->options.raft.election_timeout_max_us;
+	return deadline > replica->room->tick_held_us ? deadline : replica->room->tick_held_us;
+}
+
+int replica_tick(struct replica *replica)
+{
+	struct raft_event event = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
+	if (replica->now_us < replica_tick_deadline_us(replica))
+		return 0;
+	if (!replica_has_room(replica, &event)) {
+		replica->room->tick_held_us = replica->now_us + HELD_TICK_US;
+		return 0;
+	}
+	return replica_tell_core(replica, &event);
+}
+
+/* The next voter to hand over to, after the last one tried. It must have answered a moment ago; voters with all committed entries come
+ * first. RAFT_NO_MEMBER: every voter was tried. */
+static uint64_t next_target(const struct replica *replica, const struct raft_status *status)
+{
+	for (unsigned k = 0; k < 2 * status->n_peers; k++) {
+		const struct raft_progress *peer = &status->peers[k % status->n_peers];
+		bool lags = peer->match < status->commit;
+		if (peer->voter && peer->id > replica->room->tried && lags == (k >= status->n_peers) &&
+		    replica->now_us < peer->last_contact_us + replica->options.raft.election_timeout_min_us)
+			return peer->id;
+	}
+	return RAFT_NO_MEMBER;
+}
+
+static int hand_over(struct replica *replica)
+{
+	struct raft_status status;
+	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = replica->now_us};
+	raft_get_status(replica->core, &status);
+	if (status.role != RAFT_LEADER || status.transferring)
+		return 0;
+	event.transfer_target = next_target(replica, &status);
+	replica->room->tried = event.transfer_target;
+	if (event.transfer_target == RAFT_NO_MEMBER) {
+		replica->room->again_us = replica->now_us + HAND_OVER_PAUSE_US;
+		return 0;
+	}
+	return replica_tell_core(replica, &event);
+}
+
+static uint64_t written_bytes(const struct replica *replica)
+{
+	struct storage_stats stats;
+	storage_get_stats(replica->storage, &stats);
+	return stats.flushed_bytes;
+}
+
+void replica_note_refusal(struct replica *replica)
+{
+	struct replica_room *room = replica->room;
+	if (room->refused)
+		return;
+	room->refused = true;
+	room->refused_us = replica->now_us;
+	room->written_bytes = written_bytes(replica);
+}
+
+/* Since a proposal was refused the disk has written nothing of what waits for it, for an election timeout. A record of it is enough:
+ * one write of the core may be many, and is durable with the last. */
+static bool queue_waits_in_vain(struct replica *replica)
+{
+	struct replica_room *room = replica->room;
+	struct raft_status status;
+	if (!room->refused)
+		return false;
+	raft_get_own_status(replica->core, &status);
+	if (written_bytes(replica) != room->written_bytes || status.durable_index == status.last_index)
+		room->refused = false;
+	return room->refused && replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
+}
+
+int replica_tend_room(struct replica *replica, bool log_waits_in_vain)
+{
+	if (!disk_is_full(replica))
+		replica->room->refused_entries = false;
+	bool full = !takes_entries(replica);
+	if (full != replica->room->full) {
+		replica->room->full = full;
+		if (full)
+			replica_log(replica, 3, "disk-full",
+				    "the disk is full: this member accepts no new entries until there is room for a "
+				    "segment file. Free some space");
+		else
+			replica_log(replica, 5, "disk-has-room",
+				    "the disk has room again: this member accepts new entries");
+	}
+	bool refuses = full || log_waits_in_vain || queue_waits_in_vain(replica);
+	return refuses && replica->now_us >= replica->room->again_us ? hand_over(replica) : 0;
+}
+
+/* Clients that cannot reach the leader ---------------------------------------------------------------- */
+
+/*
+ * A leader that clients cannot reach although the other members can: a packet filter on its host lets the members' port in and not the
+ * clients' one. The owner counts the clients that ask this member who leads, again and again, although it told them. Followers report that
+ * number with their acknowledgements. A leader that more clients miss than reach hands leadership over to the follower that they ask.
+ *
+ * Each hand-over raises the number of clients that reach the leader, so it ends. Where no member is better than this one it stays, and the
+ * clients' own messages name the endpoint that they cannot reach.
+ */
+
+void replica_set_clients(struct replica *replica, unsigned n_served, unsigned n_lost, uint64_t now_us)
+{
+	replica->reach->n_served = n_served;
+	replica->reach->n_lost = n_lost;
+	replica->reach->counted_us = now_us;
+}
+
+uint64_t replica_lost_clients(const struct replica *replica)
+{
+	return replica->now_us < replica->reach->counted_us + COUNT_KEPT_US ? replica->reach->n_lost : 0;
+}
+
+/* The voter that most clients ask, if it was heard a moment ago. */
+static const struct replica_peer *most_asked(struct replica *replica, const struct raft_status *status)
+{
+	const struct replica_peer *best = NULL;
+	for (unsigned k = 0; k < status->n_peers; k++) {
+		const struct replica_peer *peer = replica_find_peer(replica, status->peers[k].id);
+		if (!status->peers[k].voter || peer == NULL || peer->lost_clients == 0 ||
+		    replica->now_us >= peer->named_us + replica->options.raft.election_timeout_max_us)
+			continue;
+		if (best == NULL || peer->lost_clients > best->lost_clients)
+			best = peer;
+	}
+	return best;
+}
+
+int replica_tend_reach(struct replica *replica)
+{
+	struct replica_reach *reach = replica->reach;
+	struct raft_status status;
+	if (replica->now_us < reach->look_us)
+		return 0;
+	reach->look_us = replica->now_us + LOOK_US;
+	raft_get_status(replica->core, &status);
+	if (status.role != RAFT_LEADER || status.transferring)
+		return 0;
+	const struct replica_peer *target = most_asked(replica, &status);
+	uint64_t served = replica->now_us < reach->counted_us + SERVED_KEPT_US ? reach->n_served : 0;
+	if (target == NULL || target->lost_clients <= served)
+		return 0;
+	struct raft_event event = {
+		.type = RAFT_EVENT_TRANSFER, .now_us = replica->now_us, .transfer_target = target->id};
+	replica_log_about(
+		replica, (struct replica_about){.peer = target->id}, 4, "leader-unreachable",
+		"clients cannot connect to the client endpoint of this leader (%llu ask member %llu instead, %llu are "
+		"connected here): handing leadership over. Open its port to the other hosts",
+		(unsigned long long)target->lost_clients, (unsigned long long)target->id, (unsigned long long)served);
+	reach->look_us = replica->now_us + AGAIN_US;
+	return replica_tell_core(replica, &event);
+}

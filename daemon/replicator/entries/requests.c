@@ -1,0 +1,399 @@
+/*
+ * What the owner asks for: proposals, reads, a hand-over. Each becomes one step of the core. Its ticket waits in a queue until the entry is
+ * applied, the read is confirmed, or the leadership is lost.
+ */
+#include "daemon/base/assert.h"
+#include "daemon/base/untagged.h"
+#include "daemon/replicator/entries/entries.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* Entries taken from the log to be applied in one go: bounds the time between two looks at the network. */
+#define APPLY_ENTRIES_MAX 1024u
+#define APPLY_BYTES_MAX (2u * 1024u * 1024u)
+#define APPLY_ROUNDS_MAX 8u
+
+static int result_from_core(int r)
+{
+	switch (r) {
+	case RAFT_E_NOT_LEADER:
+		return REPLICATOR_E_NOT_LEADER;
+	case RAFT_E_BUSY:
+		return REPLICATOR_E_BUSY;
+	case RAFT_E_NOT_READY:
+		return REPLICATOR_E_NOT_READY;
+	case RAFT_E_UNKNOWN_MEMBER:
+		return REPLICATOR_E_TARGET;
+	default: /* a negative errno; no other result belongs to a proposal, a read or a hand-over */
+		return r;
+	}
+}
+
+void replica_requests_start(struct replica *replica)
+{
+	*replica->requests = (struct replica_requests){.runs.element_size = sizeof(struct pending_run),
+						       .reads.element_size = sizeof(struct pending_read),
+						       .next_read_id = 1};
+}
+
+void replica_requests_fini(struct replica *replica)
+{
+	pending_free(&replica->requests->runs);
+	pending_free(&replica->requests->reads);
+}
+
+int replica_admit(struct replica *replica, struct raft_status *ret_status)
+{
+	/* First: clients stay with a member that answers "disk full" or "busy". */
+	raft_get_own_status(replica->core, ret_status);
+	if (ret_status->role != RAFT_LEADER)
+		return REPLICATOR_E_NOT_LEADER;
+	if (replica_is_former(replica))
+		return REPLICATOR_E_NOT_LEADER; /* so they look for the recovered cluster */
+	if (!storage_has_room(replica->storage))
+		return REPLICATOR_E_DISK_FULL;
+	if (replica->log_size != REPLICA_LOG_FITS)
+		return REPLICATOR_E_BUSY;
+	if (replica_yields_to_other_founding(replica))
+		return REPLICATOR_E_NOT_READY;
+	if (replica_clock_is_waiting(replica))
+		return REPLICATOR_E_BUSY;
+	return 0;
+}
+
+int replica_append_commands(struct replica *replica, const struct raft_status *status, const struct raft_entry *entries,
+			    uint32_t n)
+{
+	uint64_t first_index = 0;
+	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
+				   .now_us = replica->now_us,
+				   .propose = {.sizes = replica->sizes, .n_entries = n}};
+	if (!replica_has_room(replica, &event))
+		return REPLICATOR_E_DISK_FULL;
+	int r = replica_step(replica, &event, entries, &first_index);
+	if (r == RAFT_E_BUSY)
+		replica_note_refusal(replica);
+	if (r != RAFT_OK)
+		return result_from_core(r);
+	raft_assert(first_index == status->last_index + 1);
+	replica->requests->n_proposed += n;
+	return 0;
+}
+
+static int propose_at(struct replica *replica, const struct replicator_command *commands, uint32_t n,
+		      uint64_t first_ticket, uint64_t time_ms)
+{
+	struct raft_status status;
+	raft_assert(n > 0 && first_ticket > 0);
+	if (replica->failed != 0)
+		return replica->failed;
+	if (n > WIRE_ENTRIES_MAX)
+		return -EINVAL;
+	int r = replica_admit(replica, &status);
+	if (r != 0)
+		return r;
+	for (uint32_t k = 0; k < n; k++) {
+		if (commands[k].size > RAFT_ENTRY_SIZE_MAX)
+			return -EINVAL;
+		replica->sizes[k] = commands[k].size;
+		replica->entries[k] = (struct raft_entry){
+			.term = status.hard_state.term,
+			.time_ms = time_ms,
+			.type = RAFT_ENTRY_COMMAND,
+			.size = commands[k].size,
+			.data = commands[k].data,
+		};
+	}
+	struct pending_run run = {.first_index = status.last_index + 1,
+				  .n = n,
+				  .term = status.hard_state.term,
+				  .first_ticket = first_ticket};
+	r = pending_push(&replica->requests->runs, &run);
+	if (r < 0)
+		return r;
+	r = replica_append_commands(replica, &status, replica->entries, n);
+	if (r != 0)
+		replica->requests->runs.count--; /* the one just pushed */
+	return r;
+}
+
+int replica_propose(struct replica *replica, const struct replicator_command *commands, uint32_t n,
+		    uint64_t first_ticket, uint64_t now_us, uint64_t wall_ms)
+{
+	return propose_at(replica, commands, n, first_ticket, replica_time_ms(replica, now_us, wall_ms));
+}
+
+int replica_step_time(struct replica *replica, int64_t step_ms, const struct replicator_command *command,
+		      uint64_t ticket, uint64_t now_us, uint64_t wall_ms)
+{
+	struct raft_status status;
+	uint64_t time_ms = replica_time_ms(replica, now_us, wall_ms) + (uint64_t)step_ms;
+	raft_get_own_status(replica->core, &status);
+	if (status.role == RAFT_LEADER && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+		return REPLICATOR_E_LEVEL;
+	if (status.role == RAFT_LEADER && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
+		return -EINVAL;
+	/* First: the append that carries the entry must not carry the time from before the step. */
+	uint64_t tell_index = replica->clock->tell_index;
+	replica->clock->tell_index = status.last_index + 1;
+	int r = propose_at(replica, command, 1, ticket, time_ms);
+	if (r == 0)
+		replica_clock_step(replica, step_ms);
+	else
+		replica->clock->tell_index = tell_index;
+	return r;
+}
+
+uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
+{
+	replica->now_us = now_us;
+	replica->wall_ms = wall_ms;
+	return replica_clock_now_ms(replica);
+}
+
+static int start_read(struct replica *replica, uint64_t ticket, bool submitted, uint64_t now_us)
+{
+	struct pending_read read = {.read_id = replica->requests->next_read_id,
+				    .read_index = UINT64_MAX,
+				    .ticket = ticket,
+				    .submitted = submitted};
+	if (replica->failed != 0)
+		return replica->failed;
+	if (replica_is_former(replica))
+		return REPLICATOR_E_NOT_LEADER;
+	if (replica_yields_to_other_founding(replica))
+		return REPLICATOR_E_NOT_READY;
+	int r = pending_push(&replica->requests->reads, &read);
+	if (r < 0)
+		return r;
+	replica->now_us = now_us;
+	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = now_us, .read_id = read.read_id};
+	r = replica_step(replica, &event, NULL, NULL);
+	if (r != RAFT_OK) {
+		replica->requests->reads.count--; /* the one just pushed */
+		return result_from_core(r);
+	}
+	replica->requests->next_read_id++;
+	return 0;
+}
+
+int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
+{
+	return start_read(replica, ticket, false, now_us);
+}
+
+int replica_confirm_submitted_read(struct replica *replica)
+{
+	return start_read(replica, 0, true, replica->now_us);
+}
+
+int replica_transfer(struct replica *replica, uint64_t target, uint64_t now_us)
+{
+	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = now_us, .transfer_target = target};
+	if (replica->failed != 0)
+		return replica->failed;
+	replica->now_us = now_us;
+	return result_from_core(replica_step(replica, &event, NULL, NULL));
+}
+
+/* Answers ---------------------------------------------------------------------------------------------- */
+
+/* After a loss of leadership the outcome of entries that are not committed is unknown here. */
+void replica_drop_proposals(struct replica *replica)
+{
+	struct pending_run *run = pending_front(&replica->requests->runs);
+	if (run == NULL)
+		return;
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	while ((run = pending_front(&replica->requests->runs)) != NULL) {
+		if (status.role == RAFT_LEADER && status.hard_state.term == run->term)
+			return;
+		struct pending_run dropped = *run;
+		pending_pop(&replica->requests->runs);
+		for (uint64_t k = 0; k < dropped.n; k++)
+			replica->machine->dropped(replica->machine_arg, dropped.first_ticket + k, REPLICATOR_E_UNKNOWN);
+	}
+}
+
+/* The ticket of the entry, if it was proposed here, else 0. Each ticket is taken once. */
+static uint64_t replica_take_ticket(struct replica *replica, uint64_t index, uint64_t term)
+{
+	struct pending_run *run = pending_front(&replica->requests->runs);
+	if (run == NULL || run->first_index != index)
+		return 0;
+	raft_assert(run->term == term);
+	uint64_t ticket = run->first_ticket;
+	run->first_index++;
+	run->first_ticket++;
+	run->n--;
+	if (run->n == 0)
+		pending_pop(&replica->requests->runs);
+	return ticket;
+}
+
+void replica_release_reads(struct replica *replica)
+{
+	const struct pending_read *front;
+	while ((front = pending_front(&replica->requests->reads)) != NULL) {
+		struct pending_read read = *front;
+		if (!read.failed && read.read_index > replica->applying->applied)
+			return;
+		/* The lease held when the core confirmed the read, which is enough. The time was read again since: if this process was
+		 * stopped meanwhile, another member may lead, and the bridge asks that one. */
+		if (read.leased && !raft_lease_holds(replica->core, replica->now_us))
+			read.failed = true;
+		replica->requests->n_leased_reads += read.leased && !read.failed;
+		pending_pop(&replica->requests->reads);
+		if (read.submitted)
+			replica_reply_to_read(replica, &read);
+		else if (read.failed)
+			replica->machine->unreadable(replica->machine_arg, read.ticket, REPLICATOR_E_LOST);
+		else
+			replica->machine->readable(replica->machine_arg, read.ticket);
+	}
+}
+
+static struct pending_read *replica_find_read(struct replica *replica, uint64_t read_id)
+{
+	struct pending_read *front = pending_front(&replica->requests->reads);
+	if (front == NULL || read_id < front->read_id || read_id - front->read_id >= replica->requests->reads.count)
+		return NULL;
+	struct pending_read *read = pending_at(&replica->requests->reads, (size_t)(read_id - front->read_id));
+	raft_assert(read->read_id == read_id);
+	return read;
+}
+
+void replica_mark_reads(struct replica *replica, const struct raft_update *update)
+{
+	for (size_t k = 0; k < update->n_reads_ready; k++) {
+		struct pending_read *read = replica_find_read(replica, update->reads_ready[k].read_id);
+		raft_assert(read != NULL);
+		read->read_index = update->reads_ready[k].read_index;
+		read->leased = update->reads_ready[k].leased;
+	}
+	for (size_t k = 0; k < update->n_reads_failed; k++) {
+		struct pending_read *read = replica_find_read(replica, update->reads_failed[k]);
+		raft_assert(read != NULL);
+		read->failed = true;
+	}
+}
+
+/* Applying -------------------------------------------------------------------------------------------- */
+
+static void replica_look_ahead(const struct replica *replica, const struct raft_entry *entries, uint32_t n)
+{
+	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
+	uint32_t n_commands = 0;
+	if (replica->machine->ahead == NULL || n < 2) /* it helps only with several commands at once */
+		return;
+	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
+		struct raft_entry entry = raft_entry_untagged(entries[k]);
+		if (entry.type == RAFT_ENTRY_COMMAND)
+			commands[n_commands++] = (struct replicator_command){entry.data, entry.size};
+	}
+	if (n_commands > 0)
+		replica->machine->ahead(replica->machine_arg, commands, n_commands);
+}
+
+static void apply_submitted(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+{
+	struct raft_entry command = raft_entry_untagged(*entry);
+	if (command.type == RAFT_ENTRY_COMMAND)
+		replica->machine->apply(replica->machine_arg, index, command.time_ms, command.data, command.size,
+					replica_take_submitted_ticket(replica, index, entry));
+}
+
+/* Applies some of the committed entries. *ret_over: the machine has applied enough for this turn. */
+static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_over)
+{
+	uint64_t left = stop - replica->applying->applied;
+	uint32_t wanted = left < APPLY_ENTRIES_MAX ? (uint32_t)left : APPLY_ENTRIES_MAX;
+	uint32_t n = 0;
+	int r = storage_read(replica->storage, replica->applying->applied + 1, wanted, APPLY_BYTES_MAX,
+			     replica->entries, &n);
+	if (r != 0) {
+		replica_on_unreadable(replica, replica->applying->applied + 1, r);
+		replica->applying->retry_us = replica->now_us + REPLICA_RETRY_US;
+		return replica->failed;
+	}
+	raft_assert(n > 0);
+	for (uint32_t k = 0; k < n && !*ret_over; k++) {
+		const struct raft_entry *entry = &replica->entries[k];
+		if (k % REPLICATOR_AHEAD_MAX == 0)
+			replica_look_ahead(replica, entry, n - k);
+		uint64_t index = replica->applying->applied + 1;
+		uint64_t ticket = replica_take_ticket(replica, index, entry->term);
+		if (entry->type == RAFT_ENTRY_COMMAND)
+			replica->machine->apply(replica->machine_arg, index, entry->time_ms, entry->data, entry->size,
+						ticket);
+		else if (entry->type == RAFT_ENTRY_SUBMITTED)
+			apply_submitted(replica, index, entry);
+		replica->applying->applied = index;
+		replica->applying->applied_ms = entry->time_ms;
+		replica_note_checkpoint(replica);
+		if (replica->every_entry != NULL)
+			replica_note_hash(replica);
+		*ret_over = replica->machine->turn_over != NULL && replica->machine->turn_over(replica->machine_arg);
+	}
+	return 0;
+}
+
+int replica_apply(struct replica *replica)
+{
+	if (replica->now_us < replica->applying->retry_us)
+		return 0;
+	uint32_t most = replica->options.apply_entries_max;
+	uint64_t stop = most > 0 && replica->applying->commit - replica->applying->applied > most
+				? replica->applying->applied + most
+				: replica->applying->commit;
+	uint64_t before = replica->applying->applied;
+	bool over = false;
+	for (unsigned k = 0; k < APPLY_ROUNDS_MAX && replica->applying->applied < stop && !over; k++) {
+		int r = replica_apply_some(replica, stop, &over);
+		replica->applying->n_in_turn = replica->applying->applied - before;
+		if (r != 0 || replica->now_us < replica->applying->retry_us)
+			return r;
+	}
+	if (replica->applying->applied < replica->applying->commit)
+		replica->work_left = true;
+	return 0;
+}
+
+void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
+{
+	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
+	unsigned long long tenths = (took_us + 50000) / 100000, last = replica->applying->applied;
+	if (replica->applying->n_in_turn > 0)
+		replica_log_lasting(
+			replica, (struct replica_about){.index = last}, 4, "slow-turn",
+			"apply took %llu.%llu s for entries %llu to %llu, together with the rest of one call "
+			"of replicator_process. %s",
+			tenths / 10, tenths % 10, last - replica->applying->n_in_turn + 1, last, advice);
+	else
+		replica_log_lasting(replica, (struct replica_about){0}, 4, "slow-turn",
+				    "one call of replicator_process took %llu.%llu s, and applied nothing. %s",
+				    tenths / 10, tenths % 10, advice);
+}
+
+/* Who leads ------------------------------------------------------------------------------------------- */
+
+void replica_tell_leader_news(struct replica *replica)
+{
+	static const struct raft_config_member unnamed;
+	struct replicator_member *told = &replica->leader_news->told;
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	const struct raft_config_member *leader = replica_find_member(replica, status.leader);
+	if (leader == NULL)
+		leader = &unnamed;
+	if (told->id == status.leader && strcmp(told->peer, leader->peer_endpoint) == 0 &&
+	    strcmp(told->client, leader->client_endpoint) == 0)
+		return;
+	*told = (struct replicator_member){
+		.id = status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
+	memcpy(told->peer, leader->peer_endpoint, sizeof leader->peer_endpoint);
+	memcpy(told->client, leader->client_endpoint, sizeof leader->client_endpoint);
+	replica->machine->leader_changed(replica->machine_arg, status.leader != RAFT_NO_MEMBER ? told : NULL);
+}

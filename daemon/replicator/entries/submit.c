@@ -1,0 +1,653 @@
+/*
+ * Commands and reads on any member: the side of the member that was asked. README.md, "Requests on any member", has the reasoning.
+ *
+ * A command is sent to the leader of one term only, as often as needed; that leader appends it at most once (submit_leader.c). This member
+ * recognises it by its tag when it applies the log, or by the runs in a snapshot. When it applies an entry of a later term first, the
+ * command can never be committed. Only then is it sent to the next leader.
+ *
+ * What this must not know: what a command means.
+ */
+#include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
+#include "daemon/replicator/entries/entries.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define TIMEOUT_US 5000000u
+#define COMMAND_OVERHEAD 64u /* bytes that count for a command besides its tag and data */
+#define WINDOW_BATCHES 4u    /* on their way to the leader: a retry sends all of them again */
+#define RETRY_DOUBLINGS 3u
+
+/* Requests for reads that wait for a round. More are ignored, and their senders repeat them. */
+#define ASKERS_MAX 16384u
+
+struct command {
+	uint64_t ticket;
+	uint64_t submitted_us;
+	uint8_t *bytes; /* tag and data */
+	uint32_t size;
+};
+
+struct read {
+	uint64_t ticket;
+	uint64_t submitted_us;
+	uint64_t index; /* once it is confirmed: the state must have this entry */
+};
+
+void replica_submitted_start(struct replica *replica)
+{
+	*replica->submitted = (struct replica_submitted){.run = replica->options.seed,
+							 .timeout_us = TIMEOUT_US,
+							 .commands.element_size = sizeof(struct command),
+							 .first_command = 1,
+							 .reads.element_size = sizeof(struct read),
+							 .first_read = 1};
+}
+
+/* Removes the newest commands until so many are left. */
+static void keep_commands(struct replica_submitted *submitted, size_t n)
+{
+	for (; submitted->commands.count > n; submitted->commands.count--) {
+		struct command *command = pending_at(&submitted->commands, submitted->commands.count - 1);
+		submitted->bytes -= command->size + COMMAND_OVERHEAD;
+		free(command->bytes);
+	}
+}
+
+void replica_submitted_fini(struct replica *replica)
+{
+	keep_commands(replica->submitted, 0);
+	pending_free(&replica->submitted->commands);
+	pending_free(&replica->submitted->reads);
+}
+
+void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us)
+{
+	replica->submitted->timeout_us = timeout_us;
+}
+
+/* Taking requests -------------------------------------------------------------------------------------- */
+
+static int add_command(struct replica_submitted *submitted, const struct replicator_command *given, uint64_t ticket,
+		       uint64_t now_us)
+{
+	const uint64_t tag[2] = {htole64(submitted->run),
+				 htole64(submitted->first_command + submitted->commands.count)};
+	struct command command = {.ticket = ticket, .submitted_us = now_us, .size = RAFT_ENTRY_TAG_SIZE + given->size};
+	command.bytes = malloc(command.size);
+	if (command.bytes == NULL || pending_push(&submitted->commands, &command) < 0) {
+		free(command.bytes);
+		return -ENOMEM;
+	}
+	memcpy(command.bytes, tag, sizeof tag);
+	if (given->size > 0)
+		memcpy(command.bytes + sizeof tag, given->data, given->size);
+	submitted->bytes += command.size + COMMAND_OVERHEAD;
+	return 0;
+}
+
+int replica_submit(struct replica *replica, const struct replicator_command *commands, uint32_t n,
+		   uint64_t first_ticket, uint64_t now_us)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	size_t n_before = submitted->commands.count;
+	uint64_t bytes = submitted->bytes;
+	raft_assert(n > 0 && first_ticket > 0);
+	if (replica->failed != 0)
+		return replica->failed;
+	if (n > REPLICATOR_COMMANDS_MAX)
+		return -EINVAL;
+	for (uint32_t k = 0; k < n; k++) {
+		if (commands[k].size > REPLICATOR_SUBMIT_SIZE_MAX)
+			return -EINVAL;
+		bytes += RAFT_ENTRY_TAG_SIZE + commands[k].size + COMMAND_OVERHEAD;
+	}
+	if (!storage_has_room(replica->storage))
+		return REPLICATOR_E_DISK_FULL; /* this member could not store the entry, and so never apply it */
+	if (n_before > 0 && bytes > replica->options.raft.uncommitted_bytes_max)
+		return REPLICATOR_E_BUSY;
+	for (uint32_t k = 0; k < n; k++) {
+		if (add_command(submitted, &commands[k], first_ticket + k, now_us) < 0) {
+			keep_commands(submitted, n_before);
+			return -ENOMEM;
+		}
+	}
+	replica->work_left = true;
+	return 0;
+}
+
+int replica_submit_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
+{
+	const struct read read = {.ticket = ticket, .submitted_us = now_us};
+	if (replica->failed != 0)
+		return replica->failed;
+	if (replica->submitted->reads.count == REPLICA_SUBMITTED_READS_MAX)
+		return REPLICATOR_E_BUSY;
+	replica->work_left = true;
+	return pending_push(&replica->submitted->reads, &read);
+}
+
+/* Outcomes --------------------------------------------------------------------------------------------- */
+
+/* Removes the oldest command and returns its ticket. */
+static uint64_t pop_command(struct replica_submitted *submitted)
+{
+	struct command command = *(struct command *)pending_at(&submitted->commands, 0);
+	pending_pop(&submitted->commands);
+	free(command.bytes);
+	submitted->first_command++;
+	submitted->bytes -= command.size + COMMAND_OVERHEAD;
+	if (submitted->n_exposed > 0)
+		submitted->n_exposed--;
+	if (submitted->n_sent > 0) {
+		submitted->n_sent--;
+		submitted->sent_bytes -= command.size + COMMAND_OVERHEAD;
+	}
+	return command.ticket;
+}
+
+static void drop_command(struct replica *replica)
+{
+	int why = replica->submitted->n_exposed > 0 ? REPLICATOR_E_UNKNOWN : REPLICATOR_E_TIMEOUT;
+	replica->machine->dropped(replica->machine_arg, pop_command(replica->submitted), why);
+}
+
+static uint64_t pop_read(struct replica_submitted *submitted)
+{
+	uint64_t ticket = ((struct read *)pending_at(&submitted->reads, 0))->ticket;
+	pending_pop(&submitted->reads);
+	submitted->first_read++;
+	if (submitted->n_asked > 0)
+		submitted->n_asked--;
+	if (submitted->n_confirmed > 0)
+		submitted->n_confirmed--;
+	return ticket;
+}
+
+static uint64_t retry_time_us(const struct replica *replica, unsigned n_retries)
+{
+	unsigned doublings = n_retries < RETRY_DOUBLINGS ? n_retries : RETRY_DOUBLINGS;
+	return replica->now_us + (replica->options.raft.election_timeout_min_us << doublings);
+}
+
+/* The position of that run; runs->n if it is not there. */
+static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
+{
+	uint32_t k = 0;
+	while (k < runs->n && runs->at[k].run != run)
+		k++;
+	return k;
+}
+
+/* Moves the run to the front. A new one may push the last one out. */
+static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint64_t index)
+{
+	uint32_t k = find_run(runs, tag.run);
+	if (k == SNAPSHOT_RUNS_MAX)
+		k--;
+	else if (k == runs->n)
+		runs->n++;
+	memmove(runs->at + 1, runs->at, k * sizeof *runs->at);
+	runs->at[0] = (struct snapshot_run){.run = tag.run, .number = tag.number, .index = index};
+}
+
+uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	struct submit_tag tag = submit_tag_read(entry);
+	note_applied(&submitted->applied_runs, tag, index);
+	if (submitted->n_exposed == 0 || tag.run != submitted->run || tag.number != submitted->first_command)
+		return 0;
+	submitted->n_retries = 0;
+	submitted->commands_retry_us = retry_time_us(replica, 0);
+	return pop_command(submitted);
+}
+
+/* A leader skips no command that this member waits for: all of them up to the run's newest are in the snapshot, and no others. */
+void replica_answer_installed(struct replica *replica, uint64_t applied_before)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	const struct snapshot_runs *runs = &submitted->applied_runs;
+	uint32_t k = find_run(runs, submitted->run);
+	uint64_t newest = k < runs->n ? runs->at[k].number : 0;
+	while (submitted->n_exposed > 0 && submitted->first_command <= newest)
+		replica->machine->dropped(replica->machine_arg, pop_command(submitted), REPLICATOR_E_APPLIED);
+	bool may_be_forgotten = k == SNAPSHOT_RUNS_MAX && runs->at[k - 1].index > applied_before;
+	while (may_be_forgotten && submitted->n_exposed > 0)
+		drop_command(replica);
+}
+
+/* All frames that this member has sent carry a lower count, so the leader appends none of them any more. */
+void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	uint64_t next = wire->submit_refusal.next;
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	if (wire->submit_refusal.run != submitted->run || wire->from != status.leader ||
+	    wire->term != submitted->term || wire->submit_refusal.refusals <= submitted->refusals)
+		return;
+	submitted->refusals = wire->submit_refusal.refusals;
+	uint64_t n_appended = next > submitted->first_command ? next - submitted->first_command : 0;
+	if (submitted->n_exposed > n_appended)
+		submitted->n_exposed = (size_t)n_appended;
+}
+
+/* Draws the conclusions from what the state machine has got. */
+static void follow_state(struct replica *replica)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	uint64_t term = raft_term_at(replica->core, replica->applying->applied);
+	if (term == submitted->term)
+		return;
+	submitted->term = term;
+	submitted->refusals = 0;
+	submitted->n_exposed = submitted->n_sent = 0;
+	submitted->sent_bytes = 0;
+	submitted->n_retries = 0;
+	submitted->n_asked = submitted->n_confirmed;
+}
+
+static uint64_t end_us(const struct replica_submitted *submitted, uint64_t submitted_us)
+{
+	return submitted->timeout_us != 0 ? submitted_us + submitted->timeout_us : UINT64_MAX;
+}
+
+static void explain_timeout(const struct replica *replica)
+{
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	if (status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
+		replica_log_lasting(replica, (struct replica_about){0}, 4, "submit-level",
+				    "submitted requests time out: they need feature level %u, and the cluster is at "
+				    "level %u. Upgrade and start all members, and remove feature_level_max",
+				    RAFT_LEVEL_SUBMIT, replica->level);
+}
+
+void replica_answer_submitted(struct replica *replica)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	const struct command *command;
+	const struct read *read;
+	bool timed_out = false;
+	follow_state(replica);
+	while ((command = pending_front(&submitted->commands)) != NULL &&
+	       replica->now_us >= end_us(submitted, command->submitted_us)) {
+		drop_command(replica);
+		timed_out = true;
+	}
+	while ((read = pending_front(&submitted->reads)) != NULL) {
+		if (submitted->n_confirmed > 0 && read->index <= replica->applying->applied) {
+			replica->machine->readable(replica->machine_arg, pop_read(submitted));
+		} else if (replica->now_us >= end_us(submitted, read->submitted_us)) {
+			replica->machine->unreadable(replica->machine_arg, pop_read(submitted), REPLICATOR_E_TIMEOUT);
+			timed_out = true;
+		} else {
+			break;
+		}
+	}
+	if (timed_out)
+		explain_timeout(replica);
+	/* The window may have room again, or the new leader's term may have been reached. */
+	if ((timed_out || replica->applying->n_in_turn > 0) &&
+	    (submitted->n_sent < submitted->commands.count || submitted->n_asked < submitted->reads.count))
+		replica->work_left = true;
+}
+
+/* A reply counts for every read that was submitted before its request left, whichever leader gives it. */
+void replica_on_read_reply(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	if (wire->read.run != submitted->run || wire->from != status.leader)
+		return;
+	while (submitted->n_confirmed < submitted->reads.count &&
+	       submitted->first_read + submitted->n_confirmed <= wire->read.number)
+		((struct read *)pending_at(&submitted->reads, submitted->n_confirmed++))->index = wire->read.index;
+	if (submitted->n_asked < submitted->n_confirmed)
+		submitted->n_asked = submitted->n_confirmed;
+}
+
+/* Sending ---------------------------------------------------------------------------------------------- */
+
+/* To whom requests go now; RAFT_NO_MEMBER: they wait. */
+static uint64_t find_leader(const struct replica *replica)
+{
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	if (status.hard_state.term != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
+		return RAFT_NO_MEMBER;
+	/* A member that lacks committed entries may get a snapshot next, and then has no index for its commands. */
+	if (status.role != RAFT_LEADER && status.last_index < replica->applying->leader_commit)
+		return RAFT_NO_MEMBER;
+	return status.leader;
+}
+
+/* The slot of that run. If it has none, the slot that has been unused for longest. */
+static struct replica_run *find_slot(struct replica_submitters *submitters, uint64_t run)
+{
+	struct replica_run *oldest = submitters->runs;
+	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
+		if (slot->last_index != 0 && slot->run == run)
+			return slot;
+		if (slot->last_index < oldest->last_index)
+			oldest = slot;
+	}
+	return oldest;
+}
+
+static uint64_t *refusals_of(struct replica *replica, uint64_t member)
+{
+	return &replica->submitters->refusals[member % REPLICA_RUNS_MAX];
+}
+
+/* The frame left before its sender knew of the newest refusal. This member's own commands are never on their way. */
+static bool is_refused(struct replica *replica, const struct wire_message *wire)
+{
+	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
+}
+
+/* Refuses this frame, and all with the same count that may still arrive. Returns why. */
+static int refuse(struct replica *replica, const struct wire_message *wire, uint64_t next, int why)
+{
+	if (wire->from == wire->to)
+		return why;
+	if (!is_refused(replica, wire))
+		++*refusals_of(replica, wire->from);
+	struct wire_message refusal = replica_wire_message(replica, WIRE_SUBMIT_REFUSAL, wire->from);
+	refusal.term = wire->term;
+	refusal.submit_refusal.run = submit_tag_read(&wire->submit.entries[0]).run;
+	refusal.submit_refusal.next = next;
+	refusal.submit_refusal.refusals = *refusals_of(replica, wire->from);
+	replica_send_wire(replica, &refusal);
+	return why;
+}
+
+static int append_submitted(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_submitters *submitters = replica->submitters;
+	struct submit_tag first = submit_tag_read(&wire->submit.entries[0]);
+	struct raft_status status;
+	int r = replica_admit(replica, &status);
+	if (r == REPLICATOR_E_NOT_LEADER || wire->term != status.hard_state.term)
+		return REPLICATOR_E_NOT_LEADER;
+	if (submitters->term != status.hard_state.term) {
+		memset(submitters->runs, 0, sizeof submitters->runs);
+		memset(submitters->refusals, 0, sizeof submitters->refusals);
+	}
+	submitters->term = status.hard_state.term;
+
+	struct replica_run *slot = find_slot(submitters, first.run);
+	bool is_known = slot->last_index != 0 && slot->run == first.run;
+	/* The run may have lost its slot. Then its commands are all before this slot's newest, and a sender that has applied so far has
+	 * seen them. */
+	if (!is_known && wire->submit.applied < slot->last_index)
+		return REPLICATOR_E_NOT_READY;
+	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
+	if (first.number + wire->submit.n_entries <= next)
+		return 0;
+	if (r == 0 && is_refused(replica, wire))
+		r = REPLICATOR_E_BUSY;
+	if (r != 0)
+		return refuse(replica, wire, next, r);
+	if (first.number > next)
+		return REPLICATOR_E_NOT_READY; /* an earlier frame is missing */
+	uint32_t n_old = (uint32_t)(next - first.number), n = wire->submit.n_entries - n_old;
+	struct raft_entry *entries = replica->entries + n_old;
+	uint64_t time_ms = replica_clock_now_ms(replica);
+	for (uint32_t k = 0; k < n; k++) {
+		entries[k].term = status.hard_state.term;
+		entries[k].time_ms = time_ms;
+		replica->sizes[k] = entries[k].size;
+	}
+	r = replica_append_commands(replica, &status, entries, n);
+	if (r != 0)
+		return r > 0 ? refuse(replica, wire, next, r) : r;
+	bool waits_already = is_known && slot->told_index < slot->last_index;
+	*slot = (struct replica_run){.run = first.run,
+				     .member = wire->from,
+				     .next = next + n,
+				     .last_index = status.last_index + n,
+				     .told_index = waits_already ? slot->told_index : status.last_index};
+	submitters->some_wait = true;
+	return 0;
+}
+
+struct asker {
+	uint64_t member, run, number;
+};
+
+static int confirm_read(struct replica *replica, const struct wire_message *wire)
+{
+	struct pending_queue *askers = &replica->submitters->askers;
+	const struct asker asker = {.member = wire->from, .run = wire->read.run, .number = wire->read.number};
+	if (askers->count == ASKERS_MAX || pending_push(askers, &asker) < 0)
+		return REPLICATOR_E_BUSY;
+	int r = replica_confirm_submitted_read(replica);
+	if (r != 0)
+		askers->count--;
+	return r;
+}
+
+/* A WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST; also this member's own. 0: it is taken, or was before.
+ * Otherwise nothing was appended. */
+static int replica_serve_submission(struct replica *replica, const struct wire_message *wire)
+{
+	if (replica->level < RAFT_LEVEL_SUBMIT)
+		return REPLICATOR_E_NOT_READY;
+	return wire->type == WIRE_SUBMIT ? append_submitted(replica, wire) : confirm_read(replica, wire);
+}
+
+/* 0: the leader may have got it. A positive result: this member leads, and has not taken it. */
+static int deliver(struct replica *replica, const struct wire_message *wire)
+{
+	if (wire->to == wire->from)
+		return replica_serve_submission(replica, wire);
+	replica_send_wire(replica, wire);
+	return 0;
+}
+
+/* Puts the next commands that were not sent into replica->entries: one, and more if they fit a batch. Returns their count. */
+static uint32_t collect_batch(struct replica *replica, uint64_t *ret_bytes)
+{
+	const struct replica_submitted *submitted = replica->submitted;
+	uint32_t n = 0;
+	*ret_bytes = 0;
+	for (; n < WIRE_ENTRIES_MAX && submitted->n_sent + n < submitted->commands.count; n++) {
+		const struct command *command = pending_at(&submitted->commands, submitted->n_sent + n);
+		if (n > 0 && *ret_bytes + command->size + COMMAND_OVERHEAD > replica->options.raft.batch_bytes_max)
+			break;
+		*ret_bytes += command->size + COMMAND_OVERHEAD;
+		replica->entries[n] = (struct raft_entry){.term = submitted->term,
+							  .type = RAFT_ENTRY_SUBMITTED,
+							  .size = command->size,
+							  .data = command->bytes};
+	}
+	return n;
+}
+
+static int send_commands(struct replica *replica, uint64_t leader)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
+	if (submitted->n_sent > submitted->n_exposed)
+		return replica->failed; /* refused: the next retry sends them again */
+	while (submitted->n_sent < submitted->commands.count && submitted->sent_bytes < window) {
+		struct wire_message wire = replica_wire_message(replica, WIRE_SUBMIT, leader);
+		uint64_t bytes;
+		wire.term = submitted->term;
+		wire.submit.oldest = submitted->first_command;
+		wire.submit.applied = replica->applying->applied;
+		wire.submit.refusals = submitted->refusals;
+		wire.submit.n_entries = collect_batch(replica, &bytes);
+		wire.submit.entries = replica->entries;
+		if (deliver(replica, &wire) != 0)
+			break;
+		if (submitted->n_sent == 0)
+			submitted->commands_retry_us = retry_time_us(replica, submitted->n_retries);
+		submitted->n_sent += wire.submit.n_entries;
+		submitted->sent_bytes += bytes;
+		if (submitted->n_exposed < submitted->n_sent)
+			submitted->n_exposed = submitted->n_sent;
+	}
+	return replica->failed;
+}
+
+/* One request stands for all reads so far. */
+static int ask_for_reads(struct replica *replica, uint64_t leader)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	if (submitted->n_asked == submitted->reads.count)
+		return 0;
+	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REQUEST, leader);
+	wire.read.run = submitted->run;
+	wire.read.number = submitted->first_read + submitted->reads.count - 1;
+	if (deliver(replica, &wire) == 0) {
+		submitted->n_asked = submitted->reads.count;
+		submitted->reads_retry_us = retry_time_us(replica, 0);
+	}
+	return replica->failed;
+}
+
+int replica_pass_on_submitted(struct replica *replica)
+{
+	struct replica_submitted *submitted = replica->submitted;
+	follow_state(replica);
+	if (submitted->n_sent > 0 && replica->now_us >= submitted->commands_retry_us) {
+		submitted->n_sent = 0;
+		submitted->sent_bytes = 0;
+		submitted->n_retries++;
+	}
+	if (replica->now_us >= submitted->reads_retry_us)
+		submitted->n_asked = submitted->n_confirmed;
+	uint64_t leader = find_leader(replica);
+	if (leader == RAFT_NO_MEMBER)
+		return 0;
+	int r = send_commands(replica, leader);
+	return r != 0 ? r : ask_for_reads(replica, leader);
+}
+
+uint64_t replica_submitted_deadline_us(const struct replica *replica)
+{
+	const struct replica_submitted *submitted = replica->submitted;
+	const struct command *command = pending_front(&submitted->commands);
+	const struct read *read = pending_front(&submitted->reads);
+	uint64_t deadline = command != NULL ? end_us(submitted, command->submitted_us) : UINT64_MAX;
+	if (read != NULL)
+		deadline = min_u64(deadline, end_us(submitted, read->submitted_us));
+	if (submitted->n_sent > 0)
+		deadline = min_u64(deadline, submitted->commands_retry_us);
+	if (submitted->n_asked > submitted->n_confirmed)
+		deadline = min_u64(deadline, submitted->reads_retry_us);
+	return deadline;
+}
+
+/* The leader ------------------------------------------------------------------------------------------ */
+
+/*
+ * Commands and reads on any member: the leader's side. submit.c has the other side.
+ *
+ * A leader appends only commands that were sent for its own term, each at most once, and in the order of their numbers. It needs only its
+ * memory for that, because a leader that restarts never leads that term again. It answers only to refuse: the sender finds its commands in
+ * the log, and repeats what is missing there.
+ */
+
+void replica_submitters_start(struct replica *replica)
+{
+	replica->submitters->askers.element_size = sizeof(struct asker);
+}
+
+void replica_submitters_fini(struct replica *replica)
+{
+	pending_free(&replica->submitters->askers);
+}
+
+/* Commands --------------------------------------------------------------------------------------------- */
+
+bool replica_is_submission(const struct wire_message *wire)
+{
+	const struct raft_entry *entries = wire->submit.entries;
+	for (uint32_t k = 0; k < wire->submit.n_entries; k++)
+		if (entries[k].type != RAFT_ENTRY_SUBMITTED)
+			return false;
+	struct submit_tag first = submit_tag_read(&entries[0]);
+	for (uint32_t k = 1; k < wire->submit.n_entries; k++) {
+		struct submit_tag tag = submit_tag_read(&entries[k]);
+		if (tag.run != first.run || tag.number != first.number + k)
+			return false;
+	}
+	return wire->submit.oldest <= first.number && first.number <= RAFT_INDEX_MAX;
+}
+
+/* Reads ------------------------------------------------------------------------------------------------ */
+
+static void add_reader(struct replica *replica, uint64_t member)
+{
+	struct replica_submitters *submitters = replica->submitters;
+	for (uint32_t k = 0; k < submitters->n_readers; k++)
+		if (submitters->readers[k] == member)
+			return;
+	if (submitters->n_readers < RAFT_MEMBERS_MAX)
+		submitters->readers[submitters->n_readers++] = member;
+	submitters->some_wait = replica->work_left = true;
+}
+
+void replica_reply_to_read(struct replica *replica, const struct pending_read *read)
+{
+	struct asker asker = *(struct asker *)pending_at(&replica->submitters->askers, 0);
+	pending_pop(&replica->submitters->askers);
+	if (read->failed)
+		return; /* the member asks again */
+	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REPLY, asker.member);
+	wire.read.run = asker.run;
+	wire.read.number = asker.number;
+	wire.read.index = read->read_index;
+	if (wire.to == wire.from) {
+		replica_on_read_reply(replica, &wire);
+		return;
+	}
+	replica_send_wire(replica, &wire);
+	add_reader(replica, asker.member); /* a round, if there was one, may not have gone to that member */
+}
+
+/* Both ------------------------------------------------------------------------------------------------- */
+
+int replica_on_submission(struct replica *replica, const struct wire_message *wire)
+{
+	if (replica_find_member(replica, wire->from) == NULL || replica_is_foreign(replica, wire))
+		return 0;
+	/* The sender repeats a request that was not taken. */
+	return replica_serve_submission(replica, wire) < 0 ? replica->failed : 0;
+}
+
+int replica_tell_submitters(struct replica *replica)
+{
+	struct replica_submitters *submitters = replica->submitters;
+	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
+	struct raft_status status;
+	uint32_t n_readers = submitters->n_readers;
+	bool any = n_readers > 0;
+	submitters->some_wait = false;
+	submitters->n_readers = 0;
+	raft_get_own_status(replica->core, &status);
+	if (status.role != RAFT_LEADER || !replica_has_room(replica, &tick))
+		return 0;
+	for (uint32_t k = 0; k < n_readers; k++)
+		raft_hurry_append(replica->core, submitters->readers[k]);
+	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
+		if (submitters->term != status.hard_state.term || slot->member == status.id ||
+		    slot->told_index >= slot->last_index)
+			continue;
+		if (status.commit > slot->told_index) {
+			raft_hurry_append(replica->core, slot->member);
+			slot->told_index = status.commit;
+			any = true;
+		}
+		submitters->some_wait |= slot->told_index < slot->last_index;
+	}
+	return any ? replica_tell_core(replica, &tick) : 0;
+}

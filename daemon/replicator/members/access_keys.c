@@ -1,0 +1,527 @@
+/*
+ * Who may connect: the list of access keys in the cluster's log. ../README.md, "Access keys", has the rules and their reasons.
+ *
+ * What this must not know: files, sockets, what a role may do.
+ */
+#include "daemon/replicator/members/members.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ANSWERS_US 1000000u /* answers to a question count for this long after their time is over */
+#define OFFER_US                                                                                                       \
+	900000u /* a member gets the list at most once in this time; without a leader it says hello each second */
+
+_Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX &&
+		       KEY_SIZE == WIRE_KEY_SIZE,
+	       "a list fits a configuration and a frame");
+
+static uint64_t version_of(const struct keyring *ring)
+{
+	return ring != NULL ? keyring_stamp(ring).version : 0;
+}
+
+/* Which list counts ------------------------------------------------------------------------------------ */
+
+/* 'raftctl init --keys --force' replaces all keys of a stopped cluster. The lists from before have no key of any member, and would lock
+ * all members out. So the lists of the log count only from the first one that has a key of this member. */
+static bool counts(struct replica_keys *keys, const struct keyring *ring)
+{
+	bool fits = keyring_find(ring, &keys->own.member) != NULL || keyring_find(ring, &keys->own.cluster) != NULL;
+	if (fits && (keys->fitting_version == 0 || version_of(ring) < keys->fitting_version))
+		keys->fitting_version = version_of(ring);
+	return keys->fitting_version != 0 && version_of(ring) >= keys->fitting_version;
+}
+
+/* *ret stays NULL if the configuration has no list that counts. 0 or -ENOMEM. */
+static int read_list(struct replica_keys *keys, const struct raft_config *config, struct keyring **ret)
+{
+	if (config == NULL || config->keys_size == 0)
+		return 0;
+	int r = keyring_decode(config->keys, config->keys_size, ret);
+	if (r == 0 && !counts(keys, *ret))
+		*ret = keyring_free(*ret);
+	return r == -ENOMEM ? r : 0;
+}
+
+/* `other`, if it is a later list of this cluster than `best`. identity 0: this member does not know its cluster yet. */
+static const struct keyring *newer(const struct keyring *best, const struct keyring *other, uint64_t identity)
+{
+	if (identity == 0 && best != NULL)
+		identity = keyring_stamp(best).identity;
+	bool is_ours = other != NULL && (identity == 0 || keyring_stamp(other).identity == identity);
+	return is_ours && version_of(other) > version_of(best) ? other : best;
+}
+
+/* A key is accepted from when it is in the log until its removal is committed. Members that disagree about a change then still accept each
+ * other. pending: NULL, or the list of a change that is not known to be committed. NULL: no memory. */
+static struct keyring *make_accepted(const struct keyring *list, const struct keyring *pending)
+{
+	struct keyring *accepted = keyring_copy(list);
+	bool adds = version_of(pending) > version_of(list);
+	for (size_t k = 0; accepted != NULL && adds && k < keyring_size(pending); k++)
+		if (keyring_add(accepted, keyring_at(pending, k)) == -ENOMEM)
+			accepted = keyring_free(accepted);
+	return accepted;
+}
+
+static void report_list(const struct replica *replica, const struct keyring *list)
+{
+	const struct keyring *before = replica->keys->list;
+	if (before == NULL || version_of(list) == 0 || version_of(list) == version_of(before))
+		return;
+	replica_log(replica, 5, "keys-changed",
+		    "version %" PRIu64 " of the list of access keys is in force: %zu keys%s", version_of(list),
+		    keyring_size(list),
+		    version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
+}
+
+/* A leader appends a configuration only when the one before is committed. So all but the newest are committed, whatever is known here. */
+static const struct raft_config *committed_config(const struct replica *replica, const struct raft_status *status,
+						  uint64_t *ret_index)
+{
+	const struct raft_config *newest = replica_config(replica, ret_index);
+	if (newest == NULL || *ret_index <= status->commit)
+		return newest;
+	uint64_t before = *ret_index - 1;
+	*ret_index = 0;
+	return raft_config_at(replica->core, before, ret_index);
+}
+
+static int put_in_force(struct replica *replica, const struct keyring *committed, const struct keyring *newest,
+			uint64_t identity)
+{
+	struct replica_keys *keys = replica->keys;
+	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
+	struct keyring *list = keyring_copy(best != NULL ? best : keys->file);
+	if (list != NULL && best == NULL)
+		keyring_set_stamp(list, (struct key_stamp){0}); /* the file may be a copy from before a restore */
+	struct keyring *accepted = list != NULL ? make_accepted(list, newest) : NULL;
+	if (accepted == NULL) {
+		(void)keyring_free(list); /* always NULL */
+		return -ENOMEM;
+	}
+	report_list(replica, list);
+	(void)keyring_free(keys->list);	    /* always NULL */
+	(void)keyring_free(keys->accepted); /* always NULL */
+	keys->list = list;
+	keys->accepted = accepted;
+	keys->log_has_list = newest != NULL;
+	keys->generation++;
+	return 0;
+}
+
+/* A leader's commit index covers everything that was ever committed once it has reached an entry of the leader's own term. */
+static bool has_all_committed(const struct replica *replica, const struct raft_status *status)
+{
+	return status->leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
+	       raft_term_at(replica->core, status->commit) == status->hard_state.term &&
+	       (status->role == RAFT_LEADER || status->commit >= replica->applying->leader_commit);
+}
+
+/* A cluster below level 5 has no list in its log. A copy of one is left from a former cluster, and no leader would ever confirm it. */
+static void forget_former_lists(struct replica *replica, const struct raft_status *status)
+{
+	struct replica_keys *keys = replica->keys;
+	const struct raft_config *config = replica_config(replica, NULL);
+	if (config == NULL || config->identity != 0 || (version_of(keys->file) == 0 && keys->heard == NULL) ||
+	    !has_all_committed(replica, status))
+		return;
+	if (keys->file != NULL)
+		keyring_set_stamp(keys->file, (struct key_stamp){0});
+	keys->heard = keyring_free(keys->heard);
+	keys->outdated = true;
+}
+
+/* 0 or -ENOMEM. Cheap while no configuration comes, goes or is committed. */
+static int follow_log(struct replica *replica, const struct raft_status *status)
+{
+	struct replica_keys *keys = replica->keys;
+	struct keyring *committed_list = NULL, *newest_list = NULL;
+	uint64_t newest_index = 0, committed_index = 0;
+	const struct raft_config *newest = replica_config(replica, &newest_index);
+	const struct raft_config *committed = committed_config(replica, status, &committed_index);
+	uint64_t newest_term = newest_index != committed_index ? raft_term_at(replica->core, newest_index) : 0;
+	forget_former_lists(replica, status);
+	if (!keys->outdated && keys->newest_index == newest_index && keys->newest_term == newest_term &&
+	    keys->committed_index == committed_index)
+		return 0;
+	int r = read_list(keys, committed, &committed_list);
+	if (r == 0)
+		r = read_list(keys, newest, &newest_list);
+	if (r == 0)
+		r = put_in_force(replica, committed_list, newest_list, committed != NULL ? committed->identity : 0);
+	(void)keyring_free(committed_list); /* always NULL */
+	(void)keyring_free(newest_list);    /* always NULL */
+	keys->outdated = r != 0;
+	keys->newest_index = newest_index;
+	keys->newest_term = newest_term;
+	keys->committed_index = committed_index;
+	return r;
+}
+
+bool replica_keys_are_current(const struct replica *replica)
+{
+	const struct replica_keys *keys = replica->keys;
+	return keys->confirmed || (replica->level < RAFT_LEVEL_KEYS && version_of(keys->list) == 0);
+}
+
+int replica_set_keys(struct replica *replica, struct keyring *file, const struct replica_own_keys *own)
+{
+	struct replica_keys *keys = replica->keys;
+	struct raft_status status;
+	(void)keyring_free(keys->file); /* always NULL */
+	keys->file = file;
+	keys->file_digest = keyring_digest(file);
+	keys->own = *own;
+	keys->outdated = true;
+	keys->due_us = replica->now_us;
+	raft_get_own_status(replica->core, &status);
+	return follow_log(replica, &status);
+}
+
+void replica_keep_keys_in_log(struct replica *replica)
+{
+	replica->keys->uses_log = true;
+}
+
+const struct replica_keys *replica_get_keys(const struct replica *replica)
+{
+	return replica->keys;
+}
+
+void replica_keys_fini(struct replica *replica)
+{
+	struct keyring *rings[] = {replica->keys->file, replica->keys->heard, replica->keys->list,
+				   replica->keys->accepted};
+	for (size_t k = 0; k < sizeof rings / sizeof rings[0]; k++)
+		(void)keyring_free(rings[k]); /* always NULL */
+}
+
+/* Frames ----------------------------------------------------------------------------------------------- */
+
+static struct wire_message keys_message(const struct replica *replica, uint64_t to)
+{
+	struct wire_message wire = replica_wire_message(replica, WIRE_KEYS, to);
+	wire.keys.file_digest = replica->keys->file_digest;
+	memcpy(wire.keys.own, replica->keys->own.member.bytes, KEY_SIZE);
+	memcpy(wire.keys.served, replica->keys->own.cluster.bytes, KEY_SIZE);
+	return wire;
+}
+
+static void add_committed_list(const struct replica *replica, struct wire_message *wire)
+{
+	struct raft_status status;
+	uint64_t index = 0;
+	raft_get_own_status(replica->core, &status);
+	const struct raft_config *committed = committed_config(replica, &status, &index);
+	if (committed == NULL)
+		return;
+	wire->keys.list = committed->keys;
+	wire->keys.size = (uint32_t)committed->keys_size;
+}
+
+/* A member that was away may not know the leader's key, and then gets no log. Any member whose key it knows can tell it the list. */
+void replica_offer_keys(struct replica *replica, uint64_t peer_id)
+{
+	struct replica_peer *peer = replica_find_peer(replica, peer_id);
+	if (replica->keys->file == NULL || peer == NULL || peer->level < RAFT_LEVEL_KEYS ||
+	    replica->now_us < peer->keys_offer_us || replica_is_former(replica))
+		return;
+	struct wire_message wire = keys_message(replica, peer_id);
+	add_committed_list(replica, &wire);
+	if (wire.keys.size == 0)
+		return;
+	peer->keys_offer_us = replica->now_us + OFFER_US;
+	replica_send_wire(replica, &wire);
+}
+
+/* The numbers of questions are odd and differ between the lives of a member. Number 0 of a life asks the leader for its list. */
+static uint64_t question_number(const struct replica *replica, uint64_t count)
+{
+	return (replica->options.seed + 2 * count) | 1;
+}
+
+/* An append may have been on its way since before this member started, and its commit index be old. An answer to a question of this life is
+ * new. */
+static void confirm_list(struct replica *replica, const struct raft_status *status)
+{
+	struct replica_keys *keys = replica->keys;
+	if (replica->level < RAFT_LEVEL_KEYS || !has_all_committed(replica, status))
+		return;
+	keys->confirmed = status->role == RAFT_LEADER || keys->leader_answered;
+	if (keys->confirmed)
+		return;
+	if (replica->now_us >= keys->confirm_us) {
+		struct wire_message wire = keys_message(replica, status->leader);
+		wire.keys.asks = question_number(replica, 0);
+		replica_send_wire(replica, &wire);
+		keys->confirm_us = replica->now_us + replica->options.raft.election_timeout_min_us;
+	}
+	keys->due_us = keys->confirm_us;
+}
+
+static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size)
+{
+	struct replica_keys *keys = replica->keys;
+	struct key_stamp stamp = keyring_decode_stamp(bytes, size), known = keyring_stamp(keys->list);
+	const struct raft_config *config = replica_config(replica, NULL);
+	struct keyring *heard = NULL;
+	bool is_foreign = config != NULL && config->identity != 0 && config->identity != stamp.identity;
+	if (is_foreign || (stamp.identity == known.identity && stamp.version <= known.version) ||
+	    keyring_decode(bytes, size, &heard) != 0)
+		return;
+	if (newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity)
+		heard = keyring_free(heard); /* a later one has come in this turn */
+	if (heard == NULL || !counts(keys, heard)) {
+		(void)keyring_free(heard); /* always NULL */
+		return;
+	}
+	(void)keyring_free(keys->heard); /* always NULL */
+	keys->heard = heard;
+	keys->outdated = true;
+}
+
+/* A member without keys answers, too, with digest 0: it may lead while the others get keys. */
+void replica_on_keys(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_keys *keys = replica->keys;
+	struct replica_peer *peer = replica_find_peer(replica, wire->from);
+	struct raft_status status;
+	raft_get_own_status(replica->core, &status);
+	if (wire->keys.asks != 0 && peer != NULL) {
+		struct wire_message answer = keys_message(replica, wire->from);
+		answer.keys.answers = wire->keys.asks;
+		if (status.role == RAFT_LEADER)
+			add_committed_list(replica, &answer);
+		if (status.role == RAFT_LEADER || wire->from == status.leader)
+			replica_send_wire(replica, &answer);
+	}
+	if (keys->file == NULL || (peer == NULL && wire->from != status.leader))
+		return;
+	if (wire->keys.size > 0)
+		hear_list(replica, wire->keys.list, wire->keys.size);
+	keys->leader_answered |= wire->keys.answers == question_number(replica, 0) && wire->from == status.leader;
+	if (peer == NULL || wire->keys.answers == 0 || wire->keys.answers != keys->question ||
+	    wire->keys.file_digest == 0)
+		return;
+	peer->keys = (struct replica_peer_keys){.question = keys->question, .file_digest = wire->keys.file_digest};
+	memcpy(peer->keys.used.member.bytes, wire->keys.own, KEY_SIZE);
+	memcpy(peer->keys.used.cluster.bytes, wire->keys.served, KEY_SIZE);
+	keys->due_us = replica->now_us;
+}
+
+/* The leader's question -------------------------------------------------------------------------------- */
+
+static uint64_t answers_due_us(const struct replica *replica)
+{
+	return replica->keys->asked_us + replica->options.raft.election_timeout_max_us;
+}
+
+/* Asks all members which keys they use, unless recent answers can be used. A member changes its keys with a restart, so only a new
+ * answer says which ones it uses. */
+static void ask(struct replica *replica, const struct raft_config *config)
+{
+	struct replica_keys *keys = replica->keys;
+	if (keys->question != 0 && replica->now_us < answers_due_us(replica) + ANSWERS_US)
+		return;
+	keys->question = question_number(replica, ++keys->n_questions);
+	keys->asked_us = replica->now_us;
+	for (unsigned k = 0; k < config->n_members; k++) {
+		struct wire_message wire = keys_message(replica, config->members[k].id);
+		wire.keys.asks = keys->question;
+		if (wire.to != wire.from && replica_may_send_log(replica, wire.to))
+			replica_send_wire(replica, &wire);
+	}
+}
+
+/* False: the member has not answered the open question. */
+static bool find_answer(const struct replica *replica, uint64_t id, struct replica_peer_keys *ret)
+{
+	const struct replica_keys *keys = replica->keys;
+	const struct replica_peer *peer = replica_look_up_peer(replica, id);
+	if (id == replica->options.raft.id) {
+		*ret = (struct replica_peer_keys){.file_digest = keys->file_digest, .used = keys->own};
+		return true;
+	}
+	if (peer == NULL || keys->question == 0 || peer->keys.question != keys->question)
+		return false;
+	*ret = peer->keys;
+	return true;
+}
+
+/* Changes ---------------------------------------------------------------------------------------------- */
+
+static bool is_lost(const struct keyring *list, const struct keyring *next, const struct key *key)
+{
+	const struct key_line *line = keyring_find(list, key);
+	return line != NULL && !keyring_has(next, key, line->role, line->member);
+}
+
+/* The change takes away a key that this member may be using. */
+static bool concerns(const struct keyring *list, const struct keyring *next, uint64_t id)
+{
+	for (size_t k = 0; k < keyring_size(list); k++) {
+		const struct key_line *line = keyring_at(list, k);
+		if ((line->role == KEY_CLUSTER || line->member == id) && is_lost(list, next, &line->key))
+			return true;
+	}
+	return false;
+}
+
+/* No change may cut a member off: its keys could only come back by a change that its absence may block. */
+static int check_member(struct replica *replica, const struct raft_config *config, const struct keyring *next,
+			uint64_t id, char why[KEY_WHY_SIZE])
+{
+	const struct keyring *list = replica->keys->list;
+	struct replica_peer_keys answer;
+	const char *problem = NULL;
+	if (!concerns(list, next, id))
+		return 0;
+	ask(replica, config);
+	bool answered = find_answer(replica, id, &answer);
+	if (keyring_count(list, KEY_MEMBER, id) > 0 && keyring_count(next, KEY_MEMBER, id) == 0)
+		problem = "would have no key left. First remove it from the cluster, or give it a new key";
+	else if (!answered && replica->now_us < answers_due_us(replica))
+		return REPLICATOR_E_NOT_READY;
+	else if (!answered)
+		problem = "does not answer, and may need this key. First start it, or remove it from the cluster";
+	else if (is_lost(list, next, &answer.used.member) || is_lost(list, next, &answer.used.cluster))
+		problem = "uses this key. First restart it with the new one";
+	if (problem == NULL)
+		return 0;
+	(void)snprintf(why, KEY_WHY_SIZE, "member %" PRIu64 " %s", id, problem);
+	return REPLICATOR_E_MEMBERSHIP;
+}
+
+/* Appends a configuration with this list as the next version. */
+static int propose_list(struct replica *replica, const struct keyring *next)
+{
+	uint64_t index = 0;
+	struct raft_config config = *replica_config(replica, &index);
+	struct key_stamp stamp = {config.identity, keyring_decode_stamp(config.keys, config.keys_size).version + 1};
+	struct keyring *stamped = keyring_copy(next);
+	uint8_t *bytes = malloc(keyring_encoded_size(next));
+	int r = REPLICATOR_E_NOT_READY;
+	if (stamped != NULL && bytes != NULL) {
+		keyring_set_stamp(stamped, stamp);
+		keyring_encode(stamped, bytes);
+		config.keys = bytes;
+		config.keys_size = keyring_encoded_size(next);
+		r = replica_propose_config(replica, &config, index, NULL);
+	}
+	(void)keyring_free(stamped); /* always NULL */
+	free(bytes);
+	return r;
+}
+
+static int check_change(struct replica *replica, const struct raft_config *config, const struct keyring *next,
+			char why[KEY_WHY_SIZE])
+{
+	struct key_stamp base = keyring_stamp(next), now = keyring_stamp(replica->keys->list);
+	int r = 0;
+	if (config->identity == 0)
+		(void)snprintf(why, KEY_WHY_SIZE, "the cluster is at feature level %u, and this needs level %u",
+			       config->level, RAFT_LEVEL_KEYS);
+	else if (keyring_encoded_size(next) > KEYRING_BYTES_MAX)
+		(void)snprintf(why, KEY_WHY_SIZE, "the list would have %zu bytes, and the limit is %zu. Remove keys",
+			       keyring_encoded_size(next), KEYRING_BYTES_MAX);
+	if (why[0] != '\0')
+		return REPLICATOR_E_MEMBERSHIP;
+	if (base.identity != now.identity || base.version != now.version)
+		return REPLICATOR_E_STALE;
+	for (unsigned k = 0; r == 0 && k < config->n_members; k++)
+		r = check_member(replica, config, next, config->members[k].id, why);
+	if (r != REPLICATOR_E_NOT_READY)
+		replica->keys->question = 0; /* the operator may restart a member before the next attempt */
+	return r;
+}
+
+int replica_change_keys(struct replica *replica, const struct keyring *next, uint64_t now_us, uint64_t wall_ms,
+			char why[KEY_WHY_SIZE])
+{
+	struct raft_status status;
+	const struct raft_config *config = replica_config(replica, NULL);
+	why[0] = '\0';
+	if (replica->failed != 0)
+		return replica->failed;
+	replica->now_us = now_us;
+	replica->wall_ms = wall_ms;
+	raft_get_own_status(replica->core, &status);
+	if (status.role != RAFT_LEADER || config == NULL || replica_is_former(replica))
+		return REPLICATOR_E_NOT_LEADER;
+	if (status.config_pending)
+		return REPLICATOR_E_PENDING;
+	if (follow_log(replica, &status) != 0)
+		return REPLICATOR_E_NOT_READY;
+	int r = check_change(replica, config, next, why);
+	return r == 0 ? propose_list(replica, next) : r;
+}
+
+/* The first list --------------------------------------------------------------------------------------- */
+
+/* Members that join do not count: so a founding, a restore and a recovery take the file of their first member. */
+static bool files_agree(struct replica *replica, const struct raft_config *config)
+{
+	bool agree = true;
+	for (unsigned k = 0; k < config->n_members; k++) {
+		const struct raft_config_member *member = &config->members[k];
+		struct replica_peer_keys answer;
+		if (member->role == RAFT_MEMBER_JOINING)
+			continue;
+		bool answered = find_answer(replica, member->id, &answer);
+		bool differs = answered && answer.file_digest != replica->keys->file_digest;
+		if (differs)
+			replica_log_lasting(replica, (struct replica_about){.peer = member->id}, 4, "keys-differ",
+					    "member %" PRIu64 " has another authorized_keys than this one, so the list "
+					    "cannot move into the log. 'raftctl key show' prints what differs",
+					    member->id);
+		agree = agree && answered && !differs;
+	}
+	return agree;
+}
+
+static int adopt_file(struct replica *replica, const struct raft_config *config)
+{
+	struct replica_keys *keys = replica->keys;
+	size_t size = keyring_encoded_size(keys->file);
+	if (size > KEYRING_BYTES_MAX) {
+		replica_log_lasting(
+			replica, (struct replica_about){0}, 4, "keys-differ",
+			"authorized_keys cannot move into the log: its keys take %zu bytes, and the limit is %zu", size,
+			KEYRING_BYTES_MAX);
+		return 0;
+	}
+	ask(replica, config);
+	keys->due_us = answers_due_us(replica) + ANSWERS_US;
+	int r = files_agree(replica, config) ? propose_list(replica, keys->file) : 0;
+	return r < 0 ? r : 0; /* what stands in the way now is gone at the next attempt */
+}
+
+int replica_tend_keys(struct replica *replica)
+{
+	struct replica_keys *keys = replica->keys;
+	struct raft_status status;
+	if (keys->file == NULL)
+		return 0;
+	raft_get_own_status(replica->core, &status);
+	keys->due_us = UINT64_MAX;
+	if (follow_log(replica, &status) != 0) {
+		keys->due_us = replica->now_us + REPLICA_RETRY_US;
+		return 0;
+	}
+	if (!keys->confirmed && keys->uses_log)
+		confirm_list(replica, &status);
+	if (keys->log_has_list || !keys->uses_log || status.role != RAFT_LEADER || status.config_pending)
+		return 0;
+	const struct raft_config *config = replica_config(replica, NULL);
+	return config->identity != 0 && !replica_is_former(replica) ? adopt_file(replica, config) : 0;
+}
+
+uint64_t replica_keys_deadline_us(const struct replica *replica)
+{
+	return replica->keys->file != NULL ? replica->keys->due_us : UINT64_MAX;
+}

@@ -1,0 +1,697 @@
+/*
+ * Snapshots into this member: received from a leader piece by piece, verified and made durable by the storage, loaded into
+ * the state machine, and then told to the core, upon which the log begins behind it; and the newest one of the disk loaded
+ * at the start. The machine comes before the core: that the file is as it was written does not say that the state in it is
+ * one, and a log that was let go for it does not come back.
+ *
+ * The receiver asks for what it has room for, and asks again when nothing comes: memory stays
+ * bounded on both sides, and after a lost connection, or a restart of either side, the transfer goes on where it was.
+ * While the state machine is being loaded nothing is applied.
+ *
+ * What this must not know: what the bytes mean.
+ */
+#include "daemon/base/assert.h"
+#include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/members/members.h"
+#include "daemon/replicator/snapshots/snapshots.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define VERIFIED_FASTER 4u   /* a turn reads this much more of what the state machine has already */
+#define REFUSED_DOUBLINGS 6u /* of the time until a refused snapshot is taken from the same member again */
+
+/* Receiving ------------------------------------------------------------------------------------------- */
+
+static void expect_piece(struct replica *replica)
+{
+	replica->installing->receiving.again_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
+}
+
+static void ask(struct replica *replica, uint64_t offset)
+{
+	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_REQUEST, receiving->from);
+	wire.snapshot_request.index = receiving->index;
+	wire.snapshot_request.term = receiving->term;
+	wire.snapshot_request.offset = offset;
+	wire.snapshot_request.size = WIRE_CHUNK_BYTES_MAX;
+	replica_send_wire(replica, &wire);
+}
+
+/* Asks for what lies ahead of the wanted offset and was not asked for yet: one piece, or as many as there is room for. What finds no room
+ * when it arrives has to be sent again, and all that is under way after it. */
+static void ask_ahead(struct replica *replica)
+{
+	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct storage_snapshot_progress progress;
+	storage_received(replica->storage, &progress);
+	uint64_t limit = progress.offset + progress.room;
+	if (receiving->requested < progress.offset)
+		receiving->requested = progress.offset;
+	while (receiving->requested < receiving->total &&
+	       (receiving->requested == progress.offset || receiving->requested + WIRE_CHUNK_BYTES_MAX <= limit)) {
+		ask(replica, receiving->requested);
+		receiving->requested += WIRE_CHUNK_BYTES_MAX;
+		expect_piece(replica);
+	}
+}
+
+/* The snapshot is not installed, or entries are to be applied: the state stays as it is. */
+static void replica_ahead_drop(struct replica *replica)
+{
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	if (ahead->index != 0)
+		(void)replica->machine->restore_end(replica->machine_arg, false);
+	ahead->index = 0;
+}
+
+static void receiving_end(struct replica *replica)
+{
+	replica->installing->receiving = (struct replica_receiving){0};
+	replica_ahead_drop(replica);
+}
+
+int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct storage_snapshot_progress progress;
+	size_t taken = 0;
+	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index ||
+	    wire->snapshot_chunk.term != receiving->term)
+		return 0;
+	storage_received(replica->storage, &progress);
+	if (progress.phase != STORAGE_SNAPSHOT_WRITING || wire->snapshot_chunk.offset != progress.offset)
+		return 0; /* it came twice, or one before it was lost */
+	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data,
+				      wire->snapshot_chunk.size, &taken);
+	if (r == 0) {
+		receiving->in_vain = false;
+		expect_piece(replica);
+		receiving->first_us = 0;
+		/* What was not taken is asked for again, when the disk has caught up. */
+		if (taken < wire->snapshot_chunk.size)
+			receiving->requested = wire->snapshot_chunk.offset + taken;
+		else
+			ask_ahead(replica);
+		return 0;
+	}
+	if (r > 0)
+		replica_log_lasting(replica, (struct replica_about){receiving->index, wire->from}, 4,
+				    "snapshot-refused", "discarded the snapshot of entry %llu from member %llu: %s",
+				    (unsigned long long)receiving->index, (unsigned long long)wire->from,
+				    storage_result_name(r));
+	if (r == STORAGE_E_VERSION) {
+		replica_fail_level(replica, 0);
+		return replica->failed;
+	}
+	receiving_end(replica);
+	return r > 0 ? 0 : r; /* the next offer begins anew */
+}
+
+/* Loading --------------------------------------------------------------------------------------------- */
+
+/* What the machine says of bytes that are as they were written. */
+static int machine_result(int r)
+{
+	if (r == -EPROTONOSUPPORT)
+		return STORAGE_E_VERSION;
+	return r < 0 && r != -ENOMEM ? REPLICA_E_REFUSED : r;
+}
+
+static const char *load_result_name(int r)
+{
+	if (r == REPLICA_E_REFUSED)
+		return "the file is intact, but the state machine rejects the state in it";
+	return r > 0 ? storage_result_name(r) : strerror(-r);
+}
+
+static void restoring_close(struct replica *replica)
+{
+	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
+}
+
+/* The machine's state stays as it is. */
+static void restoring_drop(struct replica *replica)
+{
+	(void)replica->machine->restore_end(replica->machine_arg, false);
+	restoring_close(replica);
+}
+
+/* The machine has all of it. If it says so too, its state is the snapshot's. */
+static int restoring_end(struct replica *replica)
+{
+	const struct replica_restoring *restoring = &replica->installing->restoring;
+	int r = machine_result(replica->machine->restore_end(replica->machine_arg, true));
+	restoring_close(replica);
+	if (r == 0) {
+		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
+		replica->applying->applied_ms = restoring->time_ms;
+		replica->submitted->applied_runs = restoring->runs;
+		replica->taking->known_index = restoring->index;
+	}
+	return r;
+}
+
+/* Reads the next block. *ret_fed: the state machine has got it before. */
+static int read_block(struct replica_restoring *restoring, const uint8_t **ret_buf, size_t *ret_len, bool *ret_fed)
+{
+	const struct replica_ahead *ahead = &restoring->ahead;
+	*ret_fed = snapshot_reader_offset(restoring->reader) < ahead->until;
+	int r = snapshot_reader_next(restoring->reader, ret_buf, ret_len);
+	if (r != 0 || !*ret_fed)
+		return r;
+	/* The file must be the one that was received. */
+	uint64_t offset = snapshot_reader_offset(restoring->reader);
+	bool is_other = offset > ahead->until ||
+			(offset == ahead->until && snapshot_reader_checksum(restoring->reader) != ahead->checksum);
+	return is_other ? STORAGE_E_CORRUPT : 0;
+}
+
+/* Reads up to limit bytes and feeds them. 0: *ret_done says whether that was all. Otherwise nothing is to be fed any more. */
+static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
+{
+	struct replica_restoring *restoring = &replica->installing->restoring;
+	*ret_done = false;
+	for (size_t fed = 0; fed < limit;) {
+		const uint8_t *buf;
+		size_t len;
+		bool has_it;
+		int r = read_block(restoring, &buf, &len, &has_it);
+		if (r != 0)
+			return r;
+		if (len == 0) {
+			*ret_done = true;
+			return 0;
+		}
+		if (!has_it)
+			r = machine_result(replica->machine->restore_feed(replica->machine_arg, buf, len));
+		if (r != 0)
+			return r;
+		fed += has_it ? len / VERIFIED_FASTER : len;
+	}
+	return 0;
+}
+
+/* 0, REPLICA_E_REFUSED, or STORAGE_E_VERSION: the file's header, which was looked at before, may say less than the membership asks
+ * for. */
+static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t len,
+		     struct replica_restoring *restoring)
+{
+	if (!snapshot_meta_decode_with_runs(bytes, len, &restoring->time_ms, &restoring->runs, &restoring->config))
+		return REPLICA_E_REFUSED;
+	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
+}
+
+/* 0 or -ENOMEM. */
+static int keep_keys(struct replica_installing *installing)
+{
+	struct raft_config *config = &installing->restoring.config;
+	if (config->keys_size == 0)
+		return 0;
+	uint8_t *keys = realloc(installing->keys, config->keys_size);
+	if (keys == NULL)
+		return -ENOMEM;
+	config->keys = memcpy(keys, config->keys, config->keys_size);
+	installing->keys = keys;
+	return 0;
+}
+
+/* Opens the snapshot at index and reads its configuration. */
+static int restoring_open(struct replica *replica, uint64_t index)
+{
+	struct replica_restoring *restoring = &replica->installing->restoring;
+	struct storage_snapshot_info info;
+	const uint8_t *config;
+	*restoring = (struct replica_restoring){.index = index};
+	int r = snapshot_reader_new(replica->storage, index, &restoring->reader, &info, &config);
+	if (r != 0)
+		return r;
+	r = read_meta(replica, config, info.config_size, restoring);
+	if (r == 0)
+		r = keep_keys(replica->installing);
+	restoring->config_index = info.config_index;
+	restoring->term = info.term;
+	if (r != 0)
+		restoring_close(replica);
+	return r;
+}
+
+static int load_whole(struct replica *replica)
+{
+	bool done;
+	int r = machine_result(
+		replica->machine->restore_begin(replica->machine_arg, replica->installing->restoring.index));
+	if (r != 0) {
+		restoring_close(replica);
+		return r;
+	}
+	r = restoring_feed(replica, SIZE_MAX, &done);
+	if (r == 0)
+		return restoring_end(replica);
+	restoring_drop(replica);
+	return r;
+}
+
+int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_config *ret_config,
+			  uint64_t *ret_config_index, char *message)
+{
+	if (replica->machine->restore_begin == NULL) {
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
+			       "the data directory holds a snapshot, but the state machine of this program cannot load "
+			       "snapshots");
+		return -EOPNOTSUPP;
+	}
+	int r = restoring_open(replica, index);
+	if (r == 0)
+		r = load_whole(replica);
+	if (r != 0)
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %llu: %s",
+			       (unsigned long long)index, load_result_name(r));
+	if (r != 0)
+		return r == REPLICA_E_REFUSED ? r : replica_result_from_storage(r);
+	*ret_config = replica->installing->restoring.config;
+	*ret_config_index = replica->installing->restoring.config_index;
+	replica->applying->applied = index;
+	return 0;
+}
+
+/* Installing ------------------------------------------------------------------------------------------ */
+
+/* What the core is told when the machine has loaded it. */
+static struct raft_event installed_event(const struct replica *replica)
+{
+	const struct replica_restoring *restoring = &replica->installing->restoring;
+	return (struct raft_event){
+		.type = RAFT_EVENT_SNAPSHOT_INSTALLED,
+		.now_us = replica->now_us,
+		.snapshot = {.index = restoring->index,
+			     .term = restoring->received.term,
+			     .leader_term = restoring->received.leader_term,
+			     .config_index = restoring->config_index,
+			     .config = &restoring->config},
+	};
+}
+
+/* False: it is stale, or the log has all of it, and is applied. */
+static bool is_to_be_loaded(const struct replica *replica, const struct raft_event *event)
+{
+	return raft_snapshot_check(replica->core, event) == RAFT_OK &&
+	       raft_term_at(replica->core, event->snapshot.index) != event->snapshot.term;
+}
+
+/* Not to be loaded; but that it holds what is in the log may be news: that is committed. */
+static int tell_core(struct replica *replica, const struct raft_event *event)
+{
+	replica->installing->unloaded_index = event->snapshot.index;
+	if (raft_snapshot_check(replica->core, event) != RAFT_OK || !replica_has_room(replica, event))
+		return 0;
+	return replica_tell_core(replica, event);
+}
+
+/* The next offers of it are passed over for a while, and for longer if it is the same again. */
+static void wait_after(struct replica *replica, const struct replica_receiving *received)
+{
+	struct replica_refused *refused = &replica->installing->refused;
+	bool again = refused->index == received->index && refused->from == received->from;
+	unsigned times = again ? refused->times + 1 : 1;
+	unsigned doublings = times - 1 < REFUSED_DOUBLINGS ? times - 1 : REFUSED_DOUBLINGS;
+	*refused = (struct replica_refused){.index = received->index,
+					    .from = received->from,
+					    .times = times,
+					    .term = received->leader_term,
+					    .after_us = replica->now_us + ((uint64_t)REPLICA_RETRY_US << doublings)};
+	replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
+}
+
+/* Nothing rests on it yet: the log and the state are as they were. */
+static void refuse(struct replica *replica, const struct replica_receiving *received)
+{
+	unsigned long long from = received->from;
+	wait_after(replica, received);
+	(void)storage_snapshot_distrust(replica->storage,
+					received->index); /* else it is looked at again after the pause */
+	replica_log_lasting(
+		replica, (struct replica_about){received->index, from}, 2, "snapshot-refused",
+		"the snapshot of entry %llu from member %llu arrived intact, but the state machine rejects the state "
+		"in it. This member's data is unchanged, and it requests a snapshot again in %llu s. Member %llu may "
+		"have faulty memory: restart that member, and test its memory if this happens again",
+		(unsigned long long)received->index, from,
+		(unsigned long long)((replica->installing->refused.after_us - replica->now_us) / 1000000u), from);
+}
+
+/* It could not be opened or loaded, and is closed. Returns why the member must stop, or 0. */
+static int give_up(struct replica *replica, int r)
+{
+	struct replica_restoring *restoring = &replica->installing->restoring;
+	const struct replica_receiving received = restoring->received;
+	unsigned level = restoring->config.level;
+	if (r == REPLICA_E_REFUSED) {
+		refuse(replica, &received);
+		return 0;
+	}
+	replica_log_lasting(replica, (struct replica_about){received.index, received.from}, 4, "snapshot-refused",
+			    "cannot install the snapshot of entry %llu: %s", (unsigned long long)received.index,
+			    load_result_name(r));
+	if (r == -ENOMEM)
+		wait_after(replica, &received);
+	if (r == STORAGE_E_VERSION)
+		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
+	if (r == STORAGE_E_CORRUPT || r == -EIO) { /* it has rotted here: the next offer brings it once more */
+		(void)storage_snapshot_drop(replica->storage, received.index);
+		wait_after(replica, &received);
+		if (replica->installing->refused.times == 1) /* later not at once: the disk may never read it back */
+			replica->installing->refused.after_us = replica->installing->receive_after_us = replica->now_us;
+	}
+	return r == STORAGE_E_VERSION ? replica->failed : 0;
+}
+
+/* The snapshot has arrived. True: the state machine goes on after *ret_ahead->until. False: it is not being loaded. */
+static bool replica_ahead_take(struct replica *replica, uint64_t index, uint64_t term, struct replica_ahead *ret_ahead)
+{
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	if (ahead->index != index || ahead->term != term) {
+		replica_ahead_drop(replica);
+		return false;
+	}
+	*ret_ahead = *ahead;
+	ahead->index = 0;
+	return true;
+}
+
+static int begin_installing(struct replica *replica, struct replica_receiving received)
+{
+	int r = restoring_open(replica, received.index);
+	replica->installing->restoring.received = received;
+	if (r == -ENOENT)
+		return 0; /* the storage has given it up for a newer one */
+	if (r != 0)
+		return give_up(replica, r);
+	struct raft_event event = installed_event(replica);
+	if (raft_snapshot_check(replica->core, &event) == RAFT_E_INVALID) {
+		restoring_close(replica);
+		return give_up(replica, REPLICA_E_REFUSED);
+	}
+	if (!is_to_be_loaded(replica, &event)) {
+		restoring_close(replica);
+		return tell_core(replica, &event);
+	}
+	if (!replica_has_room(replica, &event)) {
+		restoring_close(replica);
+		return 0; /* at the next offer */
+	}
+	storage_snapshot_abort(replica->storage); /* one of this member's own, older state may be under way */
+	struct replica_restoring *restoring = &replica->installing->restoring;
+	if (!replica_ahead_take(replica, restoring->index, restoring->term, &restoring->ahead))
+		r = machine_result(replica->machine->restore_begin(replica->machine_arg, received.index));
+	if (r != 0) {
+		restoring_close(replica);
+		return give_up(replica, r);
+	}
+	replica->work_left = true;
+	return 0;
+}
+
+/* The file of that snapshot is durable here: the machine looks at what is in it before anything rests on it. */
+static int install(struct replica *replica, struct replica_receiving received)
+{
+	replica->installing->receiving = (struct replica_receiving){0};
+	int r = begin_installing(replica, received);
+	if (!replica_is_restoring(replica))
+		replica_ahead_drop(replica);
+	return r;
+}
+
+/* The machine has all of it, and is asked before the core: it may refuse, and then nothing has happened. What it has taken the core
+ * takes as well. */
+static int finish(struct replica *replica, const struct raft_event *event)
+{
+	uint64_t index = event->snapshot.index, applied_before = replica->applying->applied;
+	struct raft_status status;
+	int r = restoring_end(replica);
+	if (r != 0)
+		return give_up(replica, r);
+	r = replica_step(replica, event, NULL, NULL);
+	if (r < 0)
+		return r;
+	raft_get_own_status(replica->core, &status);
+	raft_assert(r == RAFT_OK && status.base_index == index && replica->applying->applied < index);
+	replica->applying->applied = index;
+	replica->installing->refused = (struct replica_refused){0};
+	replica->installing->n_installed++;
+	/* An offer of a newer one may be under way from a leader that does not know this yet. */
+	replica->installing->receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
+	replica_log_about(replica, (struct replica_about){.index = index}, 5, "snapshot-installed",
+			  "installed the snapshot of entry %llu, term %llu", (unsigned long long)index,
+			  (unsigned long long)event->snapshot.term);
+	replica_answer_installed(replica, applied_before);
+	return 0;
+}
+
+/* A slice. Meanwhile the log may have caught up, or this member have become leader: then the log is applied. */
+static int restoring_go_on(struct replica *replica)
+{
+	struct raft_event event = installed_event(replica);
+	bool done = false;
+	int r;
+	replica->work_left = true;
+	if (!is_to_be_loaded(replica, &event)) {
+		restoring_drop(replica);
+		return tell_core(replica, &event);
+	}
+	r = restoring_feed(replica, REPLICA_SNAPSHOT_SLICE, &done);
+	if (r == 0 && !done)
+		return 0;
+	if (r == 0 && replica_has_room(replica, &event))
+		return finish(replica, &event);
+	restoring_drop(replica);
+	return r != 0 ? give_up(replica, r) : 0; /* without room: at the next offer */
+}
+
+/* It was received whole before, and could not be installed then. So may have been a later one, whose sender leads no more: that takes the
+ * place of the offered one, for who leads now may have no newer one to offer before this member has its log. */
+static bool is_here(const struct replica *replica, struct replica_receiving *offered)
+{
+	const struct replica_receiving *last = &replica->installing->restoring.received;
+	struct storage_snapshot_info newest;
+	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < offered->index)
+		return false;
+	if (newest.index > offered->index)
+		*offered = newest.index == last->index && newest.term == last->term
+				   ? *last
+				   : (struct replica_receiving){
+					     .index = newest.index, .term = newest.term, .from = offered->from};
+	return newest.term == offered->term;
+}
+
+/* Not in a new term: it may have been restarted, as the journal says that it should be, and have written a good one of the same entry. */
+static bool is_refused(const struct replica *replica, const struct replica_receiving *offered)
+{
+	const struct replica_refused *refused = &replica->installing->refused;
+	return refused->index == offered->index && refused->from == offered->from &&
+	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
+}
+
+/* Where newer ones follow very fast, its sender may have removed it before it was asked for the first bytes, and says nothing then. Who
+ * leads answers in less than an election timeout. */
+static bool arrives(const struct replica *replica)
+{
+	const struct replica_receiving *receiving = &replica->installing->receiving;
+	return !receiving->in_vain &&
+	       (receiving->first_us == 0 ||
+		replica->now_us < receiving->first_us + replica->options.raft.election_timeout_min_us);
+}
+
+int replica_on_snapshot_offer(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct raft_status status;
+	uint64_t wanted = 0;
+	raft_get_own_status(replica->core, &status);
+	if (replica->machine->restore_begin == NULL || replica->installing->restoring.reader != NULL ||
+	    wire->term < status.hard_state.term || status.role == RAFT_LEADER ||
+	    wire->snapshot_offer.index <= status.commit)
+		return 0;
+	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
+		receiving->from = wire->from;
+		receiving->leader_term = wire->term;
+		receiving->total = wire->snapshot_offer.size; /* of that member's file */
+		return 0; /* it is under way; what was lost is asked for again in time */
+	}
+	if (receiving->index > status.commit && receiving->index < wire->snapshot_offer.index && arrives(replica))
+		return 0; /* it arrives: where newer ones follow fast, none would ever be whole */
+	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
+					    .term = wire->snapshot_offer.term,
+					    .total = wire->snapshot_offer.size,
+					    .from = wire->from,
+					    .leader_term = wire->term};
+	bool here = is_here(replica, &offered);
+	if (is_refused(replica, &offered))
+		return 0;
+	if (here)
+		return install(replica, offered);
+	if (replica->now_us < replica->installing->receive_after_us)
+		return 0;
+	replica_drop_unloaded(replica);
+	int r = storage_receive_begin(replica->storage, wire->snapshot_offer.index, wire->snapshot_offer.term, &wanted);
+	if (r != 0)
+		return r > 0 || r == -ENOMEM || r == -EINVAL ? 0 : r; /* busy, or no room: the offer is repeated */
+	offered.requested = wanted;
+	offered.first_us = wanted == 0 ? replica->now_us : 0;
+	*receiving = offered;
+	replica_log_about(replica, (struct replica_about){receiving->index, receiving->from}, 6, "snapshot-receive",
+			  "receiving the snapshot of entry %llu, %llu bytes, from member %llu, starting at byte %llu",
+			  (unsigned long long)receiving->index, (unsigned long long)receiving->total,
+			  (unsigned long long)receiving->from, (unsigned long long)wanted);
+	ask_ahead(replica);
+	return 0;
+}
+
+int replica_tend_installing(struct replica *replica)
+{
+	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct storage_snapshot_progress progress;
+	if (replica->installing->restoring.reader != NULL)
+		return restoring_go_on(replica);
+	if (receiving->index == 0)
+		return 0;
+	storage_received(replica->storage, &progress);
+	if (progress.phase == STORAGE_SNAPSHOT_IDLE) {
+		if (progress.result == 0)
+			return install(replica, *receiving);
+		if (progress.result == STORAGE_E_FULL)
+			replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
+		receiving_end(replica); /* no room, or not what it should be: offered again */
+		return 0;
+	}
+	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
+		/* The disk is at work, and its completion calls again: what is asked for meanwhile could not be taken. */
+		expect_piece(replica);
+		return 0;
+	}
+	if (progress.offset >= receiving->total) {
+		/* That member's file is shorter than the one that it began with: there is nothing to go on with. */
+		storage_receive_abort(replica->storage);
+		receiving_end(replica);
+		return 0;
+	}
+	receiving->in_vain |= replica->now_us >= receiving->again_us;
+	if (replica->now_us >= receiving->again_us)
+		receiving->requested = progress.offset;
+	ask_ahead(replica);
+	return 0;
+}
+
+/* It is not offered any more, so nothing would ever end it; and while it is there this member writes none of the same entry. */
+void replica_drop_outrun(struct replica *replica)
+{
+	struct storage_snapshot_progress progress;
+	storage_received(replica->storage, &progress);
+	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.index > replica->applying->applied)
+		return;
+	storage_receive_abort(replica->storage);
+	receiving_end(replica);
+}
+
+/* It may be none that can be loaded. Not while it holds what the log's own disk does not, or there is no other one that the log reaches
+ * back to. */
+void replica_drop_unloaded(struct replica *replica)
+{
+	struct replica_installing *installing = replica->installing;
+	struct raft_status status;
+	uint64_t older = 0, term;
+	if (installing->unloaded_index == 0 || installing->unloaded_index > replica->applying->applied)
+		return;
+	raft_get_own_status(replica->core, &status);
+	(void)storage_snapshot_keeps(replica->storage, &older, &term);
+	if (installing->unloaded_index > status.durable_index || older < status.base_index)
+		return;
+	(void)storage_snapshot_drop(replica->storage, installing->unloaded_index);
+	installing->unloaded_index = 0;
+}
+
+bool replica_is_restoring(const struct replica *replica)
+{
+	return replica->installing->restoring.reader != NULL;
+}
+
+uint64_t replica_receiving_deadline_us(const struct replica *replica)
+{
+	const struct replica_receiving *receiving = &replica->installing->receiving;
+	return receiving->index != 0 ? receiving->again_us : UINT64_MAX;
+}
+
+void replica_installing_fini(struct replica *replica)
+{
+	free(replica->installing->keys);
+	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
+}
+
+bool replica_make_way_for_entries(struct replica *replica)
+{
+	if (replica_is_restoring(replica))
+		return false;
+	if (replica->applying->applied < replica->applying->commit)
+		replica_ahead_drop(replica);
+	return true;
+}
+
+int replica_result_from_storage(int r)
+{
+	switch (r) {
+	case STORAGE_E_CORRUPT:
+		return REPLICATOR_E_DAMAGED;
+	case STORAGE_E_WRONG_CLUSTER:
+		return REPLICATOR_E_CLUSTER;
+	case STORAGE_E_VERSION:
+		return REPLICATOR_E_LEVEL;
+	case STORAGE_E_FULL:
+		return REPLICATOR_E_DISK_FULL;
+	default:
+		return r;
+	}
+}
+
+/* Loading while receiving ----------------------------------------------------------------------------- */
+
+/*
+ * Loading while receiving. A member without a state has nothing else to do, and joins sooner.
+ *
+ * The state machine gets each block as soon as it is verified, before the disk has it. Installing the snapshot reads and verifies
+ * the file as always, and feeds only what the state machine does not have yet.
+ */
+
+static bool begin(struct replica *replica, const struct storage_received_block *block)
+{
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	replica_ahead_drop(replica);
+	if (replica->applying->applied > 0 || replica_is_restoring(replica) ||
+	    replica->machine->restore_begin(replica->machine_arg, block->index) != 0)
+		return false;
+	*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};
+	return true;
+}
+
+static void take_block(void *arg, const struct storage_received_block *block)
+{
+	struct replica *replica = arg;
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	if (block->is_first && !begin(replica, block))
+		return;
+	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
+		return;
+	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
+		replica_ahead_drop(replica); /* installing finds out why, and says so */
+		return;
+	}
+	ahead->until = block->end;
+	ahead->checksum = block->checksum;
+}
+
+void replica_ahead_init(struct replica *replica)
+{
+	if (replica->machine->restore_begin != NULL)
+		storage_watch_received(replica->storage, take_block, replica);
+}

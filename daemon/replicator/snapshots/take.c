@@ -1,0 +1,465 @@
+/*
+ * Taking snapshots: from the state machine to the disk, some bytes a turn, and then letting go of the log before them.
+ *
+ * The machine hands out its state in constant time and unchanged by what is applied later; its bytes are produced here
+ * in slices on the owner's thread and written by the disk's background lane. Nobody waits for it, and no thread shares
+ * anything, so the simulator runs the same.
+ *
+ * What this must not know: what the bytes mean.
+ */
+#include "daemon/base/assert.h"
+#include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/snapshots/snapshots.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* A slice is produced this often, unless clients wait for the snapshot: 320 MiB/s leave them processor time and disk. */
+#define PACE_US 800u
+
+#define SENDING_KEEP_US 10000000u /* the file is closed when nobody has asked for so long */
+#define BLOCKS_PER_PIECE 2u /* verified for each piece: more than it holds, so that what was skipped is made up for */
+
+static void taking_end(struct replica *replica)
+{
+	struct replica_taking *taking = replica->taking;
+	if (taking->snapshot != NULL)
+		replica->machine->snapshot_free(replica->machine_arg, taking->snapshot);
+	free(taking->buf);
+	taking->snapshot = NULL;
+	taking->buf = NULL;
+}
+
+void replica_taking_fini(struct replica *replica)
+{
+	taking_end(replica);
+}
+
+static uint64_t log_bytes(const struct replica *replica)
+{
+	struct storage_stats stats;
+	storage_get_stats(replica->storage, &stats);
+	return stats.log_bytes_since_snapshot + stats.queued_bytes;
+}
+
+void replica_set_snapshot_limits(struct replica *replica, uint64_t log_bytes, uint32_t log_percent)
+{
+	replica->options.snapshot_log_bytes = log_bytes;
+	replica->options.snapshot_log_percent = log_percent;
+}
+
+/* One is due at once, whatever the size of the log. */
+static void replica_want_snapshot(struct replica *replica)
+{
+	replica->taking->wanted = true;
+	replica->work_left = true;
+}
+
+int replica_snapshot(struct replica *replica)
+{
+	if (replica->failed != 0)
+		return replica->failed;
+	if (replica->machine->snapshot_take == NULL)
+		return -EOPNOTSUPP;
+	if (!storage_has_room(replica->storage))
+		return REPLICATOR_E_DISK_FULL;
+	replica_want_snapshot(replica);
+	return 0;
+}
+
+/* Log first and state second: small states are written again only after a good piece of log, large ones after as much log
+ * as they are large, so that log and snapshots together stay within a multiple of the state. */
+static uint64_t log_share(const struct replica *replica, const struct storage_snapshot_info *newest)
+{
+	uint64_t share = newest->file_bytes / 100 * replica->options.snapshot_log_percent;
+	return share > replica->options.snapshot_log_bytes ? share : replica->options.snapshot_log_bytes;
+}
+
+uint64_t replica_snapshot_due_bytes(const struct replica *replica)
+{
+	struct storage_snapshot_info newest = {0};
+	(void)storage_snapshot_newest(replica->storage, &newest); /* none: all zero */
+	return log_share(replica, &newest);
+}
+
+/* Whether there is something that the newest snapshot lacks. */
+static bool has_news(const struct replica *replica, struct storage_snapshot_info *ret_newest)
+{
+	*ret_newest = (struct storage_snapshot_info){0};
+	bool any = storage_snapshot_newest(replica->storage, ret_newest);
+	return replica->applying->applied > 0 && (!any || replica->applying->applied > ret_newest->index);
+}
+
+static bool is_due(const struct replica *replica)
+{
+	struct storage_snapshot_info newest;
+	struct raft_status status;
+	if (!has_news(replica, &newest))
+		return false;
+	raft_get_own_status(replica->core, &status);
+	if (newest.index < status.base_index)
+		return true; /* the one that the log begins behind is damaged: a start would have nothing to begin with */
+	if (replica->taking->wanted || newest.index < replica->damage->at ||
+	    (newest.index < replica->damage->until && replica->applying->applied >= replica->damage->until))
+		return true;
+	if (storage_needs_compaction(replica->storage, replica->applying->applied))
+		return true; /* the disk may be too small for the log to reach its share */
+	return log_bytes(replica) >= log_share(replica, &newest);
+}
+
+/* The disk holds a multiple of the state, whatever the load: when the log outgrows its share twice before the snapshot that
+ * lets go of it is durable, the clients wait for the disk. Followers take a little more than leaders, who should be the ones
+ * to wait. Without news no snapshot would come: then what waits is what must be committed first, and its bound is the
+ * leader's for uncommitted entries. */
+static enum replica_log_size measure_log(const struct replica *replica)
+{
+	struct storage_snapshot_info newest;
+	if (!has_news(replica, &newest))
+		return REPLICA_LOG_FITS;
+	uint64_t share = log_share(replica, &newest), bytes = log_bytes(replica);
+	if (bytes / 5 >= share / 2)
+		return REPLICA_LOG_LIMIT;
+	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
+}
+
+static void tend_log_size(struct replica *replica)
+{
+	enum replica_log_size before = replica->log_size;
+	replica->log_size = measure_log(replica);
+	if (before != REPLICA_LOG_FITS || replica->log_size == REPLICA_LOG_FITS)
+		return;
+	replica->taking->moved_us = replica->now_us;
+	replica_log(replica, 5, "log-outgrown",
+		    "the log exceeds its share of the disk: new entries wait until a snapshot is written");
+}
+
+bool replica_log_waits_in_vain(const struct replica *replica)
+{
+	return replica->log_size != REPLICA_LOG_FITS &&
+	       replica->now_us - replica->taking->moved_us > replica->options.raft.election_timeout_max_us;
+}
+
+_Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE +
+			       RAFT_CONFIG_KEYS_MAX <=
+		       (size_t)REPLICA_SNAPSHOT_SLICE,
+	       "the buffer for a slice holds the meta data");
+
+/* 0 also when there is no memory or no room for it now, or what was received of one is still being removed: it is tried again
+ * later. */
+static int taking_begin(struct replica *replica)
+{
+	struct replica_taking *taking = replica->taking;
+	uint64_t index = replica->applying->applied;
+	struct storage_snapshot_begin begin = {.index = index, .term = raft_term_at(replica->core, index)};
+	const struct raft_config *config = raft_config_at(replica->core, index, &begin.config_index);
+	begin.level = config != NULL ? config->level : RAFT_LEVEL_MIN;
+	raft_assert(begin.term > 0);
+	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
+	replica_drop_outrun(replica);
+	taking->buf = malloc(REPLICA_SNAPSHOT_SLICE);
+	begin.config = taking->buf; /* free until the first slice is read; the storage copies it */
+	if (taking->buf != NULL)
+		begin.config_size = snapshot_meta_encode_with_runs(
+			replica->applying->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
+	taking->snapshot = taking->buf != NULL ? replica->machine->snapshot_take(replica->machine_arg) : NULL;
+	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
+	if (r != 0) {
+		taking_end(replica);
+		return r == -ENOMEM || r > 0 ? 0 : r;
+	}
+	taking->index = index;
+	taking->filled = taking->taken = 0;
+	taking->next_us = replica->now_us;
+	taking->read_all = taking->wanted = false;
+	replica_log_about(replica, (struct replica_about){.index = begin.index}, taking->no_room ? 7 : 6, "snapshot",
+			  "writing a snapshot of the state after entry %llu", (unsigned long long)begin.index);
+	return 0;
+}
+
+static bool needs_slice(const struct replica_taking *taking)
+{
+	return taking->snapshot != NULL && taking->taken == taking->filled && !taking->read_all;
+}
+
+uint64_t replica_taking_deadline_us(const struct replica *replica)
+{
+	const struct replica_taking *taking = replica->taking;
+	if (needs_slice(taking))
+		return taking->next_us;
+	/* Without other members nothing else may happen until then. */
+	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
+}
+
+static int produce_slice(struct replica *replica)
+{
+	struct replica_taking *taking = replica->taking;
+	taking->filled = replica->machine->snapshot_read(replica->machine_arg, taking->snapshot, taking->buf,
+							 REPLICA_SNAPSHOT_SLICE);
+	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
+		replica_log(
+			replica, 2, "bad-machine",
+			"snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact",
+			taking->filled, REPLICA_SNAPSHOT_SLICE);
+		return -EOVERFLOW;
+	}
+	taking->taken = 0;
+	taking->read_all = taking->filled == 0;
+	taking->next_us = replica->now_us + (replica->log_size == REPLICA_LOG_FITS ? PACE_US : 0);
+	return 0;
+}
+
+/* Hands on what was produced; produces more when all of it was taken. */
+static int taking_feed(struct replica *replica)
+{
+	struct replica_taking *taking = replica->taking;
+	size_t n = 0;
+	int r = 0;
+	if (needs_slice(taking)) {
+		if (replica->now_us < taking->next_us)
+			return 0;
+		r = produce_slice(replica);
+		if (r != 0)
+			return r;
+	}
+	if (taking->taken < taking->filled) {
+		r = storage_snapshot_write(replica->storage, taking->buf + taking->taken,
+					   taking->filled - taking->taken, &n);
+		taking->taken += n;
+		if (n > 0)
+			taking->moved_us = replica->now_us;
+		if (n > 0 && taking->taken < taking->filled)
+			replica->work_left = true; /* otherwise the deadline, or the disk's completion, calls again */
+	} else {
+		replica_drop_unloaded(replica);
+		r = storage_snapshot_finish(replica->storage);
+		taking->finishing = true;
+		taking_end(replica);
+	}
+	raft_assert(r <= 0); /* one that was given up is not fed */
+	return r;
+}
+
+/* Up to where the log is no longer needed: the older of the two newest snapshots. Starting from that one would lead over
+ * the log behind it, so when that is damaged, the newest. The newest also when room is short: that frees a segment, or the
+ * older snapshot's room for the next one, which does. */
+static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
+{
+	struct storage_snapshot_info newest;
+	uint64_t known = replica->taking->known_index;
+	bool needs_room = storage_needs_compaction(replica->storage, replica->applying->applied);
+	bool has_newest =
+		(needs_room || replica->damage->until != 0) && storage_snapshot_newest(replica->storage, &newest);
+	bool skips_damage = has_newest && replica->damage->until != 0 && newest.index >= replica->damage->at;
+	bool makes_room = has_newest && needs_room && newest.index == known;
+	if (!skips_damage && !makes_room)
+		return storage_snapshot_keeps(replica->storage, ret_index, ret_term);
+	*ret_index = newest.index;
+	*ret_term = newest.term;
+	return true;
+}
+
+static int compact(struct replica *replica)
+{
+	uint64_t index, term;
+	struct raft_status status;
+	if (!is_superfluous(replica, &index, &term))
+		return 0;
+	raft_get_own_status(replica->core, &status);
+	/* What the log's own disk does not hold yet would rest on that one file alone. */
+	if (index > replica->applying->applied || index > status.durable_index)
+		return 0;
+	/* A start begins behind the newest snapshot, and the log on the disk farther back: a member that is started again after each snapshot
+	 * has to let go of that, too. */
+	int r = storage_compact(replica->storage, index, term);
+	if (r != 0 || index <= status.base_index)
+		return r;
+	if (index >= replica->damage->until)
+		replica->damage->until = replica->damage->at = 0;
+	raft_compact(replica->core, index);
+	replica_log_about(replica, (struct replica_about){.index = index}, 7, "compacted",
+			  "compacted the log; it begins after entry %llu", (unsigned long long)index);
+	return 0;
+}
+
+static void note_given_up(struct replica *replica, const struct storage_snapshot_progress *progress)
+{
+	if (progress->result != STORAGE_E_FULL)
+		return; /* a newer one came from the leader */
+	replica->taking->retry_us = replica->now_us + REPLICA_RETRY_US;
+	if (!replica->taking->no_room)
+		replica_log_lasting(replica, (struct replica_about){0}, 4, "snapshot-no-room",
+				    "the disk has no room for a snapshot; retrying every second. Free some space");
+	replica->taking->no_room = replica->taking->wanted = true; /* the log alone may not ask for it again */
+}
+
+static void note_finished(struct replica *replica, const struct storage_snapshot_progress *progress)
+{
+	struct storage_snapshot_info newest;
+	if (!replica->taking->finishing || progress->phase != STORAGE_SNAPSHOT_IDLE)
+		return;
+	replica->taking->finishing = false;
+	if (progress->result != 0 || !storage_snapshot_newest(replica->storage, &newest)) {
+		note_given_up(replica, progress);
+		return;
+	}
+	replica->taking->n_taken++;
+	replica->taking->known_index = replica->taking->index;
+	replica->taking->no_room = false;
+	replica->taking->retry_us = replica->now_us; /* the next one is due when there is enough new log, not before */
+	replica_log_about(replica, (struct replica_about){.index = newest.index}, 6, "snapshot-durable",
+			  "wrote the snapshot of entry %llu, %llu bytes", (unsigned long long)newest.index,
+			  (unsigned long long)newest.file_bytes);
+}
+
+int replica_tend_taking(struct replica *replica)
+{
+	struct storage_snapshot_progress progress;
+	if (replica->machine->snapshot_take == NULL)
+		return 0;
+	storage_snapshot_written(replica->storage, &progress);
+	if (replica->taking->snapshot != NULL && progress.phase != STORAGE_SNAPSHOT_WRITING) {
+		taking_end(replica); /* the storage gave it up */
+		note_given_up(replica, &progress);
+	}
+	note_finished(replica, &progress);
+	int r = compact(replica); /* first: it may make the room for which a snapshot would be due */
+	if (r == 0 && replica->taking->snapshot != NULL)
+		r = taking_feed(replica);
+	else if (r == 0 && progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
+		 replica->now_us >= replica->taking->retry_us && is_due(replica))
+		r = taking_begin(replica);
+	tend_log_size(replica);
+	return r;
+}
+
+/* Sending --------------------------------------------------------------------------------------------- */
+
+/*
+ * Sending snapshots to members that need what the log no longer has: an offer with each heartbeat until they have it, and
+ * pieces of the file when they ask. The receiver sets the pace and knows how far it is; nothing is remembered here but
+ * the file that is open.
+ *
+ * A file may rot after it was verified. The receiver finds that out and refuses it, but would be offered the same again and again:
+ * so what is sent is verified here as well, and a new snapshot takes the place of a damaged one.
+ *
+ * What this must not know: what the bytes mean.
+ */
+
+static void sending_end(struct replica *replica)
+{
+	replica->sending->reader = snapshot_reader_free(replica->sending->reader);
+	free(replica->sending->buf);
+	replica->sending->buf = NULL;
+}
+
+void replica_sending_fini(struct replica *replica)
+{
+	sending_end(replica);
+}
+
+/* Disks, and file systems with checksums, report their damage as an error. */
+static bool is_damage(int r)
+{
+	return r == STORAGE_E_CORRUPT || r == -EIO;
+}
+
+static void replace_damaged(struct replica *replica, uint64_t index)
+{
+	const struct snapshot_reader *reader = replica->sending->reader;
+	uint64_t offset = reader != NULL ? snapshot_reader_offset(reader) : 0; /* no reader: its header is */
+	sending_end(replica);
+	if (!storage_snapshot_distrust(replica->storage, index))
+		return; /* it is being read: the next request finds out again */
+	replica_log_about(replica, (struct replica_about){.index = index}, 2, "damaged",
+			  "the file snapshot-%016llx is damaged or unreadable at offset %llu. This member sends it to "
+			  "nobody and writes a new snapshot",
+			  (unsigned long long)index, (unsigned long long)offset);
+	replica_want_snapshot(replica);
+}
+
+/* Opens the snapshot that is asked for; anew for its first piece: whoever refuses it asks for that again, and what was good before
+ * may not be any more. False: it is not here any more, and the next offer will be of another. */
+static bool sending_open(struct replica *replica, uint64_t index, uint64_t term, uint64_t offset)
+{
+	struct replica_sending *sending = replica->sending;
+	struct storage_snapshot_info info;
+	const uint8_t *config;
+	if (sending->reader != NULL && sending->index == index && offset > 0)
+		return sending->term == term;
+	sending_end(replica);
+	sending->buf = malloc(WIRE_CHUNK_BYTES_MAX);
+	if (sending->buf == NULL)
+		return false;
+	int r = snapshot_reader_new(replica->storage, index, &sending->reader, &info, &config);
+	if (is_damage(r)) {
+		replace_damaged(replica, index);
+		return false;
+	}
+	if (r != 0) {
+		sending_end(replica);
+		replica_log(replica, 6, "snapshot-gone", "cannot send the snapshot of entry %llu: %s",
+			    (unsigned long long)index, r > 0 ? storage_result_name(r) : strerror(-r));
+		return false;
+	}
+	sending->index = info.index;
+	sending->term = info.term;
+	sending->total = info.file_bytes;
+	return sending->term == term;
+}
+
+/* Verifies the file from where that ended the last time, no further than it takes for a piece that ends at `end`. 0: nothing is
+ * wrong so far. A member that had the beginning from somebody else is ahead of this: it verifies all of it anyway. */
+static int verify_piece(struct snapshot_reader *reader, uint64_t end)
+{
+	for (unsigned k = 0; k < BLOCKS_PER_PIECE && snapshot_reader_offset(reader) < end; k++) {
+		const uint8_t *buf;
+		size_t len;
+		int r = snapshot_reader_next(reader, &buf, &len);
+		if (r != 0)
+			return r;
+	}
+	return 0;
+}
+
+void replica_on_snapshot_request(struct replica *replica, const struct wire_message *wire)
+{
+	struct replica_sending *sending = replica->sending;
+	uint64_t offset = wire->snapshot_request.offset;
+	uint32_t wanted = wire->snapshot_request.size;
+	size_t n = 0;
+	if (!sending_open(replica, wire->snapshot_request.index, wire->snapshot_request.term, offset) ||
+	    offset >= sending->total)
+		return;
+	sending->used_us = replica->now_us;
+	if (wanted > sending->total - offset)
+		wanted = (uint32_t)(sending->total - offset);
+	int r = snapshot_reader_raw(sending->reader, offset, sending->buf, wanted, &n);
+	if (r == 0)
+		r = verify_piece(sending->reader, offset + n);
+	if (is_damage(r)) {
+		replace_damaged(replica, sending->index);
+		return;
+	}
+	if (r != 0 || n == 0) {
+		replica_log_lasting(replica, (struct replica_about){0}, 3, "snapshot-unreadable",
+				    "cannot read the snapshot of entry %llu at offset %llu: %s",
+				    (unsigned long long)sending->index, (unsigned long long)offset, strerror(-r));
+		return;
+	}
+	struct wire_message chunk = replica_wire_message(replica, WIRE_SNAPSHOT_CHUNK, wire->from);
+	chunk.snapshot_chunk.index = sending->index;
+	chunk.snapshot_chunk.term = sending->term;
+	chunk.snapshot_chunk.offset = offset;
+	chunk.snapshot_chunk.total = sending->total;
+	chunk.snapshot_chunk.size = (uint32_t)n;
+	chunk.snapshot_chunk.data = sending->buf;
+	replica_send_wire(replica, &chunk);
+}
+
+/* An open file is kept on the disk: it must not be for ever. */
+void replica_tend_sending(struct replica *replica)
+{
+	if (replica->sending->reader != NULL && replica->now_us >= replica->sending->used_us + SENDING_KEEP_US)
+		sending_end(replica);
+}
