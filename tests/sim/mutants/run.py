@@ -8,8 +8,7 @@ commands in the environment, so that there is one place that knows them.
 
 import argparse
 import concurrent.futures
-import hashlib
-import json
+import itertools
 import os
 import pathlib
 import re
@@ -18,16 +17,13 @@ import shutil
 import signal
 import subprocess
 import sys
-import textwrap
 import threading
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-README = HERE / "README.md"
-TABLE_BEGIN = "<!-- mutants: written by `make mutants` -->"
-TABLE_END = "<!-- mutants: end -->"
+FOUND = HERE / "found.tsv"
+SURVIVED = "survived"
 HANG_SECONDS = 120  # of one seed: a run takes a fraction of a second
-CALM_SECONDS = 5  # simulated after every run; counts as simulated time
 
 
 class Stale(Exception):
@@ -40,10 +36,6 @@ class Mutant:
         self.breaks = ""
         self.harmless = ""  # why no run can show it, if so: then it is compiled, but not hunted
         self.hunks = []  # (path, [lines to find], [lines instead])
-
-    def digest(self):
-        text = json.dumps([self.breaks, self.hunks])
-        return hashlib.sha256(text.encode()).hexdigest()[:16]
 
     def paths(self):
         return sorted({path for path, _, _ in self.hunks})
@@ -199,82 +191,45 @@ def passes_without(seed, options):
     return without is None
 
 
-def hunt(mutant, directory, options):
-    program = build(mutant, directory / mutant.name)
-    result = {"digest": mutant.digest(), "seconds": options.seconds, "killed": False, "seeds": 0, "core_seconds": 0.0}
-    seed = options.first_seed
-    while result["core_seconds"] < options.max_seconds:
+def hunt(mutant, last_seed, options):
+    """Returns the mutant's line of found.tsv, as a list."""
+    program = build(mutant, options.build / mutant.name)
+    found, spent = ("-", SURVIVED), 0.0
+    for seed in itertools.chain([int(last_seed)] if last_seed.isdigit() else [], itertools.count(options.first_seed)):
         failure, core_seconds = run_seed(program, seed, options.seconds)
-        result["seeds"] += 1
-        result["core_seconds"] += core_seconds
-        if failure is not None:
-            undecided = "gave up" in failure  # the checker of histories ran out of patience
-            if not undecided and passes_without(seed, options) and kind_of(failure) not in options.failures_without:
-                result.update(killed=True, seed=seed, failure=failure)
+        spent += core_seconds
+        # "gave up" means that the checker of histories ran out of time, which proves nothing.
+        if failure is not None and "gave up" not in failure:
+            if passes_without(seed, options) and kind_of(failure) not in options.failures_without:
+                found = (str(seed), " ".join(failure.split()))
                 break
-        seed += 1
+        if spent >= options.max_seconds:
+            break
     if not options.keep:
-        shutil.rmtree(directory / mutant.name, ignore_errors=True)
-    result["hours"] = result["seeds"] * (options.seconds + CALM_SECONDS) / 3600
-    report = f"killed by seed {result['seed']}: {result['failure']}" if result["killed"] else "SURVIVED"
-    print(
-        f"{mutant.name}: {report} ({result['seeds']} seeds, {result['hours']:.2f} h simulated,"
-        f" {result['core_seconds']:.1f} s)",
-        flush=True,
-    )
-    return mutant.name, result
+        shutil.rmtree(options.build / mutant.name, ignore_errors=True)
+    return [mutant.name, found[0], f"{spent:.1f}", found[1]]
 
 
-# Telling -----------------------------------------------------------------------------------------------
+# Results -----------------------------------------------------------------------------------------------
 
 
-def measured(mutant, results):
-    """What was found out about the mutant as it is written now, or None."""
-    result = results.get(mutant.name)
-    return result if result is not None and result["digest"] == mutant.digest() else None
+def read_found(mutants):
+    """Returns the lines of found.tsv by name, without those of mutants that were removed."""
+    names = {mutant.name for mutant in mutants if not mutant.harmless}
+    rows = [line.split("\t") for line in FOUND.read_text().splitlines()[1:]]
+    return {row[0]: row for row in rows if row[0] in names}
 
 
-def rows_of(text):
-    """{mutant: its row} of a table that was measured with another build folder; a mutant whose sentence has changed is another one."""
-    rows = [line for line in text.split("\n") if line.startswith("| `") and "| not measured as it stands |" not in line]
-    return {row.split("`")[1]: row for row in rows}
+def write_found(found):
+    rows = [["mutant", "seed", "core seconds", "failure"], *sorted(found.values())]
+    FOUND.write_text("".join("\t".join(row) + "\n" for row in rows))
 
 
-def table(mutants, results, rows_before):
-    harmless = [f"- `{mutant.name}`: {mutant.breaks} {mutant.harmless}" for mutant in mutants if mutant.harmless]
-    harmless = [textwrap.fill(text, 140, subsequent_indent="  ", break_on_hyphens=False) for text in harmless]
-    mutants = [mutant for mutant in mutants if not mutant.harmless]
-    rows = ["| mutant | what it breaks | seed | seeds | simulated | core | found as |", "|---|---|---|---|---|---|---|"]
-    kept = {m.name: rows_before[m.name] for m in mutants if m.name not in results and f"| {m.breaks} |" in rows_before.get(m.name, "")}
-    for mutant in mutants:
-        result = measured(mutant, results)
-        if mutant.name in kept:
-            rows.append(kept[mutant.name])
-            continue
-        if result is None:
-            rows.append(f"| `{mutant.name}` | {mutant.breaks} | – | – | – | – | not measured as it stands |")
-            continue
-        found = result["failure"].replace("|", "\\|") if result["killed"] else "**survived**"
-        rows.append(
-            f"| `{mutant.name}` | {mutant.breaks} | {result.get('seed', '–')} | {result['seeds']} |"
-            f" {result['hours']:.2f} h | {result['core_seconds']:.1f} s | {found} |"
-        )
-    unknown = sum("| not measured as it stands |" in row for row in rows)
-    survived = sum("| **survived** |" in row for row in rows)
-    head = f"{len(mutants)} mutants, {len(mutants) - unknown - survived} killed, {survived} survived"
-    head += f", {unknown} not measured as they stand." if unknown > 0 else "."
-    return "\n".join(
-        [head, "", *rows, "", "Changes that no run can show, and why:", "", *harmless]
-    )
-
-
-def write_table(mutants, results):
-    text = README.read_text()
-    before, begin, rest = text.partition(TABLE_BEGIN)
-    _, end, after = rest.partition(TABLE_END)
-    if not begin or not end:
-        raise Stale(f"{README} lacks the lines {TABLE_BEGIN} and {TABLE_END}")
-    README.write_text(f"{before}{begin}\n\n{table(mutants, results, rows_of(rest))}\n\n{end}{after}")
+def describe(row):
+    if row is None:
+        return "not measured"
+    _, seed, seconds, failure = row
+    return f"SURVIVED {seconds} s" if failure == SURVIVED else f"killed by seed {seed} after {seconds} s: {failure}"
 
 
 def parse_options():
@@ -282,7 +237,6 @@ def parse_options():
     parser.add_argument("names", nargs="*", help="only these mutants")
     parser.add_argument("--list", action="store_true", help="print names and sentences")
     parser.add_argument("--check", action="store_true", help="only: do all mutants apply and compile?")
-    parser.add_argument("--table", action="store_true", help="only: write the table from what was measured before")
     parser.add_argument("--survivors", action="store_true", help="only those that survived the last time, or are new")
     parser.add_argument("--jobs", type=int, default=1, help="mutants at a time, one core each")
     parser.add_argument("--max-seconds", type=float, default=300, help="core seconds for one mutant")
@@ -302,32 +256,29 @@ def main():
     unknown = set(options.names) - {mutant.name for mutant in mutants}
     if unknown:
         raise Stale(f"no such mutant: {', '.join(sorted(unknown))}")
+    found = read_found(mutants)
     if options.list:
         for mutant in wanted:
-            print(f"{mutant.name}: {mutant.breaks}")
+            print(f"{mutant.name}: {mutant.breaks}\n    {describe(found.get(mutant.name))}")
         return 0
     if options.check:
         check(wanted, options.build / "check", options.jobs)
         return 0
     options.failures_without = set()  # kinds of failures that prove nothing about a mutant
     options.build.mkdir(parents=True, exist_ok=True)
-    record = options.build / "results.json"
-    results = json.loads(record.read_text()) if record.exists() else {}
-    if options.table:
-        write_table(mutants, results)
-        return 0
+    seeds = {m.name: found[m.name][1] if m.name in found else "-" for m in wanted}
     if options.survivors:
-        wanted = [m for m in wanted if results.get(m.name, {}).get("digest") != m.digest() or not results[m.name]["killed"]]
+        wanted = [m for m in wanted if seeds[m.name] == "-"]
     began = time.time()
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
         list(pool.map(lambda seed: passes_without(seed, options), range(1, options.baseline + 1)))
-        for done in concurrent.futures.as_completed([pool.submit(hunt, m, options.build, options) for m in wanted]):
-            name, result = done.result()
-            results[name] = result
-            record.write_text(json.dumps(results, indent=1, sort_keys=True) + "\n")
-    survivors = [mutant.name for mutant in wanted if not results[mutant.name]["killed"]]
+        for done in concurrent.futures.as_completed([pool.submit(hunt, m, seeds[m.name], options) for m in wanted]):
+            row = done.result()
+            found[row[0]] = row
+            write_found(found)
+            print(f"{row[0]}: {describe(row)}", flush=True)
+    survivors = [mutant.name for mutant in wanted if found[mutant.name][3] == SURVIVED]
     print(f"{len(wanted)} mutants, {len(survivors)} survived, {time.time() - began:.0f} s: {' '.join(survivors)}")
-    write_table(mutants, results)
     return 1 if survivors else 0
 
 
