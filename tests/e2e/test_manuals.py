@@ -21,7 +21,8 @@ COMPLETION = ROOT / "packaging/completion"
 
 
 def page(name):
-    return (MAN / name).read_text(encoding="ascii")
+    """The source of a page, with continued lines joined."""
+    return (MAN / name).read_text(encoding="ascii").replace("\\\n", "")
 
 
 def source(*patterns):
@@ -162,10 +163,11 @@ def test_replicator_page(_env):
     """replicator(3) has every function and every result of replicator.h, and no others."""
     text, header = page("replicator.3"), source("daemon/replicator/replicator.h")
     declared = set(re.findall(r"\b(replicator_\w+)\(", re.sub(r"/\*.*?\*/", "", header, flags=re.S)))
-    expect_same("functions", re.findall(r"^\.F[no] (replicator_\w+)", text.split(".Sh DESCRIPTION")[0], re.M), declared)
+    expect_same("functions", re.findall(r"^\.F[no] (replicator_\w+)", text, re.M), declared)
     described = set(re.findall(r"^\.Fn (replicator_\w+)", text.split(".Sh DESCRIPTION")[1], re.M))
     expect_same("described functions", described, declared)
-    expect_same("results", re.findall(r"^\.It Dv (REPLICATOR_E_\w+)", text, re.M), re.findall(r"(REPLICATOR_E_\w+) = ", header))
+    results = [name for item in re.findall(r"^\.It Dv (.*)$", text, re.M) for name in item.split(" , ")]
+    expect_same("results", results, re.findall(r"(REPLICATOR_E_\w+) = ", header))
     fields = re.search(r"struct replicator_machine \{(.*?)^\};", header, re.S | re.M)[1]
     machine = text.split(".Ss The state machine")[1].split(".Ss ")[0]
     items = re.findall(r"^\.It Fa (.*)$", machine, re.M)
@@ -187,9 +189,9 @@ def test_redis_page(_env):
     """raft-redis(7) has every command that the bridge has, and no others, and every difference that the judge of tests/redis allows."""
     text = page("raft-redis.7")
     section = text.split(".Sh COMMANDS")[1].split("\n.Sh ")[0]
-    documented = {name for line in re.findall(r"^\.Ic (.*)$", section, re.M) for name in line.split(" , ")}
+    documented = {name for line in re.findall(r"^\.(?:It )?Ic ([A-Z. ]+)(?: Ar .*)?$", section, re.M) for name in line.split()}
     commands = re.findall(r'^COMMAND\("([a-z.]+)"', source("bridge/resp/commands.def"), re.M)
-    expect_same("commands", {name.strip(" ,").lower() for name in documented}, commands)
+    expect_same("commands", {name.lower() for name in documented}, commands)
     differences = text.split(".Sh DIFFERENCES FROM REDIS")[1].split("\n.Sh ")[0]
     sys.path.append(str(ROOT / "tests/redis"))
     missing = importlib.import_module("rules").in_manual() - set(re.findall(r"^\.It (.*)$", differences, re.M))
