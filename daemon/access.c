@@ -1,54 +1,160 @@
-/*
- * Who may ask this member for what, by the key that a frame comes with. kv/protocol/access.h has the table. Without keys everybody may ask for
- * everything, and nothing here costs anything.
- *
- * What this must not know: what the requests do.
- */
-#include "daemon/server.h"
+/* See access.h. */
+#include "daemon/access.h"
 
-#include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
 #include "daemon/keys/view.h"
-#include "daemon/metrics/process.h"
 #include "daemon/replicator/member_keys.h"
+#include "daemon/transport/lookup.h"
 #include "kv/protocol/access.h"
-#include "kv/protocol/admin.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <net/if.h>
+#include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
+
+/* Endpoints ------------------------------------------------------------------------------------------------ */
+
+#define LOOKUP_MS 8000 /* for the host's own name, in one attempt: the resolver asks again after five seconds */
+
+/* By what the file says: names of other hosts are not looked up. */
+static bool has_members_elsewhere(const struct access *access, const char *own_host)
+{
+	char host[ENDPOINT_TEXT_SIZE];
+	for (unsigned k = 0; k < access->member->config->n_members; k++) {
+		endpoint_get_host(access->member->config->members[k].peer, host);
+		if (!endpoint_host_is_loopback(host) && strcmp(host, own_host) != 0)
+			return true;
+	}
+	return false;
+}
+
+/* Installers of Debian and Ubuntu write the host's own name with the address 127.0.1.1 into /etc/hosts. Nobody else reaches that. */
+static void note_loopback(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
+{
+	char host[ENDPOINT_TEXT_SIZE];
+	endpoint_get_host(endpoint, host);
+	if (access->loopback_host[0] != '\0' || !endpoint_is_loopback(addresses) ||
+	    !has_members_elsewhere(access, host))
+		return;
+	memcpy(access->loopback_host, host, strlen(host) + 1);
+	endpoint_get_host(addresses->endpoints[0], access->loopback_address);
+}
+
+/* A resolver whose server is gone would keep this thread from the watchdog. */
+static int wait_for_name(const char *endpoint)
+{
+	struct lookup *lookup;
+	int r = lookup_new(endpoint, &lookup);
+	if (r < 0)
+		return r;
+	struct pollfd found = {.fd = lookup_fd(lookup), .events = POLLIN};
+	char address[ENDPOINT_TEXT_SIZE];
+	(void)poll(&found, 1, LOOKUP_MS); /* after a signal it is tried again */
+	enum lookup_news news = lookup_take(lookup, address);
+	lookup_free(lookup);
+	return news == LOOKUP_ADDRESS ? 0 : -EAGAIN;
+}
+
+static void note_open(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
+{
+	size_t used = strlen(access->open_endpoints);
+	if (strncmp(endpoint, "tcp://", 6) != 0 || endpoint_is_loopback(addresses) ||
+	    config_is_keyed(access->member->config, endpoint))
+		return;
+	access->n_open_endpoints++;
+	(void)snprintf(access->open_endpoints + used, sizeof access->open_endpoints - used, "%s%s",
+		       used > 0 ? ", " : "", endpoint);
+}
+
+static int check_endpoint(struct access *access, const char *endpoint, char *message)
+{
+	struct endpoint_addresses addresses;
+	char host[ENDPOINT_TEXT_SIZE];
+	int r = endpoint_check(endpoint);
+	endpoint_get_host(r == 0 ? endpoint : "", host);
+	if (r == 0 && endpoint_has_name(endpoint) && if_nametoindex(host) == 0)
+		r = wait_for_name(endpoint);
+	if (r == 0)
+		r = endpoint_resolve_local(endpoint, &addresses);
+	if (r < 0)
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot listen on %s: %s", endpoint,
+			       endpoint_explain(r));
+	if (r == 0) {
+		note_loopback(access, endpoint, &addresses);
+		note_open(access, endpoint, &addresses);
+	}
+	return r;
+}
+
+int access_check_endpoints(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
+{
+	const struct config_member *member = access->member->own;
+	const char *const endpoints[] = {member->peer, member->client, member->also_peer, member->also_client};
+	int r = 0;
+	for (unsigned k = 0; k < sizeof endpoints / sizeof endpoints[0] && r == 0; k++)
+		if (endpoints[k][0] != '\0')
+			r = check_endpoint(access, endpoints[k], message);
+	return r;
+}
+
+void access_warn(const struct access *access)
+{
+	bool is_loopback = access->loopback_host[0] != '\0';
+	if (is_loopback && strcmp(access->loopback_host, access->loopback_address) == 0)
+		service_log(4, "loopback-only",
+			    "other hosts cannot reach this member: its address in %s, %s, is a loopback address. Write "
+			    "the host's own address there, on all hosts, and restart the member",
+			    access->member->config_path, access->loopback_address);
+	else if (is_loopback)
+		service_log(4, "loopback-only",
+			    "other hosts cannot reach this member: the name %s leads to %s here. Write the host's own "
+			    "address beside the name in /etc/hosts, and restart the member",
+			    access->loopback_host, access->loopback_address);
+	if (access->n_open_endpoints > 0)
+		service_log(4, "open-to-network",
+			    "every user of every host that reaches %s can read and write everything: no keys are used "
+			    "there. raft-kv(7), \"Access keys\", has the steps that close it",
+			    access->open_endpoints);
+}
+
+/* Keys ----------------------------------------------------------------------------------------------------- */
 
 #define CLIENT_ROLES (1u << KEY_CLIENT | 1u << KEY_OPERATOR | 1u << KEY_MEMBER)
 
-int server_open_keys(struct server *server)
+static void follow_keys(struct access *access)
 {
-	char *message = malloc(REPLICATOR_MESSAGE_MAX);
-	if (message == NULL)
-		return -ENOMEM;
-	int r = member_keys_new(server->config_path, server->config, server->member->id, CLIENT_ROLES, &server->keys,
-				message);
-	if (r != 0)
-		service_log(2, "start-failed", "%s",
-			    message); /* the files have changed since the replicator read them */
-	free(message);
-	if (r != 0)
-		return r;
-	replicator_keep_keys_in_log(server->replicator);
-	server_follow_keys(server);
-	return 0;
+	if (access->keys == NULL)
+		return;
+	const struct replica_keys *keys = replicator_get_keys(access->member->replicator);
+	if (member_keys_follow(access->keys, keys) && access->clients->transport != NULL)
+		transport_set_keys(access->clients->transport, &access->keys->zmq);
+	access->keys_are_current =
+		access->keys->generation == keys->generation && replicator_keys_are_current(access->member->replicator);
 }
 
-void server_follow_keys(struct server *server)
+int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
-	if (server->keys == NULL)
-		return;
-	const struct replica_keys *keys = replicator_get_keys(server->replicator);
-	if (member_keys_follow(server->keys, keys) && server->transport != NULL)
-		transport_set_keys(server->transport, &server->keys->zmq);
-	server->keys_are_current =
-		server->keys->generation == keys->generation && replicator_keys_are_current(server->replicator);
+	const struct member *member = access->member;
+	struct transport_options options = {.use = TRANSPORT_SERVER, .listen = member->own->client};
+	/* This fails only if the files have changed since the replicator read them. */
+	int r = member_keys_new(member->config_path, member->config, member->own->id, CLIENT_ROLES, &access->keys,
+				message);
+	if (r != 0)
+		return r;
+	replicator_keep_keys_in_log(member->replicator);
+	follow_keys(access);
+	if (member->own->also_client[0] != '\0')
+		options.also_listen = member->own->also_client;
+	if (access->keys != NULL)
+		member_keys_fill(access->keys, &options);
+	return transport_open(&options, NULL, 0, &access->clients->transport, message);
+}
+
+void access_fini(struct access *access)
+{
+	member_keys_free(access->keys);
 }
 
 static bool is_in_log(const struct replica_keys *keys)
@@ -56,22 +162,24 @@ static bool is_in_log(const struct replica_keys *keys)
 	return keyring_stamp(keys->list).version > 0;
 }
 
-const char *server_explain_key_file(const struct server *server)
+const char *access_explain_reload(const struct access *access)
 {
-	return is_in_log(replicator_get_keys(server->replicator))
+	if (access->keys == NULL)
+		return "nothing has changed";
+	return is_in_log(replicator_get_keys(access->member->replicator))
 		       ? "nothing has changed. The list of access keys is in the cluster's log: 'raftctl key' changes "
 			 "it"
 		       : "authorized_keys was read again; nothing else has changed";
 }
 
 /* The clients' port gets the new list at the end of the turn, before the reload is answered. */
-bool server_reload_keys(struct server *server, char *message)
+bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
-	if (server->keys == NULL)
+	if (access->keys == NULL)
 		return true;
-	const struct replica_keys *keys = replicator_get_keys(server->replicator);
+	const struct replica_keys *keys = replicator_get_keys(access->member->replicator);
 	uint64_t before = keys->file_digest;
-	if (replicator_reload_keys(server->replicator, message) != 0)
+	if (replicator_reload_keys(access->member->replicator, message) != 0)
 		return false;
 	bool was_edited =
 		keys->file_digest != before || keyring_stamp(keys->file).version == keyring_stamp(keys->list).version;
@@ -84,113 +192,97 @@ bool server_reload_keys(struct server *server, char *message)
 
 /* Requests about the list ---------------------------------------------------------------------------------- */
 
-static void refuse(struct server *server, struct client *client, uint64_t id, const char *text)
+static void answer_view(const struct access *access, struct client *client, uint64_t id)
 {
-	struct kv_answer_body answer = {.answer = KV_ANSWER_REFUSED,
-					.number = server->status.leader,
-					.term = server->status.term,
-					.data = (const uint8_t *)text,
-					.size = (uint32_t)strlen(text)};
-	clients_answer(&server->clients, client, id, &answer, false);
-}
-
-static void answer_view(struct server *server, struct client *client, uint64_t id)
-{
-	const struct replica_keys *keys = replicator_get_keys(server->replicator);
+	const struct replica_keys *keys = replicator_get_keys(access->member->replicator);
 	struct key_view view = {.member_key = keys->own.member,
 				.cluster_key = keys->own.cluster,
-				.started_s =
-					(uint64_t)time(NULL) - (clock_ms(CLOCK_MONOTONIC) - server->started_ms) / 1000u,
+				.started_s = (uint64_t)time(NULL) -
+					     (clock_ms(CLOCK_MONOTONIC) - access->member->started_ms) / 1000u,
 				.file_time_s = keyring_file_time_s(keys->file),
-				.can_use_log = server->status.level >= RAFT_LEVEL_KEYS,
-				.is_current = keys->confirmed && !server->status.former,
+				.can_use_log = access->member->status.level >= RAFT_LEVEL_KEYS,
+				.is_current = keys->confirmed && !access->member->status.former,
 				.list = keys->list,
-				.used_s = calloc(keyring_size(keys->list), sizeof(uint64_t))};
-	if (view.used_s == NULL) {
-		clients_answer_plain(&server->clients, client, id, KV_ANSWER_BUSY, 0, false);
-		return;
-	}
+				.used_s = (uint64_t *)clients_page()}; /* the answer is larger, and fits a page */
 	for (size_t k = 0; k < keyring_size(keys->list); k++)
-		view.used_s[k] = key_guard_last_use_s(server->keys->guard, &keyring_at(keys->list, k)->key);
-	uint8_t *data = clients_answer_data(&server->clients, client, id, (uint32_t)key_view_size(keys->list));
+		view.used_s[k] = key_guard_last_use_s(access->keys->guard, &keyring_at(keys->list, k)->key);
+	uint8_t *data = client_answer_data(client, id, key_view_size(keys->list));
 	if (data != NULL)
 		key_view_encode(&view, data);
-	free(view.used_s);
 }
 
-void server_add_cluster_keys(const struct server *server, struct kv_membership *membership)
+void access_add_cluster_keys(const struct access *access, struct kv_membership *membership)
 {
 	struct key cluster_keys[KEYRING_CLUSTER_KEYS_MAX];
 	_Static_assert(sizeof(cluster_keys) == sizeof(membership->cluster_keys), "the same keys");
-	if (server->keys == NULL || !is_in_log(replicator_get_keys(server->replicator)))
+	if (access->keys == NULL || !is_in_log(replicator_get_keys(access->member->replicator)))
 		return;
-	unsigned n = keyring_cluster_keys(replicator_get_keys(server->replicator)->list, cluster_keys);
+	unsigned n = keyring_cluster_keys(replicator_get_keys(access->member->replicator)->list, cluster_keys);
 	membership->n_cluster_keys = (uint8_t)n;
 	memcpy(membership->cluster_keys, cluster_keys, n * sizeof(cluster_keys[0]));
 }
 
-void server_answer_keys(struct server *server, struct client *client, const struct kv_frame_item *item)
+void access_answer_keys(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	if (item->size != 0)
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BAD_REQUEST, 0, false);
-	else if (server->keys == NULL)
-		refuse(server, client, item->id, "this member has no access keys");
-	else if (key_view_size(replicator_get_keys(server->replicator)->list) > KV_PAGE_SIZE_MAX)
-		refuse(server, client, item->id, "the list of access keys is too long for an answer");
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
+	else if (access->keys == NULL)
+		client_refuse(client, item->id, "this member has no access keys");
+	else if (key_view_size(replicator_get_keys(access->member->replicator)->list) > KV_PAGE_SIZE_MAX)
+		client_refuse(client, item->id, "the list of access keys is too long for an answer");
 	else
-		answer_view(server, client, item->id);
+		answer_view(access, client, item->id);
 }
 
 /* The key of a member changes the list only while that member is in the cluster. */
-static bool is_outside(const struct server *server, const struct key_line *line)
+static bool is_outside(const struct access *access, const struct key_line *line)
 {
 	struct replicator_membership membership;
 	if (line == NULL || line->role != KEY_MEMBER)
 		return false;
-	replicator_get_membership(server->replicator, &membership);
+	replicator_get_membership(access->member->replicator, &membership);
 	for (unsigned k = 0; k < membership.n_members; k++)
 		if (membership.members[k].id == line->member)
 			return false;
 	return true;
 }
 
-static int change_keys(struct server *server, const struct keyring *next, char why[KEY_WHY_SIZE])
+static int change_keys(const struct access *access, const struct keyring *next, char why[KEY_WHY_SIZE])
 {
-	const struct key_line *line = server->caller_line;
-	if (server->keys == NULL || is_outside(server, line)) {
+	const struct key_line *line = access->caller_line;
+	if (access->keys == NULL || is_outside(access, line)) {
 		(void)snprintf(why, KEY_WHY_SIZE, "this needs the key of an operator, or of a member of the cluster");
 		return REPLICATOR_E_MEMBERSHIP;
 	}
-	int r = replicator_change_keys(server->replicator, next, why);
+	int r = replicator_change_keys(access->member->replicator, next, why);
 	if (r == 0)
 		service_log(5, "keys-changed", "a request from %s changes the list of access keys; its key: %s %s",
-			    server->caller_address, line != NULL ? key_role_name(line->role) : "none",
+			    access->caller_address, line != NULL ? key_role_name(line->role) : "none",
 			    line != NULL ? line->comment : "");
 	return r;
 }
 
-void server_change_keys(struct server *server, struct client *client, const struct kv_frame_item *item)
+void access_change_keys(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	struct keyring *next = NULL;
 	char why[KEY_WHY_SIZE];
 	if (item->size > KEYRING_BYTES_MAX || keyring_decode(item->body, item->size, &next) != 0) {
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BAD_REQUEST, 0, false);
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}
-	int r = change_keys(server, next, why);
+	int r = change_keys(access, next, why);
 	(void)keyring_free(next); /* always NULL */
 	if (r == REPLICATOR_E_MEMBERSHIP || r == REPLICATOR_E_BUSY)
-		refuse(server, client, item->id, why[0] != '\0' ? why : server_refusal_from(r));
+		client_refuse(client, item->id, why[0] != '\0' ? why : clients_explain(r));
 	else if (r == REPLICATOR_E_STALE)
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_NOT_FOUND, 0, false);
+		client_answer_plain(client, item->id, KV_ANSWER_NOT_FOUND, 0);
 	else
-		server_answer_result(server, client, item->id, r == REPLICATOR_E_PENDING ? REPLICATOR_E_NOT_READY : r,
-				     false);
+		client_answer_result(client, item->id, r == REPLICATOR_E_PENDING ? REPLICATOR_E_NOT_READY : r);
 }
 
 /* Frames --------------------------------------------------------------------------------------------------- */
 
-static uint32_t callers_of(const struct server *server, const struct key_line *line)
+static uint32_t callers_of(const struct access *access, const struct key_line *line)
 {
 	switch (line->role) {
 	case KEY_CLIENT:
@@ -198,14 +290,14 @@ static uint32_t callers_of(const struct server *server, const struct key_line *l
 	case KEY_OPERATOR:
 		return KV_CALLER_OPERATOR;
 	case KEY_MEMBER:
-		return line->member == server->member->id ? KV_CALLER_ITSELF : KV_CALLER_MEMBER;
+		return line->member == access->member->own->id ? KV_CALLER_ITSELF : KV_CALLER_MEMBER;
 	case KEY_CLUSTER:
 		break;
 	}
 	return 0; /* the guard lets no such key in */
 }
 
-bool server_identify(struct server *server, const struct transport_event *event)
+bool access_identify(struct access *access, const struct transport_event *event)
 {
 	if (event->type == TRANSPORT_KEY_REMOVED)
 		service_log(5, "refused-key", "closed the connection of a client at %s: its key %s was removed",
@@ -213,17 +305,17 @@ bool server_identify(struct server *server, const struct transport_event *event)
 	if (event->type == TRANSPORT_STRANGER_CLOSED)
 		service_log(4, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address,
 			    event->text);
-	server->caller_line = event->key_line;
-	server->caller_address = event->address;
-	server->caller = event->key_line != NULL ? callers_of(server, event->key_line) : KV_CALLER_ANYBODY;
+	access->caller_line = event->key_line;
+	access->caller_address = event->address;
+	access->caller = event->key_line != NULL ? callers_of(access, event->key_line) : KV_CALLER_ANYBODY;
 	if (event->key_line != NULL)
-		key_guard_note_use(server->keys->guard, event->key_line, (uint64_t)time(NULL));
+		key_guard_note_use(access->keys->guard, event->key_line, (uint64_t)time(NULL));
 	return event->type == TRANSPORT_FRAME;
 }
 
 /* A member that was away may still accept a key that the cluster has removed. Until it has followed a leader, it tells others only how it
  * is. Its own key may do all that it may otherwise: that host has the data anyway. False: the request has its answer. */
-static bool may_ask_early(struct server *server, struct client *client, const struct kv_frame_item *item)
+static bool may_ask_early(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	char text[240];
 
@@ -241,56 +333,57 @@ static bool may_ask_early(struct server *server, struct client *client, const st
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
 	case KV_REQUEST_SNAPSHOT:
-		if (server->status.leader != 0)
+		if (access->member->status.leader != 0)
 			break;
 		(void)snprintf(
 			text, sizeof(text),
 			"it has heard no leader since its start, so it cannot know which keys were removed. On its "
 			"host, 'dump' and 'backup' work with --key /etc/raft/private/member-%" PRIu64 ".key",
-			server->member->id);
-		refuse(server, client, item->id, text);
+			access->member->own->id);
+		client_refuse(client, item->id, text);
 		return false;
 	case KV_REQUEST_COMMAND:
 	case KV_REQUEST_TRANSFER:
 	case KV_REQUEST_CHANGE:
 	case KV_REQUEST_CHANGE_KEYS:
-		if (server->status.role != RAFT_LEADER)
+		if (access->member->status.role != RAFT_LEADER)
 			return true; /* the answer names the leader */
 		break;
 	default:
 		break;
 	}
-	clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_NOT_READY, 0, false);
+	client_answer_plain(client, item->id, KV_ANSWER_NOT_READY, 0);
 	return false;
 }
 
-bool server_may_ask(struct server *server, struct client *client, const struct kv_frame_item *item)
+bool access_allows(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	static const char *const whose[] = {
 		[KEY_CLIENT] = "a client's key", [KEY_OPERATOR] = "an operator's key", [KEY_MEMBER] = "a member's key"};
-	const struct key_line *line = server->caller_line;
+	const struct key_line *line = access->caller_line;
 	unsigned callers = kv_access_callers(item->type);
 	char text[200], key[KEY_TEXT_SIZE];
 
-	if ((server->caller & callers) != 0)
-		return server->keys_are_current || server->caller == KV_CALLER_ITSELF ||
-		       may_ask_early(server, client, item);
+	if ((access->caller & callers) != 0)
+		return access->keys_are_current || access->caller == KV_CALLER_ITSELF ||
+		       may_ask_early(access, client, item);
 	(void)snprintf(text, sizeof(text), "%s may not %s; use %s", whose[line->role], kv_access_verb(item->type),
 		       (callers & KV_CALLER_CLIENT) != 0 ? "the key of a client or an operator"
 							 : "the key of an operator");
-	refuse(server, client, item->id, text);
+	client_refuse(client, item->id, text);
 	service_log(4, "refused-request", "refused a request from %s: the key %s (%s) may not %s",
-		    server->caller_address, key_format(&line->key, key),
+		    access->caller_address, key_format(&line->key, key),
 		    line->comment[0] != '\0' ? line->comment : "without a name", kv_access_verb(item->type));
 	return false;
 }
 
-void server_report_refused(struct server *server)
+void access_tend(struct access *access)
 {
 	struct key_refused refused;
 	char text[KEY_TEXT_SIZE];
 
-	if (server->keys == NULL || !key_guard_take_refused(server->keys->guard, clock_us(CLOCK_MONOTONIC), &refused))
+	follow_keys(access);
+	if (access->keys == NULL || !key_guard_take_refused(access->keys->guard, clock_us(CLOCK_MONOTONIC), &refused))
 		return;
 	service_log(4, "refused-key", "refused a connection from %s to the clients' port: key %s %s", refused.address,
 		    key_format(&refused.key, text),

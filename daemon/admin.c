@@ -1,170 +1,294 @@
-/*
- * What operators ask of a member: the membership and its changes, founding, snapshots, backups. What this must not know:
- * elections, the disk.
- */
-#include "daemon/answers.h"
-#include "daemon/server.h"
+/* See admin.h. Each function answers one type of request, or returns false if the request is malformed. */
+#include "daemon/admin.h"
 
-#include "daemon/base/assert.h"
+#include "daemon/answers.h"
+#include "daemon/base/bytes.h"
+#include "daemon/base/clock.h"
 #include "kv/protocol/admin.h"
 
-#include <errno.h>
 #include <string.h>
+
+#define LOG_PAGE_ENTRIES_MAX 4096u
 
 _Static_assert((int)KV_CHANGE_ADD == (int)REPLICATOR_ADD && (int)KV_CHANGE_REMOVE == (int)REPLICATOR_REMOVE &&
 		       (int)KV_CHANGE_PROMOTE == (int)REPLICATOR_PROMOTE && (int)KV_CHANGE_MOVE == (int)REPLICATOR_MOVE,
 	       "the same numbers");
+_Static_assert(LOG_PAGE_ENTRIES_MAX * sizeof(struct raft_entry) <= CLIENTS_PAGE_SIZE &&
+		       KV_BACKUP_DATA_HEADER_SIZE + KV_PAGE_SIZE_MAX <= CLIENTS_PAGE_SIZE,
+	       "pages fit");
 
-void server_refuse(struct server *server, struct client *client, uint64_t id, const char *text)
+/* Questions -------------------------------------------------------------------------------------------- */
+
+static bool answer_leader(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
-	struct kv_answer_body answer = {.answer = KV_ANSWER_REFUSED,
-					.number = server->status.leader,
-					.term = server->status.term,
-					.data = (const uint8_t *)text,
-					.size = (uint32_t)strlen(text)};
-	clients_answer(&server->clients, client, id, &answer, false);
+	bool leads = member_serves_as_leader(admin->member);
+	client_answer(client, item->id,
+		      (struct kv_answer_body){.answer = leads ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
+					      .status = KV_LEADER_ORDERS_READS,
+					      .number = admin->member->status.leader});
+	return true;
 }
 
-static void answer_members(struct server *server, struct client *client, const struct kv_frame_item *item)
+static bool answer_status(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	struct replicator_metrics metrics;
+	struct kv_member_status facts;
+	health_get_facts(admin->health, &metrics, &facts);
+	uint8_t *data = client_answer_data(client, item->id, KV_STATUS_SIZE);
+	if (data != NULL)
+		kv_status_encode(data, &facts);
+	return true;
+}
+
+static bool answer_members(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
 	struct replicator_membership from;
 	struct kv_membership to;
-	replicator_get_membership(server->replicator, &from);
+	replicator_get_membership(admin->member->replicator, &from);
 	answers_membership(&from, &to);
 	if (item->size == 1 && item->body[0] == KV_MEMBERS_WITH_KEYS)
-		server_add_cluster_keys(server, &to);
-	size_t size = kv_membership_size(&to);
-	uint8_t *data = clients_answer_data(&server->clients, client, item->id, (uint32_t)size);
+		access_add_cluster_keys(admin->access, &to);
+	uint8_t *data = client_answer_data(client, item->id, kv_membership_size(&to));
 	if (data != NULL)
 		kv_membership_encode(data, &to);
+	return true;
 }
 
-static void take_change(struct server *server, struct client *client, const struct kv_frame_item *item)
+static bool answer_beats(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	const struct member *member = admin->member;
+	struct replicator_beat beats[KV_BEATS_MAX];
+	struct replicator_metrics metrics;
+	uint64_t after;
+	if (!kv_beats_request_decode(item->body, item->size, &after))
+		return false;
+	replicator_get_metrics(member->replicator, &metrics, sizeof metrics);
+	struct kv_beats answer = {.id = member->status.id,
+				  .role = member->status.role,
+				  .term = member->status.term,
+				  .leader = member->status.leader,
+				  .heartbeat_us = (uint64_t)member->config->heartbeat_ms * 1000u,
+				  .voters = metrics.n_voters,
+				  .newest = metrics.beat};
+	answers_beats(beats, replicator_get_beats(member->replicator, after, beats, KV_BEATS_MAX), &answer);
+	uint8_t *data = client_answer_data(client, item->id, kv_beats_size(&answer));
+	if (data != NULL)
+		kv_beats_encode(data, &answer);
+	return true;
+}
+
+static bool answer_replication(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	struct replicator_metrics metrics;
+	struct kv_replication answer;
+	member_refresh(admin->member);
+	if (admin->member->status.role != RAFT_LEADER) {
+		client_answer_result(client, item->id, REPLICATOR_E_NOT_LEADER);
+		return true;
+	}
+	replicator_get_metrics(admin->member->replicator, &metrics, sizeof metrics);
+	answers_replication(&admin->member->status, &metrics, &answer);
+	uint8_t *data = client_answer_data(client, item->id, kv_replication_size(&answer));
+	if (data != NULL)
+		kv_replication_encode(data, &answer);
+	return true;
+}
+
+static bool answer_story(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	uint64_t after;
+	if (!kv_story_request_decode(item->body, item->size, &after))
+		return false;
+	uint8_t *data = client_answer_data(client, item->id, kv_story_size(&admin->health->story, after));
+	if (data != NULL)
+		kv_story_encode(data, &admin->health->story, after, clock_ms(CLOCK_MONOTONIC));
+	return true;
+}
+
+static bool answer_applications(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	struct kv_applications list;
+	applications_list(admin->applications, admin->member->store, clock_us(CLOCK_MONOTONIC), &list);
+	uint8_t *data = client_answer_data(client, item->id, (size_t)list.n * KV_APPLICATION_SIZE);
+	if (data != NULL)
+		kv_applications_encode(data, &list);
+	return true;
+}
+
+/* Orders ----------------------------------------------------------------------------------------------- */
+
+static bool take_usage(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	if (!applications_take_report(admin->applications, client->connection, item->body, item->size,
+				      clock_us(CLOCK_MONOTONIC)))
+		return false;
+	client_answer_plain(client, item->id, KV_ANSWER_OK, 0);
+	return true;
+}
+
+static bool take_transfer(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	uint64_t target;
+	if (!kv_transfer_decode(item->body, item->size, &target))
+		return false;
+	client_answer_result(client, item->id, replicator_transfer(admin->member->replicator, target));
+	return true;
+}
+
+static bool take_change(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
 	struct kv_change from;
 	uint64_t index = 0;
-	if (!kv_change_decode(item->body, item->size, &from)) {
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BAD_REQUEST, 0, false);
-		return;
-	}
+	if (!kv_change_decode(item->body, item->size, &from))
+		return false;
 	struct replicator_change to = {.type = (enum replicator_change_type)from.type,
 				       .id = from.id,
 				       .stay_learner = (from.flags & KV_CHANGE_STAY_LEARNER) != 0,
 				       .peer = from.peer,
 				       .client = from.client,
 				       .if_index = from.if_index};
-	int r = replicator_change(server->replicator, &to, &index);
+	int r = replicator_change(admin->member->replicator, &to, &index);
 	if (r == 0)
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_OK, index, false);
+		client_answer_plain(client, item->id, KV_ANSWER_OK, index);
 	else if (r == REPLICATOR_E_NOT_LEADER)
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_NOT_LEADER, server->status.leader,
-				     false);
+		client_answer_result(client, item->id, r);
 	else
-		server_refuse(server, client, item->id, server_refusal_from(r));
+		client_refuse(client, item->id, clients_explain(r));
+	return true;
 }
 
-static void take_bootstrap(struct server *server, struct client *client, const struct kv_frame_item *item)
+static bool take_bootstrap_or_snapshot(const struct admin *admin, struct client *client,
+				       const struct kv_frame_item *item)
 {
-	int r = replicator_bootstrap(server->replicator);
+	struct replicator *replicator = admin->member->replicator;
+	int r = item->type == KV_REQUEST_BOOTSTRAP ? replicator_bootstrap(replicator) : replicator_snapshot(replicator);
 	if (r == 0)
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_OK, 0, false);
+		client_answer_plain(client, item->id, KV_ANSWER_OK, 0);
 	else
-		server_refuse(server, client, item->id,
+		client_refuse(client, item->id,
 			      r == REPLICATOR_E_MEMBERSHIP ? "this member already belongs to a cluster"
-							   : server_refusal_from(r));
+							   : clients_explain(r));
+	return true;
 }
 
-static void take_snapshot(struct server *server, struct client *client, const struct kv_frame_item *item)
+static bool take_reload(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
-	int r = replicator_snapshot(server->replicator);
-	if (r == 0)
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_OK, 0, false);
-	else
-		server_refuse(server, client, item->id, server_refusal_from(r));
+	char text[RELOAD_TEXT_SIZE];
+	bool done = reload_now(admin->reload, text);
+	client_answer(client, item->id,
+		      (struct kv_answer_body){.answer = done ? KV_ANSWER_OK : KV_ANSWER_REFUSED,
+					      .data = (const uint8_t *)text,
+					      .size = (uint32_t)strlen(text)});
+	return true;
 }
 
-static void answer_beats(struct server *server, struct client *client, const struct kv_frame_item *item)
+/* Pages ------------------------------------------------------------------------------------------------ */
+
+/* The snapshot that a page is of: the one of the page before, or a new one. NULL: the client was told why not. */
+static const struct kv_snapshot *pin(const struct admin *admin, struct client *client, uint64_t id, uint64_t applied)
 {
-	struct replicator_beat beats[KV_BEATS_MAX];
-	struct replicator_metrics metrics;
-	const struct replicator_status *status = &server->status;
-	uint64_t after;
-	if (!kv_beats_request_decode(item->body, item->size, &after)) {
-		clients_answer_plain(&server->clients, client, item->id, KV_ANSWER_BAD_REQUEST, 0, false);
-		return;
+	if (applied == 0 && !member_has_data(admin->member)) {
+		client_answer_plain(client, id, KV_ANSWER_NOT_READY, 0);
+		return NULL;
 	}
-	replicator_get_metrics(server->replicator, &metrics, sizeof metrics);
-	struct kv_beats answer = {.id = status->id,
-				  .role = status->role,
-				  .term = status->term,
-				  .leader = status->leader,
-				  .heartbeat_us = (uint64_t)server->config->heartbeat_ms * 1000u,
-				  .voters = metrics.n_voters,
-				  .newest = metrics.beat};
-	answers_beats(beats, replicator_get_beats(server->replicator, after, beats, KV_BEATS_MAX), &answer);
-	uint8_t *data = clients_answer_data(&server->clients, client, item->id, (uint32_t)kv_beats_size(&answer));
-	if (data != NULL)
-		kv_beats_encode(data, &answer);
+	const struct kv_snapshot *snapshot = applied == 0 ? kv_pins_take(admin->pins, admin->member->store)
+							  : kv_pins_find(admin->pins, admin->member->store, applied);
+	if (snapshot == NULL)
+		client_answer_plain(client, id, applied == 0 ? KV_ANSWER_BUSY : KV_ANSWER_NOT_FOUND, 0);
+	return snapshot;
 }
 
-static void answer_replication(struct server *server, struct client *client, uint64_t id)
+static bool answer_dump(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
-	struct replicator_metrics metrics;
-	struct kv_replication answer;
-	replicator_get_status(server->replicator, &server->status, sizeof server->status);
-	if (server->status.role != RAFT_LEADER) {
-		clients_answer_plain(&server->clients, client, id, KV_ANSWER_NOT_LEADER, server->status.leader, false);
-		return;
-	}
-	replicator_get_metrics(server->replicator, &metrics, sizeof metrics);
-	answers_replication(&server->status, &metrics, &answer);
-	uint8_t *data = clients_answer_data(&server->clients, client, id, (uint32_t)kv_replication_size(&answer));
-	if (data != NULL)
-		kv_replication_encode(data, &answer);
-}
-
-static void take_reload(struct server *server, struct client *client, const struct kv_frame_item *item)
-{
-	struct server_text text;
-	bool done = server_reload(server, &text);
-	struct kv_answer_body answer = {.answer = done ? KV_ANSWER_OK : KV_ANSWER_REFUSED,
-					.term = server->status.term,
-					.data = (const uint8_t *)text.text,
-					.size = (uint32_t)strlen(text.text)};
-	clients_answer(&server->clients, client, item->id, &answer, false);
-}
-
-bool server_take_admin(struct server *server, struct client *client, const struct kv_frame_item *item)
-{
-	switch (item->type) {
-	case KV_REQUEST_MEMBERS:
-		answer_members(server, client, item);
-		return true;
-	case KV_REQUEST_CHANGE:
-		take_change(server, client, item);
-		return true;
-	case KV_REQUEST_BOOTSTRAP:
-		take_bootstrap(server, client, item);
-		return true;
-	case KV_REQUEST_BEATS:
-		answer_beats(server, client, item);
-		return true;
-	case KV_REQUEST_REPLICATION:
-		answer_replication(server, client, item->id);
-		return true;
-	case KV_REQUEST_STORY:
-		server_answer_story(server, client, item);
-		return true;
-	case KV_REQUEST_SNAPSHOT:
-		take_snapshot(server, client, item);
-		return true;
-	case KV_REQUEST_STEP_TIME:
-		server_take_time_step(server, client, item);
-		return true;
-	case KV_REQUEST_RELOAD:
-		take_reload(server, client, item);
-		return true;
-	default:
+	struct kv_dump_request request;
+	struct kv_dump_page page;
+	if (!kv_dump_decode(item->body, item->size, &request))
 		return false;
+	const struct kv_snapshot *snapshot = pin(admin, client, item->id, request.applied);
+	if (snapshot == NULL)
+		return true;
+	size_t size = answers_dump_measure(snapshot, &request, KV_PAGE_SIZE_MAX, &page);
+	uint8_t *data = client_answer_data(client, item->id, size);
+	if (data != NULL)
+		answers_dump_write(snapshot, &request, &page, data, size);
+	if (!page.more)
+		kv_pins_finish(admin->pins, kv_snapshot_applied(snapshot));
+	return true;
+}
+
+static bool answer_backup(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	struct kv_backup_request request;
+	if (!kv_backup_decode(item->body, item->size, &request) || (request.pin == 0 && request.offset != 0))
+		return false;
+	const struct kv_snapshot *snapshot = pin(admin, client, item->id, request.pin);
+	if (snapshot == NULL)
+		return true;
+	uint64_t applied = kv_snapshot_applied(snapshot);
+	uint8_t *data = clients_page();
+	size_t size = 0;
+	int r = kv_pins_read(admin->pins, admin->member->store, applied, request.offset,
+			     data + KV_BACKUP_DATA_HEADER_SIZE,
+			     request.size < KV_PAGE_SIZE_MAX ? request.size : KV_PAGE_SIZE_MAX, &size);
+	if (r != KV_PINS_OK) {
+		client_answer_plain(client, item->id, r == KV_PINS_GONE ? KV_ANSWER_NOT_FOUND : KV_ANSWER_BUSY,
+				    applied);
+		return true;
 	}
+	put_le64(data, kv_snapshot_stream_size(snapshot));
+	client_answer(client, item->id,
+		      (struct kv_answer_body){.answer = KV_ANSWER_OK,
+					      .number = applied,
+					      .data = data,
+					      .size = (uint32_t)(KV_BACKUP_DATA_HEADER_SIZE + size)});
+	return true;
+}
+
+static bool answer_log(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	const struct replicator_status *status = &admin->member->status;
+	struct raft_entry *entries = (struct raft_entry *)clients_page();
+	uint64_t first;
+	uint32_t max;
+	if (!kv_log_decode(item->body, item->size, &first, &max))
+		return false;
+	member_refresh(admin->member);
+	struct kv_log_page page = {.last = status->last_index,
+				   .commit = status->commit,
+				   .first = first > status->first_index ? first : status->first_index};
+	if (replicator_read_log(admin->member->replicator, page.first, entries,
+				max < LOG_PAGE_ENTRIES_MAX ? max : LOG_PAGE_ENTRIES_MAX, KV_PAGE_SIZE_MAX / 2,
+				&page.count) != 0) {
+		client_answer_plain(client, item->id, KV_ANSWER_BUSY, 0);
+		return true;
+	}
+	uint8_t *data = client_answer_data(client, item->id, answers_log_size(entries, page.count));
+	if (data != NULL)
+		answers_log_write(&page, entries, data);
+	return true;
+}
+
+void admin_take(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	static bool (*const serve[UINT8_MAX + 1])(const struct admin *, struct client *,
+						  const struct kv_frame_item *) = {
+		[KV_REQUEST_LEADER] = answer_leader,
+		[KV_REQUEST_STATUS] = answer_status,
+		[KV_REQUEST_MEMBERS] = answer_members,
+		[KV_REQUEST_BEATS] = answer_beats,
+		[KV_REQUEST_REPLICATION] = answer_replication,
+		[KV_REQUEST_STORY] = answer_story,
+		[KV_REQUEST_APPLICATIONS] = answer_applications,
+		[KV_REQUEST_USAGE] = take_usage,
+		[KV_REQUEST_TRANSFER] = take_transfer,
+		[KV_REQUEST_CHANGE] = take_change,
+		[KV_REQUEST_BOOTSTRAP] = take_bootstrap_or_snapshot,
+		[KV_REQUEST_SNAPSHOT] = take_bootstrap_or_snapshot,
+		[KV_REQUEST_RELOAD] = take_reload,
+		[KV_REQUEST_DUMP] = answer_dump,
+		[KV_REQUEST_BACKUP] = answer_backup,
+		[KV_REQUEST_LOG] = answer_log,
+	};
+	if (serve[item->type] == NULL || !serve[item->type](admin, client, item))
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 }

@@ -2,63 +2,80 @@
  * The clients of one member (bridges, raftctl) and the replies that gather for them during one turn of the loop: one
  * frame a client and turn, however many replies. A client is remembered only while it waits for something.
  *
- * What this must not know: what requests mean, Raft, the store.
+ * What this must not know: what requests mean, the store.
  */
 #ifndef RAFT_KV_CLIENTS_H
 #define RAFT_KV_CLIENTS_H
 
+#include "daemon/account.h"
+#include "daemon/member.h"
+#include "daemon/metrics/text.h"
 #include "daemon/transport/transport.h"
 #include "kv/protocol/request.h"
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#define CLIENTS_MAX 1024u /* waiting at the same time; more are told to come back */
+#define CLIENTS_MAX 1024u	     /* waiting at the same time; more are told to come back */
+#define CLIENTS_WAITING_MAX 1000000u /* writes that wait, and reads that wait; more are answered "busy" */
 
 struct client {
-	bool used;
-	bool dirty;   /* has replies to be sent */
-	bool blocked; /* its queue was full at the last try: the frame waits, and nothing large is added to it */
+	struct clients *all; /* NULL: the slot is free */
 	uint64_t connection;
-	uint32_t waiting;   /* requests not answered yet */
-	uint64_t returning; /* bytes of values that the answers to some of them will have, as their owner counts them */
-	uint16_t looks, unseen; /* requests.c: which of them are looked at */
-	uint64_t read_round;	/* reads.c: in which it has spent the share of a turn */
-	uint64_t kept;		/* its part of the member's account: account.h */
+	bool blocked;	    /* its queue was full at the last try: the frame waits, and nothing large is added to it */
+	uint32_t waiting;   /* requests that will be answered later; their parts count them */
+	uint64_t returning; /* writes.c: bytes of values that the answers to its writes will have */
+	uint16_t looks, unseen; /* writes.c: which writes are measured for that */
+	uint64_t read_round;	/* reads.c: the round in which it has spent the share of a turn */
+	uint64_t kept;		/* its part of the account */
 	struct kv_frame frame;
 };
 
 struct clients {
-	struct transport *transport; /* not owned */
-	uint64_t cluster;
-	uint64_t term;		 /* put into every reply; the owner keeps it current */
-	uint64_t dropped_frames; /* replies that could not be sent: the client is gone or does not read */
-	unsigned n_slots;	 /* slots ever used: bounds the search */
+	const struct member *member;
+	struct transport *transport;
+	struct account account;
+	uint64_t frames, frame_bytes, bad_frames; /* received */
+	uint64_t dropped_frames;		  /* of replies: the client is gone or does not read */
+	uint64_t refused_connections;		  /* as the journal last heard */
+	unsigned n_slots;			  /* the slots behind these are free */
 	struct client slots[CLIENTS_MAX];
 };
 
 /* The client at this connection, new if need be; NULL when CLIENTS_MAX wait. */
 struct client *clients_find(struct clients *clients, uint64_t connection);
+unsigned clients_count(const struct clients *clients);
+/* Sends what has gathered, and forgets clients that wait for nothing. NO_TURN: everything is sent. */
+uint64_t clients_tend(struct clients *clients);
+void clients_fini(struct clients *clients);
 
-/* A request of this client will be answered later: keeps it. */
-void clients_hold(struct client *client);
+/* All answers get the member's term. */
+void client_answer(struct client *client, uint64_t id, struct kv_answer_body answer);
+void client_answer_plain(struct client *client, uint64_t id, enum kv_answer answer, uint64_t number);
+/* Room for a successful answer with size bytes of data, which the caller fills. NULL: the answer is dropped. */
+uint8_t *client_answer_data(struct client *client, uint64_t id, size_t size);
+/* A definite no, with words for the operator. */
+void client_refuse(struct client *client, uint64_t id, const char *text);
+/* Tells the client what a result of the replicator means, and returns that answer. */
+enum kv_answer client_answer_result(struct client *client, uint64_t id, int result);
+/* A result of the replicator in words, for an operator whose change was refused. */
+const char *clients_explain(int result);
 
-/* Answers a request. held: it was announced with clients_hold. */
-void clients_answer(struct clients *clients, struct client *client, uint64_t id, const struct kv_answer_body *answer,
-		    bool held);
+/* Scratch for one long answer. */
+#define CLIENTS_PAGE_SIZE (3u * KV_PAGE_SIZE_MAX)
+uint8_t *clients_page(void);
 
-/* The same with an empty body. */
-void clients_answer_plain(struct clients *clients, struct client *client, uint64_t id, enum kv_answer answer,
-			  uint64_t number, bool held);
+/* How long requests take, from samples: one request at a time is measured. Other answers cost a comparison. */
+struct timing {
+	uint64_t ticket; /* of the request that is measured; 0: none is */
+	uint64_t began_us;
+	uint64_t count;
+	struct metrics_histogram durations;
+};
+void timing_begin(struct timing *timing, uint64_t ticket);
+void timing_count(struct timing *timing, bool success);
 
-/* Room for a reply of size bytes of data, to be filled by the caller: a page need not be copied. NULL: no memory. */
-uint8_t *clients_answer_data(struct clients *clients, struct client *client, uint64_t id, uint32_t size);
-
-/* Sends what has gathered; forgets clients that wait for nothing. Call at the end of a turn. True: a client's queue is full
- * and its frame is still here; call again soon. */
-bool clients_flush(struct clients *clients);
-
-void clients_free(struct clients *clients);
+static inline void timing_end(struct timing *timing, uint64_t ticket, bool success)
+{
+	if (timing->ticket == ticket && ticket != 0)
+		timing_count(timing, success);
+}
 
 #endif

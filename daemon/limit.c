@@ -1,16 +1,15 @@
-/*
- * The limit on the memory of the store. All members hold the same state: without a limit, one client that writes in a loop lets all of
- * them run out of memory together. The leader accepts only writes that fit (admission.h); this file knows the limit, raises
- * the alarms, and tells the journal. It also packs a heap with many holes, and notices a state that the host cannot hold.
- * This file must not know clients.
- */
-#include "daemon/heap.h"
-#include "daemon/server.h"
+/* See limit.h. */
+#include "daemon/limit.h"
 
+#include "daemon/admission.h"
+#include "daemon/base/clock.h"
 #include "daemon/service/memory.h"
-#include "daemon/service/service.h"
+#include "kv/protocol/facts.h"
 
+#include <malloc.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 /* The default limit. The rest is for the second copy of the state while a snapshot is installed, for what snapshots and dumps
  * keep of earlier states, for the log's cache and for the system. */
@@ -22,6 +21,7 @@
 #define TURN_GROWTH_MAX (2 * (uint64_t)KV_TOUCHED_SIZE_MAX + 16 * MIB)
 /* The store is packed when the free part of the heap has grown by this fraction of store_max. */
 #define PACK_PARTS 8u
+#define PINS_US 900000u /* how soon a member that is idle looks at its pins again */
 #define LOG_ENTRIES_AT_ONCE 256u
 #define NEARLY_FULL_PERCENT 90u
 /* The journal says that there is room again when there is this much: a store that stays at its limit must not fill the journal. */
@@ -41,28 +41,43 @@ static unsigned count_neighbours(const struct config *config, const struct confi
 	return n;
 }
 
-void server_set_store_max(struct server *server)
+void limit_init(struct limit *limit, struct member *member)
 {
-	const struct config *config = server->config;
-	unsigned sharing = count_neighbours(config, server->member);
+	limit->member = member;
+	kv_pins_init(&limit->pins);
+	limit->pins.garbage = &limit->garbage;
+	limit_configure(limit);
+}
+
+void limit_fini(struct limit *limit)
+{
+	kv_store_load_free(limit->loader);
+	kv_pins_fini(&limit->pins);
+	(void)kv_garbage_collect(&limit->garbage, UINT64_MAX);
+}
+
+void limit_configure(struct limit *limit)
+{
+	const struct config *config = limit->member->config;
+	unsigned sharing = count_neighbours(config, limit->member->own);
 	uint64_t memory = service_memory(sharing, SERVICE_MEMORY_HARD);
 
-	server->store_bearable = memory - (memory / 4 < REST_MAX ? memory / 4 : REST_MAX);
-	server->store_max = config->store_max;
+	limit->bearable_bytes = memory - (memory / 4 < REST_MAX ? memory / 4 : REST_MAX);
+	limit->store_max = config->store_max;
 	if (config->store_max == 0)
-		server->store_max = service_memory(sharing, SERVICE_MEMORY_FAST) / 100u * DEFAULT_PERCENT;
+		limit->store_max = service_memory(sharing, SERVICE_MEMORY_FAST) / 100u * DEFAULT_PERCENT;
 }
 
 /* All that the rest of the log can add to the store, as far as the log can be read. */
-static uint64_t expect_growth(struct server *server)
+static uint64_t expect_growth(struct limit *limit)
 {
 	struct raft_entry entries[LOG_ENTRIES_AT_ONCE];
 	struct kv_command command;
 	uint64_t bytes = 0;
 	uint32_t n = 0;
 
-	for (uint64_t index = server->status.applied + 1;
-	     replicator_read_log(server->replicator, index, entries, LOG_ENTRIES_AT_ONCE, MIB, &n) == 0 && n > 0;
+	for (uint64_t index = limit->member->status.applied + 1;
+	     replicator_read_log(limit->member->replicator, index, entries, LOG_ENTRIES_AT_ONCE, MIB, &n) == 0 && n > 0;
 	     index += n)
 		for (uint32_t k = 0; k < n; k++)
 			if (entries[k].type == RAFT_ENTRY_COMMAND &&
@@ -71,90 +86,137 @@ static uint64_t expect_growth(struct server *server)
 	return bytes;
 }
 
-bool server_lacks_memory(struct server *server)
+bool limit_lacks_memory(struct limit *limit)
 {
-	uint64_t bytes = kv_store_memory(server->store);
+	uint64_t bytes = kv_store_memory(limit->member->store);
 
 	/* A leader with the same store_max lets a store pass it only by the results that it keeps. */
-	if (bytes <= server->store_max || bytes < server->store_checked + MIB ||
-	    kv_store_kept_memory(server->store) >= bytes - server->store_max)
+	if (bytes <= limit->store_max || bytes < limit->checked_bytes + MIB ||
+	    kv_store_kept_memory(limit->member->store) >= bytes - limit->store_max)
 		return false;
-	server->store_checked = bytes;
-	if (bytes <= server->store_bearable && service_memory_can_map(TURN_GROWTH_MAX))
+	limit->checked_bytes = bytes;
+	if (bytes <= limit->bearable_bytes && service_memory_can_map(TURN_GROWTH_MAX))
 		return false;
 	uint64_t mapped = service_memory_mapped();
-	uint64_t needed = (mapped > bytes ? mapped : bytes) + expect_growth(server) + REST_MAX;
-	service_log(2, "too-little-memory",
-		    "stopped: the data take %llu MiB, more than store_max, and this member has no memory for more. With the "
-		    "rest of its log it needs up to %llu MiB. Give it that memory (the host's, MemoryMax=, LimitAS=) and "
-		    "start it again; then delete keys",
-		    (unsigned long long)(bytes / MIB), (unsigned long long)(needed / MIB));
+	uint64_t needed = (mapped > bytes ? mapped : bytes) + expect_growth(limit) + REST_MAX;
+	service_log(
+		2, "too-little-memory",
+		"stopped: the data take %llu MiB, more than store_max, and this member has no memory for more. With "
+		"the "
+		"rest of its log it needs up to %llu MiB. Give it that memory (the host's, MemoryMax=, LimitAS=) and "
+		"start it again; then delete keys",
+		(unsigned long long)(bytes / MIB), (unsigned long long)(needed / MIB));
 	return true;
 }
 
-bool server_tend_heap(struct server *server)
+uint64_t limit_alarms(const struct limit *limit)
 {
-	if (server->garbage.n > 0) {
-		server->work += kv_garbage_collect(&server->garbage, SERVER_WORK_SHARE);
-		return true;
-	}
-	uint64_t heap = heap_size();
-	if (!server->packs && heap < server->store_max / 2)
-		return false;
-	/* What a snapshot holds looks like free blocks, and cannot be moved. */
-	if (server->status.snapshotting || server->loader != NULL || kv_pins_any(&server->pins))
-		return false;
-	uint64_t bytes = kv_store_memory(server->store);
-	uint64_t unused = heap > bytes ? heap - bytes : 0;
-	if (unused < server->heap_unused)
-		server->heap_unused = unused;
-	if (!server->packs && unused - server->heap_unused > server->store_max / PACK_PARTS) {
-		server->pack = (struct kv_pack){.tree = 0};
-		server->heap_unused = unused;
-		server->packs = true;
-	}
-	if (server->packs)
-		server->packs = kv_store_pack(server->store, &server->pack);
-	return server->packs;
-}
+	uint64_t bytes = kv_store_memory(limit->member->store);
 
-uint64_t server_store_alarms(const struct server *server)
-{
-	uint64_t bytes = kv_store_memory(server->store);
-
-	if (bytes >= admission_full_from(server->store_max))
+	if (bytes >= admission_full_from(limit->store_max))
 		return KV_ALARM_STORE_FULL;
-	return bytes / NEARLY_FULL_PERCENT >= server->store_max / 100u ? KV_ALARM_STORE_NEARLY_FULL : 0;
+	return bytes / NEARLY_FULL_PERCENT >= limit->store_max / 100u ? KV_ALARM_STORE_NEARLY_FULL : 0;
 }
 
-/* Returns whether the state has changed. Called in every turn: cheap. */
-static bool note_state(struct server *server, uint64_t bytes)
+static void log_fullness(struct limit *limit)
 {
-	uint64_t full_from = admission_full_from(server->store_max);
-	bool full = server->store_was_full ? bytes / ROOM_AGAIN_PERCENT >= full_from / 100u : bytes >= full_from;
-	bool changed = full != server->store_was_full;
-	server->store_was_full = full;
-	return changed;
-}
+	uint64_t bytes = kv_store_memory(limit->member->store), full_from = admission_full_from(limit->store_max);
+	bool full = limit->full_logged ? bytes / ROOM_AGAIN_PERCENT >= full_from / 100u : bytes >= full_from;
 
-void server_watch_store(struct server *server)
-{
-	uint64_t bytes = kv_store_memory(server->store);
-	const struct replicator_status *status = &server->status;
-	uint64_t term = status->role == RAFT_LEADER ? status->term : 0;
-
-	admission_update(&server->admission, term, status->last_index, status->applied);
-	applications_update(&server->applications, term, status->last_index, status->applied);
-	if (!note_state(server, bytes))
+	if (full == limit->full_logged)
 		return;
-	struct service_fields fields = server_log_fields(server);
-	if (server->store_was_full)
+	limit->full_logged = full;
+	struct service_fields fields = member_log_fields(limit->member);
+	if (full)
 		service_log_fields(3, "store-full", &fields,
 				   "the store has reached its memory limit of %llu MiB: the leader refuses writes that "
 				   "add to it. Delete keys, or raise store_max in raft.conf on all hosts and reload",
-				   (unsigned long long)(server->store_max / MIB));
+				   (unsigned long long)(limit->store_max / MIB));
 	else
 		service_log_fields(5, "store-has-room", &fields,
 				   "the store is below its memory limit again: %llu of %llu MiB",
-				   (unsigned long long)(bytes / MIB), (unsigned long long)(server->store_max / MIB));
+				   (unsigned long long)(bytes / MIB), (unsigned long long)(limit->store_max / MIB));
+}
+
+/* The heap --------------------------------------------------------------------------------------------- */
+
+/* The C library extends the heap by 132 KiB at a time, in pages of 4 KiB: a store of a million keys takes 2,500 system calls and 80,000 page
+ * faults, which was a third of the time of loading it. A heap that has become large therefore grows by 16 MiB, and asks for huge pages. A
+ * small one stays as it is: huge pages would double what an idle member takes. */
+#define LARGE (8 * MIB) /* a member without data stays far below */
+#define STEP (16 * MIB)
+#define HUGE_PAGE (2 * MIB)
+#define KEPT (4 * MIB)
+/* Setting one of the allocator's limits ends that it adapts the others. Frames and values stay below this one; larger buffers go back to the system at once. */
+#define MAPPED_MIN (2 * MIB)
+
+void limit_prepare_heap(void)
+{
+	/* Otherwise each frame of 128 KiB or more is mapped anew, and what a smaller one took at the end of a heap is given back when it is freed. */
+	(void)mallopt(M_MMAP_THRESHOLD, (int)MAPPED_MIN);
+	(void)mallopt(M_TRIM_THRESHOLD, (int)KEPT);
+}
+
+static uintptr_t heap_begin, heap_end;
+
+void limit_follow_heap(void)
+{
+	static uintptr_t large_until;
+	uintptr_t end = (uintptr_t)sbrk(0); /* no system call */
+
+	if (end == heap_end)
+		return;
+	heap_end = end;
+	if (heap_begin == 0)
+		heap_begin = end;
+	if (end - heap_begin < LARGE)
+		return;
+	if (large_until == 0) { /* these fail only for values out of range */
+		(void)mallopt(M_TOP_PAD, (int)STEP);
+		(void)mallopt(M_TRIM_THRESHOLD, (int)(2 * STEP));
+		large_until = heap_begin;
+	}
+	if (end < large_until)
+		large_until = end; /* the heap became smaller; it grows again from here */
+	uintptr_t from = (large_until + HUGE_PAGE - 1) / HUGE_PAGE * HUGE_PAGE;
+	if (from < end)
+		(void)madvise((void *)from, end - from,
+			      MADV_HUGEPAGE); /* a kernel without them goes on with small ones */
+	large_until = end;
+}
+
+/* True: more is to be done. */
+static bool tend_heap(struct limit *limit)
+{
+	if (limit->garbage.n > 0) {
+		limit->member->work += kv_garbage_collect(&limit->garbage, WORK_SHARE);
+		return true;
+	}
+	uint64_t heap = heap_end > heap_begin ? heap_end - heap_begin : 0;
+	if (!limit->packs && heap < limit->store_max / 2)
+		return false;
+	/* What a snapshot holds looks like free blocks, and cannot be moved. */
+	if (limit->member->status.snapshotting || limit->loader != NULL || kv_pins_any(&limit->pins))
+		return false;
+	uint64_t bytes = kv_store_memory(limit->member->store);
+	uint64_t unused = heap > bytes ? heap - bytes : 0;
+	if (unused < limit->least_unused)
+		limit->least_unused = unused;
+	if (!limit->packs && unused - limit->least_unused > limit->store_max / PACK_PARTS) {
+		limit->pack = (struct kv_pack){.tree = 0};
+		limit->least_unused = unused;
+		limit->packs = true;
+	}
+	if (limit->packs)
+		limit->packs = kv_store_pack(limit->member->store, &limit->pack);
+	return limit->packs;
+}
+
+uint64_t limit_tend(struct limit *limit)
+{
+	log_fullness(limit);
+	limit_follow_heap();
+	bool pins_wait = kv_pins_any(&limit->pins) &&
+			 kv_pins_tend(&limit->pins, limit->member->store, clock_ms(CLOCK_MONOTONIC));
+	return tend_heap(limit) ? 0 : pins_wait ? PINS_US : NO_TURN;
 }

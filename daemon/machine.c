@@ -1,99 +1,74 @@
-/*
- * The store as the replicator's state machine: commands are applied here, and their clients answered. Its snapshots and its hash: state.c.
- */
-#include "daemon/reads.h"
+/* See machine.h. */
+#include "daemon/machine.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/service/service.h"
+#include "daemon/manager.h"
 
+#include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
-static struct server_proposal take_proposal(struct server *server, uint64_t ticket)
-{
-	struct server_proposal *front = pending_front(&server->proposals);
-	raft_assert(front != NULL && ticket == server->first_proposal_ticket);
-	struct server_proposal proposal = *front;
-	if (proposal.client != NULL)
-		proposal.client->returning -= proposal.returning;
-	pending_pop(&server->proposals);
-	server->first_proposal_ticket++;
-	return proposal;
-}
-
 /* Whatever the entry at index is, the state before the first command at or behind a mark is the same everywhere. */
-static void note_mark(struct server *server, uint64_t index)
+static void note_mark(struct machine *machine, uint64_t index)
 {
 	uint64_t mark = index / KV_MARK_ENTRIES * KV_MARK_ENTRIES;
 	struct kv_stats stats;
-	if (mark == server->mark_passed)
+	if (mark == machine->mark_passed)
 		return;
-	server->mark_passed = mark;
-	kv_store_stats(server->store, &stats);
+	machine->mark_passed = mark;
+	kv_store_stats(machine->member->store, &stats);
 	if (stats.applied >= mark)
 		return; /* it was passed before this member was started */
-	server->mark_index = mark;
-	server->mark_hash = kv_store_hash(server->store);
+	machine->mark_index = mark;
+	machine->mark_hash = kv_store_hash(machine->member->store);
 }
 
-static bool machine_turn_over(void *arg)
+static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
-	const struct server *server = arg;
-	return kv_store_effort(server->store) - server->effort_before >= SERVER_WORK_SHARE;
+	struct machine *machine = arg;
+	note_mark(machine, index);
+	struct kv_reply reply = kv_store_apply(machine->member->store, index, time_ms, data, size);
+	if (ticket != 0)
+		writes_applied(machine->writes, ticket, &reply);
 }
 
-static void finish_expiry(struct server *server)
+static void ahead(void *arg, const struct replicator_command *commands, uint32_t n)
 {
-	expiry_finished(&server->expiry, server->proposals.count >= server->expiry.under_way);
-}
-
-static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size,
-			  uint64_t ticket)
-{
-	struct server *server = arg;
-	note_mark(server, index);
-	struct kv_reply reply = kv_store_apply(server->store, index, time_ms, data, size);
-	if (ticket == 0)
-		return;
-	struct server_proposal proposal = take_proposal(server, ticket);
-	timing_end(&server->counters.write_timing, ticket, true);
-	if (proposal.client == NULL) {
-		finish_expiry(server);
-		return;
-	}
-	server->counters.proposals[KV_ANSWER_OK]++;
-	struct kv_answer_body answer = {.answer = KV_ANSWER_OK,
-					.status = reply.status,
-					.number = reply.revision,
-					.term = server->clients.term,
-					.data = reply.results,
-					.size = reply.results_size};
-	clients_answer(&server->clients, proposal.client, proposal.id, &answer, true);
-}
-
-static void machine_ahead(void *arg, const struct replicator_command *commands, uint32_t n)
-{
-	const struct server *server = arg;
+	const struct machine *machine = arg;
 	struct kv_expected expected[REPLICATOR_AHEAD_MAX];
 	_Static_assert(REPLICATOR_AHEAD_MAX <= KV_EXPECTED_MAX, "the store takes them all");
 	for (uint32_t k = 0; k < n; k++)
 		expected[k] = (struct kv_expected){commands[k].data, commands[k].size};
-	kv_store_expect(server->store, expected, n);
+	kv_store_expect(machine->member->store, expected, n);
 }
 
-static void machine_dropped(void *arg, uint64_t ticket, int why)
+static bool turn_over(void *arg)
 {
-	struct server *server = arg;
-	struct server_proposal proposal = take_proposal(server, ticket);
-	timing_end(&server->counters.write_timing, ticket, false);
-	if (proposal.client == NULL) {
-		finish_expiry(server);
-		return;
-	}
-	server->counters.proposals[server_answer_from(why)]++;
-	server_answer_result(server, proposal.client, proposal.id, why, true);
+	const struct member *member = ((const struct machine *)arg)->member;
+	return kv_store_effort(member->store) - member->effort_before >= WORK_SHARE;
 }
 
-static void machine_log(void *arg, const struct replicator_event *event)
+static void dropped(void *arg, uint64_t ticket, int why)
+{
+	writes_dropped(((struct machine *)arg)->writes, ticket, why);
+}
+
+static void unreadable(void *arg, uint64_t ticket, int why)
+{
+	reads_confirmed(((struct machine *)arg)->reads, ticket, why);
+}
+
+static void readable(void *arg, uint64_t ticket)
+{
+	unreadable(arg, ticket, 0);
+}
+
+static uint64_t state_hash(void *arg)
+{
+	return kv_store_hash(((const struct machine *)arg)->member->store);
+}
+
+static void log_event(void *arg, const struct replicator_event *event)
 {
 	struct service_fields fields = {.term = event->term,
 					.role = raft_role_name(event->role),
@@ -109,21 +84,112 @@ static void machine_log(void *arg, const struct replicator_event *event)
 		service_log_fields(event->level, event->name, &fields, "%s", event->text);
 }
 
-const struct replicator_machine server_machine = {
+static void starting(void *arg, uint64_t read_bytes, uint64_t bytes_max)
+{
+	(void)arg;
+	manager_tell_progress(read_bytes, bytes_max);
+}
+
+/* Snapshots -------------------------------------------------------------------------------------------- */
+
+struct taken_snapshot {
+	struct kv_snapshot *snapshot;
+	struct kv_snapshot_stream *stream;
+};
+
+static void snapshot_free(void *arg, void *opaque)
+{
+	struct machine *machine = arg;
+	struct taken_snapshot *taken = opaque;
+	if (taken == NULL)
+		return;
+	kv_snapshot_stream_free(taken->stream);
+	kv_snapshot_discard(taken->snapshot, &machine->limit->garbage);
+	free(taken);
+}
+
+static void *snapshot_take(void *arg)
+{
+	struct machine *machine = arg;
+	struct taken_snapshot *taken = calloc(1, sizeof *taken);
+	if (taken == NULL)
+		return NULL;
+	taken->snapshot = kv_store_snapshot(machine->member->store);
+	taken->stream = taken->snapshot != NULL ? kv_snapshot_stream_new(taken->snapshot) : NULL;
+	if (taken->stream != NULL)
+		return taken;
+	snapshot_free(arg, taken);
+	return NULL;
+}
+
+static size_t snapshot_read(void *arg, void *opaque, uint8_t *buf, size_t capacity)
+{
+	(void)arg;
+	return kv_snapshot_stream_read(((struct taken_snapshot *)opaque)->stream, buf, capacity);
+}
+
+/* The snapshot must hold what was applied, and nothing from behind its entry. */
+static int restore_begin(void *arg, uint64_t index)
+{
+	struct machine *machine = arg;
+	struct kv_stats stats;
+	raft_assert(machine->limit->loader == NULL);
+	machine->limit->loader = kv_store_load_new();
+	if (machine->limit->loader == NULL)
+		return -ENOMEM;
+	kv_store_stats(machine->member->store, &stats);
+	kv_store_load_between(machine->limit->loader, stats.applied, index);
+	return 0;
+}
+
+/* The errno for a result of the loader. The journal says which rule the bytes break, and where. */
+static int check_loaded(const struct kv_store_loader *loader, int result)
+{
+	if (result == KV_LOAD_OK)
+		return 0;
+	service_log(2, "snapshot-refused", "refused a snapshot at byte %llu: %s",
+		    (unsigned long long)kv_store_load_offset(loader), kv_load_result_name(result));
+	return result == KV_LOAD_MEMORY ? -ENOMEM : result == KV_LOAD_VERSION ? -EPROTONOSUPPORT : -EBADMSG;
+}
+
+static int restore_feed(void *arg, const uint8_t *buf, size_t len)
+{
+	struct limit *limit = ((struct machine *)arg)->limit;
+	limit_follow_heap();
+	return check_loaded(limit->loader, kv_store_load_feed(limit->loader, buf, len));
+}
+
+static int restore_end(void *arg, bool success)
+{
+	struct machine *machine = arg;
+	struct limit *limit = machine->limit;
+	struct kv_store *store = NULL;
+	int r = success ? check_loaded(limit->loader, kv_store_load_finish(limit->loader, &store)) : 0;
+	limit->loader = kv_store_load_free(limit->loader);
+	if (store != NULL) {
+		kv_store_discard(machine->member->store, &limit->garbage);
+		machine->member->store = store;
+		machine->member->effort_before = kv_store_effort(store);
+		machine->mark_index = machine->mark_passed = 0; /* the state may have jumped over some */
+	}
+	return r;
+}
+
+const struct replicator_machine machine_functions = {
 	.size = sizeof(struct replicator_machine),
-	.apply = machine_apply,
-	.dropped = machine_dropped,
-	.readable = server_readable,
-	.unreadable = server_unreadable,
-	.log = machine_log,
-	.snapshot_take = server_snapshot_take,
-	.snapshot_read = server_snapshot_read,
-	.snapshot_free = server_snapshot_free,
-	.restore_begin = server_restore_begin,
-	.restore_feed = server_restore_feed,
-	.restore_end = server_restore_end,
-	.state_hash = server_state_hash,
-	.starting = server_machine_starting,
-	.turn_over = machine_turn_over,
-	.ahead = machine_ahead,
+	.apply = apply,
+	.dropped = dropped,
+	.readable = readable,
+	.unreadable = unreadable,
+	.log = log_event,
+	.snapshot_take = snapshot_take,
+	.snapshot_read = snapshot_read,
+	.snapshot_free = snapshot_free,
+	.restore_begin = restore_begin,
+	.restore_feed = restore_feed,
+	.restore_end = restore_end,
+	.state_hash = state_hash,
+	.starting = starting,
+	.turn_over = turn_over,
+	.ahead = ahead,
 };

@@ -1,17 +1,11 @@
 /*
- * raftd: one member of the cluster as a service. Options, configuration, the libevent loop, signals, watchdog and the
- * orderly stop. What a request means is in requests.c, what a member does in daemon/replicator.
+ * raftd: one member of the cluster as a service. Options, the event loop, signals and the orderly stop. Only this file knows all parts.
  */
-#include "daemon/heap.h"
-#include "daemon/server.h"
-
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
-#include "daemon/replicator/member_keys.h"
-#include "daemon/metrics/process.h"
-#include "daemon/service/service.h"
-#include "daemon/transport/endpoint.h"
-#include "daemon/wait.h"
+#include "daemon/base/minmax.h"
+#include "daemon/monitor.h"
+#include "daemon/requests.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -20,7 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <time.h>
 
 enum exit_code {
 	EXIT_CODE_OK = 0,
@@ -34,10 +27,7 @@ enum exit_code {
 };
 
 /* After the last answers were handed to ZeroMQ it gets this long to send them. */
-#define STOP_LINGER_MS 50u
-/* How soon a full client's queue is tried again. ZeroMQ does not tell when one of many has room. */
-#define RETRY_US 1000u
-#define PINS_US 900000u /* how soon pins are looked at again on a member that is idle */
+#define STOP_LINGER_US 50000u
 
 struct options {
 	const char *config;
@@ -46,41 +36,42 @@ struct options {
 	uint64_t release; /* --check-release 0.N; 0: not given */
 };
 
+enum server_event { ON_TERM, ON_INT, ON_HUP, ON_WATCHDOG, ON_REPLICATOR, ON_CLIENTS, ON_TURN, ON_STOP, N_EVENTS };
+
+/* A part knows only the parts above it. */
+struct server {
+	struct member member;
+	struct manager manager;
+	struct limit limit;
+	struct clients clients;
+	struct access access;
+	struct writes writes;
+	struct reads reads;
+	struct machine machine;
+	struct reload reload;
+	struct health health;
+	struct monitor monitor;
+	struct admin admin;
+	struct requests requests;
+
+	struct event_base *base;
+	struct event *events[N_EVENTS];
+	bool clients_ready; /* their transport may have frames */
+	int exit_code;
+};
+
 /* The loop -------------------------------------------------------------------------------------------- */
+
+static void server_arm(struct server *server, enum server_event event, uint64_t wait_us)
+{
+	struct timeval wait = {.tv_sec = (time_t)(wait_us / 1000000u), .tv_usec = (suseconds_t)(wait_us % 1000000u)};
+	(void)event_add(server->events[event], &wait); /* fails only without memory for a few timers */
+}
 
 static void server_stop_now(struct server *server, int exit_code)
 {
 	server->exit_code = exit_code;
 	event_base_loopbreak(server->base);
-}
-
-static void server_refresh(struct server *server)
-{
-	replicator_get_status(server->replicator, &server->status, sizeof server->status);
-	server->clients.term = server->status.term;
-}
-
-static void server_take_frames(struct server *server)
-{
-	struct transport *transport = server->transport;
-	struct transport_event event;
-	while (server->clients_ready && server->work < SERVER_WORK_SHARE) {
-		if (transport->ops->receive(transport, &event) == 0)
-			return;
-		server->work += SERVER_FRAME_WORK + event.len / SERVER_WORK_BYTES;
-		if (server_identify(server, &event))
-			server_take_frame(server, event.connection, event.data, event.len);
-	}
-}
-
-/* The hand-over at a stop is over when somebody else leads, or nobody can. */
-static void server_check_stop(struct server *server)
-{
-	if (!server->stopping || server->status.role == RAFT_LEADER)
-		return;
-	server->stopping = false;
-	struct timeval linger = {.tv_usec = STOP_LINGER_MS * 1000};
-	(void)event_add(server->stop_event, &linger); /* an event that was added once can be added again */
 }
 
 /* The replicator cannot go on. Damage that is found now is healed by the next start, so that one is wanted; divergence is
@@ -130,128 +121,82 @@ static void server_stop_for(struct server *server, int why)
 	server_stop_now(server, exit_code);
 }
 
-/* Another turn, by a timer also when it is due at once: libevent runs what event_active() was called for before it looks at
- * anything else, so that clients who always have something waiting would keep it from signals and from the watchdog's time. */
-static void server_come_again(struct server *server, suseconds_t wait_us)
+/* Returns the microseconds until a part needs the next turn. */
+static uint64_t server_turn(struct server *server)
 {
-	struct timeval wait = {.tv_usec = wait_us};
-	(void)event_add(server->retry_event, &wait); /* an event that was added once can be added again */
-}
-
-static void server_watch_connections(struct server *server)
-{
-	uint64_t refused = transport_count_refused(server->transport);
-	if (refused == server->refused_connections)
-		return;
-	struct service_fields fields = server_log_fields(server);
-	server->refused_connections = refused;
-	service_log_lasting(4, "connections-refused", &fields,
-			    "refused connections: this member has too many. See which hosts they come from: ss -tnp");
-}
-
-static void server_turn(struct server *server)
-{
-	server->work = 0;
-	server->effort_before = kv_store_effort(server->store);
-	server_take_frames(server); /* the status is that of the end of the last turn: only turns change it */
-	int r = replicator_process(server->replicator);
+	struct member *member = &server->member;
+	struct transport *transport = server->clients.transport;
+	member->work = 0;
+	member->effort_before = kv_store_effort(member->store);
+	if (server->clients_ready)
+		requests_take(&server->requests);
+	int r = replicator_process(member->replicator);
 	if (r != 0) {
 		server_stop_for(server, r);
-		return;
+		return NO_TURN;
 	}
-	server_refresh(server);
-	if (server_lacks_memory(server)) {
+	member_refresh(member);
+	if (limit_lacks_memory(&server->limit)) {
 		server_stop_now(server, EXIT_CODE_CONFIG); /* a restart would end in the same way */
-		return;
+		return NO_TURN;
 	}
-	if (server->watchdog_withheld) /* fed as soon as the disk answers: its time may be over at the next ping's */
-		server_feed_watchdog(server);
-	server_tell_status(server);
-	server_note_leader(server);
-	server_watch_leader(server);
-	server_watch_file(server);
-	server_watch_store(server);
-	heap_tend();
-	server_watch_connections(server);
-	server_follow_keys(server);
-	server_report_refused(server);
-	bool pins_wait =
-		kv_pins_any(&server->pins) && kv_pins_tend(&server->pins, server->store, clock_ms(CLOCK_MONOTONIC));
-	bool expires = server_tend_deadlines(server);
-	bool watchers_left = server->waits.n > 0 && server_wake_watchers(server);
-	bool reads_left = server_answer_reads(server);
-	bool blocked = clients_flush(&server->clients);
-	bool heap_left = server_tend_heap(server);
-	server_check_stop(server);
-	/* Reads that waited for a client's full queue go on once that has room, and nothing else may call for a turn then. */
-	reads_left |= !blocked && server->ready_batches.count > 0;
-	server->clients_ready = server->transport->ops->pending(server->transport);
-	if (reads_left || watchers_left || heap_left || expires || server->clients_ready)
-		server_come_again(server, 0);
-	else if (blocked)
-		server_come_again(server, RETRY_US);
-	else if (pins_wait)
-		server_come_again(server, PINS_US);
+	reload_tend(&server->reload);
+	access_tend(&server->access);
+	uint64_t wait_us = manager_tend(&server->manager);
+	wait_us = min_u64(wait_us, writes_tend(&server->writes));
+	wait_us = min_u64(wait_us, reads_tend(&server->reads));
+	uint64_t blocked_us = clients_tend(&server->clients);
+	/* Reads that waited for a client's full queue go on once that has room. */
+	wait_us = min_u64(wait_us, blocked_us == NO_TURN && server->reads.ready.count > 0 ? 0 : blocked_us);
+	wait_us = min_u64(wait_us, limit_tend(&server->limit));
+	if (member->hands_over && member->status.role != RAFT_LEADER) {
+		member->hands_over = false;
+		server_arm(server, ON_STOP, STOP_LINGER_US);
+	}
+	server->clients_ready = transport->ops->pending(transport);
+	return server->clients_ready ? 0 : wait_us;
 }
 
-static void on_work(evutil_socket_t fd, short what, void *arg)
+/* The next turn comes by a timer even when it is due at once. libevent runs active events before it looks at anything else, so clients
+ * that always have something waiting would keep it from signals and from the watchdog. */
+static void server_work(struct server *server)
+{
+	uint64_t began_us = clock_us(CLOCK_MONOTONIC);
+	uint64_t wait_us = server_turn(server);
+	health_note_turn(&server->health, began_us);
+	if (wait_us != NO_TURN)
+		server_arm(server, ON_TURN, wait_us);
+}
+
+static void on_turn(evutil_socket_t fd, short what, void *arg)
 {
 	(void)fd;
 	(void)what;
-	struct server *server = arg;
-	uint64_t begin = clock_us(CLOCK_MONOTONIC);
-	server_turn(server);
-	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin;
-	metrics_count(&server->counters.turns, us);
-	if (us > server->counters.turn_us_max)
-		server->counters.turn_us_max = us;
-	if (server_turn_work(server) > server->counters.turn_work_max)
-		server->counters.turn_work_max = server_turn_work(server);
+	server_work(arg);
 }
 
 /* Several descriptors may be readable at once. The turn comes after them, before the loop waits again. */
 static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
 	struct server *server = arg;
-	(void)fd;
-	event_active(server->turn_event, what, 0);
-}
-
-static void on_clients(evutil_socket_t fd, short what, void *arg)
-{
-	struct server *server = arg;
-	server->clients_ready = true;
-	on_readable(fd, what, arg);
-}
-
-static void on_expiry(evutil_socket_t fd, short what, void *arg)
-{
-	struct server *server = arg;
-	server->expiry_armed_ms = 0;
-	on_work(fd, what, arg);
+	server->clients_ready |= fd == event_get_fd(server->events[ON_CLIENTS]);
+	event_active(server->events[ON_TURN], what, 0);
 }
 
 static void on_terminate(evutil_socket_t fd, short what, void *arg)
 {
 	struct server *server = arg;
-	(void)what;
-	struct service_fields fields = server_log_fields(server);
+	struct member *member = &server->member;
+	struct service_fields fields = member_log_fields(member);
 	service_log_fields(5, "stopping", &fields, "stopping on %s", strsignal((int)fd));
 	service_notify_stopping();
-	struct timeval limit = {.tv_sec = 0, .tv_usec = 0};
-	if (server->status.role == RAFT_LEADER && !server->stopping && server_count_members(server) > 1) {
-		int r = replicator_transfer(server->replicator, 0);
-		if (r == 0) {
-			/* A hand-over that does not happen in two election timeouts will not happen. */
-			uint64_t us = (uint64_t)server->config->election_timeout_max_ms * 2000u;
-			limit = (struct timeval){.tv_sec = (time_t)(us / 1000000u),
-						 .tv_usec = (suseconds_t)(us % 1000000u)};
-			server->stopping = true;
-			/* It used the sockets and moved deadlines outside of a turn. */
-			event_active(server->replicator_event, EV_READ, 0);
-		}
-	}
-	(void)event_add(server->stop_event, &limit); /* as above */
+	bool hands_over = member->status.role == RAFT_LEADER && !member->hands_over && member_count(member) > 1 &&
+			  replicator_transfer(member->replicator, 0) == 0;
+	member->hands_over |= hands_over;
+	if (hands_over)
+		event_active(server->events[ON_TURN], what, 0);
+	/* A hand-over that does not happen in two election timeouts will not happen. */
+	server_arm(server, ON_STOP, hands_over ? (uint64_t)member->config->election_timeout_max_ms * 2000u : 0);
 }
 
 static void on_stop(evutil_socket_t fd, short what, void *arg)
@@ -265,94 +210,92 @@ static void on_watchdog(evutil_socket_t fd, short what, void *arg)
 {
 	(void)fd;
 	(void)what;
-	server_feed_watchdog(arg);
-}
-
-static void on_status(evutil_socket_t fd, short what, void *arg)
-{
-	(void)fd;
-	(void)what;
-	server_tell_status(arg);
+	manager_feed_watchdog(&((struct server *)arg)->manager);
 }
 
 static void on_reload(evutil_socket_t fd, short what, void *arg)
 {
-	struct server_text text;
+	char text[RELOAD_TEXT_SIZE];
 	(void)fd;
 	(void)what;
-	(void)server_reload(arg, &text); /* the journal has the text */
+	(void)reload_now(&((struct server *)arg)->reload, text); /* the journal has the text */
 }
 
 /* Life ------------------------------------------------------------------------------------------------ */
 
-static int server_add_event(struct server *server, struct event **event, evutil_socket_t fd, short what,
-			    event_callback_fn callback, const struct timeval *timeout, int priority)
-{
-	*event = event_new(server->base, fd, what, callback, server);
-	if (*event == NULL)
-		return -ENOMEM;
-	if (event_priority_set(*event, priority) < 0)
-		return -EINVAL;
-	return event_add(*event, timeout) < 0 ? -errno : 0;
-}
-
-static int server_add_descriptors(struct server *server)
-{
-	int r = server_add_event(server, &server->replicator_event, replicator_fd(server->replicator),
-				 EV_READ | EV_PERSIST, on_readable, NULL, 1);
-	if (r == 0)
-		r = server_add_event(server, &server->clients_event, server->transport->ops->fd(server->transport),
-				     EV_READ | EV_PERSIST, on_clients, NULL, 1);
-	return r;
-}
-
 static int server_add_events(struct server *server)
 {
-	uint64_t watchdog_us = service_watchdog_interval_us();
-	int r = server_add_event(server, &server->terminate_event, SIGTERM, EV_SIGNAL | EV_PERSIST, on_terminate, NULL,
-				 0);
-	if (r == 0)
-		r = server_add_event(server, &server->interrupt_event, SIGINT, EV_SIGNAL | EV_PERSIST, on_terminate,
-				     NULL, 0);
-	if (r == 0)
-		r = server_add_event(server, &server->reload_event, SIGHUP, EV_SIGNAL | EV_PERSIST, on_reload, NULL, 0);
-	if (r == 0 && watchdog_us > 0) {
-		struct timeval interval = {.tv_sec = (time_t)(watchdog_us / 1000000u),
-					   .tv_usec = (suseconds_t)(watchdog_us % 1000000u)};
-		r = server_add_event(server, &server->watchdog_event, -1, EV_PERSIST, on_watchdog, &interval, 0);
+	struct transport *transport = server->clients.transport;
+	const struct {
+		evutil_socket_t fd;
+		short what;
+		event_callback_fn callback;
+		int priority; /* 0 comes first */
+	} events[N_EVENTS] = {
+		[ON_TERM] = {SIGTERM, EV_SIGNAL | EV_PERSIST, on_terminate, 0},
+		[ON_INT] = {SIGINT, EV_SIGNAL | EV_PERSIST, on_terminate, 0},
+		[ON_HUP] = {SIGHUP, EV_SIGNAL | EV_PERSIST, on_reload, 0},
+		[ON_WATCHDOG] = {-1, EV_PERSIST, on_watchdog, 0},
+		[ON_REPLICATOR] = {replicator_fd(server->member.replicator), EV_READ | EV_PERSIST, on_readable, 1},
+		[ON_CLIENTS] = {transport->ops->fd(transport), EV_READ | EV_PERSIST, on_readable, 1},
+		[ON_TURN] = {-1, 0, on_turn, 1},
+		[ON_STOP] = {-1, 0, on_stop, 1},
+	};
+	for (unsigned k = 0; k < N_EVENTS; k++) {
+		server->events[k] = event_new(server->base, events[k].fd, events[k].what, events[k].callback, server);
+		if (server->events[k] == NULL || event_priority_set(server->events[k], events[k].priority) < 0)
+			return -ENOMEM;
+		if (events[k].fd >= 0 && event_add(server->events[k], NULL) < 0)
+			return -errno;
 	}
-	if (r == 0)
-		r = server_add_descriptors(server);
-	if (r == 0) {
-		server->stop_event = event_new(server->base, -1, 0, on_stop, server);
-		server->retry_event = event_new(server->base, -1, 0, on_work, server);
-		server->turn_event = event_new(server->base, -1, 0, on_work, server);
-		server->status_event = event_new(server->base, -1, 0, on_status, server);
-		server->expiry_event = event_new(server->base, -1, 0, on_expiry, server);
-		r = server->stop_event == NULL || server->retry_event == NULL || server->turn_event == NULL ||
-				    server->status_event == NULL || server->expiry_event == NULL
-			    ? -ENOMEM
-			    : 0;
-	}
-	return r;
+	if (service_watchdog_interval_us() > 0)
+		server_arm(server, ON_WATCHDOG, service_watchdog_interval_us());
+	return 0;
 }
 
-static int server_open_clients(struct server *server)
+/* Shows each part the parts that it uses. False: no memory. */
+static bool server_join_parts(struct server *server)
 {
-	struct transport_options options = {.use = TRANSPORT_SERVER, .listen = server->member->client};
-	char message[TRANSPORT_MESSAGE_SIZE];
-	int r = server_open_keys(server);
-	if (r != 0)
-		return r;
-	if (server->member->also_client[0] != '\0')
-		options.also_listen = server->member->also_client;
-	if (server->keys != NULL)
-		member_keys_fill(server->keys, &options);
-	r = transport_open(&options, NULL, 0, &server->transport, message);
-	if (r < 0)
-		wait_note(server->wait, "bind-failed", "%s", message);
-	server->clients.transport = server->transport;
-	return r;
+	struct member *member = &server->member;
+	struct limit *limit = &server->limit;
+	struct clients *clients = &server->clients;
+	struct access *access = &server->access;
+	struct writes *writes = &server->writes;
+	struct reads *reads = &server->reads;
+	server->manager.member = clients->member = member;
+	limit_init(limit, member);
+	*access = (struct access){.member = member, .clients = clients};
+	reads_init(reads, member, clients, writes);
+	server->machine = (struct machine){.member = member, .limit = limit, .writes = writes, .reads = reads};
+	server->reload = (struct reload){.member = member,
+					 .access = access,
+					 .limit = limit,
+					 .applications = &writes->applications,
+					 .manager = &server->manager,
+					 .could_start = true};
+	server->health = (struct health){.member = member,
+					 .clients = clients,
+					 .access = access,
+					 .limit = limit,
+					 .writes = writes,
+					 .reads = reads,
+					 .machine = &server->machine,
+					 .reload = &server->reload};
+	server->admin = (struct admin){.member = member,
+				       .access = access,
+				       .pins = &limit->pins,
+				       .applications = &writes->applications,
+				       .reload = &server->reload,
+				       .health = &server->health};
+	server->requests = (struct requests){.member = member,
+					     .clients = clients,
+					     .access = access,
+					     .writes = writes,
+					     .reads = reads,
+					     .admin = &server->admin};
+	config_watch_begin(&server->reload.file, member->config_path);
+	health_begin_story(&server->health);
+	return writes_init(writes, member, limit);
 }
 
 static int exit_code_from_result(int r)
@@ -370,129 +313,98 @@ static int exit_code_from_result(int r)
 	}
 }
 
-static void log_lines(int level, const char *event, char *message)
+/* Tells the journal why the start has failed, and returns the exit code. */
+static int fail_start(struct wait *wait, const char *event, int result, char *message)
 {
 	char *rest = NULL;
+	if (wait_may_help(result)) {
+		wait_note(wait, event, "%s", message);
+		return EXIT_CODE_AGAIN;
+	}
 	for (char *line = strtok_r(message, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
-		service_log(level, event, "%s", line);
+		service_log(2, "start-failed", "%s", line);
+	return exit_code_from_result(result);
 }
 
-static int server_open_replicator(struct server *server)
-{
-	char *message = malloc(REPLICATOR_MESSAGE_MAX);
-	if (message == NULL)
-		return -ENOMEM;
-	int r = replicator_new(server->member->id, server->config_path, &server_machine, server, &server->replicator,
-			       message);
-	if (wait_may_help(r))
-		wait_note(server->wait, "start-failed", "%s", message);
-	else if (r != 0)
-		log_lines(2, "start-failed", message);
-	free(message);
-	if (r != 0)
-		return r;
-	server_refresh(server);
-	server->clients.cluster = server->status.cluster;
-	raft_assert(server->status.cluster == kv_cluster_id(server->config->cluster_name)); /* what clients call it */
-	return 0;
-}
-
-static int server_open_store(struct server *server)
+/* Returns an exit code. What is cheap comes first: all of it is done again when one thing is missing. */
+static int server_open(struct server *server, struct wait *wait)
 {
 	static const int n_priorities = 2;
-	server->first_proposal_ticket = server->next_read_ticket = 1;
-	server->proposals.element_size = sizeof(struct server_proposal);
-	server->ordered_batches.element_size = sizeof(struct server_read_batch);
-	server->read_batches.element_size = server->ready_batches.element_size = sizeof(struct server_read_batch);
-	server->store = kv_store_new();
-	server_set_store_max(server);
-	kv_pins_init(&server->pins);
-	server->pins.garbage = &server->garbage;
+	struct member *member = &server->member;
+	char message[REPLICATOR_MESSAGE_MAX] = "";
+	member->store = kv_store_new();
 	server->base = event_base_new();
-	if (server->store != NULL && server->base != NULL && event_base_priority_init(server->base, n_priorities) == 0 &&
-	    applications_configure(&server->applications, server->config))
-		return 0;
-	wait_note(server->wait, "no-memory", "there is no memory");
-	return -ENOMEM;
-}
-
-/* 0, or as replicator_new. What is cheap comes first: all of it is done again when one thing is missing. */
-static int server_open(struct server *server)
-{
-	int r = server_open_store(server);
-	if (r == 0)
-		r = server_check_endpoints(server);
-	if (r == 0)
-		r = server_open_replicator(server);
-	if (r == 0)
-		r = server_open_clients(server);
-	if (r == 0)
-		r = server_open_metrics(server); /* last, so that it cannot take a port of this member */
-	return r == 0 ? server_add_events(server) : r;
+	if (!server_join_parts(server) || member->store == NULL || server->base == NULL ||
+	    event_base_priority_init(server->base, n_priorities) != 0) {
+		wait_note(wait, "no-memory", "there is no memory");
+		return EXIT_CODE_AGAIN;
+	}
+	int r = access_check_endpoints(&server->access, message);
+	wait->attempt_us = clock_us(CLOCK_MONOTONIC); /* a slow resolver is no reason to try less often */
+	if (r != 0)
+		return fail_start(wait, "bind-failed", r, message);
+	server->manager.is_loopback_only = server->access.loopback_host[0] != '\0';
+	r = replicator_new(member->own->id, member->config_path, &machine_functions, &server->machine,
+			   &member->replicator, message);
+	if (r != 0)
+		return fail_start(wait, "start-failed", r, message);
+	member_refresh(member);
+	raft_assert(member->status.cluster == kv_cluster_id(member->config->cluster_name)); /* what clients call it */
+	r = access_open(&server->access, message);
+	if (r != 0)
+		return fail_start(wait, "bind-failed", r, message);
+	/* The metrics come last, so that they cannot take a port of this member. */
+	if (monitor_open(&server->monitor, &server->health, server->base) != 0 || server_add_events(server) != 0)
+		return EXIT_CODE_AGAIN;
+	return EXIT_CODE_OK;
 }
 
 static void server_close(struct server *server)
 {
-	struct event *events[] = {server->replicator_event, server->clients_event,  server->terminate_event,
-				  server->interrupt_event,  server->watchdog_event, server->stop_event,
-				  server->retry_event,	    server->reload_event,   server->status_event,
-				  server->expiry_event,	    server->turn_event};
-	for (size_t k = 0; k < sizeof events / sizeof events[0]; k++)
-		if (events[k] != NULL)
-			event_free(events[k]);
-	if (server->metrics_event != NULL)
-		event_free(server->metrics_event);
-	server->metrics = metrics_endpoint_free(server->metrics);
-	replicator_free(server->replicator);
-	if (server->transport != NULL)
-		server->transport->ops->close(server->transport);
-	member_keys_free(server->keys);
+	for (unsigned k = 0; k < N_EVENTS; k++)
+		if (server->events[k] != NULL)
+			event_free(server->events[k]);
+	monitor_close(&server->monitor);
+	replicator_free(server->member.replicator);
+	reads_fini(&server->reads);
+	writes_fini(&server->writes);
+	clients_fini(&server->clients);
+	access_fini(&server->access);
 	if (server->base != NULL)
 		event_base_free(server->base);
-	server_requests_fini(server);
-	clients_free(&server->clients);
-	kv_store_load_free(server->loader);
-	kv_pins_fini(&server->pins);
-	(void)kv_garbage_collect(&server->garbage, UINT64_MAX);
-	kv_store_free(server->store);
+	limit_fini(&server->limit);
+	kv_store_free(server->member.store);
+	service_set_observer(NULL, NULL);
 }
 
-static void server_loop(struct server *server)
+static void server_loop(struct server *server, struct wait *wait)
 {
-	struct service_fields fields = server_log_fields(server);
-	wait_end(server->wait);
-	server_warn_of_loopback(server);
-	server_warn_of_open(server);
+	const struct member *member = &server->member;
+	struct service_fields fields = member_log_fields(member);
+	wait_end(wait);
+	access_warn(&server->access);
 	service_log_fields(5, "ready", &fields, "member %llu of cluster %s is ready",
-			   (unsigned long long)server->member->id, server->config->cluster_name);
+			   (unsigned long long)member->own->id, member->config->cluster_name);
 	service_notify_ready();
-	server_turn(server);
+	server_work(server);
 	/* A loopbreak before the loop has begun is forgotten. Ends by loopbreak only: signals are always pending. */
 	if (server->exit_code == EXIT_CODE_OK)
 		(void)event_base_dispatch(server->base);
 }
 
-static int server_run(struct config *config, const struct config_member *member, const char *config_path,
+static int server_run(struct config *config, const struct config_member *own, const char *config_path,
 		      struct wait *wait)
 {
 	struct server *server = calloc(1, sizeof *server);
 	if (server == NULL)
 		return EXIT_CODE_IO;
-	server->started_ms = clock_ms(CLOCK_MONOTONIC);
-	server->config = config;
-	server->config_path = config_path;
-	config_watch_begin(&server->file, config_path);
-	server->member = member;
-	server->wait = wait;
-	server_begin_story(server);
-	int r = server_open(server);
-	if (r == 0)
-		server_loop(server);
-	else
-		server->exit_code = wait_may_help(r) ? EXIT_CODE_AGAIN : exit_code_from_result(r);
+	server->member = (struct member){
+		.config = config, .config_path = config_path, .own = own, .started_ms = clock_ms(CLOCK_MONOTONIC)};
+	server->exit_code = server_open(server, wait);
+	if (server->exit_code == EXIT_CODE_OK)
+		server_loop(server, wait);
 	int exit_code = server->exit_code;
 	server_close(server);
-	service_set_observer(NULL, NULL);
 	free(server);
 	return exit_code;
 }
@@ -635,7 +547,7 @@ static int run_member(const struct options *options, struct config *config, cons
 	if (check_file_size_limit(config) != EXIT_CODE_OK)
 		return EXIT_CODE_CONFIG;
 	for (;;) {
-		wait_begin_attempt(&wait);
+		wait.attempt_us = clock_us(CLOCK_MONOTONIC);
 		int code = server_run(config, member, options->config, &wait);
 		if (code != EXIT_CODE_AGAIN)
 			return code;
@@ -658,7 +570,7 @@ int main(int argc, char **argv)
 			       ? EXIT_CODE_OK
 			       : EXIT_CODE_CONFIG;
 	service_init("raftd", options.id, CONFIG_LOG_INFO);
-	heap_begin();
+	limit_prepare_heap();
 	(void)signal(SIGPIPE, SIG_IGN); /* cannot fail for these signals */
 	(void)signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and is reported */
 	(void)signal(SIGHUP, SIG_IGN);	/* until there is something to reload */

@@ -1,44 +1,115 @@
-/*
- * What the service manager is told: how far a start has come, the status line, that the loop turns; and what it asks:
- * to read the configuration again. main.c has the signals and calls this. What this must not know: clients, the disk.
- */
-#include "daemon/server.h"
+/* See manager.h. */
+#include "daemon/manager.h"
 
-#include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
-#include "daemon/service/service.h"
 
+#include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
+/* Between attempts, and this many times as long as the last one took: one that reads a large directory is repeated less often. */
+#define PAUSE_US 1000000u
+#define PAUSE_PER_ATTEMPT 4u
+#define PAUSE_US_MAX 60000000u
+/* The service manager gets a sign of life this often, and this much more time. */
+#define TICK_US 1000000u
+#define EXTEND_US 30000000u
+/* `systemctl start`, and at boot whatever comes after this unit, waits no longer. From then on the unit counts as started. */
+#define RELEASE_US 10000000u
+#define START_EXTEND_US 60000000u /* a start that reads the log gets this much more time, again and again */
 /* Commit indexes and answering members change all the time; roles are told at once. */
 #define STATUS_INTERVAL_US 1000000u
-/* A start that reads on gets this much more time, again and again. */
-#define START_EXTEND_US 60000000u
-#define START_INTERVAL_US 1000000u
-/* An election takes well below a second: whoever hears of no leader for so long should look. */
+/* An election takes well below a second, so five seconds without a leader need an operator. */
 #define NO_LEADER_US 5000000u
-
-struct service_fields server_log_fields(const struct server *server)
-{
-	return (struct service_fields){.term = server->status.term,
-				       .role = raft_role_name(server->status.role),
-				       .leader = server->status.leader,
-				       .index = server->status.commit};
-}
+/* A write that takes five seconds is stuck: that is far above any sync of a disk that works. */
+#define DISK_ALIVE_US 5000000u
 
 /* Starting --------------------------------------------------------------------------------------------- */
 
-void server_machine_starting(void *arg, uint64_t read_bytes, uint64_t bytes_max)
+bool wait_may_help(int result)
+{
+	return result < 0 || result == REPLICATOR_E_DISK_FULL;
+}
+
+void wait_note(struct wait *wait, const char *event, const char *format, ...)
+{
+	char reason[sizeof wait->reason];
+	va_list args;
+	va_start(args, format);
+	(void)vsnprintf(reason, sizeof reason, format, args); /* cut when too long */
+	va_end(args);
+	if (strcmp(wait->reason, reason) == 0)
+		return;
+	memcpy(wait->reason, reason, sizeof reason);
+	service_log(4, event, "cannot start yet, trying again: %s", reason);
+	service_notify_status("cannot start yet, trying again: %s", reason);
+}
+
+static void tell_manager(struct wait *wait, uint64_t now)
+{
+	if (wait->released) {
+		service_watchdog_ping();
+		return;
+	}
+	service_notify_extend_us(EXTEND_US);
+	if (now < wait->since_us + RELEASE_US)
+		return;
+	service_notify_ready();
+	wait->released = true;
+}
+
+/* True: one of the signals came within that time. Otherwise they end the process by default, which PID 1 of a container ignores. */
+static bool sleep_or_signal(const sigset_t *signals, uint64_t us)
+{
+	struct timespec pause = {.tv_sec = (time_t)(us / 1000000u), .tv_nsec = (long)(us % 1000000u * 1000u)};
+	return sigtimedwait(signals, NULL, &pause) > 0;
+}
+
+bool wait_for_next_attempt(struct wait *wait)
+{
+	uint64_t now = clock_us(CLOCK_MONOTONIC);
+	uint64_t pause_us = PAUSE_PER_ATTEMPT * (now - wait->attempt_us);
+	pause_us = pause_us < PAUSE_US ? PAUSE_US : pause_us > PAUSE_US_MAX ? PAUSE_US_MAX : pause_us;
+	uint64_t end = now + pause_us;
+	sigset_t signals, before;
+	bool stopped = false;
+
+	if (wait->since_us == 0)
+		wait->since_us = wait->attempt_us;
+	(void)sigemptyset(&signals); /* these cannot fail */
+	(void)sigaddset(&signals, SIGTERM);
+	(void)sigaddset(&signals, SIGINT);
+	(void)sigprocmask(SIG_BLOCK, &signals, &before);
+	for (; now < end && !stopped; now = clock_us(CLOCK_MONOTONIC)) {
+		tell_manager(wait, now);
+		stopped = sleep_or_signal(&signals, end - now < TICK_US ? end - now : TICK_US);
+	}
+	(void)sigprocmask(SIG_SETMASK, &before, NULL);
+	if (!stopped)
+		return true;
+	service_log(5, "stopping", "stopped before it had started");
+	service_notify_stopping();
+	return false;
+}
+
+void wait_end(struct wait *wait)
+{
+	if (wait->since_us != 0)
+		service_log(5, "start-resumed", "started after %llu s; this was missing: %s",
+			    (unsigned long long)((clock_us(CLOCK_MONOTONIC) - wait->since_us) / 1000000u),
+			    wait->reason);
+	*wait = (struct wait){0};
+}
+
+void manager_tell_progress(uint64_t read_bytes, uint64_t bytes_max)
 {
 	static const uint64_t mib = 1024 * 1024;
-	struct server *server = arg;
+	static uint64_t told_us;
 	uint64_t now = clock_us(CLOCK_MONOTONIC);
-	if (server->told.at_us != 0 && now - server->told.at_us < START_INTERVAL_US)
+	if (told_us != 0 && now - told_us < TICK_US)
 		return;
-	server->told.at_us = now;
+	told_us = now;
 	service_notify_extend_us(START_EXTEND_US);
 	service_watchdog_ping(); /* the unit counts as started already when this start had to wait */
 	service_notify_status("reading the log: %llu of at most %llu MiB", (unsigned long long)(read_bytes / mib),
@@ -48,10 +119,10 @@ void server_machine_starting(void *arg, uint64_t read_bytes, uint64_t bytes_max)
 /* The status line -------------------------------------------------------------------------------------- */
 
 /* Voters that answer this leader, or are connected to one that is none; itself included. */
-static unsigned count_answering(const struct server *server)
+static unsigned count_answering(const struct manager *manager)
 {
-	const struct replicator_status *status = &server->status;
-	uint64_t limit_us = (uint64_t)server->config->election_timeout_max_ms * 1000u;
+	const struct replicator_status *status = &manager->member->status;
+	uint64_t limit_us = (uint64_t)manager->member->config->election_timeout_max_ms * 1000u;
 	unsigned n = status->voter ? 1 : 0;
 	for (unsigned k = 0; k < status->n_peers; k++) {
 		const struct replicator_peer_status *peer = &status->peers[k];
@@ -60,12 +131,12 @@ static unsigned count_answering(const struct server *server)
 	return n;
 }
 
-static void write_status(const struct server *server, const struct server_told *told)
+static void write_status(const struct manager *manager, const struct manager_told *told)
 {
 	unsigned long long term = told->term, commit = told->commit;
 	unsigned quorum = told->n_voters / 2 + 1;
-	const char *loopback = server->loopback_host[0] != '\0' ? "; other hosts cannot reach it, see the journal" : "";
-	const struct config_member *missing = config_find_member(server->config, told->missing);
+	const char *loopback = manager->is_loopback_only ? "; other hosts cannot reach it, see the journal" : "";
+	const struct config_member *missing = config_find_member(manager->member->config, told->missing);
 	char notice[80] = "";
 	if (told->former)
 		(void)snprintf(notice, sizeof notice,
@@ -78,7 +149,7 @@ static void write_status(const struct server *server, const struct server_told *
 				      (unsigned long long)missing->id, missing->peer, loopback);
 	else if (told->blank)
 		service_notify_status("waiting for the cluster to be founded, %u members configured%s",
-				      server->config->n_members, loopback);
+				      manager->member->config->n_members, loopback);
 	else if (told->role == RAFT_LEADER)
 		service_notify_status("leader of %u, term %llu, commit %llu, %u of %u voters answer%s", told->n_voters,
 				      term, commit, told->n_answering, told->n_voters, notice);
@@ -92,23 +163,16 @@ static void write_status(const struct server *server, const struct server_told *
 			quorum, loopback, notice);
 }
 
-/* Later changes come with the timer: one line a second at most, and none while nothing changes. */
-static void tell_later(struct server *server, uint64_t wait_us)
+/* One line a second at most, and none while nothing changes. */
+static uint64_t tell_status(struct manager *manager)
 {
-	struct timeval wait = {.tv_sec = (time_t)(wait_us / 1000000u), .tv_usec = (suseconds_t)(wait_us % 1000000u)};
-	if (server->status_event != NULL && !event_pending(server->status_event, EV_TIMEOUT, NULL))
-		(void)event_add(server->status_event, &wait); /* an event that was added once can be added again */
-}
-
-void server_tell_status(struct server *server)
-{
-	const struct replicator_status *status = &server->status;
-	struct server_told *told = &server->told;
-	struct server_told now = {
+	const struct replicator_status *status = &manager->member->status;
+	struct manager_told *told = &manager->told;
+	struct manager_told now = {
 		.role = status->role,
 		.blank = status->blank,
 		.n_voters = status->n_voters,
-		.n_answering = status->role == RAFT_LEADER || status->leader == 0 ? count_answering(server) : 0,
+		.n_answering = status->role == RAFT_LEADER || status->leader == 0 ? count_answering(manager) : 0,
 		.leader = status->leader,
 		.term = status->term,
 		.commit = status->commit,
@@ -117,16 +181,15 @@ void server_tell_status(struct server *server)
 		.former = status->former,
 		.at_us = told->at_us};
 	if (memcmp(&now, told, sizeof now) == 0)
-		return;
+		return NO_TURN;
 	bool at_once = now.role != told->role || now.leader != told->leader || now.blank != told->blank;
 	now.at_us = clock_us(CLOCK_MONOTONIC);
 	uint64_t due_us = told->at_us + STATUS_INTERVAL_US;
-	if (!at_once && now.at_us < due_us) {
-		tell_later(server, due_us - now.at_us);
-		return;
-	}
+	if (!at_once && now.at_us < due_us)
+		return due_us - now.at_us;
 	*told = now;
-	write_status(server, &now);
+	write_status(manager, &now);
+	return NO_TURN;
 }
 
 static void tell_late_votes(uint64_t late_us, const struct service_fields *fields)
@@ -140,23 +203,23 @@ static void tell_late_votes(uint64_t late_us, const struct service_fields *field
 }
 
 /* Long without a leader: once, with what is missing. */
-void server_watch_leader(struct server *server)
+static void watch_leader(struct manager *manager)
 {
-	const struct replicator_status *status = &server->status;
-	struct service_fields fields = server_log_fields(server);
+	const struct replicator_status *status = &manager->member->status;
+	struct service_fields fields = member_log_fields(manager->member);
 	bool told_why = status->yields; /* the event former-data or other-founding says what to do */
-	if (status->leader != 0 || status->blank || told_why || server->stopping) {
-		server->leaderless_us = 0;
-		server->leaderless_told = false;
+	if (status->leader != 0 || status->blank || told_why || manager->member->hands_over) {
+		manager->leaderless_since_us = 0;
+		manager->leaderless_logged = false;
 		return;
 	}
 	uint64_t now = clock_us(CLOCK_MONOTONIC);
-	if (server->leaderless_us == 0)
-		server->leaderless_us = now;
-	if (server->leaderless_told || now - server->leaderless_us < NO_LEADER_US)
+	if (manager->leaderless_since_us == 0)
+		manager->leaderless_since_us = now;
+	if (manager->leaderless_logged || now - manager->leaderless_since_us < NO_LEADER_US)
 		return;
-	server->leaderless_told = true;
-	unsigned connected = count_answering(server), needed = status->n_voters / 2 + 1;
+	manager->leaderless_logged = true;
+	unsigned connected = count_answering(manager), needed = status->n_voters / 2 + 1;
 	if (connected < needed)
 		service_log_fields(4, "no-leader", &fields,
 				   "no leader for %u s: %u of %u voters are connected, this one included, and %u are "
@@ -177,226 +240,26 @@ void server_watch_leader(struct server *server)
 
 /* The watchdog ----------------------------------------------------------------------------------------- */
 
-void server_feed_watchdog(struct server *server)
+void manager_feed_watchdog(struct manager *manager)
 {
-	struct service_fields fields = server_log_fields(server);
-	uint64_t age_us = replicator_oldest_write_age_us(server->replicator);
-	if (age_us < SERVER_DISK_ALIVE_US) {
-		server->watchdog_withheld = false;
+	struct service_fields fields = member_log_fields(manager->member);
+	uint64_t age_us = replicator_oldest_write_age_us(manager->member->replicator);
+	if (age_us < DISK_ALIVE_US) {
+		manager->watchdog_withheld = false;
 		service_watchdog_ping();
 		return;
 	}
-	if (!server->watchdog_withheld)
+	if (!manager->watchdog_withheld)
 		service_log_fields(3, "watchdog-withheld", &fields,
 				   "the disk has not finished a write for %llu ms: no watchdog ping until it does",
 				   (unsigned long long)(age_us / 1000u));
-	server->watchdog_withheld = true;
+	manager->watchdog_withheld = true;
 }
 
-/* Reloading -------------------------------------------------------------------------------------------- */
-
-/* Keys that a running member takes over. Of all others it only says that they have changed. */
-static const char *const reloadable[] = {"[raft] log_level", "[raft] snapshot_log_size", "[raft] snapshot_log_percent",
-					 "[raft] store_max", "[raft] feature_level_max"};
-
-struct reload {
-	const struct server *server;
-	struct server_text *text;
-	unsigned n_now, n_later;
-	char later[SERVER_TEXT_MAX];
-	char members[SERVER_TEXT_MAX]; /* for which the cluster has other addresses than the file */
-};
-
-static void add_text(char *text, size_t size, const char *before, const char *what)
+uint64_t manager_tend(struct manager *manager)
 {
-	size_t used = strlen(text);
-	(void)snprintf(text + used, size - used, "%s%s", before, what); /* cut when too long */
-}
-
-static void note_mistake(void *arg, const char *line)
-{
-	struct reload *reload = arg;
-	service_log(3, "config", "%s", line);
-	add_text(reload->text->text, sizeof reload->text->text, reload->text->text[0] != '\0' ? "\n" : "", line);
-}
-
-static bool is_socket(const char *name)
-{
-	return strncmp(name, "[socket ", strlen("[socket ")) == 0;
-}
-
-/* Members use a socket's name, prefix and quota. */
-static bool is_of_application(const char *name)
-{
-	const char *key = strchr(name, ']');
-	return is_socket(name) && (strcmp(key, "]") == 0 || strcmp(key, "] prefix") == 0 || strcmp(key, "] max") == 0);
-}
-
-/* Of raft-bridge, which reads them itself. */
-static bool is_for_bridge(const char *name)
-{
-	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !is_of_application(name));
-}
-
-/* Where the other members are, the log says. */
-static bool is_ours(const struct server *server, const char *name)
-{
-	char own[64];
-	(void)snprintf(own, sizeof own, "[member %llu]", (unsigned long long)server->member->id);
-	if (strncmp(name, "[member ", strlen("[member ")) == 0)
-		return strncmp(name, own, strlen(own)) == 0;
-	return !is_for_bridge(name);
-}
-
-static void note_difference(void *arg, const char *name)
-{
-	struct reload *reload = arg;
-	bool now = false;
-	bool founded = !reload->server->status.blank;
-	if (is_for_bridge(name) || (founded && !is_ours(reload->server, name)))
-		return;
-	now = !is_ours(reload->server, name); /* another member, before there is a cluster */
-	now |= is_of_application(name);
-	for (size_t k = 0; k < sizeof reloadable / sizeof reloadable[0]; k++)
-		now |= strcmp(name, reloadable[k]) == 0;
-	if (now)
-		add_text(reload->text->text, sizeof reload->text->text, reload->n_now++ > 0 ? ", " : "reloaded ", name);
-	else
-		add_text(reload->later, sizeof reload->later, reload->n_later++ > 0 ? ", " : "", name);
-}
-
-/* The status line names the addresses of members that were not heard. */
-static void take_over_addresses(struct server *server, const struct config *config)
-{
-	for (unsigned k = 0; k < server->config->n_members; k++) {
-		struct config_member *member = &server->config->members[k];
-		const struct config_member *listed = config_find_member(config, member->id);
-		if (listed == NULL || member == server->member)
-			continue;
-		memcpy(member->peer, listed->peer, sizeof member->peer);
-		memcpy(member->client, listed->client, sizeof member->client);
-	}
-	server->told = (struct server_told){0}; /* tells the status again */
-}
-
-static void take_over(struct server *server, const struct config *config)
-{
-	server->config->log_level = config->log_level;
-	server->config->snapshot_log_size = config->snapshot_log_size;
-	server->config->snapshot_log_percent = config->snapshot_log_percent;
-	server->config->store_max = config->store_max;
-	server->config->feature_level_max = config->feature_level_max;
-	server->config->n_sockets = config->n_sockets;
-	memcpy(server->config->sockets, config->sockets, sizeof config->sockets);
-	if (!applications_configure(&server->applications, server->config))
-		service_log(3, "reload-failed", "the quotas stay as they were: out of memory");
-	server_set_store_max(server);
-	replicator_set_feature_level_max(server->replicator, config->feature_level_max);
-	service_set_level((int)config->log_level);
-	replicator_set_snapshot_limits(server->replicator, config->snapshot_log_size, config->snapshot_log_percent);
-}
-
-/* Before there is a cluster the file says where the other members are; then the log does, and what the file has is only named. */
-static void reload_members(struct server *server, const struct config *config, struct reload *reload)
-{
-	struct replicator_membership membership = {0};
-	replicator_get_membership(server->replicator, &membership);
-	if (membership.index == 0) {
-		int r = replicator_reload_members(server->replicator, server->config_path);
-		if (r != 0)
-			service_log(4, "reload-failed", "the members' addresses were not read again: %s",
-				    replicator_result_name(r));
-		else
-			take_over_addresses(server, config);
-		return;
-	}
-	for (unsigned k = 0; k < membership.n_members; k++) {
-		const struct replicator_member *member = &membership.members[k];
-		const struct config_member *listed = config_find_member(config, member->id);
-		char name[64];
-		if (listed == NULL || member->id == server->member->id ||
-		    (strcmp(listed->peer, member->peer) == 0 && strcmp(listed->client, member->client) == 0))
-			continue;
-		(void)snprintf(name, sizeof name, "[member %llu]", (unsigned long long)member->id);
-		add_text(reload->members, sizeof reload->members, reload->members[0] != '\0' ? ", " : "", name);
-	}
-}
-
-/* A line for whoever asked, and one for the journal. */
-static void name_ignored_members(const struct server *server, struct reload *reload)
-{
-	struct service_fields fields = server_log_fields(server);
-	struct server_text *text = reload->text;
-	if (reload->members[0] == '\0')
-		return;
-	service_log_fields(
-		4, "configuration-differs", &fields,
-		"%s: the cluster has other addresses for %s, and they count; 'raftctl member move' changes them",
-		server->config_path, reload->members);
-	add_text(text->text, sizeof text->text, text->text[0] != '\0' ? "\n" : "",
-		 "not used, 'raftctl member move' changes it: ");
-	add_text(text->text, sizeof text->text, "", reload->members);
-}
-
-/* The new configuration is good: takes over what can be, and names the rest. */
-static void apply(struct server *server, const struct config *config, struct reload *reload)
-{
-	struct service_fields fields = server_log_fields(server);
-	struct server_text *text = reload->text;
-	config_compare(server->config, config, note_difference, reload);
-	take_over(server, config);
-	reload_members(server, config, reload);
-	if (reload->n_now == 0 && reload->n_later == 0 && reload->members[0] == '\0')
-		add_text(text->text, sizeof text->text, "",
-			 server->keys == NULL ? "nothing has changed" : server_explain_key_file(server));
-	if (text->text[0] != '\0')
-		service_log_fields(5, "reloaded", &fields, "%s: %s", server->config_path, text->text);
-	name_ignored_members(server, reload);
-	if (reload->n_later == 0)
-		return;
-	service_log_fields(4, "restart-needed", &fields, "%s: changed, and needs a restart of this member: %s",
-			   server->config_path, reload->later);
-	add_text(text->text, sizeof text->text, text->text[0] != '\0' ? "\n" : "", "needs a restart: ");
-	add_text(text->text, sizeof text->text, "", reload->later);
-}
-
-/* The list of accepted keys and the configuration change together, or neither does. */
-static bool reload_keys(struct server *server, struct reload *reload)
-{
-	char *rest = NULL, *message = malloc(REPLICATOR_MESSAGE_MAX);
-	bool good = message != NULL && server_reload_keys(server, message);
-	for (char *line = !good && message != NULL ? strtok_r(message, "\n", &rest) : NULL; line != NULL;
-	     line = strtok_r(NULL, "\n", &rest))
-		note_mistake(reload, line);
-	free(message);
-	return good;
-}
-
-bool server_reload(struct server *server, struct server_text *ret_text)
-{
-	struct config *config = calloc(1, sizeof *config);
-	struct reload reload = {.server = server, .text = ret_text};
-	ret_text->text[0] = '\0';
-	service_notify_reloading();
-	bool good = config != NULL && config_read(server->config_path, config, note_mistake, &reload) == 0;
-	bool keys_good = good && reload_keys(server, &reload);
-	if (keys_good)
-		apply(server, config, &reload);
-	else
-		service_log(3, "reload-failed",
-			    "%s has mistakes: this member keeps its configuration and its list of keys",
-			    good ? "authorized_keys" : server->config_path);
-	service_notify_ready();
-	free(config);
-	return keys_good;
-}
-
-/* Before the founding only the file says where the members are. The address that is wrong in it is often that of another host, so
- * every member reads the corrected file without being asked. */
-void server_watch_file(struct server *server)
-{
-	struct server_text text;
-	if (server->status.blank && !server->stopping &&
-	    config_watch_changed(&server->file, server->config_path, clock_ms(CLOCK_MONOTONIC)))
-		(void)server_reload(server, &text); /* the journal has the text */
+	if (manager->watchdog_withheld) /* it is fed as soon as the disk answers, because the next ping may be too late */
+		manager_feed_watchdog(manager);
+	watch_leader(manager);
+	return tell_status(manager);
 }

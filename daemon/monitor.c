@@ -1,17 +1,14 @@
 /*
- * What raftd measures about itself, for Prometheus. Facts that are one number for the whole member come from kv/protocol/facts.def; this file
- * has the others: numbers with labels, histograms, and what only monitoring needs. The names are also in
- * daemon/metrics/README.md; a test compares the two.
- *
- * Rendered only when somebody asks. What this must not know: HTTP, who asks.
+ * See monitor.h. Facts that are one number for the whole member come from kv/protocol/facts.def. This file has the other metrics: numbers with
+ * labels, histograms, and what only monitoring needs. The names are also in daemon/metrics/README.md; a test compares the two.
  */
-#include "daemon/server.h"
+#include "daemon/monitor.h"
 
+#include "daemon/answers.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
 #include "daemon/metrics/process.h"
 #include "daemon/page/page.h"
-#include "daemon/service/service.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -21,7 +18,7 @@
 #define SOCKET_MODE 0660u
 
 struct view {
-	const struct server *server;
+	const struct health *health;
 	const struct replicator_status *status;
 	struct replicator_metrics more;
 	struct kv_member_status facts;
@@ -94,7 +91,8 @@ static void render_identity(const struct view *view)
 	(void)snprintf(id, sizeof id, "%" PRIu64, view->status->id);
 	begin(view, METRICS_GAUGE, "raftkv_member_info",
 	      "Always 1. The labels are the member's id and its cluster's name.");
-	metrics_value(view->text, METRICS_LABELS("member", id, "cluster", view->server->config->cluster_name), 1);
+	metrics_value(view->text, METRICS_LABELS("member", id, "cluster", view->health->member->config->cluster_name),
+		      1);
 	begin(view, METRICS_GAUGE, "raftkv_role", "1 for the member's role, 0 for the others.");
 	for (unsigned k = 0; k < RAFT_ROLES; k++)
 		labelled(view, "role", raft_role_name(k), view->status->role == k);
@@ -191,34 +189,26 @@ static void render_messages(const struct view *view)
 
 /* Queues, syncs, requests ----------------------------------------------------------------------------- */
 
-static unsigned count_clients(const struct clients *clients)
-{
-	unsigned n = 0;
-	for (unsigned k = 0; k < clients->n_slots; k++)
-		n += clients->slots[k].used;
-	return n;
-}
-
 static void render_queues(const struct view *view)
 {
-	const struct server *server = view->server;
+	const struct health *health = view->health;
 
 	begin(view, METRICS_GAUGE, "raftkv_queue_items",
 	      "Items that wait: clients for an answer, proposals for their commit, reads for their turn.");
-	labelled(view, "queue", "clients", count_clients(&server->clients));
-	labelled(view, "queue", "proposals", server->proposals.count);
-	labelled(view, "queue", "reads", server->reads_waiting);
+	labelled(view, "queue", "clients", clients_count(health->clients));
+	labelled(view, "queue", "proposals", health->writes->proposals.count);
+	labelled(view, "queue", "reads", health->reads->waiting);
 	begin(view, METRICS_GAUGE, "raftkv_queue_limit_items",
 	      "Limit of raftkv_queue_items. When a queue is full, clients are answered busy.");
 	labelled(view, "queue", "clients", CLIENTS_MAX);
-	labelled(view, "queue", "proposals", SERVER_WAITING_MAX);
-	labelled(view, "queue", "reads", SERVER_WAITING_MAX);
+	labelled(view, "queue", "proposals", CLIENTS_WAITING_MAX);
+	labelled(view, "queue", "reads", CLIENTS_WAITING_MAX);
 	begin(view, METRICS_GAUGE, "raftkv_queue_bytes",
 	      "Bytes of entries that are uncommitted, wait to be written or are cached, and of reads that wait.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes);
 	labelled(view, "queue", "log_writes", view->more.write_queue_bytes);
 	labelled(view, "queue", "log_cache", view->status->log_cache_bytes);
-	labelled(view, "queue", "reads", server->account.used);
+	labelled(view, "queue", "reads", health->clients->account.used);
 	begin(view, METRICS_GAUGE, "raftkv_queue_limit_bytes", "Limit of raftkv_queue_bytes.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_writes", view->more.uncommitted_bytes_max);
@@ -253,39 +243,42 @@ static void label_outcome(const struct view *view, enum kv_answer answer, const 
 
 static void render_requests(const struct view *view)
 {
-	const struct server_counters *counters = &view->server->counters;
+	const struct writes *writes = view->health->writes;
+	const struct reads *reads = view->health->reads;
 
 	begin(view, METRICS_COUNTER, "raftkv_proposals_total",
 	      "Commands proposed by clients to this member, by outcome.");
-	labelled(view, "outcome", "applied", counters->proposals[KV_ANSWER_OK]);
+	labelled(view, "outcome", "applied", writes->outcomes[KV_ANSWER_OK]);
 	for (unsigned k = 0; k < N_OUTCOMES; k++)
 		if (outcomes[k].command)
-			label_outcome(view, outcomes[k].answer, counters->proposals);
-	labelled(view, "outcome", "store_full", counters->refused_growth);
+			label_outcome(view, outcomes[k].answer, writes->outcomes);
+	labelled(view, "outcome", "store_full", writes->refused_growth);
 	begin(view, METRICS_COUNTER, "raftkv_reads_total", "Reads by outcome. Stale reads need no other member.");
-	labelled(view, "outcome", "answered", view->server->reads_answered);
-	labelled(view, "outcome", "answered_stale", counters->stale_reads);
+	labelled(view, "outcome", "answered", reads->outcomes[KV_ANSWER_OK]);
+	labelled(view, "outcome", "answered_stale", reads->stale_answers);
 	for (unsigned k = 0; k < N_OUTCOMES; k++)
 		if (outcomes[k].read)
-			label_outcome(view, outcomes[k].answer, counters->reads);
+			label_outcome(view, outcomes[k].answer, reads->outcomes);
 }
 
 static void render_applications(const struct view *view)
 {
-	const struct applications *applications = &view->server->applications;
+	const struct applications *applications = &view->health->writes->applications;
 	struct kv_applications list;
 
-	applications_list(applications, view->server->store, clock_us(CLOCK_MONOTONIC), &list);
+	applications_list(applications, view->health->member->store, clock_us(CLOCK_MONOTONIC), &list);
 	begin(view, METRICS_GAUGE, "raftkv_application_bytes", "Memory of the keys with the prefix of each socket.");
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].bytes);
 	begin(view, METRICS_GAUGE, "raftkv_application_keys", "Keys with the prefix of each socket.");
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].keys);
-	begin(view, METRICS_GAUGE, "raftkv_application_limit_bytes", "Limit of raftkv_application_bytes: max in raft.conf.");
+	begin(view, METRICS_GAUGE, "raftkv_application_limit_bytes",
+	      "Limit of raftkv_application_bytes: max in raft.conf.");
 	for (unsigned k = 0; k < applications->n_quotas; k++)
 		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].limit.max.bytes);
-	begin(view, METRICS_COUNTER, "raftkv_application_refused_total", "Writes that did not fit the limit of a socket.");
+	begin(view, METRICS_COUNTER, "raftkv_application_refused_total",
+	      "Writes that did not fit the limit of a socket.");
 	for (unsigned k = 0; k < applications->n_quotas; k++)
 		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].refused);
 }
@@ -294,22 +287,22 @@ static void render_timings(const struct view *view)
 {
 	begin(view, METRICS_HISTOGRAM, "raftkv_write_duration_seconds",
 	      "Leader: time from the arrival of a write to its answer. Measured for one write at a time.");
-	metrics_histogram(view->text, &view->server->counters.write_timing.durations);
+	metrics_histogram(view->text, &view->health->writes->timing.durations);
 	begin(view, METRICS_HISTOGRAM, "raftkv_read_duration_seconds", "Leader: the same for linearizable reads.");
-	metrics_histogram(view->text, &view->server->counters.read_timing.durations);
+	metrics_histogram(view->text, &view->health->reads->timing.durations);
 }
 
-static void render_process(const struct view *view)
+static void render_process(const struct view *view, const struct metrics_endpoint *served)
 {
-	const struct server *server = view->server;
+	const struct health *health = view->health;
 	struct metrics_endpoint_stats endpoint;
 	struct service_stats journal;
 
 	begin(view, METRICS_HISTOGRAM, "raftkv_loop_turn_duration_seconds",
 	      "Duration of each turn of the event loop. The member does nothing else meanwhile.");
-	metrics_histogram(view->text, &server->counters.turns);
+	metrics_histogram(view->text, &health->turns);
 	single(view, METRICS_GAUGE, "raftkv_loop_turn_work_max",
-	       "Most work of one turn since the start, in units of about a small put.", server->counters.turn_work_max);
+	       "Most work of one turn since the start, in units of about a small put.", health->turn_work_max);
 	service_get_stats(&journal);
 	single(view, METRICS_COUNTER, "raftkv_journal_lines_total", "Lines written to the journal or stderr.",
 	       journal.lines);
@@ -319,18 +312,19 @@ static void render_process(const struct view *view)
 	       "Lines that were lost because nobody read the log.", journal.dropped);
 	single_us(view, "raftkv_journal_longest_write_seconds",
 		  "Longest time that the process waited for one line to be written.", journal.longest_us);
-	metrics_process(view->text, server->started_ms * 1000u);
-	metrics_endpoint_get_stats(server->metrics, &endpoint);
+	metrics_process(view->text, health->member->started_ms * 1000u);
+	metrics_endpoint_get_stats(served, &endpoint);
 	single_us(view, "raftkv_metrics_longest_render_seconds", "Longest time that it took to write these metrics.",
 		  endpoint.render_us_max);
 }
 
 static void render(void *arg, struct metrics_text *text)
 {
-	struct server *server = arg;
-	struct view view = {.server = server, .status = &server->status, .text = text};
+	const struct monitor *monitor = arg;
+	struct health *health = monitor->health;
+	struct view view = {.health = health, .status = &health->member->status, .text = text};
 
-	server_get_facts(server, &view.more, &view.facts);
+	health_get_facts(health, &view.more, &view.facts);
 	render_identity(&view);
 	render_facts(&view);
 	render_peers(&view);
@@ -342,46 +336,131 @@ static void render(void *arg, struct metrics_text *text)
 	render_requests(&view);
 	render_applications(&view);
 	render_timings(&view);
-	render_process(&view);
+	render_process(&view, monitor->endpoint);
+}
+
+/* The page for browsers -------------------------------------------------------------------------------- */
+
+static const struct replicator_peer_status *find_peer(const struct replicator_status *status, uint64_t id)
+{
+	for (unsigned k = 0; k < status->n_peers; k++)
+		if (status->peers[k].id == id)
+			return &status->peers[k];
+	return NULL;
+}
+
+static void describe_peer(const struct replicator_status *status, struct page_member *member)
+{
+	const struct replicator_peer_status *peer = find_peer(status, member->id);
+	bool is_silent = member->replication != NULL && member->replication->state == KV_FOLLOWER_SILENT;
+	member->reachable = peer != NULL && peer->connected && !is_silent;
+	member->lag = PAGE_LAG_UNKNOWN;
+	if (peer != NULL && status->role == RAFT_LEADER)
+		member->lag = status->last_index > peer->match ? status->last_index - peer->match : 0;
+}
+
+/* Those of the cluster; before there is one, those of the file. */
+static unsigned list_members(const struct health *health, struct replicator_membership *membership,
+			     struct page_member members[RAFT_MEMBERS_MAX])
+{
+	const struct config *config = health->member->config;
+	unsigned n = 0;
+	replicator_get_membership(health->member->replicator, membership);
+	for (; n < membership->n_members; n++)
+		members[n] =
+			(struct page_member){.id = membership->members[n].id, .client = membership->members[n].client};
+	for (; membership->n_members == 0 && n < config->n_members; n++)
+		members[n] = (struct page_member){.id = config->members[n].id, .client = config->members[n].client};
+	return n;
+}
+
+/* All about this member, and what it knows of the others. */
+static bool write_state(void *arg, struct metrics_text *text)
+{
+	struct health *health = ((const struct monitor *)arg)->health;
+	struct replicator_metrics metrics;
+	struct replicator_membership membership;
+	struct kv_member_status facts;
+	struct kv_replication replication;
+	struct page_member members[RAFT_MEMBERS_MAX];
+	struct kv_applications applications;
+	unsigned n = list_members(health, &membership, members);
+	struct page_state state = {.member = health->member->own->id,
+				   .cluster = health->member->config->cluster_name,
+				   .members = members,
+				   .n_members = n,
+				   .applications = &applications,
+				   .story = &health->story,
+				   .now_ms = clock_ms(CLOCK_MONOTONIC)};
+	health_get_facts(health, &metrics, &facts);
+	answers_replication(&health->member->status, &metrics, &replication);
+	for (unsigned k = 0; k < n; k++) {
+		if (members[k].id != state.member) {
+			members[k].replication = kv_replication_find(&replication, members[k].id);
+			describe_peer(&health->member->status, &members[k]);
+			continue;
+		}
+		members[k].reachable = members[k].told = true;
+		members[k].status = facts;
+		members[k].status.told = KV_FACTS;
+	}
+	applications_list(&health->writes->applications, health->member->store, clock_us(CLOCK_MONOTONIC),
+			  &applications);
+	page_write(&state, text);
+	return true;
+}
+
+/* The endpoint ----------------------------------------------------------------------------------------- */
+
+static bool check(void *arg, bool ready, struct metrics_text *text)
+{
+	return health_check(((const struct monitor *)arg)->health, ready, text);
 }
 
 static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 {
 	static const struct timeval pause = {.tv_sec = 1};
-	struct server *server = arg;
+	struct monitor *monitor = arg;
 	char message[METRICS_MESSAGE_MAX] = "";
-	const struct config_listen *listen = &server->member->metrics;
-	struct metrics_endpoint_options options = {.base = server->base,
+	const struct config_listen *listen = &monitor->health->member->own->metrics;
+	struct metrics_endpoint_options options = {.base = event_get_base(monitor->retry),
 						   .path = listen->path,
 						   .mode = SOCKET_MODE,
 						   .host = listen->host,
 						   .port = listen->port,
 						   .priority = 1,
 						   .render = render,
-						   .check = server_check,
-						   .state = server_write_state,
+						   .check = check,
+						   .state = write_state,
 						   .files = page_files,
-						   .arg = server};
+						   .arg = monitor};
 	bool is_retry = what == EV_TIMEOUT;
 
 	(void)fd;
-	if (metrics_endpoint_open(&options, &server->metrics, message) < 0) {
+	if (metrics_endpoint_open(&options, &monitor->endpoint, message) < 0) {
 		if (!is_retry)
 			service_log(3, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
-		(void)event_add(server->metrics_event,
-				&pause); /* fails only without memory: then there are no metrics */
+		(void)event_add(monitor->retry, &pause); /* fails only without memory: then there are no metrics */
 	} else if (is_retry) {
 		service_log(5, "start-resumed", "metrics are served: the address can be had");
 	}
 }
 
-int server_open_metrics(struct server *server)
+int monitor_open(struct monitor *monitor, struct health *health, struct event_base *base)
 {
-	if (server->member->metrics.path[0] == '\0' && server->member->metrics.host[0] == '\0')
+	const struct config_listen *listen = &health->member->own->metrics;
+	if (listen->path[0] == '\0' && listen->host[0] == '\0')
 		return 0;
-	server->metrics_event = event_new(server->base, -1, 0, open_endpoint, server);
-	if (server->metrics_event == NULL)
+	*monitor = (struct monitor){.health = health, .retry = event_new(base, -1, 0, open_endpoint, monitor)};
+	if (monitor->retry == NULL)
 		return -ENOMEM;
-	open_endpoint(-1, 0, server);
+	open_endpoint(-1, 0, monitor);
 	return 0;
+}
+
+void monitor_close(struct monitor *monitor)
+{
+	if (monitor->retry != NULL)
+		event_free(monitor->retry);
+	metrics_endpoint_free(monitor->endpoint);
 }

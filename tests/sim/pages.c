@@ -1,6 +1,6 @@
 /*
  * What a member answers to operators: its status and health, its beats, the membership, pages of its log and of its state, pieces of a backup. What
- * daemon/pages.c and daemon/admin.c do in raftd, filled in by the same daemon/answers.c, with smaller pages, so that small states
+ * daemon/admin.c does in raftd, filled in by the same daemon/answers.c, with smaller pages, so that small states
  * have several.
  *
  * Must not know whether the answers are right: operator.c looks at them.

@@ -257,7 +257,7 @@ static void test_each_role_may_do_what_the_table_says(void **state)
 static void test_reads_are_for_all_roles(void **state)
 {
 	(void)state;
-	/* daemon/requests.c answers the reads of a frame together, and refuses none. */
+	/* daemon/reads.c answers the reads of a frame together, and refuses none. */
 	assert_int_equal(kv_access_callers(KV_REQUEST_GET),
 			 KV_CALLER_CLIENT | KV_CALLER_OPERATOR | KV_CALLER_MEMBER | KV_CALLER_ITSELF);
 	assert_int_equal(kv_access_callers(200), KV_CALLER_OPERATOR);

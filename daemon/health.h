@@ -1,0 +1,35 @@
+/*
+ * What a member knows of itself, for everybody who asks: its facts, alarms and checks, and what happened lately. It only reads the other parts.
+ */
+#ifndef RAFT_KV_HEALTH_H
+#define RAFT_KV_HEALTH_H
+
+#include "daemon/machine.h"
+#include "daemon/reload.h"
+#include "kv/protocol/story.h"
+
+struct health {
+	struct member *member;
+	const struct clients *clients;
+	const struct access *access;
+	const struct limit *limit;
+	const struct writes *writes;
+	const struct reads *reads;
+	const struct machine *machine;
+	struct reload *reload;
+	struct kv_story story; /* the journal's last lines about elections, alarms and members */
+	uint64_t leader, leader_term, leader_since_us;
+	struct metrics_histogram turns; /* their durations */
+	uint64_t turn_us_max, turn_work_max;
+};
+
+/* From here on the story gets the journal's lines. */
+void health_begin_story(struct health *health);
+void health_note_turn(struct health *health, uint64_t began_us);
+/* All that facts.def lists, and what the replicator counts beyond it. Refreshes the member's status. */
+void health_get_facts(struct health *health, struct replicator_metrics *ret_metrics,
+		      struct kv_member_status *ret_facts);
+/* Writes a line for each check of /healthz, or of /readyz. False: one has failed. */
+bool health_check(struct health *health, bool ready, struct metrics_text *text);
+
+#endif

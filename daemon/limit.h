@@ -1,0 +1,43 @@
+/*
+ * The memory of the state: its limit, the other states that the process holds, and the heap. All members hold the same state, so without a
+ * limit they would run out of memory together. The leader accepts only writes that fit (admission.h).
+ *
+ * What this must not know: clients.
+ */
+#ifndef RAFT_KV_LIMIT_H
+#define RAFT_KV_LIMIT_H
+
+#include "daemon/member.h"
+#include "kv/store/pack.h"
+#include "kv/store/pins.h"
+
+struct limit {
+	struct member *member;
+	uint64_t store_max;
+	uint64_t bearable_bytes; /* the largest store that the host has memory for */
+	uint64_t checked_bytes;	 /* of the store when the host's memory was last looked at */
+	bool full_logged;
+	struct kv_pins pins;		/* states of dumps and backups under way */
+	struct kv_store_loader *loader; /* the state of a snapshot that is being loaded; NULL: none */
+	struct kv_garbage garbage;	/* states that are no longer needed */
+	bool packs;
+	struct kv_pack pack;
+	uint64_t least_unused; /* bytes of the heap outside the store, since the last packing began */
+};
+
+/* Once, before there are threads. */
+void limit_prepare_heap(void);
+/* Call it often while the store grows. It is cheap unless the heap has grown. */
+void limit_follow_heap(void);
+
+void limit_init(struct limit *limit, struct member *member);
+void limit_fini(struct limit *limit);
+/* Takes store_max from the configuration, or from the host's memory. */
+void limit_configure(struct limit *limit);
+/* True: the log has made the store larger than store_max, and the host has no memory for more. The journal says how much it needs. */
+bool limit_lacks_memory(struct limit *limit);
+uint64_t limit_alarms(const struct limit *limit); /* bits of enum kv_alarm */
+/* Tells the journal of a full store. Frees a piece of the garbage, or packs a piece of the store if the heap has many holes. */
+uint64_t limit_tend(struct limit *limit);
+
+#endif

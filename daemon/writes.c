@@ -1,0 +1,318 @@
+/* See writes.h. */
+#include "daemon/writes.h"
+
+#include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
+#include "kv/protocol/admin.h"
+#include "kv/store/transaction.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* Bytes of values that a client's writes in flight return. More would wait in this process and take its time from heartbeats, and at last
+ * answers would be lost. The client is told "busy" and sends the rest again. */
+#define RETURNING_MAX (16U * 1024U * 1024U)
+/* Four rewritten bytes count as one returned byte. The writes and reads of all clients wait while they are applied. */
+#define REWRITTEN_PER_RETURNED 4U
+#define RETURNING_SMALL 4096U /* a client that reads slowly gets no larger answers */
+#define UNSEEN_MAX 16U	      /* one transaction in 16 is measured */
+#define LOOKS 1000U	      /* after a large transaction, the next 1,000 are measured */
+/* The longest wait for a deadline. The cluster's time may gain a thousandth on the timer, which is 10 ms here. */
+#define WAIT_MAX_MS 10000U
+
+struct proposal {
+	struct client *client; /* NULL: a command of the leader itself */
+	uint64_t id;
+	uint32_t returning; /* bytes of values that its answer will have, about */
+};
+
+bool writes_init(struct writes *writes, struct member *member, const struct limit *limit)
+{
+	writes->member = member;
+	writes->limit = limit;
+	writes->first_ticket = 1;
+	writes->proposals.element_size = sizeof(struct proposal);
+	return applications_configure(&writes->applications, member->config);
+}
+
+void writes_fini(struct writes *writes)
+{
+	pending_free(&writes->proposals);
+	applications_fini(&writes->applications);
+}
+
+/* Proposals that wait ---------------------------------------------------------------------------------- */
+
+static bool push(struct writes *writes, const struct proposal *proposal)
+{
+	if (writes->proposals.count >= CLIENTS_WAITING_MAX || pending_push(&writes->proposals, proposal) != 0)
+		return false;
+	if (proposal->client != NULL) {
+		proposal->client->waiting++;
+		proposal->client->returning += proposal->returning;
+	}
+	return true;
+}
+
+static void release(const struct proposal *proposal)
+{
+	if (proposal->client != NULL) {
+		proposal->client->waiting--;
+		proposal->client->returning -= proposal->returning;
+	}
+}
+
+static struct proposal finish(struct writes *writes, uint64_t ticket, bool success)
+{
+	const struct proposal *front = pending_front(&writes->proposals);
+	raft_assert(front != NULL && ticket == writes->first_ticket);
+	struct proposal proposal = *front;
+	release(&proposal);
+	pending_pop(&writes->proposals);
+	writes->first_ticket++;
+	timing_end(&writes->timing, ticket, success);
+	if (proposal.client == NULL)
+		expiry_finished(&writes->expiry, writes->proposals.count >= writes->expiry.under_way);
+	return proposal;
+}
+
+void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_reply *reply)
+{
+	struct proposal proposal = finish(writes, ticket, true);
+	if (proposal.client == NULL)
+		return;
+	writes->outcomes[KV_ANSWER_OK]++;
+	client_answer(proposal.client, proposal.id,
+		      (struct kv_answer_body){.answer = KV_ANSWER_OK,
+					      .status = reply->status,
+					      .number = reply->revision,
+					      .data = reply->results,
+					      .size = reply->results_size});
+}
+
+void writes_dropped(struct writes *writes, uint64_t ticket, int why)
+{
+	struct proposal proposal = finish(writes, ticket, false);
+	if (proposal.client != NULL)
+		writes->outcomes[client_answer_result(proposal.client, proposal.id, why)]++;
+}
+
+static void propose_taken(struct writes *writes)
+{
+	uint32_t n = writes->frame.n_taken;
+	uint64_t ticket = writes_next_ticket(writes) - n;
+	if (n == 0)
+		return;
+	writes->frame.n_taken = 0;
+	int r = writes->frame.refusal = replicator_propose(writes->member->replicator, writes->taken, n, ticket);
+	if (r == 0) {
+		timing_begin(&writes->timing, ticket);
+		return;
+	}
+	for (size_t k = writes->proposals.count - n; k < writes->proposals.count; k++) {
+		const struct proposal *proposal = pending_at(&writes->proposals, k);
+		release(proposal);
+		writes->outcomes[client_answer_result(proposal->client, proposal->id, r)]++;
+	}
+	writes->proposals.count -= n;
+}
+
+/* Writes of clients ------------------------------------------------------------------------------------ */
+
+/* A look at the store costs as much as the rest of a small read. So it is taken for a few, and for all when some are large. */
+static uint32_t expect_returning(const struct kv_store *store, struct client *client, const struct kv_command *command)
+{
+	if (client->looks > 0)
+		client->looks--;
+	else if (++client->unseen < UNSEEN_MAX)
+		return 0;
+	client->unseen = 0;
+	uint64_t size = kv_store_answer_size(store, command) +
+			(kv_store_rewritten_size(store, command) / REWRITTEN_PER_RETURNED);
+	if (size > RETURNING_SMALL)
+		client->looks = LOOKS;
+	return (uint32_t)size;
+}
+
+/* The client reads its answers slowly, or has asked for so much that the rest must wait. One is always taken. */
+static bool returns_too_much(const struct client *client, uint64_t returning)
+{
+	if (client->blocked)
+		return returning > RETURNING_SMALL;
+	return returning > 0 && client->returning > 0 && client->returning + returning > RETURNING_MAX;
+}
+
+static bool has_time_to_live(const struct kv_command *command)
+{
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_step step;
+	while (command->operation == KV_TRANSACTION && kv_steps_next(&steps, &step))
+		if (step.deadline == KV_DEADLINE_AFTER || step.deadline == KV_DEADLINE_LATER)
+			return true;
+	return false;
+}
+
+/* False: the leader does not accept the write, and *ret_refusal is its answer. */
+static bool admit(struct writes *writes, const struct kv_command *command, bool waits,
+		  struct kv_answer_body *ret_refusal)
+{
+	const struct kv_store *store = writes->member->store;
+	const struct writes_frame *frame = &writes->frame;
+	const char *application = NULL;
+	*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_DISK_FULL, .number = KV_FULL_STORE};
+	/* A provisional time is behind by an unknown amount. A time to live that counts from it would end with the step that follows. */
+	if (writes->member->status.time_provisional && has_time_to_live(command)) {
+		ret_refusal->status = KV_FULL_NO_TIME;
+		return false;
+	}
+	enum admission_verdict verdict =
+		applications_judge(&writes->applications, store, command, waits, frame->now_us, &application);
+	if (verdict == ADMISSION_FULL) {
+		ret_refusal->data = (const uint8_t *)application;
+		ret_refusal->size = (uint32_t)strlen(application);
+		return false;
+	}
+	if (verdict == ADMISSION_ACCEPT)
+		verdict = admission_judge(&writes->admission, &frame->store_limit, store, command, frame->now_us);
+	else if (admission_is_too_large(&frame->store_limit, store, command))
+		verdict = ADMISSION_FULL; /* or the client would need a round for each write of its pipeline */
+	if (verdict == ADMISSION_FULL)
+		writes->refused_growth++;
+	if (verdict == ADMISSION_WAIT) {
+		writes->outcomes[KV_ANSWER_BUSY]++;
+		*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_BUSY};
+	}
+	return verdict == ADMISSION_ACCEPT;
+}
+
+void writes_take(struct writes *writes, struct client *client, const struct kv_frame_item *item)
+{
+	const struct member *member = writes->member;
+	struct writes_frame *frame = &writes->frame;
+	struct proposal proposal = {.client = client, .id = item->id};
+	struct kv_command command;
+	/* A command that older members cannot decode must not reach the log before they are gone. */
+	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation == KV_EXPIRE ||
+	    command.operation == KV_MOVE_DEADLINES || member->status.level < kv_command_level(&command)) {
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
+		return;
+	}
+	if (frame->now_us == 0) {
+		frame->now_us = clock_us(CLOCK_MONOTONIC);
+		frame->store_limit = admission_store_limit(member->store, writes->limit->store_max);
+	}
+	if (member->status.role == RAFT_LEADER) { /* a follower only says who leads */
+		struct kv_answer_body refusal;
+		if (command.operation == KV_TRANSACTION)
+			proposal.returning = expect_returning(member->store, client, &command);
+		bool waits =
+			returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0);
+		if (!admit(writes, &command, waits, &refusal)) {
+			frame->out_of_order |= command.session != 0;
+			client_answer(client, item->id, refusal);
+			return;
+		}
+	}
+	if (frame->refusal == 0 && !push(writes, &proposal)) {
+		propose_taken(writes);
+		frame->refusal = REPLICATOR_E_BUSY;
+	}
+	if (frame->refusal != 0) {
+		writes->outcomes[client_answer_result(client, item->id, frame->refusal)]++;
+		return;
+	}
+	writes->taken[frame->n_taken++] = (struct replicator_command){item->body, item->size};
+	if (frame->n_taken == WRITES_AT_ONCE)
+		propose_taken(writes);
+}
+
+void writes_end_frame(struct writes *writes)
+{
+	if (writes->frame.now_us == 0)
+		return;
+	propose_taken(writes);
+	writes->frame = (struct writes_frame){.now_us = 0};
+}
+
+/* Keys that are due, and steps of the time ------------------------------------------------------------- */
+
+/* Without a step, the command removes keys. */
+static int propose_expiry(struct writes *writes, const struct proposal *proposal, struct kv_time_step step)
+{
+	struct replicator *replicator = writes->member->replicator;
+	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	struct replicator_command command = {bytes, sizeof bytes};
+	uint64_t ticket = writes_next_ticket(writes);
+	expiry_encode(step.moves_deadlines ? step.step_ms : 0, bytes);
+	if (!push(writes, proposal))
+		return REPLICATOR_E_BUSY;
+	int r = step.step_ms != 0 ? replicator_step_time(replicator, step.step_ms, &command, ticket)
+				  : replicator_propose(replicator, &command, 1, ticket);
+	if (r != 0) {
+		release(proposal);
+		writes->proposals.count--;
+	}
+	return r;
+}
+
+uint64_t writes_tend(struct writes *writes)
+{
+	const struct member *member = writes->member;
+	const struct replicator_status *status = &member->status;
+	uint64_t term = status->role == RAFT_LEADER ? status->term : 0;
+	admission_update(&writes->admission, term, status->last_index, status->applied);
+	applications_update(&writes->applications, term, status->last_index, status->applied);
+
+	struct kv_time_step step = {.step_ms = expiry_step_ms(&writes->expiry, status, member->store),
+				    .moves_deadlines = true};
+	uint64_t due_ms = step.step_ms != 0 ? 0 : expiry_due_ms(&writes->expiry, status, member->store);
+	if (due_ms == EXPIRY_NEVER)
+		return NO_TURN;
+	uint64_t time_ms = replicator_time_ms(member->replicator);
+	if (due_ms > time_ms)
+		return (due_ms - time_ms < WAIT_MAX_MS ? due_ms - time_ms : WAIT_MAX_MS) * 1000U;
+	do
+		expiry_proposed(&writes->expiry, propose_expiry(writes, &(struct proposal){.client = NULL}, step),
+				time_ms);
+	while (step.step_ms == 0 && expiry_due_ms(&writes->expiry, status, member->store) <= time_ms);
+	return 0;
+}
+
+/* NULL: the leader may step the time. A request that is repeated finds no difference any more, so it steps once. */
+static const char *step_refusal(const struct replicator_status *status, const struct kv_time_step *step)
+{
+	int64_t ahead_ms = status->majority_ahead_ms;
+	if (status->level < RAFT_LEVEL_MAJORITY_TIME)
+		return "the cluster is below feature level 5";
+	if (!status->majority_heard || status->time_provisional)
+		return "the leader has not heard the clocks of a majority; start the other members";
+	if (llabs(ahead_ms) <= KV_TIME_TOLERANCE_MS || step->step_ms < ahead_ms - KV_TIME_TOLERANCE_MS ||
+	    step->step_ms > ahead_ms + KV_TIME_TOLERANCE_MS)
+		return "the difference has changed meanwhile; see 'raftctl time'";
+	if (ahead_ms < 0 && !step->moves_deadlines)
+		return "the cluster's time is ahead, so no time has passed unnoticed";
+	return NULL;
+}
+
+void writes_take_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item)
+{
+	struct replicator_status status; /* not the member's: an earlier request of this turn may have stepped */
+	struct kv_time_step step;
+	if (!kv_time_step_decode(item->body, item->size, &step)) {
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
+		return;
+	}
+	propose_taken(writes); /* their tickets come first */
+	replicator_get_status(writes->member->replicator, &status, sizeof status);
+	const char *refusal = status.role == RAFT_LEADER ? step_refusal(&status, &step) : NULL;
+	if (refusal != NULL) {
+		client_refuse(client, item->id, refusal);
+		return;
+	}
+	step.step_ms = status.majority_ahead_ms;
+	int r = status.role == RAFT_LEADER
+			? propose_expiry(writes, &(struct proposal){.client = client, .id = item->id}, step)
+			: REPLICATOR_E_NOT_LEADER;
+	if (r != 0)
+		client_answer_result(client, item->id, r);
+}
