@@ -76,9 +76,7 @@ LINEARIZABILITY := $(filter-out %/main.c,$(wildcard tests/linearizability/*.c))
 FUZZ       := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT       := $(wildcard tests/unit/test_*.c)
 UNIT_LIB   := $(filter-out $(UNIT),$(wildcard tests/unit/*.c))
-# Unit tests link the pure parts of the bridge and of raftctl.
-BRIDGE_PURE := $(filter-out %/wires.c,$(CLIENTS)) bridge/engine/leader.c bridge/engine/deadlines.c bridge/engine/window.c bridge/engine/request.c bridge/line/line_codec.c bridge/engine/holds.c \
-	$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/raftctl/compare.c bridge/raftctl/rolling.c bridge/raftctl/terminal.c
+RAFTCTL_PURE := $(addprefix bridge/raftctl/,compare.c rolling.c terminal.c)
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 
@@ -168,12 +166,13 @@ $(OUT)/raft-linearizability: $(call obj,$(LINEARIZABILITY) tests/linearizability
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(XXH_LIBS) -o $@
 # Unit tests are linked after every change, so with the linker that takes a quarter of the time.
 FAST_LINKER = $(eval FAST_LINKER := $$(if $$(shell command -v ld.gold),-fuse-ld=gold))$(FAST_LINKER)
-# In an archive, or every unit test would hold it.
+# In archives, or every unit test would hold them.
+$(eval $(call archive,unit,$(UNIT_LIB) $(RAFTCTL_PURE)))
 $(eval $(call archive,linearizability,$(LINEARIZABILITY)))
 # These link the part of the simulator, or of raftd, that they test.
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/applications.c daemon/admission.c)
-$(OUT)/tests/%: $(OUT)/obj/tests/unit/%.o $(call obj,$(UNIT_LIB)) $(call obj,$(BRIDGE_PURE)) $(LIBS) $(OUT)/liblinearizability.a
+$(OUT)/tests/%: $(OUT)/obj/tests/unit/%.o $(foreach l,unit front engine clients,$(OUT)/lib$(l).a) $(LIBS) $(OUT)/liblinearizability.a
 	@mkdir -p $(@D)
 	$(call say,LINK $@)
 	$(Q)$(CC) $(FAST_LINKER) $(ALL_LDFLAGS) $(filter %.o,$^) $(filter %.a,$^) $(CMOCKA_LIBS) $(ZMQ_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
@@ -334,8 +333,8 @@ FUZZERS := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(FUZZ))
 fuzz: $(FUZZERS)
 	@for f in $(FUZZERS); do mkdir -p $$f.corpus && \
 		$$f -max_total_time=$(FUZZ_SECONDS) -max_len=65536 -print_final_stats=0 -verbosity=0 $$f.corpus || exit 1; done
-$(BUILD)/fuzz/%: tests/fuzz/%.c $(KV) $(CONFIG) $(KEYS_SRC) daemon/transport/wire.c $(wildcard bridge/common/line*.c) \
-		$(wildcard bridge/base/*.c bridge/resp/*.c) bridge/engine/request.c tests/unit/resp_world.c
+$(BUILD)/fuzz/%: tests/fuzz/%.c $(KV) $(CONFIG) $(KEYS_SRC) daemon/transport/wire.c bridge/common/line.c \
+		$(ENGINE) $(wildcard bridge/line/*.c bridge/resp/*.c) tests/unit/resp_world.c
 	@mkdir -p $(@D)
 	$(call say,FUZZ $@)
 	$(Q)clang $(ALL_CPPFLAGS) -std=gnu11 -g -O1 -fsanitize=fuzzer,address,undefined $^ $(INI_LIBS) $(XXH_LIBS) -o $@

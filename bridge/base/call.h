@@ -24,7 +24,7 @@ enum request_kind {
 };
 
 /*
- * What a client asks for, whatever protocol it speaks: a codec (line_codec.h) makes this of bytes, and bytes of the answer. Nothing
+ * What a client asks for, whatever protocol it speaks: a codec (codec.h) makes this of bytes, and bytes of the answer. Nothing
  * between the two knows the protocol.
  */
 struct request_call {
@@ -80,5 +80,15 @@ struct answer {
 	const uint8_t *notes;
 	uint32_t notes_size;
 };
+
+/* Returns the step with this number, counted from 0, of the transaction that was asked for. */
+static inline struct kv_step answer_step(const struct answer *answer, int64_t number)
+{
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	struct kv_step step = {0};
+	while (number-- >= 0 && kv_steps_next(&steps, &step))
+		;
+	return step;
+}
 
 #endif

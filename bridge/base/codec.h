@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_BRIDGE_CODEC_H
 #define RAFT_KV_BRIDGE_CODEC_H
 
-#include "bridge/base/buffer.h"
+#include "bridge/base/memory.h"
 #include "bridge/base/call.h"
 #include "kv/store/changes.h"
 
@@ -41,7 +41,7 @@ enum codec_result {
 /* What stands first in the input. What it points to is valid until the next call. */
 struct codec_input {
 	size_t taken; /* so many bytes are done with, also of a request that is not complete */
-	bool pauses;  /* it took long: other connections get their turn before the next request */
+	uint32_t work; /* that the request has made, beyond what its bytes cost: in units of about a thousand instructions */
 	bool last;    /* nothing after it is served: the connection is closed when the answers are out */
 	struct request_call call;
 	struct line_problem problem;
@@ -51,7 +51,7 @@ struct codec_input {
 
 struct codec {
 	void *arg; /* of the codec, for all its connections */
-	/* Looks at the first request. `taken` and `last` are 0 before. The bytes may be changed. */
+	/* Looks at the first request. `taken`, `work` and `last` are 0 before. The bytes may be changed. */
 	int (*read)(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input);
 	/* The rest of the unfinished request, whose first bytes these are, shall be dropped: it was answered. */
 	void (*skip)(struct speaker *speaker, uint8_t *bytes, size_t len);

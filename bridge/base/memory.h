@@ -1,18 +1,76 @@
 /*
- * The one account of all memory that clients can cause in this process. The engine, the codecs and front/ allocate here, directly or through
- * the pool. `make check-layering` forbids them malloc and free, so a new buffer is in the sum without anybody thinking of it.
+ * The one account of all memory that clients can cause in this process, and the pool and buffers on top of it. The engine, the codecs and
+ * front/ allocate here. `make check-layering` forbids them malloc and free, so a new buffer is in the sum without anybody thinking of it.
  */
 #ifndef RAFT_KV_BRIDGE_MEMORY_H
 #define RAFT_KV_BRIDGE_MEMORY_H
 
+#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
-/* As malloc, calloc, reallocarray and free. */
+/* These four work as malloc, calloc, reallocarray and free do. */
 void *memory_get(size_t size);
 void *memory_zero(size_t n, size_t size);
 void *memory_resize(void *memory, size_t n, size_t size);
 void memory_free(void *memory);
 
 size_t memory_used(void); /* bytes, as the allocator has rounded them */
+
+/* The pool keeps bounded free lists for short-lived objects, because a busy bridge needs a hundred thousand of them a second. */
+
+#define POOL_SIZE_MIN 128u
+#define POOL_CLASSES 8u /* 128 bytes to 16 KiB */
+
+struct pool {
+	struct pool_class {
+		struct pool_item *items;
+		size_t bytes;
+	} classes[POOL_CLASSES];
+	size_t used_bytes; /* handed out, and not put back */
+};
+
+/* Returns at least `size` uninitialised bytes, or NULL. pool_put needs *ret_capacity, their real number. */
+void *pool_get(struct pool *pool, size_t size, size_t *ret_capacity);
+void pool_put(struct pool *pool, void *memory, size_t capacity); /* memory may be NULL */
+void pool_fini(struct pool *pool);
+
+/* A buffer is a queue of bytes in memory of the pool. */
+struct buffer {
+	uint8_t *bytes; /* NULL: the buffer has no memory */
+	uint32_t at;	/* where the first byte stands that is not consumed */
+	uint32_t len;	/* bytes from `at` on */
+	uint32_t capacity;
+};
+
+void buffer_release(struct pool *pool, struct buffer *buffer);
+/* Makes room for `size` more bytes after the content. False: no memory. */
+bool buffer_reserve(struct pool *pool, struct buffer *buffer, size_t size);
+
+/* An output adds to a buffer and remembers a failure, so that writers need not check each step. */
+struct output {
+	struct pool *pool;
+	struct buffer *buffer;
+	bool failed; /* memory was short, and the buffer's content is incomplete */
+};
+
+/* Returns room for `size` more bytes, or NULL. The caller says with output_use how many of them it has filled. */
+static inline uint8_t *output_reserve(struct output *output, size_t size)
+{
+	struct buffer *buffer = output->buffer;
+	if (output->failed ||
+	    (buffer->capacity - buffer->at - buffer->len < size && !buffer_reserve(output->pool, buffer, size))) {
+		output->failed = true;
+		return NULL;
+	}
+	return buffer->bytes + buffer->at + buffer->len;
+}
+
+static inline void output_use(struct output *output, size_t size)
+{
+	output->buffer->len += (uint32_t)size;
+}
+
+void output_add(struct output *output, const void *bytes, size_t size);
 
 #endif

@@ -1,16 +1,32 @@
-/* See line.h: splitting a line into words, and checking them. Requests are in line_commands.c, writing words in line_write.c. */
-#include "bridge/common/line_internal.h"
+/* See line.h. */
+#include "bridge/common/line.h"
 
 #include "daemon/base/assert.h"
+#include "kv/store/transaction.h"
 
-#include <string.h>
+#define TTL_DAYS_MAX UINT64_C(36500)
 
-#define TYPOGRAPHIC_MAX 4096u /* of the line: what a person types is short */
-#define KEY_LIMIT_TEXT "1024"
-#define VALUE_LIMIT_TEXT "1048576"
-_Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576, "the texts below name the limits");
+const char *line_error_name(enum line_error error)
+{
+	static const char *const names[] = {[LINE_E_BAD_REQUEST] = "bad_request",
+					    [LINE_E_UNKNOWN_COMMAND] = "unknown_command",
+					    [LINE_E_TOO_BIG] = "too_big",
+					    [LINE_E_NO_QUORUM] = "no_quorum",
+					    [LINE_E_UNKNOWN] = "unknown",
+					    [LINE_E_BUSY] = "busy",
+					    [LINE_E_DISK_FULL] = "disk_full",
+					    [LINE_E_STORE_FULL] = "store_full",
+					    [LINE_E_QUOTA] = "quota",
+					    [LINE_E_INTERNAL] = "internal",
+					    [LINE_E_DENIED] = "denied",
+					    [LINE_E_COMPACTED] = "compacted",
+					    [LINE_E_LOST] = "lost",
+					    [LINE_E_PARTIAL] = "partial"};
+	_Static_assert(sizeof names / sizeof *names == LINE_ERRORS, "every error has a name");
+	return names[error];
+}
 
-/* Words ------------------------------------------------------------------------------------------------ */
+/* Reading words --------------------------------------------------------------------------------------- */
 
 const char *line_result_text(int result)
 {
@@ -19,16 +35,13 @@ const char *line_result_text(int result)
 		return "fine";
 	case LINE_CONTROL:
 		return "a control character stands outside quotes; write the word in double quotes, a tab as \\t, "
-		       "others as "
-		       "\\xHH";
+		       "others as \\xHH";
 	case LINE_ZERO:
 		return "a zero byte stands outside quotes; save text as UTF-8, not as UTF-16; write a zero byte in "
-		       "double "
-		       "quotes, as \\x00";
+		       "double quotes, as \\x00";
 	case LINE_QUOTE:
 		return "a double quote stands inside an unquoted word; write the whole word in double quotes and the "
-		       "quote as "
-		       "\\\"";
+		       "quote as \\\"";
 	case LINE_UNTERMINATED:
 		return "a quoted word has no closing quote; a newline in a word is written \\n";
 	case LINE_ESCAPE:
@@ -169,25 +182,19 @@ int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_
 int line_split(uint8_t *text, size_t len, struct line *ret_line)
 {
 	struct line line = {0};
+	struct line_word word;
 	size_t at = 0;
+	int r;
 	if (len > 0 && text[len - 1] == '\r')
 		len--;
-	for (;;) {
-		while (at < len && text[at] == ' ')
-			at++;
-		if (at == len)
-			break;
+	while ((r = line_next_word(text, len, &at, &word)) == LINE_OK && word.data != NULL) {
 		if (line.n_words == LINE_WORDS_MAX)
 			return LINE_WORDS;
-		struct line_word *word = &line.words[line.n_words];
-		int r = text[at] == '"' ? split_quoted(text, len, &at, word) : split_plain(text, len, &at, word);
-		if (r != LINE_OK)
-			return r;
-		line.n_words++;
-		raft_assert(at <= len);
+		line.words[line.n_words++] = word;
 	}
-	*ret_line = line;
-	return LINE_OK;
+	if (r == LINE_OK)
+		*ret_line = line;
+	return r;
 }
 
 bool line_read_u64(const struct line_word *word, uint64_t *ret)
@@ -207,80 +214,190 @@ bool line_read_u64(const struct line_word *word, uint64_t *ret)
 	return true;
 }
 
-/* Mistakes --------------------------------------------------------------------------------------------- */
-
-const char *line_error_name(enum line_error error)
+int line_compare(const struct line_word *a, const struct line_word *b)
 {
-	switch (error) {
-	case LINE_E_BAD_REQUEST:
-		return "bad_request";
-	case LINE_E_UNKNOWN_COMMAND:
-		return "unknown_command";
-	case LINE_E_TOO_BIG:
-		return "too_big";
-	case LINE_E_NO_QUORUM:
-		return "no_quorum";
-	case LINE_E_UNKNOWN:
-		return "unknown";
-	case LINE_E_BUSY:
-		return "busy";
-	case LINE_E_DISK_FULL:
-		return "disk_full";
-	case LINE_E_STORE_FULL:
-		return "store_full";
-	case LINE_E_QUOTA:
-		return "quota";
-	case LINE_E_INTERNAL:
-		return "internal";
-	case LINE_E_DENIED:
-		return "denied";
-	case LINE_E_COMPACTED:
-		return "compacted";
-	case LINE_E_LOST:
-		return "lost";
-	case LINE_E_PARTIAL:
-		return "partial";
+	size_t size = a->size < b->size ? a->size : b->size;
+	int order = size == 0 ? 0 : memcmp(a->data, b->data, size);
+	return order != 0 ? order : (a->size > b->size) - (a->size < b->size);
+}
+
+const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t *ret_time)
+{
+	static const struct {
+		const char *name;
+		uint64_t ms;
+	} units[] = {{"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}, {"", 1000}};
+	struct line_word digits = {word->data, 0};
+	if (word->size > 1 && word->data[0] == '@' &&
+	    line_read_u64(&(struct line_word){word->data + 1, word->size - 1}, ret_time) && *ret_time <= KV_TIME_MAX) {
+		*ret_deadline = KV_DEADLINE_AT;
+		return NULL;
 	}
-	return "internal";
+	while (digits.size < word->size && word->data[digits.size] >= '0' && word->data[digits.size] <= '9')
+		digits.size++;
+	for (size_t k = 0; digits.size > 0 && k < sizeof units / sizeof units[0]; k++) {
+		uint64_t number;
+		if (!line_word_is(&(struct line_word){word->data + digits.size, word->size - digits.size}, units[k].name))
+			continue;
+		if (!line_read_u64(&digits, &number) || number > TTL_DAYS_MAX * 86400000 / units[k].ms)
+			return "the time is longer than 36500d, which is the limit";
+		*ret_time = number * units[k].ms;
+		*ret_deadline = KV_DEADLINE_AFTER;
+		return number > 0 ? NULL : "the time must be more than 0";
+	}
+	return "the time is wrong; write 30 (seconds), 500ms, 10m, 2h or 7d";
 }
 
-bool line_word_is(const struct line_word *word, const char *text)
+/* Writing words --------------------------------------------------------------------------------------- */
+
+/* 0 when all eight bytes are printable ASCII other than the space and the quote. */
+static inline uint64_t find_unprintable(const uint8_t *p)
 {
-	size_t size = strlen(text);
-	return word->size == size && memcmp(word->data, text, size) == 0;
+	const uint64_t ones = UINT64_MAX / 255;
+	uint64_t x;
+	memcpy(&x, p, sizeof x);
+	/* Only a byte that is found itself borrows from the next one, or carries into it. */
+	return ((x - ones * 0x21) | ((x ^ (ones * '"')) - ones) | (x + ones) | x) & (ones * 0x80);
 }
 
-int line_refuse(enum line_error error, const char *text, struct line_problem *ret_problem)
+/* Length of the well-formed UTF-8 sequence of two bytes and more at data, 0 if there is none (Unicode 15, table 3-7).
+ * The control characters U+0080 to U+009F count as none: a terminal obeys them. */
+static size_t utf8_sequence(const uint8_t *data, size_t size)
 {
-	*ret_problem = (struct line_problem){.error = error, .text = text};
-	return LINE_REQUEST_BAD;
+	uint8_t low = 0x80, high = 0xbf;
+	size_t length;
+	raft_assert(size > 0);
+	if (data[0] >= 0xc2 && data[0] <= 0xdf) {
+		length = 2;
+		low = data[0] == 0xc2 ? 0xa0 : low;
+	} else if (data[0] >= 0xe0 && data[0] <= 0xef) {
+		length = 3;
+		low = data[0] == 0xe0 ? 0xa0 : low;
+		high = data[0] == 0xed ? 0x9f : high;
+	} else if (data[0] >= 0xf0 && data[0] <= 0xf4) {
+		length = 4;
+		low = data[0] == 0xf0 ? 0x90 : low;
+		high = data[0] == 0xf4 ? 0x8f : high;
+	} else {
+		return 0;
+	}
+	if (size < length || data[1] < low || data[1] > high)
+		return 0;
+	for (size_t k = 2; k < length; k++)
+		if (data[k] < 0x80 || data[k] > 0xbf)
+			return 0;
+	return length;
 }
 
-int line_check_key(const struct line_word *key, struct line_problem *ret_problem)
+bool line_is_plain(const uint8_t *data, size_t size)
 {
-	if (key->size == 0)
-		return line_refuse(LINE_E_BAD_REQUEST, "the key is empty; a key has 1 to " KEY_LIMIT_TEXT " bytes",
-				   ret_problem);
-	if (key->size > KV_KEY_SIZE_MAX)
-		return line_refuse(LINE_E_TOO_BIG, "the key is longer than " KEY_LIMIT_TEXT " bytes; shorten it",
-				   ret_problem);
-	return LINE_REQUEST_OK;
+	size_t at = 0;
+	for (const uint8_t *p = data; size - at >= 32; p += 32, at += 32) /* most values are plain */
+		if ((find_unprintable(p) | find_unprintable(p + 8) | find_unprintable(p + 16) | find_unprintable(p + 24)) != 0)
+			break;
+	while (at < size) {
+		if (size - at >= 8 && find_unprintable(data + at) == 0) {
+			at += 8;
+			continue;
+		}
+		if (data[at] >= 0x80) {
+			size_t length = utf8_sequence(data + at, size - at);
+			if (length == 0)
+				return false;
+			at += length;
+			continue;
+		}
+		if (data[at] <= ' ' || data[at] == '"' || data[at] == 0x7f)
+			return false;
+		at++;
+	}
+	return size > 0;
 }
 
-int line_check_value(const struct line_word *value, struct line_problem *ret_problem)
+/* Writes one byte of a quoted word, at most 4 bytes. */
+static size_t write_byte(uint8_t *buf, uint8_t byte)
 {
-	if (value->size > KV_VALUE_SIZE_MAX)
-		return line_refuse(LINE_E_TOO_BIG,
-				   "the value is longer than " VALUE_LIMIT_TEXT " bytes; split it over several keys",
-				   ret_problem);
-	return LINE_REQUEST_OK;
+	static const uint8_t digits[] = "0123456789abcdef";
+	uint8_t letter = 0;
+	switch (byte) {
+	case '"':
+	case '\\':
+		letter = byte;
+		break;
+	case '\n':
+		letter = 'n';
+		break;
+	case '\r':
+		letter = 'r';
+		break;
+	case '\t':
+		letter = 't';
+		break;
+	default:
+		if (byte >= ' ' && byte < 0x7f) {
+			buf[0] = byte;
+			return 1;
+		}
+	}
+	buf[0] = '\\';
+	buf[1] = letter != 0 ? letter : 'x';
+	if (letter != 0)
+		return 2;
+	buf[2] = digits[byte >> 4];
+	buf[3] = digits[byte & 15];
+	return 4;
 }
 
-bool line_is_typographic(const uint8_t *text, size_t len)
+/* The bytes between the quotes. buf NULL: only counts. */
+static size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
 {
-	static const char *const marks[] = {"\xc2\xa0", "\xe2\x80\x9c", "\xe2\x80\x9d", "\xe2\x80\x9e", "\xe2\x80\xaf"};
-	for (size_t k = 0; k < sizeof marks / sizeof marks[0]; k++)
-		if (memmem(text, len < TYPOGRAPHIC_MAX ? len : TYPOGRAPHIC_MAX, marks[k], strlen(marks[k])) != NULL)
-			return true;
-	return false;
+	uint8_t scratch[4];
+	size_t written = 0;
+	size_t at = 0;
+	while (at < size) {
+		size_t length = data[at] >= 0x80 ? utf8_sequence(data + at, size - at) : 0;
+		if (length > 0) {
+			if (buf != NULL)
+				memcpy(buf + written, data + at, length);
+			written += length;
+			at += length;
+			continue;
+		}
+		written += write_byte(buf != NULL ? buf + written : scratch, data[at]);
+		at++;
+	}
+	return written;
+}
+
+size_t line_written_size(const uint8_t *data, size_t size)
+{
+	raft_assert(size <= (SIZE_MAX - 2) / 4);
+	return line_is_plain(data, size) ? size : 2 + write_quoted(NULL, data, size);
+}
+
+size_t line_write_word(uint8_t *buf, const uint8_t *data, size_t size)
+{
+	raft_assert(size <= (SIZE_MAX - 2) / 4);
+	if (line_is_plain(data, size)) {
+		memcpy(buf, data, size);
+		return size;
+	}
+	buf[0] = '"';
+	size_t inner = write_quoted(buf + 1, data, size);
+	buf[1 + inner] = '"';
+	raft_assert(inner <= 4 * size);
+	return inner + 2;
+}
+
+size_t line_write_u64(uint8_t *buf, uint64_t value)
+{
+	uint8_t digits[LINE_U64_SIZE_MAX];
+	size_t at = sizeof digits;
+	do {
+		digits[--at] = (uint8_t)('0' + value % 10);
+		value /= 10;
+	} while (value > 0);
+	memcpy(buf, digits + at, sizeof digits - at);
+	raft_assert(sizeof digits - at >= 1);
+	return sizeof digits - at;
 }

@@ -1,9 +1,4 @@
-/*
- * The line protocol: words, quoting, and what a line asks for. Pure functions over bytes. raft-kv(7) is the
- * specification. raft-bridge, raftctl and the tests use it.
- *
- * What this must not know: sockets, buffers' owners, the cluster.
- */
+/* The words of the line protocol: splitting, quoting, numbers, times and errors. raft-kv(7) is the specification. Pure. */
 #ifndef RAFT_KV_LINE_H
 #define RAFT_KV_LINE_H
 
@@ -13,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* `cas KEY REVISION VALUE` has the most words that mean something; one more shows that there are too many. */
 #define LINE_WORDS_MAX 5u
@@ -54,38 +50,12 @@ int line_split(uint8_t *text, size_t len, struct line *ret_line) __attribute__((
 int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
 	__attribute__((warn_unused_result));
 
-enum line_command {
-#define COMMAND(id, ...) LINE_##id,
-#include "bridge/common/line_commands.def"
-#undef COMMAND
-};
+static inline bool line_word_is(const struct line_word *word, const char *text)
+{
+	return word->size == strlen(text) && (word->size == 0 || memcmp(word->data, text, word->size) == 0);
+}
 
-struct line_request {
-	enum line_command command;
-	bool stale;	      /* -s */
-	bool prefix;	      /* delete -p: the key is a prefix */
-	bool list;	      /* watch -i */
-	bool has_after;	      /* watch: `after` */
-	bool keys_only;	      /* scan -k, range -k */
-	bool has_last;	      /* scan -a, range -a */
-	uint8_t deadline;     /* put, expire: enum kv_deadline; with KV_DEADLINE_AFTER and _AT: `time` */
-	uint32_t limit;	      /* scan, range; 0: none */
-	struct line_word key; /* scan, count: the prefix; range: where it begins */
-	struct line_word value;
-	struct line_word end;  /* range */
-	struct line_word last; /* the key after which to begin */
-	union {
-		uint64_t expected; /* cas */
-		uint64_t time;	   /* put, expire, hold: ms */
-		uint64_t after;	   /* watch: go on after this entry */
-	};
-	/* txn, for line_next_step: the rest of the line; how many steps were before it, and their bytes; one was no check. */
-	uint8_t *steps;
-	size_t steps_size;
-	uint32_t n_steps;
-	uint32_t steps_bytes;
-	bool operates;
-};
+int line_compare(const struct line_word *a, const struct line_word *b); /* bytewise, as memcmp */
 
 enum line_error {
 	LINE_E_BAD_REQUEST,
@@ -103,6 +73,7 @@ enum line_error {
 	LINE_E_LOST,	  /* the client does not hold its key any more */
 	LINE_E_PARTIAL,	  /* some steps of a transaction were not executed */
 };
+#define LINE_ERRORS (LINE_E_PARTIAL + 1)
 const char *line_error_name(enum line_error error);
 
 struct line_problem {
@@ -112,32 +83,8 @@ struct line_problem {
 	const char *text; /* static */
 };
 
-enum line_request_result { LINE_REQUEST_OK = 0, LINE_REQUEST_EMPTY = 1, LINE_REQUEST_BAD = 2 };
-
-/* What a line asks for. LINE_REQUEST_BAD fills only *ret_problem. Changes text like line_split. */
-int line_parse(uint8_t *text, size_t len, struct line_request *ret_request, struct line_problem *ret_problem)
-	__attribute__((warn_unused_result));
-
-/* The next step of a transaction: takes it off the front of the request's steps. LINE_REQUEST_EMPTY: that was the last one. The step
- * points into the line. All steps together fit a transaction, and are in an order that it may have. */
-int line_next_step(struct line_request *request, struct kv_step *ret_step, struct line_problem *ret_problem)
-	__attribute__((warn_unused_result));
-
-/* Steps of a transaction that the store did not execute, although it executed others: KV_STEP_LIMIT. Begins with number 0. */
-struct line_left_out {
-	struct kv_steps steps;
-	struct kv_results results;
-	unsigned number; /* of the step, from 1 */
-};
-bool line_next_left_out(struct line_left_out *step); /* false: there are no more */
-extern const char line_left_out_text[];
-
-/* 30, 30s, 500ms, 10m, 2h, 7d: KV_DEADLINE_AFTER. @MILLISECONDS since 1970, as in a dump: KV_DEADLINE_AT. LINE_REQUEST_OK or _BAD. */
-int line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t *ret_time,
-		  struct line_problem *ret_problem);
-
-/* The text of `help`, ending with a line "OK". */
-const char *line_help(void);
+/* Reads 30, 30s, 500ms, 10m, 2h or 7d as KV_DEADLINE_AFTER, and @MILLISECONDS since 1970 as KV_DEADLINE_AT. Returns what is wrong, or NULL. */
+const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t *ret_time);
 
 /* True when the word can be written without quotes. */
 bool line_is_plain(const uint8_t *data, size_t size);

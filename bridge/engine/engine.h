@@ -15,7 +15,7 @@
 #define RAFT_KV_BRIDGE_ENGINE_H
 
 #include "bridge/base/call.h"
-#include "bridge/base/pool.h"
+#include "bridge/base/memory.h"
 #include "kv/protocol/admin.h"
 #include "kv/store/changes.h"
 #include "kv/protocol/request.h"

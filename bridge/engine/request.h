@@ -8,7 +8,7 @@
 #define RAFT_KV_BRIDGE_REQUEST_H
 
 #include "bridge/base/call.h"
-#include "bridge/base/pool.h"
+#include "bridge/base/memory.h"
 #include "bridge/engine/deadlines.h"
 #include "bridge/engine/window.h"
 #include "daemon/base/assert.h"

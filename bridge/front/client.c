@@ -4,6 +4,7 @@
 #include "bridge/base/memory.h"
 #include "bridge/clock.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/service/service.h"
 
 #include <errno.h>
@@ -432,19 +433,19 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 	struct codec_input input;
 	size_t at = 0;
 	client->partial = false;
-	input.pauses = clients->work >= clients->options.turn_work;
-	while (at < len && at < SHARED_SIZE && !client->partial && !input.pauses && !is_blocked(client)) {
+	uint32_t work_max = (uint32_t)min_u64(clients->work + CLIENT_TURN_WORK, clients->options.turn_work);
+	while (at < len && clients->work < work_max && !client->partial && !is_blocked(client)) {
 		if (stream_watches(client->stream) && client->speaker.codec->ends_with_watch) {
 			stream_end_watch(client->stream);
 			return len;
 		}
-		input.taken = 0;
+		input.taken = input.work = 0;
 		input.last = client->waits = false;
 		client->speaker.busy = !stream_is_idle(client->stream);
 		int r = client->speaker.codec->read(&client->speaker, bytes + at, len - at, &input);
 		raft_assert(input.taken <= len - at);
 		at += input.taken;
-		clients->work += 1 + (uint32_t)(input.taken / 4096) + (input.pauses ? CLIENTS_TURN_WORK / 4 : 0);
+		clients->work += 1 + (uint32_t)(input.taken / BYTES_PER_WORK) + input.work;
 		if (stream_watches(client->stream) && r != CODEC_MORE && r != CODEC_EMPTY)
 			stream_end_watch(client->stream);
 		switch ((enum codec_result)r) {
@@ -473,7 +474,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			client_mark_dirty(client);
 		}
 	}
-	if (at < len && (input.pauses || at >= SHARED_SIZE))
+	if (at < len && clients->work >= work_max)
 		client_mark_ready(client);
 	return at;
 }

@@ -20,7 +20,7 @@ struct clients;
 struct config;
 struct sockets;
 
-/* A request costs 1, and 1 more for each 4 KiB. One that the codec calls long costs a quarter of this. */
+/* The budget of a turn. A request costs 1, 1 more for each 256 bytes, and what its codec adds. */
 #define CLIENTS_TURN_WORK 16384u
 
 struct clients_options {

@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_BRIDGE_CLIENT_NOTIFY_H
 #define RAFT_KV_BRIDGE_CLIENT_NOTIFY_H
 
-#include "bridge/base/buffer.h"
+#include "bridge/base/memory.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,57 +1,548 @@
-/* See line_protocol.h. raft-kv(7) has the lines. */
+/* See line_protocol.h. commands.def has the commands, and raft-kv(7) is the specification. */
 #include "bridge/line/line_protocol.h"
 
+#include "bridge/base/key_space.h"
 #include "daemon/base/assert.h"
+#include "kv/protocol/request.h"
 
-#include <stdio.h>
 #include <string.h>
 
-static const char too_big_text[] = "the line is longer than 4198464 bytes and was skipped; a key has at most 1024 "
-				   "bytes, a value 1048576";
-_Static_assert(LINE_SIZE_MAX == 4198464, "the text above names the limit");
-static const char typographic_text[] =
-	". The line has quotes or blanks as word processors and web pages write them; type plain ones";
+#define TYPOGRAPHIC_MAX 4096u /* bytes of a line that are searched for typographic marks: what a person types is short */
 
-static const char redis_text[] =
-	"this is a command of Redis, and the connection speaks lines: 'put KEY VALUE' writes and 'get KEY' reads, see "
-	"'help'. "
-	"Redis's commands work on a new connection that begins with one in capitals, like SET KEY VALUE";
+_Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 &&
+		       KV_STEPS_MAX == 4096 && KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 &&
+		       KV_RETURNED_SIZE_MAX >= 1048576,
+	       "the texts in this file name the limits");
 
-/* Requests ----------------------------------------------------------------------------------------------- */
+/* How the results of steps, or a page of a range, are written. */
+enum form {
+	FORM_STEPS, /* a line for each get, then OK or MISMATCH */
+	FORM_WRITE, /* OK REVISION, or NOT_FOUND */
+	FORM_TTL,
+	FORM_DELETED, /* COUNT AT N */
+	FORM_PAGE,
+	FORM_KEYS,
+	FORM_COUNT,
+};
 
-/* "set a b", or "SET a b" on a connection that began with a line. */
-static bool is_redis_command(const struct line_protocol *protocol, const uint8_t *text, size_t len)
+/* Reading words ---------------------------------------------------------------------------------------- */
+
+/* The first mistake in a line counts. After it the line has no more words, so the functions of commands need not check each step. */
+struct parser {
+	struct line_protocol *protocol;
+	uint8_t *text;
+	size_t len, at;
+	const char *usage; /* of the command or step that is being read */
+	struct codec_input *input;
+	struct request_call *call;
+	bool failed;
+};
+
+static void refuse(struct parser *parser, enum line_error error, const char *text)
 {
-	uint8_t word[16];
-	size_t at = 0, size = 0;
-	while (at < len && text[at] == ' ')
-		at++;
-	for (; at + size < len && text[at + size] > ' '; size++) {
-		if (size == sizeof word)
-			return false;
-		uint8_t c = text[at + size];
-		word[size] = c >= 'a' && c <= 'z' ? (uint8_t)(c - ('a' - 'A')) : c;
+	if (!parser->failed)
+		parser->input->problem = (struct line_problem){.error = error, .text = text};
+	parser->failed = true;
+	parser->at = parser->len;
+}
+
+/* `mistake` may be NULL: nothing is wrong. */
+static void object(struct parser *parser, const char *mistake)
+{
+	if (mistake != NULL)
+		refuse(parser, LINE_E_BAD_REQUEST, mistake);
+}
+
+/* At the end of the line, the word's data are NULL. */
+static struct line_word next(struct parser *parser)
+{
+	struct line_word word = {0};
+	int r = parser->at < parser->len ? line_next_word(parser->text, parser->len, &parser->at, &word) : LINE_OK;
+	if (r != LINE_OK)
+		object(parser, line_result_text(r));
+	return word;
+}
+
+static struct line_word need(struct parser *parser)
+{
+	struct line_word word = next(parser);
+	if (word.data == NULL)
+		object(parser, parser->usage);
+	return word;
+}
+
+static void need_end(struct parser *parser)
+{
+	if (next(parser).data != NULL)
+		object(parser, parser->usage);
+}
+
+/* Reads the rest of the line, and returns the number of its words. */
+static unsigned read_words(struct parser *parser, struct line_word ret_words[LINE_WORDS_MAX])
+{
+	unsigned n = 0;
+	while ((ret_words[n] = next(parser)).data != NULL)
+		if (++n == LINE_WORDS_MAX) {
+			object(parser, line_result_text(LINE_WORDS));
+			break;
+		}
+	return n;
+}
+
+/* Reads n arguments. Before them `option` may stand, which has `option_words` words with its own argument. The number of words tells whether
+ * the option is there, so keys may look like one. Returns where the n arguments begin; NULL: they are wrong. */
+static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n,
+					      const char *option, unsigned option_words)
+{
+	unsigned found = read_words(parser, words);
+	if (found != n && (found != option_words + n || !line_word_is(&words[0], option)))
+		object(parser, parser->usage);
+	return parser->failed ? NULL : &words[found - n];
+}
+
+/* Takes the word after the options. "--" may stand before it; without that, a minus sign begins an unknown option. */
+static struct line_word after_options(struct parser *parser, struct line_word word, const char *unknown_option)
+{
+	if (line_word_is(&word, "--"))
+		return need(parser);
+	if (word.size > 0 && word.data[0] == '-')
+		object(parser, unknown_option);
+	return word;
+}
+
+/* Prefixes and the bounds of ranges may be empty. */
+static struct line_word as_bound(struct parser *parser, struct line_word word)
+{
+	if (word.size > KV_KEY_SIZE_MAX)
+		refuse(parser, LINE_E_TOO_BIG, "the key is longer than 1024 bytes; shorten it");
+	return word;
+}
+
+static struct line_word as_key(struct parser *parser, struct line_word word)
+{
+	if (word.size == 0)
+		object(parser, "the key is empty; a key has 1 to 1024 bytes");
+	return as_bound(parser, word);
+}
+
+static struct line_word as_value(struct parser *parser, struct line_word word)
+{
+	if (word.size > KV_VALUE_SIZE_MAX)
+		refuse(parser, LINE_E_TOO_BIG, "the value is longer than 1048576 bytes; split it over several keys");
+	return word;
+}
+
+/* Commands with one key -------------------------------------------------------------------------------- */
+
+/* Adds a step to the call, which is a transaction then. */
+static void add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form)
+{
+	struct line_protocol *protocol = parser->protocol;
+	struct request_call *call = parser->call;
+	if (call->n_steps == protocol->steps_capacity) {
+		size_t capacity = 2 * protocol->steps_capacity + 16;
+		struct kv_step *steps = memory_resize(protocol->steps, capacity, sizeof *steps);
+		if (steps == NULL) {
+			refuse(parser, LINE_E_BUSY, "the bridge is short of memory; nothing was written, try again");
+			return;
+		}
+		protocol->steps = steps;
+		protocol->steps_capacity = capacity;
 	}
-	return protocol->is_redis_name != NULL && protocol->is_redis_name(word, size, false);
+	step.key = key.data;
+	step.key_size = (uint16_t)key.size;
+	protocol->steps[call->n_steps++] = step;
+	call->steps = protocol->steps;
+	call->operation = KV_TRANSACTION;
+	call->type = KV_REQUEST_READ;
+	call->form = (uint8_t)form;
+	if (step.operation != KV_STEP_GET && step.operation != KV_STEP_CHECK)
+		call->kind = REQUEST_WRITE;
+	parser->input->work++;
+}
+
+static void add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value,
+		    enum form form)
+{
+	step.operation = KV_STEP_PUT;
+	step.argument = value.data;
+	step.argument_size = (uint32_t)as_value(parser, value).size;
+	add_step(parser, step, key, form);
+}
+
+static void make_write(struct parser *parser, enum kv_operation operation, struct line_word key, struct line_word value)
+{
+	parser->call->kind = REQUEST_WRITE;
+	parser->call->operation = (uint8_t)operation;
+	parser->call->key = as_key(parser, key);
+	parser->call->value = as_value(parser, value);
+}
+
+static void parse_put(struct parser *parser)
+{
+	struct line_word words[LINE_WORDS_MAX];
+	const struct line_word *arguments = read_arguments(parser, words, 2, "-t", 2);
+	if (arguments == words) {
+		make_write(parser, KV_PUT, arguments[0], arguments[1]);
+	} else if (arguments != NULL) {
+		struct kv_step step = {0};
+		object(parser, line_read_ttl(&words[1], &step.deadline, &step.time));
+		add_put(parser, step, as_key(parser, arguments[0]), arguments[1], FORM_WRITE);
+	}
+}
+
+static void parse_get(struct parser *parser)
+{
+	struct line_word words[LINE_WORDS_MAX];
+	const struct line_word *key = read_arguments(parser, words, 1, "-s", 1);
+	if (key == NULL)
+		return;
+	parser->call->kind = key == words ? REQUEST_READ : REQUEST_STALE;
+	parser->call->type = KV_REQUEST_GET;
+	parser->call->key = as_key(parser, *key);
+}
+
+static void parse_delete(struct parser *parser)
+{
+	struct line_word words[LINE_WORDS_MAX];
+	const struct line_word *key = read_arguments(parser, words, 1, "-p", 1);
+	if (key == words) {
+		make_write(parser, KV_DELETE, *key, (struct line_word){0});
+	} else if (key != NULL) {
+		parser->call->repeats = true;
+		add_step(parser, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX},
+			 as_bound(parser, *key), FORM_DELETED);
+	}
+}
+
+static void parse_cas(struct parser *parser)
+{
+	struct line_word words[LINE_WORDS_MAX];
+	if (read_arguments(parser, words, 3, "", 0) == NULL)
+		return;
+	if (!line_read_u64(&words[1], &parser->call->expected))
+		object(parser,
+		       "the revision is not a number from 0 to 2^64-1; it is the number that get and put answer with");
+	make_write(parser, KV_CAS, words[0], words[2]);
+}
+
+static void parse_expire(struct parser *parser)
+{
+	struct kv_step step = {.operation = KV_STEP_EXPIRE};
+	struct line_word key = as_key(parser, after_options(parser, need(parser), NULL)), ttl = need(parser);
+	const char *mistake = line_word_is(&ttl, "never") ? NULL : line_read_ttl(&ttl, &step.deadline, &step.time);
+	bool is_no_time = mistake != NULL && ttl.size > 0 && (ttl.data[0] | 0x20) >= 'a';
+	object(parser, is_no_time ? parser->usage : mistake);
+	add_step(parser, step, key, FORM_WRITE);
+}
+
+static void parse_ttl(struct parser *parser)
+{
+	add_step(parser, (struct kv_step){.operation = KV_STEP_GET},
+		 as_key(parser, after_options(parser, need(parser), NULL)), FORM_TTL);
+}
+
+static const char hold_option_text[] = "there is no such option; write -- before a key that begins with a minus sign";
+
+static void parse_hold(struct parser *parser)
+{
+	uint8_t deadline = KV_DEADLINE_AFTER;
+	struct line_word word = need(parser);
+	if (line_word_is(&word, "-w")) {
+		word = need(parser);
+		if (!line_word_is(&word, "0"))
+			object(parser, line_read_ttl(&word, &deadline, &parser->call->expected));
+		if (deadline != KV_DEADLINE_AFTER)
+			object(parser, parser->usage);
+		word = need(parser);
+	}
+	word = as_key(parser, after_options(parser, word, hold_option_text));
+	make_write(parser, KV_PUT, word, need(parser));
+	parser->call->kind = REQUEST_HOLD;
+}
+
+static void parse_release(struct parser *parser)
+{
+	make_write(parser, KV_DELETE, after_options(parser, need(parser), hold_option_text), (struct line_word){0});
+	parser->call->kind = REQUEST_HOLD;
+}
+
+/* Transactions ----------------------------------------------------------------------------------------- */
+
+/* put [-t TTL] [--] KEY VALUE */
+static void read_put(struct parser *parser)
+{
+	struct kv_step step = {0};
+	struct line_word word = need(parser);
+	if (line_word_is(&word, "-t")) {
+		word = need(parser);
+		object(parser, line_read_ttl(&word, &step.deadline, &step.time));
+		word = need(parser);
+	}
+	word = as_key(parser, after_options(parser, word, NULL));
+	add_put(parser, step, word, need(parser), FORM_STEPS);
+}
+
+/* if KEY REVISION, equal KEY VALUE */
+static void read_check(struct parser *parser, enum kv_condition condition)
+{
+	struct kv_step step = {.operation = KV_STEP_CHECK, .condition = (uint8_t)condition};
+	struct line_word key = as_key(parser, need(parser)), word = need(parser);
+	if (condition == KV_IF_EQUAL) {
+		step.wanted = word.data;
+		step.wanted_size = (uint32_t)as_value(parser, word).size;
+	} else if (!line_read_u64(&word, &step.revision)) {
+		object(parser, parser->usage);
+	}
+	if (parser->call->n_steps > 0 && parser->call->steps[parser->call->n_steps - 1].operation != KV_STEP_CHECK)
+		object(parser, "if and equal stand before get, put and delete; nothing was written");
+	add_step(parser, step, key, FORM_STEPS);
+}
+
+static void read_step(struct parser *parser, const struct line_word *name)
+{
+	if (line_word_is(name, "if")) {
+		parser->usage = "write: if KEY REVISION; 0 means that the key must not exist";
+		read_check(parser, KV_IF_REVISION);
+	} else if (line_word_is(name, "equal")) {
+		parser->usage = "write: equal KEY VALUE";
+		read_check(parser, KV_IF_EQUAL);
+	} else if (line_word_is(name, "put")) {
+		parser->usage = "write: put KEY VALUE, or put -t TTL KEY VALUE";
+		read_put(parser);
+	} else if (line_word_is(name, "get")) {
+		parser->usage = "write: get KEY";
+		add_step(parser, (struct kv_step){.operation = KV_STEP_GET, .flags = KV_STEP_VALUE},
+			 as_key(parser, need(parser)), FORM_STEPS);
+	} else if (line_word_is(name, "delete")) {
+		parser->usage = "write: delete KEY";
+		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
+	} else {
+		object(parser,
+		       "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
+	}
+}
+
+static void parse_txn(struct parser *parser)
+{
+	struct line_word name;
+	size_t size = 0;
+	uint16_t number = 1;
+	while ((name = next(parser)).data != NULL) {
+		read_step(parser, &name);
+		size += parser->failed ? 0 : kv_step_size(&parser->call->steps[number - 1]);
+		if (number > KV_STEPS_MAX)
+			refuse(parser, LINE_E_TOO_BIG,
+			       "a transaction has at most 4096 steps; nothing was written, use several transactions");
+		if (size > KV_STEPS_SIZE_MAX)
+			refuse(parser, LINE_E_TOO_BIG,
+			       "a transaction has at most 1 MiB; nothing was written, use several transactions");
+		if (!parser->failed)
+			number++;
+	}
+	if (parser->failed)
+		parser->input->problem.step = number;
+	else if (number == 1)
+		object(parser, parser->usage);
+}
+
+/* Ranges and watches ----------------------------------------------------------------------------------- */
+
+/* Reads the options and the first key of scan, range and count. `flags` is KV_RANGE_COUNT for count. */
+static struct kv_range *read_range(struct parser *parser, uint8_t flags)
+{
+	struct kv_range *range = &parser->protocol->range;
+	struct line_word word, last = {0};
+	bool counts = flags == KV_RANGE_COUNT;
+	for (word = need(parser);; word = need(parser)) {
+		if (line_word_is(&word, "-s"))
+			flags |= KV_GET_STALE;
+		else if (!counts && line_word_is(&word, "-k"))
+			flags |= KV_RANGE_KEYS;
+		else if (!counts && line_word_is(&word, "-a"))
+			last = as_bound(parser, need(parser));
+		else
+			break;
+		parser->input->work++;
+	}
+	word = after_options(
+		parser, word,
+		counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
+		       : "the options are -s, -k and -a LAST; write -- before a key that begins with a minus sign");
+	word = as_bound(parser, word);
+	*range = (struct kv_range){.flags = flags, .end = parser->protocol->range_end};
+	if (!parser->failed)
+		range->end_size = kv_prefix_end(word.data, word.size, parser->protocol->range_end);
+	if (last.data != NULL && line_compare(&last, &word) >= 0) {
+		word = last;
+		range->flags |= KV_RANGE_AFTER;
+	}
+	range->from = word.data;
+	range->from_size = word.size;
+	parser->call->kind = (flags & KV_GET_STALE) != 0 ? REQUEST_STALE : REQUEST_READ;
+	parser->call->type = KV_REQUEST_RANGE;
+	parser->call->form = counts ? FORM_COUNT : (flags & KV_RANGE_KEYS) != 0 ? FORM_KEYS : FORM_PAGE;
+	parser->call->range = range;
+	return range;
+}
+
+static void read_limit(struct parser *parser, struct kv_range *range)
+{
+	struct line_word word = next(parser);
+	uint64_t limit = 0;
+	if (word.data != NULL && (!line_read_u64(&word, &limit) || limit == 0 || limit > UINT32_MAX))
+		object(parser, "the last word is not a limit, a number from 1 to 4294967295; options stand in front");
+	range->limit = (uint32_t)limit;
+}
+
+static void parse_scan(struct parser *parser)
+{
+	read_limit(parser, read_range(parser, 0));
+}
+
+static void parse_range(struct parser *parser)
+{
+	struct kv_range *range = read_range(parser, 0);
+	struct line_word end = as_bound(parser, need(parser));
+	range->end = end.data;
+	range->end_size = end.size;
+	read_limit(parser, range);
+}
+
+static void parse_count(struct parser *parser)
+{
+	(void)read_range(parser, KV_RANGE_COUNT);
+}
+
+static void parse_watch(struct parser *parser)
+{
+	struct request_call *call = parser->call;
+	struct line_word word = need(parser);
+	if (line_word_is(&word, "-i")) {
+		call->type = WATCH_CALL_LIST;
+		word = need(parser);
+	}
+	word = after_options(parser, word,
+			     "the only option is -i; write -- before a prefix that begins with a minus sign");
+	parser->protocol->range = (struct kv_range){.from = word.data, .from_size = as_bound(parser, word).size};
+	call->kind = REQUEST_WATCH;
+	call->range = &parser->protocol->range;
+	word = next(parser);
+	if (word.data == NULL)
+		return;
+	if (call->type == WATCH_CALL_LIST)
+		object(parser, "-i begins with the present keys; leave AFTER out");
+	if (!line_read_u64(&word, &call->expected) || call->expected > KV_REVISION_MAX)
+		object(parser, "AFTER is not a revision, a whole number; options stand in front");
+	call->type = WATCH_CALL_AFTER;
+}
+
+/* Commands without arguments --------------------------------------------------------------------------- */
+
+static void parse_status(struct parser *parser)
+{
+	parser->call->kind = REQUEST_STATUS;
+}
+
+static void answer_text(struct parser *parser, const char *text)
+{
+	parser->call->kind = REQUEST_LOCAL;
+	parser->input->answer = text;
+	parser->input->answer_size = strlen(text);
+}
+
+static void parse_help(struct parser *parser)
+{
+	answer_text(parser,
+#define COMMAND(name, level, parse, usage, help) help
+#include "bridge/line/commands.def"
+#undef COMMAND
+		    "# words with spaces stand \"in double quotes\", with \\\" \\\\ \\n \\r \\t \\xHH\n"
+		    "# errors: ERR CODE TEXT. After ERR unknown, read the key before you write it again\n"
+		    "OK\n");
+}
+
+static void parse_ping(struct parser *parser)
+{
+	answer_text(parser, "PONG\n");
+}
+
+static void parse_quit(struct parser *parser)
+{
+	need_end(parser);
+	answer_text(parser, "BYE\n");
+	parser->input->last = !parser->failed;
+}
+
+/* Lines ------------------------------------------------------------------------------------------------ */
+
+/* Recognises "set a b", and "SET a b" on a connection that began with a line. */
+static bool is_redis_command(const struct line_protocol *protocol, const struct line_word *name)
+{
+	uint8_t capitals[16];
+	if (name->size > sizeof capitals || protocol->is_redis_name == NULL)
+		return false;
+	for (size_t k = 0; k < name->size; k++)
+		capitals[k] = name->data[k] >= 'a' && name->data[k] <= 'z' ? name->data[k] & 0x5f : name->data[k];
+	return protocol->is_redis_name(capitals, name->size, false);
+}
+
+static void parse_command(struct parser *parser, const struct line_word *name)
+{
+	static const struct {
+		struct line_word name;
+		void (*parse)(struct parser *parser);
+		const char *usage;
+	} commands[] = {
+#define COMMAND(name, level, parse, usage, help) {{(const uint8_t *)(name), sizeof(name) - 1}, parse, usage},
+#include "bridge/line/commands.def"
+#undef COMMAND
+	};
+	struct line_word rest[LINE_WORDS_MAX];
+	for (size_t k = 0; k < sizeof commands / sizeof commands[0]; k++) {
+		if (name->size != commands[k].name.size || name->data[0] != commands[k].name.data[0] ||
+		    memcmp(name->data, commands[k].name.data, name->size) != 0)
+			continue;
+		parser->usage = commands[k].usage;
+		commands[k].parse(parser);
+		need_end(parser);
+		return;
+	}
+	(void)read_words(parser, rest);
+	refuse(parser, LINE_E_UNKNOWN_COMMAND,
+	       is_redis_command(parser->protocol, name)
+		       ? "this is a command of Redis, and the connection speaks lines: 'put KEY VALUE' writes and 'get "
+			 "KEY' reads, see 'help'. Redis's commands work on a new connection that begins with one in "
+			 "capitals, like SET KEY VALUE"
+		       : "the first word is not a command (all are in lower case); try 'help'");
+}
+
+/* The quotes and blanks of word processors and web pages are letters here, so the words are not those that the user meant. */
+static bool is_typographic(const uint8_t *text, size_t len)
+{
+	static const char *const marks[] = {"\xc2\xa0", "\xe2\x80\x9c", "\xe2\x80\x9d", "\xe2\x80\x9e", "\xe2\x80\xaf"};
+	for (size_t k = 0; k < sizeof marks / sizeof marks[0]; k++)
+		if (memmem(text, len < TYPOGRAPHIC_MAX ? len : TYPOGRAPHIC_MAX, marks[k], strlen(marks[k])) != NULL)
+			return true;
+	return false;
 }
 
 static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, struct codec_input *ret_input)
 {
-	struct line_request line;
-	int r = line_parse(text, len, &line, &ret_input->problem);
-	if (r == LINE_REQUEST_BAD && ret_input->problem.error == LINE_E_UNKNOWN_COMMAND &&
-	    is_redis_command(protocol, text, len))
-		ret_input->problem.text = redis_text;
-	if (r != LINE_REQUEST_OK)
-		return r == LINE_REQUEST_EMPTY ? CODEC_EMPTY : CODEC_PROBLEM;
-	if (!line_codec_read(&protocol->line, &line, &ret_input->call, &ret_input->problem))
-		return CODEC_PROBLEM;
-	if (ret_input->call.kind != REQUEST_LOCAL)
-		return CODEC_CALL;
-	ret_input->answer = ret_input->call.value.data;
-	ret_input->answer_size = ret_input->call.value.size;
-	ret_input->last = line.command == LINE_QUIT;
-	return CODEC_ANSWERED;
+	struct parser parser = {
+		.protocol = protocol, .text = text, .len = len, .input = ret_input, .call = &ret_input->call};
+	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* some editors put this mark before a file */
+		parser.at = 3;
+	if (len > parser.at && text[len - 1] == '\r')
+		parser.len--;
+	ret_input->call = (struct request_call){.kind = REQUEST_READ};
+	struct line_word name = next(&parser);
+	if (name.data != NULL)
+		parse_command(&parser, &name);
+	if (!parser.failed)
+		return name.data == NULL ? CODEC_EMPTY : ret_input->call.kind == REQUEST_LOCAL ? CODEC_ANSWERED : CODEC_CALL;
+	ret_input->problem.typographic = ret_input->problem.error != LINE_E_TOO_BIG && is_typographic(text, len);
+	return CODEC_PROBLEM;
 }
 
 static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input)
@@ -68,7 +559,10 @@ static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 	else if (speaker->skipping)
 		ret_input->taken = len;
 	if (too_big) {
-		ret_input->problem = (struct line_problem){.error = LINE_E_TOO_BIG, .text = too_big_text};
+		ret_input->problem = (struct line_problem){
+			.error = LINE_E_TOO_BIG,
+			.text = "the line is longer than 4198464 bytes and was skipped; a key has at most 1024 bytes, a "
+				"value 1048576"};
 		return CODEC_PROBLEM;
 	}
 	if (newline == NULL)
@@ -78,98 +572,205 @@ static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 
 static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
 {
-	(void)bytes; /* there is no newline in them */
+	(void)bytes; /* they have no newline */
 	(void)len;
 	speaker->skipping = true;
 	speaker->scanned = 0;
 }
 
-/* Answers ------------------------------------------------------------------------------------------------ */
+/* Answers ---------------------------------------------------------------------------------------------- */
 
-/* A word, a number and a newline: "OK 17". */
-static void write_number(struct output *output, const char *word, size_t word_size, uint64_t number)
+static inline void put_text(struct output *output, const char *text)
 {
-	uint8_t *buf = output_reserve(output, word_size + LINE_U64_SIZE_MAX + 2);
+	output_add(output, text, strlen(text));
+}
+
+/* Writes the text, the number, and one byte after it: "OK 17\n". */
+static inline void put_number(struct output *output, const char *text, uint64_t number, char after)
+{
+	size_t size = strlen(text);
+	uint8_t *buf = output_reserve(output, size + LINE_U64_SIZE_MAX + 1);
 	if (buf == NULL)
 		return;
-	memcpy(buf, word, word_size);
-	size_t size = word_size;
-	buf[size++] = ' ';
+	memcpy(buf, text, size); /* NOLINT(bugprone-not-null-terminated-result): the number follows */
 	size += line_write_u64(buf + size, number);
-	buf[size++] = '\n';
+	buf[size++] = (uint8_t)after;
 	output_use(output, size);
 }
 
-/* "VALUE 17 text"; word has its space. */
-static void write_value(struct output *output, const char *word, uint64_t revision, const uint8_t *data,
-			uint32_t data_size)
+/* Writes the word, in quotes if it needs them, and one byte after it. */
+static void put_word(struct output *output, const uint8_t *data, size_t size, char after)
 {
-	bool plain = line_is_plain(data, data_size);
-	size_t written = plain ? data_size : line_written_size(data, data_size);
-	uint8_t *buf = output_reserve(output, strlen(word) + LINE_U64_SIZE_MAX + 1 + written + 1);
+	bool plain = line_is_plain(data, size);
+	size_t written = plain ? size : line_written_size(data, size);
+	uint8_t *buf = output_reserve(output, written + 1);
 	if (buf == NULL)
 		return;
-	size_t size = (size_t)(stpcpy((char *)buf, word) - (char *)buf);
-	size += line_write_u64(buf + size, revision);
-	buf[size++] = ' ';
-	size_t value_at = size;
-	if (plain) {
-		memcpy(buf + size, data, data_size);
-		size += data_size;
+	if (plain)
+		memcpy(buf, data, size);
+	else
+		(void)line_write_word(buf, data, size);
+	buf[written] = (uint8_t)after;
+	output_use(output, written + 1);
+}
+
+/* Writes "KEY 17 name value", with the key as the client knows it. */
+static void put_item(const struct speaker *speaker, struct output *output, const char *text, struct kv_item item,
+		     bool has_value)
+{
+	size_t key_size = item.key_size;
+	key_space_strip(speaker->space, &item.key, &key_size);
+	put_number(output, text, item.revision, ' ');
+	put_word(output, item.key, key_size, has_value ? ' ' : '\n');
+	if (has_value)
+		put_word(output, item.value, item.value_size, '\n');
+}
+
+static void put_count(struct output *output, uint64_t revision, uint64_t count)
+{
+	put_number(output, "COUNT ", revision, ' ');
+	put_number(output, "", count, '\n');
+}
+
+static void put_page(const struct speaker *speaker, struct output *output, const struct answer *answer)
+{
+	struct kv_range_page page;
+	struct kv_item item = {0};
+	bool valid = kv_range_page_decode(answer->data, answer->size, &page), more = page.more;
+	raft_assert(valid); /* the session has checked the page */
+	if (answer->form == FORM_COUNT) {
+		put_count(output, answer->number, page.count);
+		return;
+	}
+	while (kv_range_item_decode(&page, &item))
+		put_item(speaker, output, "KEY ", item, answer->form == FORM_PAGE);
+	item.revision = answer->number;
+	if (more)
+		put_item(speaker, output, "MORE ", item, false);
+	else
+		put_number(output, "OK ", answer->number, '\n');
+}
+
+/* Writes "ERR partial step 65, 66: …" for the steps that the store left out, although it executed the others. */
+static void put_left_out(struct output *output, struct kv_steps steps, struct kv_results results, unsigned n_left_out)
+{
+	const char *text = "ERR partial step ";
+	struct kv_step step;
+	struct kv_result result;
+	for (unsigned number = 1; kv_steps_next(&steps, &step); number++) {
+		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) ||
+		    result.status != KV_STEP_LIMIT)
+			continue;
+		put_number(output, text, number, --n_left_out > 0 ? ',' : ':');
+		text = " ";
+	}
+	put_text(output, " not executed; all other steps were. A transaction changes at most 64 MiB of values, old and "
+			 "new, and returns at most 1 MiB; use several transactions\n");
+}
+
+/* Writes a line for each get of a txn, and the last line. */
+static void put_steps(const struct speaker *speaker, struct output *output, const struct answer *answer,
+		      const struct kv_results all_results)
+{
+	const struct kv_steps all_steps = {.cursor = answer->body, .size = answer->body_size};
+	struct kv_steps steps = all_steps;
+	struct kv_results results = all_results;
+	struct kv_step step;
+	struct kv_result result;
+	unsigned n_left_out = 0;
+	while (kv_steps_next(&steps, &step)) {
+		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result))
+			continue;
+		const struct kv_item item = {.key = step.key,
+					     .key_size = step.key_size,
+					     .value = result.value,
+					     .value_size = result.value_size,
+					     .revision = result.revision};
+		if (result.status == KV_STEP_LIMIT)
+			n_left_out++;
+		else if (step.operation == KV_STEP_GET)
+			put_item(speaker, output, "KEY ", item, result.has_value);
+	}
+	if (n_left_out > 0)
+		put_left_out(output, all_steps, all_results, n_left_out);
+	else
+		put_number(output, "OK ", answer->number, '\n');
+}
+
+static void put_results(const struct speaker *speaker, struct output *output, const struct answer *answer)
+{
+	struct kv_results results;
+	struct kv_result result = {0};
+	bool valid = kv_results_decode(answer->data, answer->size, &results);
+	raft_assert(valid); /* the session has checked the results */
+	if (answer->kind == ANSWER_RESULTS && answer->form == FORM_STEPS) {
+		put_steps(speaker, output, answer, results);
+		return;
+	}
+	(void)kv_results_next(&results, &result);
+	uint64_t deadline = (uint64_t)result.number;
+	if (answer->kind == ANSWER_CHECK_FAILED) {
+		const struct kv_step check = answer_step(answer, result.number);
+		put_item(speaker, output, "MISMATCH ",
+			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result.revision},
+			 false);
+	} else if (answer->form == FORM_DELETED) {
+		put_count(output, answer->number, answer->total);
+	} else if (result.revision == 0) {
+		put_text(output, "NOT_FOUND\n");
+	} else if (answer->form == FORM_WRITE) {
+		put_number(output, "OK ", result.revision, '\n');
 	} else {
-		size += line_write_word(buf + size, data, data_size);
+		put_number(output, "TTL ", result.revision, ' ');
+		if (deadline == 0)
+			put_text(output, "never\n");
+		else
+			put_number(output, "", deadline > results.time_ms ? deadline - results.time_ms : 0, '\n');
 	}
-	raft_assert(size == value_at + written);
-	buf[size++] = '\n';
-	output_use(output, size);
 }
 
-static void write_problem(struct output *output, const struct line_problem *problem)
+static void put_problem(struct output *output, const struct line_problem *problem)
 {
-	const char *name = line_error_name(problem->error);
-	output_add(output, "ERR ", 4);
-	output_add(output, name, strlen(name));
-	output_add(output, " ", 1);
-	if (problem->step > 0) {
-		char step[32];
-		output_add(output, step, (size_t)snprintf(step, sizeof step, "step %u: ", problem->step));
-	}
-	output_add(output, problem->text, strlen(problem->text));
+	put_text(output, "ERR ");
+	put_text(output, line_error_name(problem->error));
+	if (problem->step > 0)
+		put_number(output, " step ", problem->step, ':');
+	put_text(output, " ");
+	put_text(output, problem->text);
 	if (problem->typographic)
-		output_add(output, typographic_text, sizeof typographic_text - 1);
-	output_add(output, "\n", 1);
-}
-
-static void write_data(const struct speaker *speaker, const struct answer *answer, struct output *output)
-{
-	uint8_t *buf = output_reserve(output, line_codec_size(speaker->space, answer));
-	if (buf != NULL)
-		output_use(output, line_codec_write(speaker->space, answer, buf));
+		put_text(output,
+			 ". The line has quotes or blanks as word processors and web pages write them; type plain ones");
+	put_text(output, "\n");
 }
 
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
 	switch (answer->kind) {
 	case ANSWER_OK:
-		write_number(output, "OK", 2, answer->number);
+		put_number(output, "OK ", answer->number, '\n');
 		break;
 	case ANSWER_MISMATCH:
-		write_number(output, "MISMATCH", 8, answer->number);
+		put_number(output, "MISMATCH ", answer->number, '\n');
 		break;
 	case ANSWER_NOT_FOUND:
-		output_add(output, "NOT_FOUND\n", 10);
+		put_text(output, "NOT_FOUND\n");
 		break;
 	case ANSWER_VALUE:
-		write_value(output, answer->asked == REQUEST_HOLD ? "HELD " : "VALUE ", answer->number, answer->data,
-			    answer->size);
+		if (answer->asked == REQUEST_HOLD)
+			put_number(output, "HELD ", answer->number, ' ');
+		else
+			put_number(output, "VALUE ", answer->number, ' ');
+		put_word(output, answer->data, answer->size, '\n');
 		break;
 	case ANSWER_RESULTS:
 	case ANSWER_CHECK_FAILED:
+		put_results(speaker, output, answer);
+		break;
 	case ANSWER_PAGE:
-		write_data(speaker, answer, output);
+		put_page(speaker, output, answer);
 		break;
 	case ANSWER_PROBLEM:
-		write_problem(output, answer->problem);
+		put_problem(output, answer->problem);
 		break;
 	case ANSWER_TEXT:
 		output_add(output, answer->data, answer->size);
@@ -179,20 +780,24 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 	}
 }
 
+/* Clients are not told of changed deadlines, nor of messages. */
 static void write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
 			 struct output *output)
 {
+	static const char *const kinds[] = {
+		[KV_EVENT_PUT] = "PUT ", [KV_EVENT_DELETE] = "DELETE ", [KV_EVENT_EXPIRE] = "EXPIRE "};
 	(void)form;
-	if (event == NULL) {
-		write_number(output, "AT", 2, at);
-		return;
-	}
-	uint8_t *buf = output_reserve(output, line_codec_change_size(speaker->space, event));
-	if (buf != NULL)
-		output_use(output, line_codec_write_change(speaker->space, event, buf));
+	if (event == NULL)
+		put_number(output, "AT ", at, '\n');
+	else if (event->kind <= KV_EVENT_EXPIRE)
+		put_item(speaker, output, kinds[event->kind],
+			 (struct kv_item){.key = event->key,
+					  .key_size = event->key_size,
+					  .value = event->value,
+					  .value_size = event->value_size,
+					  .revision = event->index},
+			 event->kind == KV_EVENT_PUT);
 }
-
-/* Life --------------------------------------------------------------------------------------------------- */
 
 void line_protocol_init(struct line_protocol *protocol)
 {
@@ -208,5 +813,5 @@ void line_protocol_init(struct line_protocol *protocol)
 
 void line_protocol_fini(struct line_protocol *protocol)
 {
-	line_codec_fini(&protocol->line);
+	memory_free(protocol->steps);
 }

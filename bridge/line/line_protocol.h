@@ -1,19 +1,21 @@
-/*
- * The line protocol on a connection (codec.h): where lines end, the short answers, and mistakes. line_codec.h has the requests and the
- * answers with data.
- */
+/* The line protocol as a codec (base/codec.h): from lines to calls, and from answers to lines. Pure. */
 #ifndef RAFT_KV_BRIDGE_LINE_PROTOCOL_H
 #define RAFT_KV_BRIDGE_LINE_PROTOCOL_H
 
 #include "bridge/base/codec.h"
-#include "bridge/line/line_codec.h"
 
-/* For all connections that speak it. */
+/* All connections that speak lines share one of these. */
 struct line_protocol {
 	struct codec codec;
-	struct line_codec line;
 	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial); /* for a hint; may be NULL */
+
+	/* The last call points to these. */
+	struct kv_step *steps;
+	size_t steps_capacity;
+	struct kv_range range;
+	uint8_t range_end[KV_KEY_SIZE_MAX];
 };
+
 void line_protocol_init(struct line_protocol *protocol);
 void line_protocol_fini(struct line_protocol *protocol);
 

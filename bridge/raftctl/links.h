@@ -5,7 +5,7 @@
 #ifndef RAFTCTL_LINKS_H
 #define RAFTCTL_LINKS_H
 
-#include "bridge/base/buffer.h"
+#include "bridge/base/memory.h"
 #include "bridge/common/access.h"
 #include "daemon/config/config.h"
 #include "kv/protocol/request.h"

@@ -77,7 +77,7 @@ static int take(struct lock *lock)
 {
 	const char *wait = lock->ctl->options.wait;
 	const struct line_word word = {(const uint8_t *)wait, wait != NULL ? strlen(wait) : 0};
-	struct line_problem problem;
+	const char *mistake;
 	uint8_t deadline;
 	uint64_t time;
 	bool waits = wait == NULL, told = false;
@@ -85,8 +85,8 @@ static int take(struct lock *lock)
 	int code;
 	if (wait != NULL && strspn(wait, "0") == strlen(wait))
 		wait = NULL;
-	else if (wait != NULL && line_read_ttl(&word, &deadline, &time, &problem) != LINE_REQUEST_OK)
-		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, problem.text);
+	else if (wait != NULL && (mistake = line_read_ttl(&word, &deadline, &time)) != NULL)
+		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, mistake);
 	while ((code = try(lock, waits ? WAIT_LONG : wait, &answer)) != CTL_OK) {
 		if (code == CTL_FAILED)
 			return ctl_fail(CTL_FAILED, "cannot hold %s: %s", lock->key, connection_explain(answer));

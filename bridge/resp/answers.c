@@ -516,12 +516,9 @@ static void write_transaction(struct speaker *speaker, const struct answer *answ
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
 	raft_assert(valid); /* the session has looked */
 	if (answer->kind == ANSWER_CHECK_FAILED) {
-		struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-		struct kv_step check = {0};
 		struct kv_result result = {0};
 		(void)kv_results_next(&results, &result);
-		for (int64_t k = 0; k <= result.number && kv_steps_next(&steps, &check); k++)
-			;
+		const struct kv_step check = answer_step(answer, result.number);
 		write_failed_check(speaker, form, &check, &result, writer);
 	} else if (form == FORM_EXEC) {
 		write_exec(speaker, answer, results, writer);

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define SHOWN_WORDS_MAX 128u /* bytes of a request's words in an error, as in Redis */
-#define PAUSE_EFFORT 100000u /* of one command: then the other connections get their turn */
+#define EFFORT_PER_WORK 250u /* nanoseconds in a unit of work */
 #define EXEC_EFFORT_MAX 50000000u /* of all commands of one transaction */
 
 static const char no_memory_text[] = "OVERLOADED the bridge is short of memory; nothing was written, try again";
@@ -116,9 +116,8 @@ void resp_add_note(struct resp_call *call, const void *bytes, size_t size)
 
 void resp_spend(struct resp_call *call, uint64_t effort)
 {
-	call->pauses = effort > PAUSE_EFFORT;
-	call->resp->exec_effort += effort;
-	call->resp->overflow |= call->in_exec && call->resp->exec_effort > EXEC_EFFORT_MAX;
+	call->resp->effort += effort;
+	call->resp->overflow |= call->in_exec && call->resp->effort > EXEC_EFFORT_MAX;
 }
 
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size)
@@ -472,7 +471,7 @@ static int execute(struct resp *resp, struct resp_client *client, struct resp_wr
 		.resp = resp, .client = client, .words = resp->words.words, .n = resp->words.n, .reply = reply};
 	dispatch(&call);
 	ret_input->last = call.last;
-	ret_input->pauses = call.pauses;
+	ret_input->work = (uint32_t)(resp->effort / EFFORT_PER_WORK + call.n / 4 + resp->n_steps / 2);
 	if (call.waits) {
 		if (resp->line.len > 0)
 			memcpy(bytes, resp->line.bytes + resp->line.at, resp->line.len);
@@ -531,7 +530,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	resp_empty(resp, &resp->reply);
 	resp_empty(resp, &resp->notes);
 	resp->n_steps = 0;
-	resp->exec_effort = 0;
+	resp->effort = 0;
 	resp->overflow = false;
 	if (speaker->skipping && !client->reader.in_array)
 		return skip_line(speaker, bytes, len, &ret_input->taken);

@@ -345,14 +345,14 @@ static bool has_category(const struct resp_command *command, const struct line_w
 }
 
 /* filter: the two words after FILTERBY, or NULL. */
-static bool is_shown(const struct resp_command *command, const struct line_word *filter)
+static bool is_shown(struct resp *resp, const struct resp_command *command, const struct line_word *filter)
 {
 	if (filter == NULL)
 		return true;
 	if (resp_is(&filter[0], "aclcat"))
 		return has_category(command, &filter[1]);
 	return resp_is(&filter[0], "pattern") &&
-	       resp_glob(filter[1].data, filter[1].size, (const uint8_t *)command->name, strlen(command->name), true);
+	       resp_glob_matches(&resp->glob, (const uint8_t *)command->name, strlen(command->name));
 }
 
 /* False: the reply is written. */
@@ -367,7 +367,7 @@ static bool check_filter(struct resp_call *call)
 	if (!resp_is(&words[3], "pattern"))
 		return true;
 	if (words[4].size <= KV_KEY_SIZE_MAX)
-		return resp_check_pattern(call, &words[4]);
+		return resp_check_pattern(call, &words[4], true);
 	resp_put_error(&call->reply, "LIMIT the pattern is longer than 1024 bytes");
 	return false;
 }
@@ -380,10 +380,10 @@ void resp_command_list(struct resp_call *call)
 		return;
 	resp_spend(call, N_COMMANDS * COMMAND_EFFORT);
 	for (size_t k = 0; k < N_COMMANDS; k++)
-		n += is_shown(&resp_commands[k], filter);
+		n += is_shown(call->resp, &resp_commands[k], filter);
 	resp_put_array(&call->reply, n);
 	for (size_t k = 0; k < N_COMMANDS; k++)
-		if (is_shown(&resp_commands[k], filter))
+		if (is_shown(call->resp, &resp_commands[k], filter))
 			resp_put_text(&call->reply, resp_commands[k].name);
 }
 

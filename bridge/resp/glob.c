@@ -1,181 +1,136 @@
 /*
- * Patterns of KEYS, SCAN and PSUBSCRIBE: * ? [a-z] [^a] \x, as Redis reads them. A pattern is a list of tokens, each of which matches one
- * byte, and of stars. The time for a text grows with its size, whatever the pattern: what stands between two stars is searched for in one pass.
+ * Patterns of KEYS, SCAN and PSUBSCRIBE: * ? [a-z] [^a] \x, as Redis reads them. Stars divide a pattern into parts. A part consists of tokens,
+ * each of which matches one byte. A pattern is compiled once. Then the time for a text grows with its size only, whatever the pattern is.
  */
 #include "bridge/resp/internal.h"
 
-#include "daemon/base/assert.h"
-
 #include <string.h>
 
-struct glob {
-	const uint8_t *bytes;
-	size_t size;
-	bool any_case;
-};
+#define PART_TOKENS_MAX 64u /* between two stars */
 
-struct byte_set {
-	uint64_t bits[4];
-};
-
-static uint8_t lower(uint8_t c, bool any_case)
+static uint8_t fold(const struct resp_glob *glob, uint8_t c)
 {
-	return any_case && c >= 'A' && c <= 'Z' ? c | 0x20 : c;
+	return glob->any_case && c >= 'A' && c <= 'Z' ? c | 0x20 : c;
 }
 
-/* Tokens --------------------------------------------------------------------------------------------------- */
+/* Compiling ------------------------------------------------------------------------------------------- */
 
-static void add_range(struct byte_set *set, uint8_t first, uint8_t last)
+/* Lets the newest token match the bytes from `first` to `last`, in either order. */
+static void add_bytes(struct resp_glob *glob, uint8_t first, uint8_t last)
 {
-	for (unsigned k = first / 64; k <= last / 64; k++) {
-		unsigned begin = k == first / 64 ? first % 64 : 0, end = k == last / 64 ? last % 64 : 63;
-		set->bits[k] |= UINT64_MAX << begin & UINT64_MAX >> (63 - end);
-	}
+	size_t token = glob->n_tokens - 1;
+	unsigned a = fold(glob, first), b = fold(glob, last), low = a < b ? a : b, high = a < b ? b : a;
+	for (unsigned c = low; c <= high; c++)
+		glob->rows[token / 64].masks[c] |= UINT64_C(1) << token % 64;
+	glob->effort += high - low;
 }
 
-/* The set whose bracket is at *at, which is then after it. A set without an end ends with the pattern. */
-static struct byte_set read_set(const struct glob *glob, size_t *at)
+static void invert(struct resp_glob *glob)
 {
-	const uint8_t *bytes = glob->bytes;
-	struct byte_set set = {0};
-	size_t k = *at + 1;
-	bool inverted = k < glob->size && bytes[k] == '^';
-	k += inverted;
-	for (; k < glob->size && bytes[k] != ']'; k++) {
-		uint8_t first = bytes[k], last = first;
-		if (first == '\\' && k + 1 < glob->size) {
-			first = last = bytes[++k];
-		} else if (k + 2 < glob->size && bytes[k + 1] == '-') {
-			last = bytes[k += 2];
-		}
-		first = lower(first, glob->any_case);
-		last = lower(last, glob->any_case);
-		add_range(&set, first < last ? first : last, first < last ? last : first);
-	}
-	for (unsigned word = 0; inverted && word < 4; word++)
-		set.bits[word] = ~set.bits[word];
-	*at = k < glob->size ? k + 1 : k;
-	return set;
+	glob->rows[(glob->n_tokens - 1) / 64].inverted |= UINT64_C(1) << (glob->n_tokens - 1) % 64;
 }
 
-/* The byte of a token that is no set and no question mark. *at is then after it. */
-static uint8_t read_literal(const struct glob *glob, size_t *at)
+/* Reads the set after its opening bracket, and returns the place of the closing one. A set without an end ends with the pattern. */
+static size_t add_set(struct resp_glob *glob, const uint8_t *bytes, size_t size, size_t at)
 {
-	if (glob->bytes[*at] == '\\' && *at + 1 < glob->size)
-		(*at)++;
-	return lower(glob->bytes[(*at)++], glob->any_case);
-}
-
-/* Whether the token at *at matches the byte. *at is then after it. */
-static bool matches(const struct glob *glob, size_t *at, uint8_t c)
-{
-	c = lower(c, glob->any_case);
-	if (glob->bytes[*at] == '[')
-		return (read_set(glob, at).bits[c / 64] >> c % 64 & 1) != 0;
-	if (glob->bytes[*at] == '?') {
-		(*at)++;
-		return true;
-	}
-	return read_literal(glob, at) == c;
-}
-
-/* Parts ---------------------------------------------------------------------------------------------------- */
-
-/* The tokens from *at up to the next star or the end, where *at is then. */
-static size_t count_tokens(const struct glob *glob, size_t *at)
-{
-	size_t n = 0;
-	for (; *at < glob->size && glob->bytes[*at] != '*'; n++) {
-		if (glob->bytes[*at] == '[')
-			(void)read_set(glob, at);
-		else
-			(void)read_literal(glob, at);
-	}
-	return n;
-}
-
-/* For each byte, the tokens that match it: the first one is bit 0. */
-static void make_masks(const struct glob *glob, size_t at, size_t n, uint64_t masks[256])
-{
-	uint64_t any = 0;
-	memset(masks, 0, 256 * sizeof masks[0]);
-	for (size_t token = 0; token < n; token++) {
-		uint64_t bit = UINT64_C(1) << token;
-		if (glob->bytes[at] == '?') {
-			any |= bit;
-			at++;
-		} else if (glob->bytes[at] == '[') {
-			struct byte_set set = read_set(glob, &at);
-			for (unsigned c = 0; c < 256; c++)
-				masks[c] |= (set.bits[c / 64] >> c % 64 & 1) << token;
-		} else {
-			masks[read_literal(glob, &at)] |= bit;
-		}
-	}
-	for (unsigned c = 0; any != 0 && c < 256; c++)
-		masks[c] |= any;
-}
-
-/* Finds the first place where the n tokens from `at` on match. Returns where it ends; 0: there is none. Bit k of `found` says that the first
- * k + 1 tokens match the bytes up to here. */
-static size_t search(const struct glob *glob, size_t at, size_t n, const struct line_word *text, size_t from)
-{
-	uint64_t masks[256], found = 0;
-	if (n > text->size - from)
-		return 0;
-	raft_assert(n > 0 && n <= RESP_PART_TOKENS_MAX);
-	make_masks(glob, at, n, masks);
-	for (size_t k = from; k < text->size; k++) {
-		found = (found << 1 | 1) & masks[lower(text->data[k], glob->any_case)];
-		if ((found >> (n - 1) & 1) != 0)
-			return k + 1;
-	}
-	return 0;
-}
-
-/* The whole pattern ---------------------------------------------------------------------------------------- */
-
-bool resp_glob_is_too_long(const uint8_t *pattern, size_t size)
-{
-	const struct glob glob = {pattern, size, false};
-	size_t at = 0;
-	(void)count_tokens(&glob, &at);
-	while (at < size) {
+	if (at < size && bytes[at] == '^') {
+		invert(glob);
 		at++;
-		if (count_tokens(&glob, &at) > RESP_PART_TOKENS_MAX && at < size)
-			return true;
 	}
-	return false;
+	for (; at < size && bytes[at] != ']'; at++) {
+		uint8_t first = bytes[at];
+		if (first == '\\' && at + 1 < size)
+			first = bytes[++at];
+		else if (at + 2 < size && bytes[at + 1] == '-')
+			at += 2;
+		add_bytes(glob, first, bytes[at]);
+	}
+	return at;
 }
 
-/* Each part between two stars is taken where it is found first: that leaves the most for the others. */
-bool resp_glob(const uint8_t *pattern, size_t pattern_size, const uint8_t *text, size_t size, bool any_case)
+bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, bool any_case)
 {
-	const struct glob glob = {pattern, pattern_size, any_case};
-	const struct line_word whole = {text, size};
-	size_t at = 0, k = 0;
-	if (size == 0) /* as in Redis: not even a star matches the empty name of a channel */
-		return pattern_size == 0;
-	for (; at < pattern_size && pattern[at] != '*'; k++)
-		if (k == size || !matches(&glob, &at, text[k]))
-			return false;
-	if (at == pattern_size)
-		return k == size;
-	for (;;) {
-		size_t first = ++at;
-		size_t n = count_tokens(&glob, &at);
-		if (at == pattern_size) { /* the last part stands at the end of the text */
-			if (n > size - k)
+	const uint8_t *bytes = pattern->data;
+	glob->any_case = any_case;
+	glob->n_tokens = glob->n_stars = 0;
+	glob->effort = 100 + 15 * pattern->size;
+	for (size_t at = 0; at < pattern->size && glob->n_tokens <= RESP_CHANNEL_SIZE_MAX; at++) {
+		if (bytes[at] == '*') {
+			size_t part = glob->n_stars > 0 ? glob->n_tokens - glob->stars[glob->n_stars - 1] : 1;
+			if (part > PART_TOKENS_MAX)
 				return false;
-			for (k = size - n, at = first; k < size; k++)
-				if (!matches(&glob, &at, text[k]))
-					return false;
-			return true;
+			if (part > 0)
+				glob->stars[glob->n_stars++] = (uint16_t)glob->n_tokens;
+			continue;
 		}
-		if (n > 0 && (k = search(&glob, first, n, &whole, k)) == 0)
-			return false;
+		if (glob->n_tokens++ % 64 == 0)
+			memset(&glob->rows[glob->n_tokens / 64], 0, sizeof *glob->rows);
+		if (bytes[at] == '?') {
+			invert(glob);
+		} else if (bytes[at] == '[') {
+			at = add_set(glob, bytes, pattern->size, at + 1);
+		} else {
+			at += bytes[at] == '\\' && at + 1 < pattern->size;
+			add_bytes(glob, bytes[at], bytes[at]);
+		}
 	}
+	return true;
 }
+
+/* Matching -------------------------------------------------------------------------------------------- */
+
+/* Returns a bit for each token of the row that matches the byte. */
+static uint64_t matching(const struct resp_glob_row *row, uint8_t c)
+{
+	return row->masks[c] ^ row->inverted;
+}
+
+/* Whether the tokens from `first` up to `end` match the first bytes of the text. */
+static bool begins(const struct resp_glob *glob, size_t first, size_t end, const uint8_t *text)
+{
+	for (size_t token = first; token < end; token++)
+		if ((matching(&glob->rows[token / 64], fold(glob, *text++)) >> token % 64 & 1) == 0)
+			return false;
+	return true;
+}
+
+/* Finds the first place where the n tokens from `first` on match, and returns its end, or NULL. Bit k of `found` says that the first k + 1
+ * of these tokens match the bytes up to here. */
+static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t n, const uint8_t *text,
+			     const uint8_t *end)
+{
+	const struct resp_glob_row *low = &glob->rows[first / 64], *high = &glob->rows[(first + n - 1) / 64];
+	uint64_t found = 0;
+	while (text < end) {
+		uint8_t c = fold(glob, *text++);
+		found = (found << 1 | 1) & (matching(low, c) >> first % 64 | matching(high, c) << (64 - first % 64) % 64);
+		if ((found >> (n - 1) & 1) != 0)
+			return text;
+	}
+	return NULL;
+}
+
+/* Each part between two stars is taken where it is found first, because that leaves the most for the other parts. */
+bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size)
+{
+	glob->effort += 10 + 10 * size;
+	if (glob->n_tokens > size || size > RESP_CHANNEL_SIZE_MAX)
+		return false;
+	if (glob->n_stars == 0)
+		return glob->n_tokens == size && begins(glob, 0, size, text);
+	if (size == 0)
+		return false; /* as in Redis, not even a star matches the empty name of a channel */
+	size_t head = glob->stars[0], tail = glob->stars[glob->n_stars - 1];
+	const uint8_t *end = text + size - (glob->n_tokens - tail);
+	if (!begins(glob, 0, head, text) || !begins(glob, tail, glob->n_tokens, end))
+		return false;
+	text += head;
+	for (size_t k = 1; k < glob->n_stars && text != NULL; k++)
+		text = search(glob, glob->stars[k - 1], glob->stars[k] - glob->stars[k - 1], text, end);
+	return text != NULL;
+}
+
+/* Prefixes -------------------------------------------------------------------------------------------- */
 
 size_t resp_glob_prefix(const uint8_t *pattern, size_t size, uint8_t *buf, size_t max)
 {

@@ -169,6 +169,19 @@ struct resp_script {
 };
 #define RESP_SCRIPTS 64u
 
+/* A compiled pattern. */
+struct resp_glob {
+	bool any_case;
+	size_t n_tokens, n_stars;
+	uint64_t effort;			   /* of compiling and matching so far, about in nanoseconds */
+	uint16_t stars[RESP_CHANNEL_SIZE_MAX + 1]; /* how many tokens stand before each star */
+	/* A row has one bit for each of 64 tokens. No text is longer than a channel, so a pattern with more tokens matches nothing. */
+	struct resp_glob_row {
+		uint64_t masks[256]; /* for each byte, the tokens that name it */
+		uint64_t inverted;   /* the tokens that match the bytes which they do not name */
+	} rows[RESP_CHANNEL_SIZE_MAX / 64 + 1];
+};
+
 struct resp {
 	struct codec codec;
 	struct resp_options options;
@@ -188,7 +201,7 @@ struct resp {
 	struct resp_stats stats;
 	size_t queued_bytes;  /* of all connections between MULTI and EXEC */
 	size_t kept_bytes;    /* of all connections: kept_size */
-	uint64_t exec_effort; /* of the commands of the EXEC that is being read: see resp_spend */
+	uint64_t effort;      /* of the request that is being read: see resp_spend */
 	struct resp_cursor cursors[RESP_CURSORS];
 	uint64_t last_cursor;
 	struct resp_script scripts[RESP_SCRIPTS];
@@ -209,6 +222,7 @@ struct resp {
 	bool overflow; /* there was no room for all of it: nothing of it may be done */
 	struct kv_range range;
 	uint8_t range_from[KV_KEY_SIZE_MAX], range_end[KV_KEY_SIZE_MAX];
+	struct resp_glob glob; /* the pattern that was compiled last */
 };
 
 /* Whether a new connection must give a password. */
@@ -242,7 +256,6 @@ struct resp_call {
 	bool fresh;   /* the leader answers, even after READONLY */
 	bool last;    /* the connection ends */
 	bool waits;   /* for answers before it */
-	bool pauses;  /* it took long: other connections get their turn */
 };
 
 /* A step with this key. Valid until the next one. The result is written by call->form. */
@@ -337,9 +350,9 @@ void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revisi
 			  uint32_t size);
 
 /* glob.c */
-bool resp_glob(const uint8_t *pattern, size_t pattern_size, const uint8_t *text, size_t size, bool any_case);
-#define RESP_PART_TOKENS_MAX 64u /* of a pattern, between two stars: characters, question marks, sets */
-bool resp_glob_is_too_long(const uint8_t *pattern, size_t size); /* it has more, and cannot be used */
+/* False: more than 64 tokens stand between two stars, and the pattern cannot be used. */
+bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, bool any_case);
+bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size);
 /* Whether exactly the texts with some prefix match. That prefix is then in `buf`. */
 bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size);
 /* What every text that matches begins with. */
@@ -352,8 +365,8 @@ void resp_clear(struct resp_call *call, const struct line_word *prefix, enum res
 void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer);
 
 /* scan.c */
-bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern); /* false: the reply is written */
-bool resp_is_before(const struct line_word *a, const struct line_word *b);	  /* in bytewise order */
+/* Compiles the pattern into resp->glob. False: the reply is written. */
+bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
 void resp_write_page(struct resp *resp, const struct speaker *speaker, const struct answer *answer,
 		     struct resp_writer *writer);
 /* The same for the result of a KV_STEP_KEYS. */

@@ -76,8 +76,7 @@ static void deliver(struct delivery *delivery, struct line_word channel, struct 
 	delivery->text = text;
 	if (delivery->audience == NULL)
 		return;
-	uint64_t effort =
-		resp_topics_match(&delivery->resp->topics, delivery->audience, &channel, tell_topic, delivery);
+	uint64_t effort = resp_topics_match(delivery->resp, delivery->audience, &channel, tell_topic, delivery);
 	delivery->effort += effort;
 }
 

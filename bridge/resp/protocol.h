@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_BRIDGE_RESP_PROTOCOL_H
 #define RAFT_KV_BRIDGE_RESP_PROTOCOL_H
 
-#include "bridge/base/buffer.h"
+#include "bridge/base/memory.h"
 #include "bridge/common/line.h"
 
 #include <stdbool.h>

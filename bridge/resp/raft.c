@@ -140,7 +140,7 @@ void resp_raft_scan(struct resp_call *call)
 	struct kv_range *range = resp_range(call, prefix->data, prefix->size);
 	range->flags = flags;
 	range->limit = (uint32_t)count;
-	if (after != NULL && !resp_is_before(after, prefix)) {
+	if (after != NULL && line_compare(after, prefix) >= 0) {
 		range->from = after->data;
 		range->from_size = after->size;
 		range->flags |= KV_RANGE_AFTER;

@@ -48,9 +48,11 @@ void resp_free_cursors(struct resp *resp)
 
 /* Requests ------------------------------------------------------------------------------------------------- */
 
-bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern)
+bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
 {
-	if (!resp_glob_is_too_long(pattern->data, pattern->size))
+	bool fits = resp_glob_compile(&call->resp->glob, pattern, any_case);
+	resp_spend(call, call->resp->glob.effort);
+	if (fits)
 		return true;
 	resp_put_error(&call->reply, "LIMIT the pattern has more than 64 characters between two asterisks");
 	return false;
@@ -63,7 +65,7 @@ static struct kv_range *set_pattern(struct resp_call *call, const struct line_wo
 	if (pattern->size > KV_KEY_SIZE_MAX)
 		call->problem = "LIMIT the pattern is longer than 1024 bytes";
 	else
-		(void)resp_check_pattern(call, pattern);
+		(void)resp_check_pattern(call, pattern, false);
 	size_t size = resp_glob_prefix(pattern->data, pattern->size, resp->range_from, sizeof resp->range_from);
 	struct kv_range *range = resp_range(call, resp->range_from, size);
 	resp_add_note(call, pattern->data, pattern->size);
@@ -122,13 +124,6 @@ static bool read_scan_options(struct resp_call *call, struct scan_options *optio
 	return true;
 }
 
-bool resp_is_before(const struct line_word *a, const struct line_word *b)
-{
-	size_t size = a->size < b->size ? a->size : b->size;
-	int order = size == 0 ? 0 : memcmp(a->data, b->data, size);
-	return order != 0 ? order < 0 : a->size < b->size;
-}
-
 void resp_scan(struct resp_call *call)
 {
 	struct scan_options options = {.pattern = {(const uint8_t *)"*", 1}, .count = SCAN_COUNT};
@@ -153,7 +148,7 @@ void resp_scan(struct resp_call *call)
 	struct kv_range *range = set_pattern(call, &options.pattern);
 	const struct line_word prefix = {range->from, range->from_size};
 	range->limit = options.count < SCAN_COUNT_MAX ? (uint32_t)options.count : SCAN_COUNT_MAX;
-	if (cursor != NULL && !resp_is_before(&(struct line_word){cursor->key, cursor->key_size}, &prefix)) {
+	if (cursor != NULL && line_compare(&(struct line_word){cursor->key, cursor->key_size}, &prefix) >= 0) {
 		range->from = cursor->key;
 		range->from_size = cursor->key_size;
 		range->flags |= KV_RANGE_AFTER;
@@ -212,15 +207,16 @@ static bool next_key(struct keys *keys, struct line_word *ret_key)
 }
 
 /* The keys that match the pattern in the notes, as an array. */
-static void write_matching(const struct answer *answer, struct keys keys, struct resp_writer *writer)
+static void write_matching(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
 {
 	struct buffer list = {0};
 	struct output output = {.pool = writer->output->pool, .buffer = &list};
 	struct resp_writer names = {.output = &output, .version = writer->version};
 	struct line_word key;
 	size_t n = 0;
+	(void)resp_glob_compile(&resp->glob, &(struct line_word){answer->notes, answer->notes_size}, false);
 	while (next_key(&keys, &key)) {
-		if (!resp_glob(answer->notes, answer->notes_size, key.data, key.size, false))
+		if (!resp_glob_matches(&resp->glob, key.data, key.size))
 			continue;
 		resp_put_string(&names, key.data, key.size);
 		n++;
@@ -246,7 +242,7 @@ static void write_scan(struct resp *resp, const struct answer *answer, struct ke
 	}
 	resp_put_array(writer, 2);
 	resp_put_string(writer, text, kv_integer_write((int64_t)cursor, text));
-	write_matching(answer, keys, writer);
+	write_matching(resp, answer, keys, writer);
 }
 
 static void write_random(const struct resp *resp, struct keys keys, struct resp_writer *writer)
@@ -271,7 +267,7 @@ static void write_keys(struct resp *resp, const struct answer *answer, struct ke
 		if (keys.page.more)
 			resp_put_error(writer, "LIMIT there are too many keys for KEYS; use SCAN");
 		else
-			write_matching(answer, keys, writer);
+			write_matching(resp, answer, keys, writer);
 		break;
 	case FORM_RANDOM:
 		write_random(resp, keys, writer);

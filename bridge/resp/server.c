@@ -201,20 +201,23 @@ static void write_settings(struct resp_writer *writer, uint32_t wanted, const st
 
 void resp_config_get(struct resp_call *call)
 {
+	struct resp_glob *glob = &call->resp->glob;
 	uint32_t wanted = 0;
 	bool asks = false;
 	_Static_assert(N_SETTINGS <= 32, "a bit for each");
-	for (size_t j = 0; j < N_SETTINGS; j++) {
-		bool matches = false;
-		for (uint32_t k = 2; k < call->n && !matches; k++)
-			matches = resp_glob(call->words[k].data, call->words[k].size, (const uint8_t *)settings[j][0],
-					    strlen(settings[j][0]), true);
-		if (strcmp(settings[j][0], "redis_flush") == 0)
-			matches &= strcmp(settings[j][1], call->client->speaker->may_flush ? "yes" : "no") == 0;
-		wanted |= (uint32_t)matches << j;
-		asks |= matches && settings[j][1] == NULL;
+	for (uint32_t k = 2; k < call->n; k++) {
+		bool fits = resp_glob_compile(glob, &call->words[k], true);
+		for (size_t j = 0; j < N_SETTINGS && fits; j++)
+			if (resp_glob_matches(glob, (const uint8_t *)settings[j][0], strlen(settings[j][0])))
+				wanted |= 1u << j;
+		resp_spend(call, glob->effort);
 	}
-	resp_spend(call, (uint64_t)call->n * N_SETTINGS * 200);
+	for (size_t j = 0; j < N_SETTINGS; j++) {
+		if (strcmp(settings[j][0], "redis_flush") == 0 &&
+		    strcmp(settings[j][1], call->client->speaker->may_flush ? "yes" : "no") != 0)
+			wanted &= ~(1u << j);
+		asks |= (wanted >> j & 1) != 0 && settings[j][1] == NULL;
+	}
 	if (!asks || !shows_all(call) || call->in_exec) {
 		write_settings(&call->reply, wanted, &(struct resp_store){0});
 		return;

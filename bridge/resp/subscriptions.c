@@ -111,7 +111,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 		resp_put_error(&call->reply, "LIMIT a connection has at most 10000 subscriptions, of 4096 bytes each");
 		return false;
 	}
-	if (is_pattern && !resp_check_pattern(call, name))
+	if (is_pattern && !resp_check_pattern(call, name, false))
 		return false;
 	struct resp_subscription *subscription = memory_zero(1, sizeof *subscription);
 	struct resp_topic *topic =
@@ -244,7 +244,7 @@ void resp_pubsub_channels(struct resp_call *call)
 	struct output output = {.pool = call->resp->options.pool, .buffer = &list};
 	struct resp_writer names = {.output = &output, .version = call->reply.version};
 	size_t n = 0;
-	if (call->n > 3 || !resp_check_pattern(call, pattern)) {
+	if (call->n > 3 || !resp_check_pattern(call, pattern, false)) {
 		if (call->n > 3)
 			resp_put_error(&call->reply,
 				       "ERR unknown subcommand or wrong number of arguments for '%.*s'. "
@@ -255,12 +255,12 @@ void resp_pubsub_channels(struct resp_call *call)
 	for (size_t k = 0; audience != NULL && k < topics->n_buckets; k++)
 		for (const struct resp_topic *topic = topics->buckets[k]; topic != NULL; topic = topic->next) {
 			if (topic->audience != audience || topic->is_pattern ||
-			    (call->n > 2 && !resp_glob(pattern->data, pattern->size, topic->name, topic->size, false)))
+			    (call->n > 2 && !resp_glob_matches(&call->resp->glob, topic->name, topic->size)))
 				continue;
 			resp_put_string(&names, topic->name, topic->size);
 			n++;
 		}
-	resp_spend(call, topics->n_topics * (50 + pattern->size));
+	resp_spend(call, 50 * topics->n_buckets + call->resp->glob.effort);
 	call->reply.output->failed |= output.failed;
 	resp_put_array(&call->reply, n);
 	resp_put_bytes(&call->reply, list.bytes, list.len);

@@ -87,10 +87,11 @@ static bool grow(struct resp_topics *topics)
 	return true;
 }
 
-uint64_t resp_topics_match(const struct resp_topics *topics, const struct resp_audience *audience,
+uint64_t resp_topics_match(struct resp *resp, const struct resp_audience *audience,
 			   const struct line_word *channel, void (*visit)(void *arg, const struct resp_topic *topic),
 			   void *arg)
 {
+	const struct resp_topics *topics = &resp->topics;
 	const struct resp_topic *topic = resp_topic_find(topics, audience, channel, false);
 	uint64_t effort = 100 + channel->size;
 	if (topic != NULL)
@@ -106,9 +107,10 @@ uint64_t resp_topics_match(const struct resp_topics *topics, const struct resp_a
 			effort += 10;
 			if (topic->start_hash != hash || topic->audience != audience)
 				continue;
-			effort += 50 + 2 * (channel->size + topic->size);
-			if (resp_glob(topic->name, topic->size, channel->data, channel->size, false))
+			(void)resp_glob_compile(&resp->glob, &(struct line_word){topic->name, topic->size}, false);
+			if (resp_glob_matches(&resp->glob, channel->data, channel->size))
 				visit(arg, topic);
+			effort += resp->glob.effort;
 		}
 	}
 	return effort;

@@ -17,6 +17,7 @@
 #define RESP_START_SIZE_MAX 255u
 #define RESP_START_BUCKETS 8192u
 
+struct resp;
 struct resp_client;
 
 struct resp_audience {
@@ -76,7 +77,7 @@ struct resp_audience *resp_audience_find(const struct resp_topics *topics, const
 struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience,
 				   const struct line_word *name, bool is_pattern);
 /* Calls `visit` for the channel's topic, then for each pattern that matches. Returns the effort of the search, about in nanoseconds. */
-uint64_t resp_topics_match(const struct resp_topics *topics, const struct resp_audience *audience,
+uint64_t resp_topics_match(struct resp *resp, const struct resp_audience *audience,
 			   const struct line_word *channel, void (*visit)(void *arg, const struct resp_topic *topic),
 			   void *arg);
 /* The topic, which is made if there is none. Somebody must join it. NULL: no memory, or too many patterns. */

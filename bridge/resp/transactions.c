@@ -160,7 +160,6 @@ static void add_command(struct resp_call *call, struct output *notes)
 	if (resp->overflow)
 		return;
 	resp_run(&part);
-	call->pauses |= part.pauses;
 	note.form = part.form;
 	note.n_steps = (uint16_t)(resp->n_steps - n_steps);
 	if (note.n_steps > 0) {

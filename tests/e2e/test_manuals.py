@@ -179,10 +179,10 @@ def test_protocol_page(_env):
     """raft-kv(7) has every command of the bridge's table, and every error that it may answer."""
     text = page("raft-kv.7")
     protocol = text.split(".Ss Requests")[1].split(".Ss Order")[0]
-    requests = re.findall(r'^COMMAND\([A-Z]+, "([a-z]+)"', source("bridge/common/line_commands.def"), re.M)
+    requests = re.findall(r'^COMMAND\("([a-z]+)"', source("bridge/line/commands.def"), re.M)
     expect_same("requests", re.findall(r"^\.It Ic ([a-z]+)", protocol, re.M), requests)
     answers = source("bridge/common/line.c").split("line_error_name(")[1].split("\n}")[0]
-    expect_same("errors", re.findall(r"^\.It Er ([a-z_]+)", protocol, re.M), set(re.findall(r'return "([a-z_]+)"', answers)))
+    expect_same("errors", re.findall(r"^\.It Er ([a-z_]+)", protocol, re.M), re.findall(r'= "([a-z_]+)"', answers))
 
 
 def test_redis_page(_env):

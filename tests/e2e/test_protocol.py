@@ -122,8 +122,8 @@ def test_end_of_input_without_newline(env):
 
 def test_commands_need_the_level_that_their_table_names(env):
     """Each command, asked as its help shows it, is refused by a cluster below its feature level, and only there."""
-    table = (pathlib.Path(__file__).resolve().parents[2] / "bridge/common/line_commands.def").read_text()
-    commands = re.findall(r'^COMMAND\([A-Z]+, "[a-z]+", (\d),.*\n.*\n\t"# (.*?)(?:  |\[)', table, re.M)
+    table = (pathlib.Path(__file__).resolve().parents[2] / "bridge/line/commands.def").read_text()
+    commands = re.findall(r'^COMMAND\("[a-z]+", (\d),.*\n.*\n\t"# (.*?)(?:  |\[)', table, re.M)
     assert len(commands) == table.count("\nCOMMAND(")
     samples = {"REVISION": "0", "TTL": "60", "STEP...": "get KEY"}
     for level in 2, 3, 4:

@@ -1,5 +1,5 @@
 /* Arbitrary bytes as a line: no crash, and every word that is read survives being written and read again. */
-#include "bridge/common/line.h"
+#include "bridge/line/line_protocol.h"
 
 #include "daemon/base/assert.h"
 
@@ -35,10 +35,10 @@ static void check_step(const struct kv_step *step)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct line line;
-	struct line_request request;
-	struct line_problem problem;
+	struct line_protocol protocol;
+	struct codec_input input = {0};
 	struct line_word whole = {data, size};
-	uint8_t *copy = malloc(size > 0 ? size : 1);
+	uint8_t *copy = malloc(size + 1);
 	raft_assert(copy != NULL);
 	if (size > 0)
 		memcpy(copy, data, size);
@@ -49,13 +49,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		memcpy(copy, data, size);
 		check_word(&whole);
 	}
-	if (line_parse(copy, size, &request, &problem) == LINE_REQUEST_OK) {
-		struct kv_step step;
-		raft_assert(request.key.size <= KV_KEY_SIZE_MAX && request.value.size <= KV_VALUE_SIZE_MAX);
-		raft_assert(request.last.size <= KV_KEY_SIZE_MAX && request.end.size <= KV_KEY_SIZE_MAX);
-		while (request.command == LINE_TXN && line_next_step(&request, &step, &problem) == LINE_REQUEST_OK)
-			check_step(&step);
+	line_protocol_init(&protocol);
+	copy[size] = '\n';
+	if (protocol.codec.read(&(struct speaker){.codec = &protocol.codec}, copy, size + 1, &input) == CODEC_CALL) {
+		const struct request_call *call = &input.call;
+		raft_assert(call->key.size <= KV_KEY_SIZE_MAX && call->value.size <= KV_VALUE_SIZE_MAX);
+		raft_assert(call->range == NULL ||
+			    (call->range->from_size <= KV_KEY_SIZE_MAX && call->range->end_size <= KV_KEY_SIZE_MAX));
+		for (size_t k = 0; k < call->n_steps; k++)
+			check_step(&call->steps[k]);
 	}
+	line_protocol_fini(&protocol);
 	free(copy);
 	return 0;
 }

@@ -4,7 +4,7 @@
 
 #include "tests/sim/hosts.h"
 
-#include "bridge/base/buffer.h"
+#include "bridge/base/memory.h"
 #include "bridge/engine/engine.h"
 #include "bridge/front/sockets.h"
 

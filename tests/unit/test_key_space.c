@@ -1,6 +1,6 @@
 /* A connection's key space: whole keys in every kind of request, the client's names in every kind of answer, and rights. */
 #include "bridge/base/key_space.h"
-#include "bridge/line/line_codec.h"
+#include "bridge/line/line_protocol.h"
 #include "bridge/engine/request.h"
 #include "kv/protocol/request.h"
 
@@ -14,7 +14,8 @@
 
 struct world {
 	struct key_space space;
-	struct line_codec codec;
+	struct line_protocol protocol;
+	struct speaker speaker;
 	struct pool pool;
 	uint8_t text[8192];
 	struct line_problem problem;
@@ -25,6 +26,8 @@ static int start(void **state)
 	struct world *world = calloc(1, sizeof *world);
 	assert_non_null(world);
 	key_space_init(&world->space, "app", (const uint8_t *)"app/", 4, true);
+	line_protocol_init(&world->protocol);
+	world->speaker = (struct speaker){.codec = &world->protocol.codec, .space = &world->space};
 	*state = world;
 	return 0;
 }
@@ -32,22 +35,30 @@ static int start(void **state)
 static int stop(void **state)
 {
 	struct world *world = *state;
-	line_codec_fini(&world->codec);
+	line_protocol_fini(&world->protocol);
 	pool_fini(&world->pool);
 	free(world);
 	return 0;
 }
 
+/* Reads the line in world->text, which has room for its newline. */
+static bool read_call(struct world *world, size_t size, struct request_call *ret_call)
+{
+	struct codec_input input = {0};
+	world->text[size] = '\n';
+	int r = world->protocol.codec.read(&world->speaker, world->text, size + 1, &input);
+	*ret_call = input.call;
+	return r == CODEC_CALL;
+}
+
 /* NULL: it was refused, and world->problem says why. */
 static struct request *ask(struct world *world, const char *text)
 {
-	struct line_request line;
 	struct request_call call;
 	size_t size = strlen(text);
-	assert_true(size <= sizeof world->text);
+	assert_true(size < sizeof world->text);
 	memcpy(world->text, text, size);
-	assert_int_equal(line_parse(world->text, size, &line, &world->problem), LINE_REQUEST_OK);
-	assert_true(line_codec_read(&world->codec, &line, &call, &world->problem));
+	assert_true(read_call(world, size, &call));
 	if (!key_space_allows(&world->space, &call, &world->problem))
 		return NULL;
 	struct request *request = request_new(&world->pool, &call, &world->space);
@@ -156,11 +167,11 @@ static void a_copy_has_two_whole_keys(void **state)
 static void expect_answer(struct world *world, const struct request *request, const void *data, size_t size,
 			  const char *expected)
 {
-	uint8_t text[256];
+	struct buffer text = {0};
 	const struct answer answer = request_answer(request, data, (uint32_t)size);
-	assert_true(line_codec_size(&world->space, &answer) <= sizeof text);
-	size_t written = line_codec_write(&world->space, &answer, text);
-	expect_bytes(text, written, expected);
+	world->protocol.codec.write(&world->speaker, &answer, &(struct output){.pool = &world->pool, .buffer = &text});
+	expect_bytes(text.bytes, text.len, expected);
+	buffer_release(&world->pool, &text);
 }
 
 static void put_key(struct kv_store *store, uint64_t index, const char *key)
@@ -325,14 +336,11 @@ static void no_line_reaches_beyond_the_space(void **state)
 	for (unsigned n = 0; n < 200000; n++) {
 		const char *text = seeds[(unsigned)rand_r(&seed) % (sizeof seeds / sizeof seeds[0])];
 		size_t size = strlen(text);
-		struct line_request line;
 		struct request_call call;
 		memcpy(world->text, text, size);
 		for (unsigned k = 0; k < n % 4; k++)
 			world->text[(size_t)rand_r(&seed) % size] = (uint8_t)(rand_r(&seed) >> 7);
-		if (line_parse(world->text, size, &line, &world->problem) != LINE_REQUEST_OK ||
-		    line.command >= LINE_HELP || !line_codec_read(&world->codec, &line, &call, &world->problem) ||
-		    !key_space_allows(&world->space, &call, &world->problem))
+		if (!read_call(world, size, &call) || !key_space_allows(&world->space, &call, &world->problem))
 			continue;
 		struct request *request = request_new(&world->pool, &call, &world->space);
 		assert_non_null(request);

@@ -1,5 +1,7 @@
 /* The line protocol: grammar, quoting, limits. */
-#include "bridge/common/line.h"
+#include "bridge/line/line_protocol.h"
+
+#include "kv/protocol/request.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -256,55 +258,63 @@ static void numbers_are_read_strictly(void **state)
 	assert_int_equal(buf[0], '0');
 }
 
-static int parse(const char *text, struct line_request *ret_request, struct line_problem *ret_problem)
+static struct line_protocol protocol;
+static struct codec_input input;
+static const struct request_call *const call = &input.call;
+static const struct line_problem *const problem = &input.problem;
+
+/* Adds the newline: the text has room for it. */
+static int parse_bytes(uint8_t *text, size_t len)
+{
+	struct speaker speaker = {.codec = &protocol.codec};
+	text[len] = '\n';
+	input = (struct codec_input){0};
+	return protocol.codec.read(&speaker, text, len + 1, &input);
+}
+
+static int parse(const char *text)
 {
 	static uint8_t copy[32768];
-	assert_true(strlen(text) <= sizeof copy);
+	assert_true(strlen(text) < sizeof copy);
 	memcpy(copy, text, strlen(text));
-	return line_parse(copy, strlen(text), ret_request, ret_problem);
+	return parse_bytes(copy, strlen(text));
 }
 
 static void requests_are_understood(void **state)
 {
-	struct line_request request;
-	struct line_problem problem;
 	(void)state;
-	assert_int_equal(parse("put k v", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(request.command, LINE_PUT);
-	assert_memory_equal(request.key.data, "k", 1);
-	assert_memory_equal(request.value.data, "v", 1);
-	assert_int_equal(parse("get -s k", &request, &problem), LINE_REQUEST_OK);
-	assert_true(request.stale);
-	assert_int_equal(parse("get -s", &request, &problem), LINE_REQUEST_OK);
-	assert_false(request.stale);
-	assert_memory_equal(request.key.data, "-s", 2);
-	assert_int_equal(parse("delete k", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(request.value.size, 0);
-	assert_int_equal(parse("cas k 42 \"new value\"", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(request.expected, 42);
-	assert_int_equal(request.value.size, 9);
-	assert_int_equal(parse("put k \"\"", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(request.value.size, 0);
-	assert_int_equal(parse("help", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(parse("ping\r", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(parse("   ", &request, &problem), LINE_REQUEST_EMPTY);
+	assert_int_equal(parse("put k v"), CODEC_CALL);
+	assert_int_equal(call->operation, KV_PUT);
+	assert_true(line_word_is(&call->key, "k") && line_word_is(&call->value, "v"));
+	assert_int_equal(parse("get -s k"), CODEC_CALL);
+	assert_int_equal(call->kind, REQUEST_STALE);
+	assert_int_equal(parse("get -s"), CODEC_CALL);
+	assert_int_equal(call->kind, REQUEST_READ);
+	assert_true(line_word_is(&call->key, "-s"));
+	assert_int_equal(parse("delete k"), CODEC_CALL);
+	assert_int_equal(call->value.size, 0);
+	assert_int_equal(parse("cas k 42 \"new value\""), CODEC_CALL);
+	assert_int_equal(call->expected, 42);
+	assert_int_equal(call->value.size, 9);
+	assert_int_equal(parse("put k \"\""), CODEC_CALL);
+	assert_int_equal(call->value.size, 0);
+	assert_int_equal(parse("help"), CODEC_ANSWERED);
+	assert_int_equal(parse("ping\r"), CODEC_ANSWERED);
+	assert_int_equal(parse("   "), CODEC_EMPTY);
 }
 
 static void options_are_understood(void **state)
 {
-	struct line_request request;
-	struct line_problem problem;
 	(void)state;
-	assert_int_equal(parse("range -s -k -a l f t 7\r", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(request.command, LINE_RANGE);
-	assert_true(request.stale && request.keys_only && request.has_last);
-	assert_memory_equal(request.last.data, "l", 1);
-	assert_memory_equal(request.end.data, "t", 1);
-	assert_int_equal(request.limit, 7);
-	assert_int_equal(parse("scan \"\"", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(request.key.size, 0);
-	assert_int_equal(parse("delete -p \"\"", &request, &problem), LINE_REQUEST_OK);
-	assert_true(request.prefix);
+	assert_int_equal(parse("range -s -k -a l f t 7\r"), CODEC_CALL);
+	assert_int_equal(call->range->flags, KV_GET_STALE | KV_RANGE_KEYS | KV_RANGE_AFTER);
+	assert_memory_equal(call->range->from, "l", 1);
+	assert_memory_equal(call->range->end, "t", 1);
+	assert_int_equal(call->range->limit, 7);
+	assert_int_equal(parse("scan \"\""), CODEC_CALL);
+	assert_int_equal(call->range->from_size, 0);
+	assert_int_equal(parse("delete -p \"\""), CODEC_CALL);
+	assert_true(call->repeats);
 	static const struct {
 		const char *text;
 		uint64_t ms;
@@ -313,24 +323,14 @@ static void options_are_understood(void **state)
 	for (size_t k = 0; k < sizeof times / sizeof times[0]; k++) {
 		char text[50];
 		(void)snprintf(text, sizeof text, "expire k %s", times[k].text);
-		assert_int_equal(parse(text, &request, &problem), LINE_REQUEST_OK);
-		assert_int_equal(request.deadline, KV_DEADLINE_AFTER);
-		assert_int_equal(request.time, times[k].ms);
+		assert_int_equal(parse(text), CODEC_CALL);
+		assert_int_equal(call->steps[0].deadline, KV_DEADLINE_AFTER);
+		assert_int_equal(call->steps[0].time, times[k].ms);
 	}
-	assert_int_equal(parse("expire k never", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(request.deadline, KV_DEADLINE_NONE);
-	assert_int_equal(parse("expire k 99999999999999999999h", &request, &problem), LINE_REQUEST_BAD);
-	assert_int_equal(parse("expire k 9223372036854775807h", &request, &problem), LINE_REQUEST_BAD);
-}
-
-/* The same, and all steps of a txn. */
-static int parse_all(const char *text, struct line_request *ret_request, struct line_problem *ret_problem)
-{
-	struct kv_step step;
-	int r = parse(text, ret_request, ret_problem);
-	while (r == LINE_REQUEST_OK && ret_request->command == LINE_TXN)
-		r = line_next_step(ret_request, &step, ret_problem);
-	return r;
+	assert_int_equal(parse("expire k never"), CODEC_CALL);
+	assert_int_equal(call->steps[0].deadline, KV_DEADLINE_NONE);
+	assert_int_equal(parse("expire k 99999999999999999999h"), CODEC_PROBLEM);
+	assert_int_equal(parse("expire k 9223372036854775807h"), CODEC_PROBLEM);
 }
 
 static void wrong_requests_say_what_to_do(void **state)
@@ -379,47 +379,40 @@ static void wrong_requests_say_what_to_do(void **state)
 	};
 	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
-		struct line_request request = {.expected = 4711};
-		struct line_problem problem;
-		int r = parse_all(cases[k].text, &request, &problem);
-		assert_int_equal(r, LINE_REQUEST_BAD);
-		assert_int_equal(problem.error, cases[k].error);
-		assert_int_equal(problem.step, cases[k].step);
-		if (strstr(problem.text, cases[k].part) == NULL)
-			fail_msg("%s: '%s' is not in '%s'", cases[k].text, cases[k].part, problem.text);
-		assert_false(problem.typographic);
-		assert_true(request.command == LINE_TXN || request.expected == 4711);
+		int r = parse(cases[k].text);
+		assert_int_equal(r, CODEC_PROBLEM);
+		assert_int_equal(problem->error, cases[k].error);
+		assert_int_equal(problem->step, cases[k].step);
+		if (strstr(problem->text, cases[k].part) == NULL)
+			fail_msg("%s: '%s' is not in '%s'", cases[k].text, cases[k].part, problem->text);
+		assert_false(problem->typographic);
 	}
 }
 
 static void marks_of_other_programs_are_no_riddle(void **state)
 {
-	struct line_request request;
-	struct line_problem problem;
 	static const char *const lines[] = {"put k \xe2\x80\x9c"
 					    "a b\xe2\x80\x9d",
 					    "put\xc2\xa0k v",
 					    "txn put k \xe2\x80\x9c"
 					    "a b\xe2\x80\x9d"};
 	(void)state;
-	assert_int_equal(parse("\xef\xbb\xbfput k v", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(parse("\xef\xbb\xbfscan k", &request, &problem), LINE_REQUEST_OK);
-	assert_int_equal(parse(" \"scan\" k", &request, &problem),
-			 LINE_REQUEST_OK); /* a program may quote every word */
-	assert_int_equal(parse("\"ttl\"", &request, &problem), LINE_REQUEST_BAD);
-	assert_non_null(strstr(problem.text, "ttl"));
-	assert_int_equal(parse("\"scan k", &request, &problem), LINE_REQUEST_BAD);
-	assert_int_equal(parse("put k \xc2\xa0", &request, &problem), LINE_REQUEST_OK); /* values may have them */
+	assert_int_equal(parse("\xef\xbb\xbfput k v"), CODEC_CALL);
+	assert_int_equal(parse("\xef\xbb\xbfscan k"), CODEC_CALL);
+	assert_int_equal(parse(" \"scan\" k"),
+			 CODEC_CALL); /* a program may quote every word */
+	assert_int_equal(parse("\"ttl\""), CODEC_PROBLEM);
+	assert_non_null(strstr(problem->text, "ttl"));
+	assert_int_equal(parse("\"scan k"), CODEC_PROBLEM);
+	assert_int_equal(parse("put k \xc2\xa0"), CODEC_CALL); /* values may have them */
 	for (size_t k = 0; k < sizeof lines / sizeof lines[0]; k++) {
-		assert_int_equal(parse_all(lines[k], &request, &problem), LINE_REQUEST_BAD);
-		assert_true(problem.typographic);
+		assert_int_equal(parse(lines[k]), CODEC_PROBLEM);
+		assert_true(problem->typographic);
 	}
 }
 
 static void the_steps_of_a_line_fit_a_transaction(void **state)
 {
-	struct line_request request;
-	struct line_problem problem;
 	char *text = malloc(8 * 4097 + 4);
 	(void)state;
 	assert_non_null(text);
@@ -427,12 +420,12 @@ static void the_steps_of_a_line_fit_a_transaction(void **state)
 		strcpy(text, "txn");
 		for (unsigned k = 0; k < n; k++)
 			strcpy(text + 3 + 6 * k, " get a");
-		assert_int_equal(parse_all(text, &request, &problem),
-				 n == 4096 ? LINE_REQUEST_EMPTY : LINE_REQUEST_BAD);
+		assert_int_equal(parse(text),
+				 n == 4096 ? CODEC_CALL : CODEC_PROBLEM);
 	}
-	assert_int_equal(problem.error, LINE_E_TOO_BIG);
-	assert_int_equal(problem.step, 4097);
-	assert_non_null(strstr(problem.text, "4096 steps"));
+	assert_int_equal(problem->error, LINE_E_TOO_BIG);
+	assert_int_equal(problem->step, 4097);
+	assert_non_null(strstr(problem->text, "4096 steps"));
 	free(text);
 }
 
@@ -461,18 +454,16 @@ static uint8_t *make_put(size_t key_size, size_t value_size, bool escaped, size_
 
 static void expect_put(size_t key_size, size_t value_size, bool escaped, int result, const char *limit)
 {
-	struct line_request request;
-	struct line_problem problem;
 	size_t len;
 	uint8_t *text = make_put(key_size, value_size, escaped, &len);
-	assert_int_equal(line_parse(text, len, &request, &problem), result);
-	if (result == LINE_REQUEST_OK) {
+	assert_int_equal(parse_bytes(text, len), result);
+	if (result == CODEC_CALL) {
 		assert_true(len <= LINE_SIZE_MAX);
-		assert_int_equal(request.key.size, key_size);
-		assert_int_equal(request.value.size, value_size);
+		assert_int_equal(call->key.size, key_size);
+		assert_int_equal(call->value.size, value_size);
 	} else {
-		assert_int_equal(problem.error, LINE_E_TOO_BIG);
-		assert_non_null(strstr(problem.text, limit));
+		assert_int_equal(problem->error, LINE_E_TOO_BIG);
+		assert_non_null(strstr(problem->text, limit));
 	}
 	free(text);
 }
@@ -481,9 +472,9 @@ static void limits_are_exact_and_named(void **state)
 {
 	(void)state;
 	for (unsigned escaped = 0; escaped < 2; escaped++) {
-		expect_put(1024, 1048576, escaped != 0, LINE_REQUEST_OK, NULL);
-		expect_put(1025, 1, escaped != 0, LINE_REQUEST_BAD, "1024");
-		expect_put(1, 1048577, escaped != 0, LINE_REQUEST_BAD, "1048576");
+		expect_put(1024, 1048576, escaped != 0, CODEC_CALL, NULL);
+		expect_put(1025, 1, escaped != 0, CODEC_PROBLEM, "1024");
+		expect_put(1, 1048577, escaped != 0, CODEC_PROBLEM, "1048576");
 	}
 }
 
@@ -509,17 +500,13 @@ static void mutated_lines_do_no_harm(void **state)
 		memcpy(copy, text, len);
 		for (unsigned k = 0; k < n % 4 && len > 0; k++)
 			copy[(size_t)rand_r(&seed) % len] = (uint8_t)(rand_r(&seed) >> 7);
-		struct line_request request;
-		struct line_problem problem;
-		copy = realloc(copy, len > 0 ? len : 1);
-		int r = line_parse(copy, len, &request, &problem);
-		struct kv_step step;
-		while (r == LINE_REQUEST_OK && request.command == LINE_TXN &&
-		       line_next_step(&request, &step, &problem) == LINE_REQUEST_OK)
-			assert_true(step.key >= copy && step.key + step.key_size <= copy + len);
-		if (r == LINE_REQUEST_OK && request.key.size > 0) {
-			assert_true(request.key.data >= copy && request.key.data + request.key.size <= copy + len);
-			assert_true(request.value.size == 0 || request.value.data + request.value.size <= copy + len);
+		int r = parse_bytes(copy, len);
+		for (size_t k = 0; r == CODEC_CALL && k < call->n_steps; k++)
+			assert_true(call->steps[k].key >= copy &&
+				    call->steps[k].key + call->steps[k].key_size <= copy + len);
+		if (r == CODEC_CALL && call->key.size > 0) {
+			assert_true(call->key.data >= copy && call->key.data + call->key.size <= copy + len);
+			assert_true(call->value.size == 0 || call->value.data + call->value.size <= copy + len);
 		}
 		free(copy);
 	}
@@ -528,8 +515,9 @@ static void mutated_lines_do_no_harm(void **state)
 static void help_has_a_line_for_each_command_and_ends_with_ok(void **state)
 {
 	static const char *const names[] = {"put", "get", "delete", "cas", "help", "status", "ping", "quit"};
-	const char *help = line_help();
 	(void)state;
+	assert_int_equal(parse("help"), CODEC_ANSWERED);
+	const char *help = input.answer;
 	assert_string_equal(help + strlen(help) - 4, "\nOK\n");
 	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++) {
 		char start[32] = "\n# ";
@@ -561,5 +549,6 @@ int main(void)
 		cmocka_unit_test(mutated_lines_do_no_harm),
 		cmocka_unit_test(help_has_a_line_for_each_command_and_ends_with_ok),
 	};
+	line_protocol_init(&protocol);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -772,11 +772,11 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 	(void)snprintf(request, sizeof request, "ECHO a\r\n");
 	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input),
 			 CODEC_ANSWERED);
-	assert_false(input.pauses);
+	assert_int_equal(input.work, 0);
 	(void)snprintf(request, sizeof request, "PUBLISH a x\r\n");
 	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input),
 			 CODEC_CALL);
-	assert_true(input.pauses);
+	assert_true(input.work > 1024);
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 500; k++)
 		expect(world, "PUBLISH a x\r\n", "+QUEUED\r\n");
