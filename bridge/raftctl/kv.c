@@ -5,6 +5,7 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
+#include "bridge/base/key_space.h"
 #include "bridge/line/line_protocol.h"
 #include "bridge/raftctl/call.h"
 #include "bridge/raftctl/connection.h"
@@ -274,7 +275,6 @@ static int report(const struct client *client, const char *error)
 		    {"ERR no_quorum ", CTL_TIMEOUT},
 		    {"ERR unknown ", CTL_TIMEOUT},
 		    {"ERR busy ", CTL_TIMEOUT},
-		    {"ERR quota ", CTL_FAILED},
 		    {"ERR ", CTL_FAILED}};
 	if (error != NULL && strcmp(client->command, "txn") == 0 && begins(error, rows[0].begin))
 		return refuse_steps(client->ctl, error + strlen(rows[0].begin));
@@ -294,8 +294,8 @@ static int report(const struct client *client, const char *error)
 				client->ctl->options.stale ? "member" : "leader",
 				may_write(client->command) ? " Nothing was changed." : "");
 	for (size_t k = 0; error != NULL && k < sizeof rows / sizeof rows[0]; k++)
-		if (begins(error, rows[k].begin))
-			return ctl_fail(rows[k].code, "%s", error + strlen(rows[k].begin));
+		if (begins(error, rows[k].begin) && strchr(error + strlen("ERR "), ' ') != NULL)
+			return ctl_fail(rows[k].code, "%s", strchr(error + strlen("ERR "), ' ') + 1);
 	if (error != NULL)
 		return ctl_fail(CTL_FAILED, "the bridge sent an answer that this version of raftctl cannot read");
 	return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.why,
