@@ -1,8 +1,9 @@
 /* See outbox.h. */
 #include "daemon/service/outbox.h"
 
+#include "daemon/base/thread.h"
+
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 
 #define FLUSH_US 1000000u
@@ -43,17 +44,11 @@ static void begin_anew(void)
 	outbox.first = outbox.count = 0;
 }
 
-/* The thread gets no signals: they are for the event loop. */
 static bool start(void (*deliver)(const struct outbox_line *line))
 {
 	pthread_t thread;
-	sigset_t all, before;
 	outbox.deliver = deliver;
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
-	int r = pthread_create(&thread, NULL, deliver_lines, NULL);
-	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (r != 0) {
+	if (thread_start(&thread, "raft-journal", deliver_lines, NULL) < 0) {
 		outbox.deliver = NULL;
 		return false;
 	}

@@ -8,13 +8,13 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/thread.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +29,6 @@
 #define LOCK_NAME "lock"
 #define READ_PAUSES_MAX 10u
 #define READ_PAUSE_NS 100000000
-#define LANE_STACK ((size_t)256 * 1024)
 
 static struct posix_disk *posix_of(struct disk *disk);
 
@@ -91,17 +90,15 @@ static void *lane_main(void *arg)
 	struct lane *lane = arg;
 	struct posix_disk *disk = lane->disk;
 	bool is_background = lane == &disk->lanes[DISK_LANE_BACKGROUND];
-	disk_posix_lock(disk);
 	for (;;) {
-		while (lane->done == lane->submitted && !disk->stopping) {
-			disk_posix_unlock(disk);
-			(void)sem_wait(&lane->wake); /* waking too early does no harm */
-			disk_posix_lock(disk);
-		}
-		if (lane->done == lane->submitted)
-			break;
+		while (sem_wait(&lane->wake) < 0)
+			raft_assert(errno == EINTR);
+		disk_posix_lock(disk);
+		bool stops = lane->done == lane->submitted;
 		struct lane_job *slot = &lane->jobs[lane->done % DISK_JOBS_MAX];
 		disk_posix_unlock(disk);
+		if (stops)
+			break;
 		uint64_t start = clock_us(CLOCK_MONOTONIC);
 		unsigned n_reserves = 0;
 		int error = execute_once(disk, lane, &slot->job, &n_reserves);
@@ -115,36 +112,14 @@ static void *lane_main(void *arg)
 		disk->n_announced++;
 		disk_posix_unlock(disk);
 		announce(disk);
-		disk_posix_lock(disk);
 	}
-	disk_posix_unlock(disk);
 	disk_posix_close_fd(&lane->fd);
 	return NULL;
 }
 
-int disk_posix_start_thread(pthread_t *thread, void *(*main)(void *), void *arg, const char *name)
-{
-	pthread_attr_t attr;
-	sigset_t all;
-	sigset_t old;
-	int r = pthread_attr_init(&attr);
-	if (r != 0)
-		return -r;
-	(void)pthread_attr_setstacksize(&attr, LANE_STACK); /* the default does, too */
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &old);
-	r = pthread_create(thread, &attr, main, arg);
-	(void)pthread_sigmask(SIG_SETMASK, &old, NULL);
-	(void)pthread_attr_destroy(&attr);
-	if (r != 0)
-		return -r;
-	(void)pthread_setname_np(*thread, name); /* for top -H only */
-	return 0;
-}
-
 static int start_lane(struct lane *lane, const char *name)
 {
-	int r = disk_posix_start_thread(&lane->thread, lane_main, lane, name);
+	int r = thread_start(&lane->thread, name, lane_main, lane);
 	lane->started = r == 0;
 	return r;
 }

@@ -8,6 +8,7 @@
 #include "daemon/storage/disk_posix_internal.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/thread.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -117,7 +118,7 @@ static void *graves_main(void *arg)
 
 int disk_posix_start_graves(struct posix_disk *disk)
 {
-	int r = disk_posix_start_thread(&disk->graves.thread, graves_main, disk, "disk-removal");
+	int r = thread_start(&disk->graves.thread, "disk-removal", graves_main, disk);
 	disk->graves.started = r == 0;
 	return r;
 }

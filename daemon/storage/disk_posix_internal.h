@@ -33,7 +33,7 @@ struct lane {
 	struct posix_disk *disk;
 	pthread_t thread;
 	bool started;
-	sem_t wake; /* one for each job. A condition would make the thread pass the mutex on with a system call, before it writes */
+	sem_t wake; /* once for each job, and once to stop. A condition would make the thread pass the mutex on with a system call, before it writes */
 	struct lane_job jobs[DISK_JOBS_MAX];
 	uint64_t taken;
 	uint64_t done;
@@ -91,8 +91,6 @@ void disk_posix_unlock(struct posix_disk *disk);
 void disk_posix_close_fd(int *fd);
 uint64_t disk_posix_generation(struct posix_disk *disk);
 void disk_posix_change_generation(struct posix_disk *disk); /* what is known of open files may be wrong from now on */
-/* Without signals, which are the loop's business. Returns 0 or negative errno. */
-int disk_posix_start_thread(pthread_t *thread, void *(*main)(void *), void *arg, const char *name);
 
 /* For a lane that is to write past the page cache, if the file system is one that does it well. */
 int disk_posix_start_direct(struct posix_disk *disk, struct direct *direct) __attribute__((warn_unused_result));
