@@ -2,7 +2,7 @@
 #include "daemon/transport/curve.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/transport/zmq_context.h"
+#include "daemon/transport/transport.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -76,7 +76,7 @@ int curve_load(const char *config_path, const struct keyring *ring, const char *
 	for (unsigned k = 0; r == 0 && k < keys.n_cluster_keys; k++)
 		fits = fits || key_equal(&cluster_public, &keys.cluster_keys[k]);
 	if (r == 0 && !fits) {
-		/* Nobody who goes by authorized_keys would connect. */
+		/* Others expect a cluster key from authorized_keys, so none of them could connect. */
 		(void)snprintf(
 			ret_why, KEY_WHY_SIZE,
 			"the private key cluster.key belongs to no line 'cluster' of authorized_keys, beside %.1000s; "

@@ -26,7 +26,7 @@ static bool has_prefix(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* host:port. libzmq would take a wrong port for a connection, and fail in the background for ever. */
+/* Checks "host:port". libzmq would accept a wrong port, and try to connect in the background for ever. */
 static int check_tcp(const char *address)
 {
 	const char *colon = strrchr(address, ':');
@@ -43,7 +43,7 @@ static int check_tcp(const char *address)
 	return port >= 1 && port <= UINT16_MAX ? 0 : -EINVAL;
 }
 
-/* inproc, pgm and the other transports of libzmq are nothing that raft.conf should be able to switch on. */
+/* Refuses libzmq's other transports, such as inproc and pgm: raft.conf must not switch them on. */
 int endpoint_check(const char *endpoint)
 {
 	if (has_prefix(endpoint, TCP))
@@ -105,7 +105,7 @@ static void add(struct endpoint_addresses *addresses, const char *endpoint)
 {
 	for (unsigned k = 0; k < addresses->n; k++)
 		if (strcmp(addresses->endpoints[k], endpoint) == 0)
-			return; /* a hosts file may say it twice */
+			return; /* a hosts file may list an address twice */
 	if (addresses->n < ENDPOINT_ADDRESSES_MAX)
 		memcpy(addresses->endpoints[addresses->n++], endpoint, strlen(endpoint) + 1);
 }
@@ -158,7 +158,7 @@ int endpoint_resolve(const char *endpoint, struct endpoint_addresses *ret)
 
 /* Listening ----------------------------------------------------------------------------------------------- */
 
-/* 0: a process listens there. */
+/* Returns 0 if a process listens at the path. */
 static int try_path(const char *path)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -169,12 +169,11 @@ static int try_path(const char *path)
 	if (fd < 0)
 		return -errno;
 	int r = connect(fd, (const struct sockaddr *)&address, sizeof(address)) < 0 ? -errno : 0;
-	(void)close(fd); /* only asked whether somebody listens; nothing to lose */
+	(void)close(fd); /* nothing was sent */
 	return r;
 }
 
-/* libzmq removes whatever is in the way of an ipc endpoint before binding: a socket that another process still
- * serves, or somebody's file. So look first. */
+/* Before it binds, libzmq removes any file at an ipc path, even a socket that another process serves. So the path is checked first. */
 static int check_path_free(const char *path)
 {
 	struct stat st;
@@ -184,7 +183,7 @@ static int check_path_free(const char *path)
 	if (!S_ISSOCK(st.st_mode))
 		return -EEXIST;
 	int r = try_path(path);
-	if (r == 0 || r == -EAGAIN) /* EAGAIN: its backlog is full */
+	if (r == 0 || r == -EAGAIN) /* EAGAIN: the listener's backlog is full */
 		return -EADDRINUSE;
 	return r == -ECONNREFUSED || r == -ENOENT ? 0 : r;
 }
@@ -197,7 +196,7 @@ static int try_address(const struct addrinfo *found)
 
 	if (fd < 0)
 		return errno == EAFNOSUPPORT ? -EADDRNOTAVAIL : -errno;
-	int r = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)); /* as libzmq has it */
+	int r = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)); /* libzmq sets SO_REUSEADDR, too */
 	if (r == 0 && found->ai_family == AF_INET6)
 		r = setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
 	if (r == 0)
@@ -217,7 +216,7 @@ static bool is_link_local(const struct addrinfo *found)
 	return IN6_IS_ADDR_LINKLOCAL(&v6.sin6_addr);
 }
 
-/* Adds this machine's link-local addresses, or only its other ones. */
+/* Adds the addresses that belong to this machine: either the link-local addresses, or all others. */
 static int add_local(const struct addrinfo *found, const char *port, bool link_local, struct endpoint_addresses *ret)
 {
 	for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
@@ -226,7 +225,7 @@ static int add_local(const struct addrinfo *found, const char *port, bool link_l
 		int r = try_address(at);
 		if (r == 0)
 			add_address(ret, at, port);
-		else if (r != -EADDRNOTAVAIL && r != -EINVAL) /* EINVAL: link-local, and of no interface */
+		else if (r != -EADDRNOTAVAIL && r != -EINVAL) /* EINVAL: a link-local address without an interface */
 			return r;
 	}
 	return 0;

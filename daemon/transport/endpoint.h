@@ -1,8 +1,8 @@
 /*
  * Endpoints as text, tcp://host:port or ipc:///path: whether one is well formed, and which addresses its host has.
  *
- * libzmq is handed addresses only. What it does with a name differs between its versions: 4.3.4 knows no names where it
- * binds, 4.3.5 takes the first address and no other, and both look names up in the thread that moves all frames.
+ * libzmq gets only addresses, because its versions treat names differently. 4.3.4 cannot bind a name, and 4.3.5 binds only its first
+ * address. Both look names up in the thread that moves all frames.
  *
  * What this must not know: ZeroMQ's sockets, who is behind an endpoint.
  */
@@ -20,31 +20,31 @@ struct endpoint_addresses {
 	char endpoints[ENDPOINT_ADDRESSES_MAX][ENDPOINT_TEXT_SIZE]; /* tcp://address:port */
 };
 
-/* 0 or negative errno. An ipc path is -ENAMETOOLONG when it has more than 107 bytes. */
+/* Checks the form of an endpoint. 0 or negative errno. An ipc path is -ENAMETOOLONG when it has more than 107 bytes. */
 int endpoint_check(const char *endpoint);
 
-/* The host of a checked endpoint, without brackets; "" for an ipc one. */
+/* The host of a checked endpoint, without brackets; "" for an ipc endpoint. */
 void endpoint_get_host(const char *endpoint, char ret_host[ENDPOINT_TEXT_SIZE]);
 
-/* No other machine is meant: a loopback address, "localhost", or the "" of an ipc endpoint. */
+/* True for a loopback address, "localhost", or the "" of an ipc endpoint. */
 bool endpoint_host_is_loopback(const char *host);
 
-/* The host of a tcp endpoint is a name, so its addresses may change. */
+/* True if the host of a tcp endpoint is a name, whose addresses may change. */
 bool endpoint_has_name(const char *endpoint);
 
 /* All addresses of the endpoint's host, the best first. Blocks as long as the resolver does. 0 or negative errno: -ENODEV the
  * name is unknown, -EAGAIN there is no answer now. */
 int endpoint_resolve(const char *endpoint, struct endpoint_addresses *ret);
 
-/* Where a socket for this endpoint can listen now: all addresses of its host that are this machine's. A link-local one is used
+/* The addresses of the endpoint's host on which this machine can listen. A link-local address is used
  * only if there is no other. An ipc endpoint and the name of an interface are returned as they are. -EADDRNOTAVAIL: no
  * address is this machine's; -EADDRINUSE: the port, or the path, is served by another process; -EEXIST: the path is no socket. */
 int endpoint_resolve_local(const char *endpoint, struct endpoint_addresses *ret);
 
-/* All of them are loopback addresses, which other machines cannot reach. */
+/* True if other machines can reach none of the addresses. */
 bool endpoint_is_loopback(const struct endpoint_addresses *addresses);
 
-/* What is wrong with an endpoint that cannot be used, for people: "no interface of this host has that address …". */
+/* A message for an error of an endpoint, such as "another process listens there". */
 const char *endpoint_explain(int error);
 
 #endif

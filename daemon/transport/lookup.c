@@ -1,12 +1,12 @@
-/* See lookup.h. The thread owns struct lookup: it frees it when it has seen that the socket is gone. */
+/* See lookup.h. The thread frees struct lookup after lookup_free was called. */
 #include "daemon/transport/lookup.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/thread.h"
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,23 +14,22 @@
 #include <time.h>
 #include <unistd.h>
 
-/* How long an address is tried before the name is looked up again, and the next of its addresses is tried: doubled each time, so that
- * a slow connection succeeds, too. */
+/* A round tries one address. Then the name is looked up again, and its next address is tried. Each round is twice as long as the last,
+ * so that a slow connection succeeds, too. */
 #define ROUND_MS_MIN 250u
 #define ROUND_MS_MAX 4000u
-/* After this long without an address the name is reported as unknown. */
-#define UNKNOWN_MS 5000u
+#define REPORT_UNKNOWN_AFTER_MS 5000u
 
 struct lookup {
 	char name[ENDPOINT_TEXT_SIZE]; /* the endpoint with the name */
 	int fd;
-	pthread_mutex_t mutex; /* for all that follows */
+	pthread_mutex_t mutex; /* guards the fields below */
 	pthread_cond_t changed;
 	bool freed;
 	bool connected;
 	uint64_t round_ms;	   /* how long the next round takes */
 	uint64_t due_ms;	   /* when the name is to be looked up */
-	uint64_t failing_since_ms; /* 0: it has addresses */
+	uint64_t failing_since_ms; /* 0: the name has addresses */
 	bool unknown_told;
 	enum lookup_news news;
 	char address[ENDPOINT_TEXT_SIZE]; /* the endpoint with the address that is tried; "": none */
@@ -42,20 +41,20 @@ static void tell(struct lookup *lookup, enum lookup_news news)
 
 	lookup->news = news;
 	ssize_t n = write(lookup->fd, &one, sizeof(one));
-	raft_assert(n == (ssize_t)sizeof(one)); /* it is read before it could overflow */
+	raft_assert(n == (ssize_t)sizeof(one)); /* the counter is read long before it could overflow */
 }
 
 static void note_failure(struct lookup *lookup, uint64_t now)
 {
 	if (lookup->failing_since_ms == 0)
 		lookup->failing_since_ms = now;
-	if (lookup->unknown_told || now < lookup->failing_since_ms + UNKNOWN_MS)
+	if (lookup->unknown_told || now < lookup->failing_since_ms + REPORT_UNKNOWN_AFTER_MS)
 		return;
 	lookup->unknown_told = true;
 	tell(lookup, LOOKUP_UNKNOWN);
 }
 
-/* The address after the one that has been tried, or the first one. */
+/* Chooses the address after the one that was tried last, or else the first address. */
 static void note_addresses(struct lookup *lookup, const struct endpoint_addresses *addresses)
 {
 	unsigned next = 0;
@@ -72,7 +71,7 @@ static void note_addresses(struct lookup *lookup, const struct endpoint_addresse
 	tell(lookup, LOOKUP_ADDRESS);
 }
 
-/* Without the mutex while the resolver works. */
+/* Releases the mutex while the resolver works. */
 static void look_up(struct lookup *lookup)
 {
 	struct endpoint_addresses addresses;
@@ -91,9 +90,9 @@ static void look_up(struct lookup *lookup)
 
 static void destroy(struct lookup *lookup)
 {
-	(void)pthread_cond_destroy(&lookup->changed); /* nobody waits any more */
+	(void)pthread_cond_destroy(&lookup->changed); /* no thread waits for the condition any more */
 	(void)pthread_mutex_destroy(&lookup->mutex);
-	(void)close(lookup->fd); /* holds no data */
+	(void)close(lookup->fd); /* an eventfd loses nothing */
 	free(lookup);
 }
 
@@ -101,7 +100,6 @@ static void *run(void *arg)
 {
 	struct lookup *lookup = arg;
 
-	(void)pthread_setname_np(pthread_self(), "raft-lookup"); /* for top -H only */
 	(void)pthread_mutex_lock(&lookup->mutex);
 	while (!lookup->freed) {
 		struct timespec due = {.tv_sec = (time_t)(lookup->due_ms / 1000u),
@@ -118,29 +116,11 @@ static void *run(void *arg)
 	return NULL;
 }
 
-/* Detached, and without signals: those are for the program's own threads. */
-static int start_thread(struct lookup *lookup)
-{
-	pthread_attr_t attr;
-	pthread_t thread;
-	sigset_t all, before;
-	int r = pthread_attr_init(&attr);
-
-	if (r != 0)
-		return -r;
-	(void)pthread_attr_setdetachstate(&attr, PTHREAD_CREATE_DETACHED); /* valid arguments, here and below */
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
-	r = pthread_create(&thread, &attr, run, lookup);
-	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-	(void)pthread_attr_destroy(&attr);
-	return -r;
-}
-
 int lookup_new(const char *endpoint, struct lookup **ret)
 {
 	struct lookup *lookup = calloc(1, sizeof(*lookup));
 	pthread_condattr_t attr;
+	pthread_t thread;
 
 	if (lookup == NULL)
 		return -ENOMEM;
@@ -153,16 +133,17 @@ int lookup_new(const char *endpoint, struct lookup **ret)
 		free(lookup);
 		return r;
 	}
-	(void)pthread_mutex_init(&lookup->mutex, NULL); /* none of these fails with glibc */
+	(void)pthread_mutex_init(&lookup->mutex, NULL); /* these five calls cannot fail with glibc */
 	(void)pthread_condattr_init(&attr);
 	(void)pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	(void)pthread_cond_init(&lookup->changed, &attr);
 	(void)pthread_condattr_destroy(&attr);
-	int r = start_thread(lookup);
+	int r = thread_start(&thread, "raft-lookup", run, lookup);
 	if (r < 0) {
 		destroy(lookup);
 		return r;
 	}
+	(void)pthread_detach(thread);
 	*ret = lookup;
 	return 0;
 }
@@ -190,7 +171,7 @@ enum lookup_news lookup_take(struct lookup *lookup, char ret_endpoint[ENDPOINT_T
 	(void)pthread_mutex_lock(&lookup->mutex);
 	enum lookup_news news = lookup->news;
 	ssize_t n = read(lookup->fd, &count, sizeof(count));
-	raft_assert(n == (ssize_t)sizeof(count) || errno == EAGAIN); /* EAGAIN: nothing was told */
+	raft_assert(n == (ssize_t)sizeof(count) || errno == EAGAIN); /* EAGAIN: there is no news */
 	memcpy(ret_endpoint, lookup->address, sizeof(lookup->address));
 	lookup->news = LOOKUP_NONE;
 	(void)pthread_mutex_unlock(&lookup->mutex);
@@ -202,7 +183,7 @@ void lookup_set_connected(struct lookup *lookup, bool connected)
 	(void)pthread_mutex_lock(&lookup->mutex);
 	lookup->connected = connected;
 	lookup->news = LOOKUP_NONE;
-	lookup->address[0] = '\0'; /* the next one that is found is news */
+	lookup->address[0] = '\0'; /* the next address is news, even if it is the same */
 	lookup->failing_since_ms = 0;
 	lookup->round_ms = ROUND_MS_MIN;
 	lookup->due_ms = clock_ms(CLOCK_MONOTONIC) + ROUND_MS_MIN;

@@ -3,9 +3,10 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/thread.h"
 #include "daemon/keys/reports.h"
 #include "daemon/transport/zap.h"
-#include "daemon/transport/zmq_context_internal.h"
+#include "daemon/transport/zmq_context.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,39 +25,47 @@
 
 #define MONITOR_EVENTS (ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
 
-/* This many strangers may send a whole frame each. More strangers share the same number of bytes. */
-#define FRAMES_MAX 2u
-/* More than any handshake sends. A stranger below it is never closed for its bytes. */
+/* All strangers together may send the bytes of two of the largest frames. */
+#define WHOLE_FRAMES_MAX 2u
+/* No handshake is larger. A stranger that has sent less is never closed for its bytes. */
 #define HANDSHAKE_BYTES 2048u
-/* How often the bytes are counted while there are more than FRAMES_MAX strangers. */
+/* The interval at which bytes are counted while there are more than WHOLE_FRAMES_MAX strangers. */
 #define COUNT_MS 2
 /* libzmq has closed an older connection unless its handshake is complete. */
 #define AGE_MAX_MS (ZMQ_HANDSHAKE_MS + 1000)
-#define HEARD_SLOTS 8192u
+#define DESCRIPTOR_SLOTS 8192u
 
 struct stranger {
-	int fd; /* libzmq's, which may close it at any time; another part of the process may then get its number */
+	int fd;		 /* libzmq may close it at any time, and any part of the process may then get its number */
 	uint64_t cookie; /* the kernel's number of the socket, which is never used again */
-	int64_t since_ms;
-	bool is_large;			/* it has sent more than a handshake */
-	bool unwanted;			/* to be closed */
+	uint64_t since_ms;
+	bool exceeds_handshake;
+	bool to_close;
 	char address[KEY_ADDRESS_SIZE]; /* "": not known */
+};
+
+/* What is known of a descriptor. Descriptors with the same remainder share a slot. */
+struct slot {
+	uint64_t connection;		    /* of the last frame; only the owner uses it */
+	atomic_uint_least64_t heard_cookie; /* of the socket that has sent a frame */
+	uint64_t last_end;		    /* n_ended after the last connection here; only the thread uses it */
+};
+
+struct hang_up {
+	int64_t fd;
+	uint64_t n_drained;
 };
 
 struct strangers {
 	struct strangers_options options;
 	void *router, *monitor;
 	int monitor_fd;
-	int owner_fd, thread_fd; /* a pair of sockets: reports go to the owner, whose shutdown stops the thread */
+	int owner_fd, thread_fd; /* a socket pair: reports go to the owner, struct hang_up to the thread */
 	pthread_t thread;
 	bool started;
 
-	/* Connections that frames came from, each in the slot of its descriptor's remainder. */
-	struct heard {
-		uint64_t connection; /* for the owner alone */
-		atomic_uint_least64_t cookie;
-	} heard[HEARD_SLOTS];
-	atomic_uint_least64_t n_refused;
+	struct slot slots[DESCRIPTOR_SLOTS];
+	atomic_uint_least64_t n_refused, n_ended;
 
 	/* The rest belongs to the thread. */
 	uint32_t failure; /* why the connection of the next ZMQ_EVENT_DISCONNECTED ends; 0: not known */
@@ -81,9 +90,9 @@ static void forget(struct strangers *strangers, struct stranger *stranger)
 	memmove(stranger, stranger + 1, (size_t)(strangers->list + strangers->n - stranger) * sizeof(*stranger));
 }
 
-static struct heard *heard_slot(struct strangers *strangers, int fd)
+static struct slot *slot_of(struct strangers *strangers, int fd)
 {
-	return &strangers->heard[(unsigned)fd % HEARD_SLOTS];
+	return &strangers->slots[(unsigned)fd % DESCRIPTOR_SLOTS];
 }
 
 /* 0: the descriptor is no socket. */
@@ -98,13 +107,13 @@ static uint64_t cookie_of(int fd)
 /* Connections that have sent a frame, or have outlived the time for a handshake, are strangers no longer. */
 static void forget_known(struct strangers *strangers)
 {
-	int64_t now = (int64_t)clock_ms(CLOCK_MONOTONIC);
+	uint64_t now = clock_ms(CLOCK_MONOTONIC);
 	unsigned n = 0;
 
 	for (unsigned k = 0; k < strangers->n; k++) {
 		const struct stranger *stranger = &strangers->list[k];
-		bool heard = atomic_load(&heard_slot(strangers, stranger->fd)->cookie) == stranger->cookie;
-		if (stranger->unwanted || (!heard && now < stranger->since_ms + AGE_MAX_MS))
+		bool heard = atomic_load(&slot_of(strangers, stranger->fd)->heard_cookie) == stranger->cookie;
+		if (stranger->to_close || (!heard && now < stranger->since_ms + AGE_MAX_MS))
 			strangers->list[n++] = *stranger;
 	}
 	strangers->n = n;
@@ -113,14 +122,14 @@ static void forget_known(struct strangers *strangers)
 static void report(struct strangers *strangers, const struct stranger *stranger, enum stranger_end why)
 {
 	struct stranger_report report = {.why = why};
-	uint64_t now_us = (uint64_t)(int64_t)clock_ms(CLOCK_MONOTONIC) * 1000U;
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 
 	(void)snprintf(report.address, sizeof(report.address), "%s",
 		       stranger->address[0] != '\0' ? stranger->address : "an unknown address");
 	reports_expire(&strangers->reports, now_us);
 	if (!reports_has(&strangers->reports, report.address) &&
 	    reports_add(&strangers->reports, report.address, now_us))
-		(void)send(strangers->thread_fd, &report, sizeof(report), MSG_NOSIGNAL); /* they are few, and fit */
+		(void)send(strangers->thread_fd, &report, sizeof(report), MSG_NOSIGNAL); /* the few reports fit */
 }
 
 /* Events of the monitor ------------------------------------------------------------------------------------ */
@@ -148,10 +157,9 @@ static void note_accepted(struct strangers *strangers, int fd)
 	socklen_t size = sizeof(address);
 	char host[NI_MAXHOST];
 
-	*stranger =
-		(struct stranger){.fd = fd, .cookie = cookie_of(fd), .since_ms = (int64_t)clock_ms(CLOCK_MONOTONIC)};
+	*stranger = (struct stranger){.fd = fd, .cookie = cookie_of(fd), .since_ms = clock_ms(CLOCK_MONOTONIC)};
 	if (is_too_high(strangers, fd)) {
-		stranger->unwanted = true;
+		stranger->to_close = true;
 		atomic_fetch_add(&strangers->n_refused, 1);
 	} else if (getpeername(fd, (struct sockaddr *)&address, &size) == 0 && address.ss_family != AF_UNIX &&
 		   getnameinfo((struct sockaddr *)&address, size, host, sizeof(host), NULL, 0, NI_NUMERICHOST) == 0) {
@@ -164,6 +172,7 @@ static void note_disconnected(struct strangers *strangers, int fd)
 {
 	struct stranger *stranger = find(strangers, fd);
 
+	slot_of(strangers, fd)->last_end = atomic_fetch_add(&strangers->n_ended, 1) + 1;
 	if (stranger == NULL)
 		return;
 	if (strangers->failure == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH)
@@ -208,8 +217,8 @@ static bool take_events(struct strangers *strangers)
 
 /* Closing -------------------------------------------------------------------------------------------------- */
 
-/* libzmq notices the end, and closes its descriptor. After a shutdown it would still read all that has arrived, so a TCP connection with
- * much unread data is reset. */
+/* Ends the connection, and leaves the descriptor for libzmq to close. After a shutdown libzmq would still read all that has arrived, so a
+ * TCP connection with much unread data is reset. */
 static void hang_up(int fd)
 {
 	static const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
@@ -224,7 +233,7 @@ static void hang_up(int fd)
 static void close_connection(int original, uint64_t cookie)
 {
 	if (cookie == 0 || cookie_of(original) != cookie)
-		return; /* it may be a file by now, whose locks end when a copy is closed */
+		return; /* the descriptor may be a file by now, whose locks end when a copy is closed */
 	int copy = fcntl(original, F_DUPFD_CLOEXEC, 0);
 	int fd = copy >= 0 ? copy : original; /* there may be no free descriptor */
 
@@ -234,17 +243,32 @@ static void close_connection(int original, uint64_t cookie)
 		(void)close(copy); /* nothing was written */
 }
 
-static void close_unwanted(struct strangers *strangers)
+static void close_marked(struct strangers *strangers)
 {
 	unsigned n = 0;
 
 	for (unsigned k = 0; k < strangers->n; k++) {
-		if (strangers->list[k].unwanted)
+		if (strangers->list[k].to_close)
 			close_connection(strangers->list[k].fd, strangers->list[k].cookie);
 		else
 			strangers->list[n++] = strangers->list[k];
 	}
 	strangers->n = n;
+}
+
+/* Does what the owner has asked for. False: the owner has shut its socket down, to stop the thread. */
+static bool serve_owner(struct strangers *strangers)
+{
+	struct hang_up asked;
+	ssize_t n = recv(strangers->thread_fd, &asked, sizeof(asked), 0);
+
+	if (n != (ssize_t)sizeof(asked))
+		return n != 0;
+	int fd = (int)asked.fd;
+	uint64_t cookie = cookie_of(fd); /* before the events are taken, which then tell whose cookie it is */
+	if (take_events(strangers) && slot_of(strangers, fd)->last_end <= asked.n_drained)
+		close_connection(fd, cookie);
+	return true;
 }
 
 /* The two rules -------------------------------------------------------------------------------------------- */
@@ -257,14 +281,14 @@ static void limit_number(struct strangers *strangers)
 
 	for (unsigned k = strangers->n; k-- > 0;) {
 		struct stranger *stranger = &strangers->list[k];
-		if (!stranger->unwanted && n_newer++ >= max) {
-			stranger->unwanted = true;
+		if (!stranger->to_close && n_newer++ >= max) {
+			stranger->to_close = true;
 			report(strangers, stranger, STRANGER_CROWD);
 		}
 	}
 }
 
-/* 0 for a Unix socket: the mode of its file keeps strangers out. */
+/* Returns 0 for a Unix socket, because the mode of its file keeps strangers out. */
 static uint64_t bytes_received(int fd)
 {
 	struct tcp_info info = {0};
@@ -273,23 +297,23 @@ static uint64_t bytes_received(int fd)
 	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_bytes_received : 0;
 }
 
-/* Closes all that have sent more than a handshake, not only the largest: libzmq would go on reading the others, and accept slowly meanwhile. */
+/* Marks all strangers that exceed a handshake, not only the largest. libzmq would go on reading the others, and accept slowly meanwhile. */
 static void limit_bytes(struct strangers *strangers)
 {
 	uint64_t sum = 0;
 
 	for (unsigned k = 0; k < strangers->n; k++) {
 		struct stranger *stranger = &strangers->list[k];
-		uint64_t bytes = stranger->unwanted ? 0 : bytes_received(stranger->fd);
-		stranger->is_large = bytes > HANDSHAKE_BYTES;
-		sum += stranger->is_large ? bytes : 0;
+		uint64_t bytes = stranger->to_close ? 0 : bytes_received(stranger->fd);
+		stranger->exceeds_handshake = bytes > HANDSHAKE_BYTES;
+		sum += stranger->exceeds_handshake ? bytes : 0;
 	}
-	if (sum <= FRAMES_MAX * strangers->options.frame_size_max)
+	if (sum <= WHOLE_FRAMES_MAX * strangers->options.frame_size_max)
 		return;
 	for (unsigned k = 0; k < strangers->n; k++) {
 		struct stranger *stranger = &strangers->list[k];
-		if (stranger->is_large) {
-			stranger->unwanted = true;
+		if (stranger->exceeds_handshake) {
+			stranger->to_close = true;
 			report(strangers, stranger, STRANGER_LARGE);
 		}
 	}
@@ -300,20 +324,19 @@ static void *run(void *arg)
 	struct strangers *strangers = arg;
 	struct pollfd fds[] = {{.fd = strangers->thread_fd, .events = POLLIN},
 			       {.fd = strangers->monitor_fd, .events = POLLIN}};
-	int64_t counted_ms = 0;
+	uint64_t counted_ms = 0;
 
-	(void)pthread_setname_np(pthread_self(), "raft-strangers"); /* for top -H only */
-	while (fds[0].revents == 0) {
+	while (fds[0].revents == 0 || serve_owner(strangers)) {
 		bool events_left = !take_events(strangers);
 		forget_known(strangers);
 		limit_number(strangers);
-		if (strangers->n > FRAMES_MAX && (int64_t)clock_ms(CLOCK_MONOTONIC) >= counted_ms + COUNT_MS) {
-			counted_ms = (int64_t)clock_ms(CLOCK_MONOTONIC);
+		if (strangers->n > WHOLE_FRAMES_MAX && clock_ms(CLOCK_MONOTONIC) >= counted_ms + COUNT_MS) {
+			counted_ms = clock_ms(CLOCK_MONOTONIC);
 			limit_bytes(strangers);
 		}
 		if (!events_left)
-			close_unwanted(strangers);
-		int wait_ms = strangers->n > FRAMES_MAX || events_left ? COUNT_MS : -1;
+			close_marked(strangers);
+		int wait_ms = strangers->n > WHOLE_FRAMES_MAX || events_left ? COUNT_MS : -1;
 		(void)poll(fds, 2, wait_ms); /* after an error the loop looks again */
 	}
 	return NULL;
@@ -338,7 +361,7 @@ int strangers_start(struct zmq_context *context, void *router, const struct stra
 	if (r == 0)
 		r = zmq_open_monitor(context, router, MONITOR_EVENTS, 1, &strangers->monitor, &strangers->monitor_fd);
 	if (r == 0)
-		r = zmq_start_thread(&strangers->thread, run, strangers);
+		r = thread_start(&strangers->thread, "raft-strangers", run, strangers);
 	strangers->started = r == 0;
 	if (r < 0)
 		strangers_stop(strangers);
@@ -351,7 +374,7 @@ void strangers_stop(struct strangers *strangers)
 {
 	if (strangers == NULL)
 		return;
-	/* First, because libzmq's I/O thread blocks on an event that nobody reads. */
+	/* The monitor is switched off first, because libzmq's I/O thread blocks on an event that nobody reads. */
 	(void)zmq_socket_monitor(strangers->router, NULL, 0);
 	if (strangers->started) {
 		(void)shutdown(strangers->owner_fd, SHUT_WR); /* cannot fail for a connected pair */
@@ -370,17 +393,25 @@ void strangers_stop(struct strangers *strangers)
 
 void strangers_note_frame(struct strangers *strangers, uint64_t connection, int fd)
 {
-	struct heard *heard = heard_slot(strangers, fd);
+	struct slot *slot = slot_of(strangers, fd);
 
-	if (heard->connection == connection)
+	if (slot->connection == connection)
 		return;
-	heard->connection = connection;
-	atomic_store(&heard->cookie, cookie_of(fd));
+	slot->connection = connection;
+	atomic_store(&slot->heard_cookie, cookie_of(fd));
 }
 
-void strangers_hang_up(struct strangers *strangers, int fd)
+uint64_t strangers_count_ended(const struct strangers *strangers)
 {
-	close_connection(fd, atomic_load(&heard_slot(strangers, fd)->cookie));
+	return atomic_load(&strangers->n_ended);
+}
+
+void strangers_hang_up(struct strangers *strangers, int fd, uint64_t n_drained)
+{
+	const struct hang_up asked = {fd, n_drained};
+
+	/* If the queue is full, the connection's next frame asks again. */
+	(void)send(strangers->owner_fd, &asked, sizeof(asked), MSG_NOSIGNAL);
 }
 
 int strangers_report_fd(const struct strangers *strangers)

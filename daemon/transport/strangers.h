@@ -12,43 +12,47 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define STRANGERS_MAX 512u /* at one socket */
+#define STRANGERS_MAX 512u /* at one listening socket */
 
 struct strangers;
 struct zmq_context;
 
 enum stranger_end {
 	STRANGER_OTHER_MECHANISM, /* only one of the two ends uses keys */
-	STRANGER_OTHER_CLUSTER,	  /* it expects another cluster key */
-	STRANGER_LARGE,		  /* it has sent more than a handshake, and all strangers together too much */
-	STRANGER_CROWD,		  /* it was the oldest of too many */
+	STRANGER_OTHER_CLUSTER,	  /* the stranger expects another cluster key */
+	STRANGER_LARGE,		  /* the stranger has sent more than a handshake, and all together too much */
+	STRANGER_CROWD,		  /* there were too many strangers, and this was the oldest */
 };
 
-/* A connection that has ended. Each address is reported seldom (../keys/reports.h). */
+/* Why a stranger was closed. daemon/keys/reports.h limits how often an address is reported. */
 struct stranger_report {
 	enum stranger_end why;
 	char address[KEY_ADDRESS_SIZE];
 };
 
 struct strangers_options {
-	uint64_t frame_size_max; /* of the socket */
-	unsigned
-		descriptors_max; /* a connection whose descriptor has this number or a higher one is refused; 0: none is */
+	uint64_t frame_size_max;  /* of the socket */
+	unsigned descriptors_max; /* connections with this descriptor or a higher one are refused; 0: no limit */
 };
 
 /* router: libzmq's socket, not bound yet. 0 or negative errno. */
 int strangers_start(struct zmq_context *context, void *router, const struct strangers_options *options,
 		    struct strangers **ret) __attribute__((warn_unused_result));
-/* Call it before the socket is closed. NULL is fine. */
+/* Ends the thread. Call it before the socket is closed. NULL is fine. */
 void strangers_stop(struct strangers *strangers);
 
-/* A frame has come from the connection with this number, not 0, and this descriptor. */
+/* A connection has sent a frame, and is no stranger any more. Its number is not 0. */
 void strangers_note_frame(struct strangers *strangers, uint64_t connection, int fd);
-/* Ends the connection of the frame that was noted last, unless the descriptor has become another socket since its first frame. */
-void strangers_hang_up(struct strangers *strangers, int fd);
+
+/* The number of accepted connections that have ended. */
+uint64_t strangers_count_ended(const struct strangers *strangers);
+/* Asks the thread to close the connection of a frame. A frame can outlive its connection, and its descriptor may belong to another socket
+ * by now. So nothing is closed if a connection with this descriptor has ended whose frames may have been unread. n_drained is what
+ * strangers_count_ended returned before the last receive that found no frame. */
+void strangers_hang_up(struct strangers *strangers, int fd, uint64_t n_drained);
 
 int strangers_report_fd(const struct strangers *strangers); /* readable while a report waits */
 bool strangers_take_report(struct strangers *strangers, struct stranger_report *ret);
-uint64_t strangers_count_refused(const struct strangers *strangers); /* because of descriptors_max */
+uint64_t strangers_count_refused(const struct strangers *strangers); /* connections beyond descriptors_max */
 
 #endif

@@ -2,15 +2,14 @@
 #include "daemon/transport/zap.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/transport/zmq_context_internal.h"
+#include "daemon/base/thread.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <zmq.h>
 
-/* A request has these frames; credentials follow, one for CURVE and none without keys. */
+/* The frames of a request. Only CURVE has a credential. */
 enum request_frame {
 	FRAME_VERSION,
 	FRAME_ID,
@@ -31,8 +30,7 @@ struct frame {
 
 struct zap {
 	void *socket;
-	zap_allows *allows;
-	void *arg;
+	struct key_guard *guard;
 	pthread_t thread;
 };
 
@@ -67,7 +65,7 @@ static bool receive(void *socket, struct frame frames[N_FRAMES])
 	return true;
 }
 
-/* The user id becomes a property of each message of the connection: the key as text, or nothing. */
+/* libzmq attaches the user id to each message of the connection. The id is the key as text, or empty without keys. */
 static void answer(void *socket, const struct frame *id, bool allowed, const char *user)
 {
 	const struct {
@@ -83,7 +81,7 @@ static void answer(void *socket, const struct frame *id, bool allowed, const cha
 	};
 	const unsigned n = sizeof(parts) / sizeof(parts[0]);
 
-	/* A connection that has ended meanwhile gets no answer; the other calls cannot fail. */
+	/* Sending fails only if the connection has ended meanwhile. */
 	for (unsigned k = 0; k < n; k++)
 		while (zmq_send(socket, parts[k].text, parts[k].size, k + 1 < n ? ZMQ_SNDMORE : 0) < 0 &&
 		       zmq_errno() == EINTR)
@@ -95,36 +93,35 @@ static void *run(void *arg)
 	struct zap *zap = arg;
 	struct frame frames[N_FRAMES];
 
-	(void)pthread_setname_np(pthread_self(), "raft-keys"); /* for top -H only */
 	while (receive(zap->socket, frames)) {
 		char user[KEY_TEXT_SIZE] = "";
 		bool allowed = strcmp(frames[FRAME_MECHANISM].text, "NULL") == 0;
 		if (strcmp(frames[FRAME_MECHANISM].text, "CURVE") == 0 && frames[FRAME_CREDENTIAL].size == KEY_SIZE) {
 			struct key key;
 			memcpy(key.bytes, frames[FRAME_CREDENTIAL].text, KEY_SIZE);
-			allowed = zap->allows(zap->arg, &key, zap_plain_address(frames[FRAME_ADDRESS].text));
+			allowed = key_guard_allows(zap->guard, &key, zap_plain_address(frames[FRAME_ADDRESS].text));
 			(void)key_format(&key, user);
 		}
 		answer(zap->socket, &frames[FRAME_ID], allowed, user);
 	}
-	int r = zmq_close(zap->socket); /* zmq_ctx_term waits for this */
+	int r = zmq_close(zap->socket); /* zmq_ctx_term waits until this socket is closed */
 	raft_assert(r == 0);
 	return NULL;
 }
 
-int zap_start(void *zmq_context, zap_allows *allows, void *arg, struct zap **ret)
+int zap_start(void *zmq_context, struct key_guard *guard, struct zap **ret)
 {
 	static const int no_linger = 0;
 	struct zap *zap = calloc(1, sizeof(*zap));
 
-	raft_assert(zmq_context != NULL && allows != NULL);
+	raft_assert(zmq_context != NULL && guard != NULL);
 	if (zap == NULL)
 		return -ENOMEM;
-	*zap = (struct zap){.allows = allows, .arg = arg, .socket = zmq_socket(zmq_context, ZMQ_REP)};
+	*zap = (struct zap){.guard = guard, .socket = zmq_socket(zmq_context, ZMQ_REP)};
 	int r = zap->socket == NULL || zmq_setsockopt(zap->socket, ZMQ_LINGER, &no_linger, sizeof(no_linger)) < 0 ||
 				zmq_bind(zap->socket, "inproc://zeromq.zap.01") < 0
 			? -zmq_errno()
-			: zmq_start_thread(&zap->thread, run, zap);
+			: thread_start(&zap->thread, "raft-keys", run, zap);
 	if (r < 0) {
 		if (zap->socket != NULL)
 			(void)zmq_close(zap->socket); /* fails only for something that is not a socket */

@@ -7,23 +7,20 @@
 #ifndef RAFT_KV_ZAP_H
 #define RAFT_KV_ZAP_H
 
-#include "daemon/keys/keys.h"
+#include "daemon/keys/guard.h"
 
-/* The domain of a ROUTER's endpoints. A domain keeps peers of ZMTP 1 and 2 out, whether this thread runs or not. With them, libzmq
- * 4.3.4 aborts: a connection that comes while a ROUTER is being closed, and says anything but 0xFF, is enough. */
+/* Every ROUTER has this domain, also without keys, because a domain keeps peers of ZMTP 1 and 2 out. Such a peer makes libzmq 4.3.4 abort
+ * if it connects while the ROUTER is being closed. */
 #define ZAP_DOMAIN "raft-kv"
-
-/* Called in the thread. address: of the other end, without a port. */
-typedef bool zap_allows(void *arg, const struct key *key, const char *address);
 
 struct zap;
 
-/* Begins to answer for all sockets of a libzmq context. Call it before any of them is bound. 0 or negative errno. */
-int zap_start(void *zmq_context, zap_allows *allows, void *arg, struct zap **ret) __attribute__((warn_unused_result));
-/* The thread ends when the context does. After zmq_ctx_term only; returns NULL; NULL is fine. */
+/* Answers for all sockets of a libzmq context, as the guard decides. Call it before any socket is bound. 0 or negative errno. */
+int zap_start(void *zmq_context, struct key_guard *guard, struct zap **ret) __attribute__((warn_unused_result));
+/* Waits for the thread, which ends with the context. Call it after zmq_ctx_term. Returns NULL; NULL is fine. */
 struct zap *zap_join(struct zap *zap);
 
-/* libzmq's text for an address: the one for both families writes IPv4 addresses in a longer form. */
+/* Removes the "::ffff:" with which an IPv6 socket reports IPv4 addresses. */
 const char *zap_plain_address(const char *address);
 
 #endif

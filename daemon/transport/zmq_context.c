@@ -1,17 +1,11 @@
-/*
- * The context, and the settings and keys with which its sockets bind and connect: see zmq_context.h for the contract, README.md for the
- * reasons.
- *
- * What this must not know: what a socket sends or receives, when it connects again.
- */
-#include "daemon/transport/zmq_context_internal.h"
+/* See zmq_context.h. README.md, "Settings", has the reason for each setting. */
+#include "daemon/transport/zmq_context.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/transport/zap.h"
 
 #include <errno.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,17 +17,6 @@ int zmq_error(void)
 	int r = zmq_errno();
 
 	raft_assert(r > 0);
-	return -r;
-}
-
-int zmq_start_thread(pthread_t *ret_thread, void *(*run)(void *), void *arg)
-{
-	sigset_t all, before;
-
-	(void)sigfillset(&all); /* these three cannot fail */
-	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
-	int r = pthread_create(ret_thread, NULL, run, arg);
-	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
 	return -r;
 }
 
@@ -49,8 +32,7 @@ int zmq_context_new(struct zmq_context **ret)
 		free(context);
 		return r;
 	}
-	(void)zmq_ctx_set(context->handle, ZMQ_IO_THREADS, 1); /* the default, and these two cannot fail */
-	(void)zmq_ctx_set(context->handle, ZMQ_BLOCKY, 0);
+	(void)zmq_ctx_set(context->handle, ZMQ_BLOCKY, 0); /* cannot fail */
 	*ret = context;
 	return 0;
 }
@@ -73,11 +55,10 @@ void zmq_context_set_keys(struct zmq_context *context, const struct transport_ke
 	context->keys = *keys;
 }
 
-int zmq_context_set_guard(struct zmq_context *context,
-			  bool (*allows)(void *arg, const struct key *key, const char *address), void *arg)
+int zmq_context_set_guard(struct zmq_context *context, struct key_guard *guard)
 {
 	raft_assert(context->zap == NULL);
-	return zap_start(context->handle, allows, arg, &context->zap);
+	return zap_start(context->handle, guard, &context->zap);
 }
 
 /* Settings --------------------------------------------------------------------------------------------- */
@@ -87,7 +68,7 @@ struct int_option {
 	int value;
 };
 
-/* README.md, "Settings", has the reason for each. ZMQ_HEARTBEAT_* must never be among them. */
+/* Never add ZMQ_HEARTBEAT_*: with heartbeats libzmq 4.3.4 aborts. */
 static const struct int_option fixed_options[] = {
 	{ZMQ_LINGER, 0},
 	{ZMQ_IPV6, 1},
@@ -204,7 +185,7 @@ int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int 
 {
 	char endpoint[64];
 
-	(void)snprintf(endpoint, sizeof(endpoint), "inproc://monitor-%" PRIu64, ++context->n_monitors);
+	(void)snprintf(endpoint, sizeof(endpoint), "inproc://monitor-%" PRIu64, ++context->n_monitors_opened);
 	if (zmq_socket_monitor(handle, endpoint, events) < 0)
 		return zmq_error();
 	void *monitor = *ret_monitor = zmq_socket(context->handle, ZMQ_PAIR);
@@ -218,7 +199,7 @@ int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int 
 	return r == 0 ? zmq_get_fd(monitor, ret_fd) : r;
 }
 
-/* An event has two parts: number (16 bits) and value (32 bits), and the endpoint. */
+/* The first part of an event has its number (16 bits) and its value (32 bits). The second part has the endpoint. */
 unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value)
 {
 	zmq_msg_t part;

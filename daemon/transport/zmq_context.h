@@ -1,24 +1,52 @@
 /*
- * What the ZeroMQ sockets of a transport share: libzmq's context, and the keys for endpoints that use keys. zmq_socket.h has the sockets.
+ * libzmq's context, settings and monitors, for the other files of this folder.
+ *
+ * A parameter "handle" is a socket of libzmq. Functions that can fail return 0 or negative errno.
  */
 #ifndef RAFT_KV_ZMQ_CONTEXT_H
 #define RAFT_KV_ZMQ_CONTEXT_H
 
-#include "daemon/transport/transport.h"
+#include "daemon/transport/zmq_socket.h"
 
-#include <stdbool.h>
+#include <stdint.h>
+#include <zmq.h>
 
-struct zmq_context; /* one for each transport; one I/O thread */
+#define ZMQ_HANDSHAKE_MS 5000 /* libzmq closes a connection whose handshake takes longer */
 
-int zmq_context_new(struct zmq_context **ret) __attribute__((warn_unused_result));
-struct zmq_context *zmq_context_free(struct zmq_context *context); /* after all its sockets; NULL is fine */
+struct zmq_context {
+	void *handle;
+	uint64_t n_monitors_opened;
+	struct transport_keys keys;
+	struct zap *zap; /* NULL: no endpoint uses keys */
+};
 
-/* Copies the keys, for sockets that are opened later. A DEALER that is open uses them when it connects again. */
-void zmq_context_set_keys(struct zmq_context *context, const struct transport_keys *keys);
-/* Who may connect to ROUTERs on endpoints with keys. allows is called in a thread of its own. Call this before the first ROUTER is
- * opened. 0 or negative errno. */
-int zmq_context_set_guard(struct zmq_context *context,
-			  bool (*allows)(void *arg, const struct key *key, const char *address), void *arg)
-	__attribute__((warn_unused_result));
+/* The last error of a call that failed, as a negative errno. */
+int zmq_error(void);
+
+int zmq_get_fd(void *handle, int *ret_fd);
+int zmq_set_int(void *handle, int name, int value);
+/* Applies all of a socket's settings except its keys. */
+int zmq_set_options(void *handle, const struct zmq_socket_options *options);
+
+/* Endpoints that a ROUTER binds next use keys. -ENOKEY: the context has no keys for a ROUTER. */
+int zmq_set_server_keys(void *handle, const struct zmq_context *context);
+/* A DEALER uses keys when it connects next. *cluster_key is an index into the cluster's keys, and wraps around.
+ * -ENOKEY: the context has no keys for a DEALER. */
+int zmq_set_client_keys(void *handle, const struct zmq_context *context, unsigned *cluster_key);
+
+/* Receives one part of a message. 1: the caller must close *part; 0: no message waits; or negative errno. */
+int zmq_receive_part(void *handle, zmq_msg_t *part);
+/* Drops the remaining parts of a message. This never waits, because libzmq delivers only whole messages. */
+void zmq_drain_parts(void *handle);
+
+/* Opens the reading end of a monitor for these events of a socket, before the socket binds or connects. libzmq's I/O thread blocks while
+ * 1,000 + queue_events events are unread; with 0 it never blocks. The caller closes *ret_monitor if it is not NULL, also after a failure. */
+int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor,
+		     int *ret_fd);
+/* Returns the monitor's next ZMQ_EVENT_*, or 0. */
+unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value);
+
+/* zmq_socket_send without a copy. The message is closed afterwards. */
+int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity *to, zmq_msg_t *message);
 
 #endif

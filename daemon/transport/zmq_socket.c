@@ -17,7 +17,7 @@
 #include "daemon/transport/lookup.h"
 #include "daemon/transport/strangers.h"
 #include "daemon/transport/zap.h"
-#include "daemon/transport/zmq_context_internal.h"
+#include "daemon/transport/zmq_context.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -47,7 +47,7 @@ struct zmq_socket {
 	enum zmq_socket_kind kind;
 	struct zmq_context *context;
 	void *handle;
-	void *monitor; /* the reading end of the monitor, or NULL */
+	void *monitor;		     /* the reading end of the monitor, or NULL */
 	struct strangers *strangers; /* of a ROUTER */
 	int fd;
 	int monitor_fd;
@@ -55,14 +55,15 @@ struct zmq_socket {
 	struct lookup *lookup; /* of the name in a DEALER's endpoint, or NULL */
 	bool link_up;
 	bool link_lost;			   /* and zmq_socket_connect_now() was not called since */
-	int64_t revive_at_ms;		   /* monotonic clock; 0: the link is up, or never was */
+	uint64_t revive_at_ms;		   /* monotonic clock; 0: the link is up, or never was */
 	char endpoint[ENDPOINT_TEXT_SIZE]; /* where a DEALER connects to; "": the address is not known yet */
 	bool keyed;			   /* ROUTER: one of its endpoints at least */
 	unsigned cluster_key;		   /* DEALER: which one of the context's it uses */
-	int64_t cluster_key_since_ms;	   /* monotonic clock */
+	uint64_t cluster_key_since_ms;	   /* monotonic clock */
 	unsigned n_failed;		   /* handshakes since the last link */
 	bool refused;			   /* the handshake under way fails, for a reason that is known */
-	enum zmq_refusal refusal;
+	enum transport_refusal refusal;
+	uint64_t n_drained; /* ROUTER: ended connections whose frames were all received */
 	struct key sender_key;
 	bool has_received;
 	zmq_msg_t received; /* the payload that the caller looks at, if has_received */
@@ -242,12 +243,12 @@ static void connect_again(struct zmq_socket *socket)
 	(void)zmq_disconnect(socket->handle, socket->endpoint); /* ENOENT when libzmq forgot it already */
 	if (set_client_keys(socket) == 0)
 		(void)zmq_connect(socket->handle, socket->endpoint); /* worked once; if not now, then the next time */
-	socket->revive_at_ms = (int64_t)clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
+	socket->revive_at_ms = clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
 }
 
 bool zmq_socket_revive(struct zmq_socket *socket)
 {
-	if (socket->revive_at_ms == 0 || (int64_t)clock_ms(CLOCK_MONOTONIC) < socket->revive_at_ms ||
+	if (socket->revive_at_ms == 0 || clock_ms(CLOCK_MONOTONIC) < socket->revive_at_ms ||
 	    socket->endpoint[0] == '\0')
 		return false;
 	connect_again(socket);
@@ -258,7 +259,7 @@ bool zmq_socket_revive(struct zmq_socket *socket)
  * handshake failed because of it: the other end just closes the connection. */
 static void try_other_key(struct zmq_socket *socket)
 {
-	int64_t now = (int64_t)clock_ms(CLOCK_MONOTONIC);
+	uint64_t now = clock_ms(CLOCK_MONOTONIC);
 
 	if (!socket->keyed || socket->context->keys.n_cluster_keys < 2 || socket->endpoint[0] == '\0' ||
 	    now < socket->cluster_key_since_ms + OTHER_KEY_AFTER_MS)
@@ -347,7 +348,10 @@ static int receive_message(struct zmq_socket *socket, struct zmq_identity *ret_f
 {
 	ret_from->size = 0;
 	if (socket->kind == ZMQ_SOCKET_ROUTER) {
+		uint64_t n_ended = strangers_count_ended(socket->strangers);
 		int r = receive_identity(socket, ret_from, ret_valid);
+		if (r == 0)
+			socket->n_drained = n_ended;
 		if (r != 1 || !*ret_valid)
 			return r;
 	}
@@ -418,7 +422,7 @@ const struct key *zmq_socket_sender_key(struct zmq_socket *socket)
 void zmq_socket_hang_up(struct zmq_socket *socket)
 {
 	raft_assert(socket->has_received);
-	strangers_hang_up(zmq_socket_strangers(socket), zmq_msg_get(&socket->received, ZMQ_SRCFD));
+	strangers_hang_up(zmq_socket_strangers(socket), zmq_msg_get(&socket->received, ZMQ_SRCFD), socket->n_drained);
 }
 
 uint64_t zmq_socket_bad_messages(const struct zmq_socket *socket)
@@ -504,7 +508,7 @@ static bool note_failure(struct zmq_socket *socket)
 	try_other_key(socket);
 	/* The other end just closes the connection, again and again. */
 	if (!refused && socket->n_failed >= FAILURES_BEFORE_REFUSAL) {
-		socket->refusal = ZMQ_REFUSAL_HANDSHAKE;
+		socket->refusal = TRANSPORT_REFUSAL_HANDSHAKE;
 		refused = true;
 	}
 	return refused;
@@ -516,7 +520,8 @@ static void note_reason(struct zmq_socket *socket, unsigned event, uint32_t valu
 	if (event == ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL && value != ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH)
 		return;
 	socket->refused = true;
-	socket->refusal = event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? ZMQ_REFUSAL_KEY : ZMQ_REFUSAL_HANDSHAKE;
+	socket->refusal =
+		event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? TRANSPORT_REFUSAL_KEY : TRANSPORT_REFUSAL_HANDSHAKE;
 }
 
 static enum zmq_socket_link follow_monitor(struct zmq_socket *socket)
@@ -530,7 +535,7 @@ static enum zmq_socket_link follow_monitor(struct zmq_socket *socket)
 			continue;
 		}
 		bool up = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
-		socket->revive_at_ms = up ? 0 : (int64_t)clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
+		socket->revive_at_ms = up ? 0 : clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
 		/* DISCONNECTED without a link: keys do not fit, or what answered there is no ZeroMQ peer. */
 		if (up == socket->link_up) {
 			if (!up && note_failure(socket))
@@ -560,7 +565,7 @@ enum zmq_socket_link zmq_socket_link_event(struct zmq_socket *socket)
 	return socket->lookup != NULL ? follow_lookup(socket) : ZMQ_LINK_NONE;
 }
 
-enum zmq_refusal zmq_socket_refusal(const struct zmq_socket *socket)
+enum transport_refusal zmq_socket_refusal(const struct zmq_socket *socket)
 {
 	return socket->refusal;
 }

@@ -11,7 +11,7 @@
 #ifndef RAFT_KV_ZMQ_SOCKET_H
 #define RAFT_KV_ZMQ_SOCKET_H
 
-#include "daemon/transport/zmq_context.h"
+#include "daemon/transport/transport.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -20,6 +20,14 @@
 
 struct strangers;
 struct zmq_socket;
+struct zmq_context; /* what the sockets of a transport share: one I/O thread, and the keys */
+
+int zmq_context_new(struct zmq_context **ret) __attribute__((warn_unused_result));
+struct zmq_context *zmq_context_free(struct zmq_context *context); /* after all its sockets; NULL is fine */
+/* Copies the keys, for sockets that are opened later. A DEALER that is open uses them when it connects again. */
+void zmq_context_set_keys(struct zmq_context *context, const struct transport_keys *keys);
+/* The guard decides who may connect to endpoints with keys. Call this before the first ROUTER is opened. 0 or negative errno. */
+int zmq_context_set_guard(struct zmq_context *context, struct key_guard *guard) __attribute__((warn_unused_result));
 
 enum zmq_socket_kind {
 	ZMQ_SOCKET_ROUTER, /* binds; ZMQ_ROUTER_MANDATORY; receives and sends with the peer's identity */
@@ -86,7 +94,7 @@ int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from,
 const char *zmq_socket_sender_address(struct zmq_socket *socket);
 /* The public key that the sender has proved, valid until the next receive. NULL: the message came to an endpoint without keys. */
 const struct key *zmq_socket_sender_key(struct zmq_socket *socket);
-/* Ends the connection that the last received message came with. The other end may connect again. */
+/* Closes the connection of the last received message soon, as strangers_hang_up says. The other end may connect again. */
 void zmq_socket_hang_up(struct zmq_socket *socket);
 
 /* Sends one frame, copying data. 0; -EAGAIN: queue full, not connected or no memory, dropped; -EHOSTUNREACH: that identity
@@ -111,13 +119,8 @@ bool zmq_socket_revive(struct zmq_socket *socket);
  * slow handshake is not cut off again and again. */
 void zmq_socket_connect_now(struct zmq_socket *socket);
 
-enum zmq_refusal {
-	ZMQ_REFUSAL_KEY, /* the other end does not accept the public key of this process */
-	/* Only one of the two ends uses keys, or the other end has none of the cluster keys that this process knows. */
-	ZMQ_REFUSAL_HANDSHAKE,
-};
 /* The reason for the last ZMQ_LINK_REFUSED. */
-enum zmq_refusal zmq_socket_refusal(const struct zmq_socket *socket);
+enum transport_refusal zmq_socket_refusal(const struct zmq_socket *socket);
 
 uint64_t zmq_socket_bad_messages(const struct zmq_socket *socket);
 

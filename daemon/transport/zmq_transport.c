@@ -14,7 +14,7 @@
 #include "daemon/transport/endpoint.h"
 #include "daemon/transport/strangers.h"
 #include "daemon/transport/wire.h"
-#include "daemon/transport/zmq_context_internal.h"
+#include "daemon/transport/zmq_context.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -222,8 +222,7 @@ static bool take_link_event(struct zmq_transport *transport, struct peer *peer, 
 		break;
 	case ZMQ_LINK_REFUSED:
 		ret_event->type = TRANSPORT_PEER_REFUSED;
-		ret_event->refusal = zmq_socket_refusal(peer->dealer) == ZMQ_REFUSAL_KEY ? TRANSPORT_REFUSAL_KEY
-											 : TRANSPORT_REFUSAL_HANDSHAKE;
+		ret_event->refusal = zmq_socket_refusal(peer->dealer);
 		break;
 	case ZMQ_LINK_UP:
 	case ZMQ_LINK_DOWN:
@@ -505,7 +504,7 @@ static int prepare_keys(struct zmq_transport *transport, const struct transport_
 	transport->guard = options->guard;
 	if (options->keys != NULL)
 		zmq_context_set_keys(transport->context, options->keys);
-	return options->guard != NULL ? zmq_context_set_guard(transport->context, key_guard_allows, options->guard) : 0;
+	return options->guard != NULL ? zmq_context_set_guard(transport->context, options->guard) : 0;
 }
 
 static int open_all(struct zmq_transport *transport, const struct transport_options *options,

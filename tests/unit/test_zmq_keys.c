@@ -55,7 +55,7 @@ static void server_open(struct server *server, const char *lines)
 	server->guard = key_guard_new(make_ring(&server->cluster_public, lines), 1u << KEY_MEMBER);
 	assert_int_equal(zmq_context_new(&server->context), 0);
 	zmq_context_set_keys(server->context, &keys);
-	assert_int_equal(zmq_context_set_guard(server->context, key_guard_allows, server->guard), 0);
+	assert_int_equal(zmq_context_set_guard(server->context, server->guard), 0);
 	(void)snprintf(server->endpoint, sizeof server->endpoint, "tcp://127.0.0.1:%u", free_port(AF_INET));
 	server_bind(server, true);
 }
@@ -150,7 +150,7 @@ static void test_an_unknown_key_is_refused_until_it_is_added(void **state)
 	server_open(&server, "");
 	client_connect(&client, &server, true);
 	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_REFUSED);
-	assert_int_equal(zmq_socket_refusal(client.dealer), ZMQ_REFUSAL_KEY);
+	assert_int_equal(zmq_socket_refusal(client.dealer), TRANSPORT_REFUSAL_KEY);
 	assert_true(key_guard_take_refused(server.guard, 0, &refused));
 	assert_true(key_equal(&refused.key, &client.keys.own_public));
 	assert_string_equal(refused.address, "127.0.0.1");
@@ -220,7 +220,7 @@ static void test_both_ends_use_keys_or_neither(void **state)
 		}
 		client_connect(&client, &server, server_keyed == 0);
 		assert_int_equal(wait_link(client.dealer), ZMQ_LINK_REFUSED);
-		assert_int_equal(zmq_socket_refusal(client.dealer), ZMQ_REFUSAL_HANDSHAKE);
+		assert_int_equal(zmq_socket_refusal(client.dealer), TRANSPORT_REFUSAL_HANDSHAKE);
 		assert_false(zmq_socket_pending(server.router));
 		client_close(&client);
 		server_close(&server);
@@ -319,7 +319,7 @@ static void test_a_wrong_cluster_key_is_told(void **state)
 	client.keys.n_cluster_keys = 1;
 	client_connect(&client, &server, true);
 	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_REFUSED);
-	assert_int_equal(zmq_socket_refusal(client.dealer), ZMQ_REFUSAL_HANDSHAKE);
+	assert_int_equal(zmq_socket_refusal(client.dealer), TRANSPORT_REFUSAL_HANDSHAKE);
 	client_close(&client);
 	server_close(&server);
 }

@@ -444,9 +444,8 @@ static int find_other_end(int fd)
 }
 
 /* The connection of a frame has ended, and the program has a socket of its own under that number. */
-static void test_hanging_up_spares_the_next_user_of_the_descriptor(void **state)
+static void hang_up_after_the_end(bool frame_is_read_first)
 {
-	(void)state;
 	struct pair pair;
 	int own[2];
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, own), 0);
@@ -454,19 +453,38 @@ static void test_hanging_up_spares_the_next_user_of_the_descriptor(void **state)
 	int fd = raw_connect(pair.port);
 	assert_true(raw_handshake(fd, NULL, 0));
 	assert_true(raw_frame(fd, 0, "last", 4));
-	assert_takes(pair.router, "last");
+	for (int64_t deadline = now_ms() + DEADLINE_MS; !zmq_socket_pending(pair.router); sched_yield())
+		assert_true(now_ms() < deadline);
+	if (frame_is_read_first)
+		assert_takes(pair.router, "last");
 	int accepted = find_other_end(fd);
 	assert_true(accepted >= 0);
 	close(fd);
 	for (int64_t deadline = now_ms() + DEADLINE_MS; fcntl(accepted, F_GETFD) >= 0; sched_yield())
 		assert_true(now_ms() < deadline);
 	assert_int_equal(dup2(own[0], accepted), accepted);
+	if (!frame_is_read_first)
+		assert_takes(pair.router, "last");
 	zmq_socket_hang_up(pair.router);
+
+	/* Connections are closed in order, so the end of this one shows that the first request is done. */
+	assert_int_equal(send_text(pair.dealer, NULL, "next"), 0);
+	assert_takes(pair.router, "next");
+	zmq_socket_hang_up(pair.router);
+	assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
+
 	assert_int_equal(send(accepted, "x", 1, MSG_NOSIGNAL), 1);
 	close(accepted);
 	close(own[0]);
 	close(own[1]);
 	pair_close(&pair);
+}
+
+static void test_hanging_up_spares_the_next_user_of_the_descriptor(void **state)
+{
+	(void)state;
+	hang_up_after_the_end(true);
+	hang_up_after_the_end(false);
 }
 
 static void test_an_answer_reaches_the_asker_or_fails_with_unreachable(void **state)
