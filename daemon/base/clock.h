@@ -1,9 +1,9 @@
 /*
- * The system's clocks, for the folders that may read them.
+ * Reads the system's clocks.
  *
- * CLOCK_MONOTONIC is for durations. CLOCK_BOOTTIME also goes on while the machine sleeps. The members' timeouts, leases and locks use it,
- * so that a holder that was suspended finds its lease expired. Neither clock notices when a hypervisor stops the whole machine.
- * CLOCK_REALTIME is the date, and can jump.
+ * CLOCK_MONOTONIC is for durations. CLOCK_BOOTTIME also advances while the machine is suspended. The members' timeouts, leases and locks
+ * use CLOCK_BOOTTIME, so that a lease has expired when its holder resumes. Neither clock notices when a hypervisor pauses the whole
+ * machine. CLOCK_REALTIME is the date, and can jump.
  */
 #ifndef RAFT_KV_BASE_CLOCK_H
 #define RAFT_KV_BASE_CLOCK_H

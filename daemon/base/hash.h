@@ -1,14 +1,15 @@
 /*
- * XXH3-64 by libxxhash, with the widest instructions that this processor has.
+ * XXH3-64 from libxxhash, using the widest SIMD instructions that the processor supports.
  *
- * The library has functions for these on x86, unless it was built without them. Then the ordinary ones do the work. All return the same.
+ * The *_dispatch functions exist only on x86, and only in some builds of the library. Without them the plain functions are used, which
+ * return the same hashes.
  */
 #ifndef RAFT_KV_HASH_H
 #define RAFT_KV_HASH_H
 
 #include <stddef.h>
 #include <stdint.h>
-/* The state of a hash of several parts may be on the stack, which needs its definition. */
+/* Exposes the definition of XXH3_state_t, so that it can be allocated on the stack. */
 #define XXH_STATIC_LINKING_ONLY
 #include <xxhash.h>
 
@@ -27,10 +28,10 @@ static inline uint64_t hash_seeded(const void *bytes, size_t size, uint64_t seed
 						     : XXH3_64bits_withSeed(bytes, size, seed);
 }
 
-/* Between XXH3_64bits_reset and XXH3_64bits_digest. */
+/* Call this between XXH3_64bits_reset and XXH3_64bits_digest. */
 static inline void hash_add(XXH3_state_t *state, const void *bytes, size_t size)
 {
-	/* These fail for a null pointer only. */
+	/* The update functions fail only for a null pointer. */
 	(void)(XXH3_64bits_update_dispatch != NULL ? XXH3_64bits_update_dispatch(state, bytes, size)
 						   : XXH3_64bits_update(state, bytes, size));
 }

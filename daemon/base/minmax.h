@@ -1,4 +1,3 @@
-/* The smaller and the larger of two sizes, indexes or times. */
 #ifndef RAFT_KV_BASE_MINMAX_H
 #define RAFT_KV_BASE_MINMAX_H
 

@@ -1,13 +1,13 @@
 /*
- * Roles of a member in Raft, and their names. The numbers travel between programs (kv/protocol/facts.def): never change one.
+ * The Raft roles of a member, and their names. The numbers are part of the wire protocol (kv/protocol/facts.def) and must never change.
  */
 #ifndef RAFT_KV_ROLE_H
 #define RAFT_KV_ROLE_H
 
 #include <stdint.h>
 
-/* RAFT_LEARNER is every member that may not campaign: learners, blank and removed members, and a member whose id stands in the
- * configuration under another incarnation. */
+/* RAFT_LEARNER covers every member that may not start an election. That includes members without data, removed members, and members that
+ * the configuration lists with a different data directory. */
 enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER, RAFT_LEARNER };
 #define RAFT_ROLES 5u
 

@@ -1,4 +1,4 @@
-/* Where a Unix socket listens. */
+/* Binds a Unix socket to a path, and replaces stale socket files. */
 #ifndef RAFT_KV_UNIX_SOCKET_H
 #define RAFT_KV_UNIX_SOCKET_H
 
@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* True when the path has a socket at which nobody accepts connections: a killed process has left it behind. */
+/* Returns true if the path is a socket that refuses connections, such as the leftover of a killed process. */
 static inline bool unix_socket_is_stale(const struct sockaddr_un *address)
 {
 	struct stat st;
@@ -19,12 +19,12 @@ static inline bool unix_socket_is_stale(const struct sockaddr_un *address)
 	if (fd < 0)
 		return false;
 	bool is_stale = connect(fd, (const struct sockaddr *)address, sizeof *address) < 0 && errno == ECONNREFUSED;
-	(void)close(fd); /* nothing was written */
+	(void)close(fd);
 	return is_stale;
 }
 
-/* Binds the socket to its path, in place of one that was left behind. It has the mode from the beginning, so nobody else can connect
- * meanwhile. 0 or a negative errno. */
+/* Binds the socket to its path, replacing a stale socket file. The file is created with `mode`, so there is no moment at which other
+ * users can connect. Returns 0 or a negative errno. */
 static inline int unix_socket_bind(int fd, const struct sockaddr_un *address, mode_t mode)
 {
 	mode_t before = umask(0777 & ~mode);

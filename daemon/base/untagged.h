@@ -1,10 +1,10 @@
-/* Submitted entries (../replicator/entries/submit.c) for those who apply or show the log. */
+/* Removes the tag from submitted entries (../replicator/entries/submit.c), for code that applies or displays the log. */
 #ifndef RAFT_KV_UNTAGGED_H
 #define RAFT_KV_UNTAGGED_H
 
 #include "daemon/base/entry.h"
 
-/* The entry as programs see it: a submitted command is a command, without its tag. */
+/* Converts a RAFT_ENTRY_SUBMITTED entry to a plain command by removing its tag. Other entries are returned unchanged. */
 static inline struct raft_entry raft_entry_untagged(struct raft_entry entry)
 {
 	if (entry.type == RAFT_ENTRY_SUBMITTED && entry.size >= RAFT_ENTRY_TAG_SIZE) {

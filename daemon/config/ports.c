@@ -1,5 +1,5 @@
 /*
- * Which TCP ports use keys: the value of keyed_ports, its default, and the question that every connection asks.
+ * Parses the setting keyed_ports, applies its default, and decides whether a TCP endpoint requires access keys.
  */
 #include "daemon/config/parse.h"
 
@@ -16,7 +16,7 @@
 
 static const struct config_port_range all_ports = {.first = 1, .last = PORT_MAX};
 
-/* "7401" or "7401-7405". */
+/* Parses "7401" or "7401-7405". */
 static bool parse_range(char *word, struct config_port_range *ret)
 {
 	char *dash = strchr(word, '-');
@@ -66,7 +66,7 @@ bool config_parse_ports(const char *text, struct config_ports *ret, const char *
 	return true;
 }
 
-/* Beside raft.conf there is a file authorized_keys, or nobody can tell. */
+/* Returns true if authorized_keys exists next to raft.conf, or if that cannot be determined. */
 static bool has_authorized_keys(const char *config_path)
 {
 	static const char name[] = "authorized_keys";
@@ -76,10 +76,10 @@ static bool has_authorized_keys(const char *config_path)
 	struct stat st;
 
 	if (path == NULL)
-		return true; /* no memory opens no port */
+		return true; /* Fail closed: running out of memory must not turn off authentication. */
 	memcpy(path, config_path, folder);
 	memcpy(path + folder, name, sizeof(name));
-	/* Only a file that is certainly absent means a cluster without keys; a link to nowhere is a lost file. */
+	/* Keys are turned off only if the file is certainly absent. A dangling symlink means that the file was lost. */
 	bool absent = lstat(path, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
 	free(path);
 	return !absent;

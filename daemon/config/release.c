@@ -1,4 +1,4 @@
-/* Whether an earlier release can start with a configuration file. See config.h. */
+/* Checks whether an earlier release can start with a configuration file. */
 #include "daemon/config/config.h"
 #include "daemon/config/parse.h"
 #include "daemon/config/scan.h"

@@ -1,11 +1,10 @@
-/* See watch.h. */
 #include "daemon/config/watch.h"
 
 #include <sys/stat.h>
 
 #define INTERVAL_MS 1000u
 
-/* The time of the last status change: every write sets it, and so does another file that takes the place. 0: there is no file. */
+/* Returns the file's ctime, or 0 if the file is missing. The ctime changes with every write, and when the file is replaced. */
 static uint64_t changed_ns(const char *path)
 {
 	struct stat file;

@@ -1,5 +1,5 @@
 /*
- * Notices that the configuration file has changed, for programs that read it again by themselves.
+ * Detects changes of the configuration file, for programs that reload it automatically.
  */
 #ifndef RAFT_KV_CONFIG_WATCH_H
 #define RAFT_KV_CONFIG_WATCH_H
@@ -8,15 +8,15 @@
 #include <stdint.h>
 
 struct config_watch {
-	uint64_t read_ns, seen_ns; /* when the file was changed last: as it was read, and as it was seen last */
-	uint64_t due_ms;	   /* when to look again */
+	uint64_t read_ns, seen_ns; /* the file's ctime when it was last read, and when it was last polled */
+	uint64_t due_ms;	   /* time of the next poll */
 };
 
-/* Call it before the file is read. */
+/* Call this before reading the file. */
 void config_watch_begin(struct config_watch *watch, const char *path);
 
-/* True when the file should be read again. Looks once a second, and waits until a change is one second old: the file may be half
- * written. now_ms is of a monotonic clock. */
+/* Returns true when the file should be reloaded. Polls once a second, and waits until a change is a second old, because the file may be
+ * half written. now_ms is monotonic time. */
 bool config_watch_changed(struct config_watch *watch, const char *path, uint64_t now_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* Reads the file authorized_keys. See keys.h; README.md has the grammar. */
+/* Parses the file authorized_keys. README.md has the grammar. */
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/assert.h"
@@ -19,8 +19,8 @@ struct reading {
 	struct config_mistakes mistakes;
 	struct keyring *ring;
 	unsigned line;
-	struct key_line noted; /* host and time from a note in the line noted.line, for the key in the next one */
-	struct key_span noted_prefix; /* of that key's text: an editor may have deleted its line */
+	struct key_line noted; /* host and time from the last "#:added" line, which describes the key in the next line */
+	struct key_span noted_prefix; /* start of the key that "#:added" refers to, in case a user has deleted that key's line */
 };
 
 static void mistake(struct reading *reading, const char *what, struct key_span word)
@@ -73,7 +73,7 @@ static bool read_key(struct reading *reading, struct key_span word, struct key *
 	return false;
 }
 
-/* What follows the key, without the blanks around it and a '#' before it. */
+/* Copies the text after the key, without surrounding blanks and without a leading '#'. */
 static void read_comment(struct key_span rest, char ret[KEY_COMMENT_MAX + 1])
 {
 	struct key_span at = rest;
@@ -127,7 +127,7 @@ static bool next_number(struct key_span *text, uint64_t *ret)
 	return config_parse_u64(digits, 0, UINT64_MAX, ret);
 }
 
-/* A comment that raftctl has written for programs. Older programs skip it. A malformed one is an ordinary comment. */
+/* Parses the "#:copy" and "#:added" comments that raftctl writes. Older programs skip them. Malformed notes count as ordinary comments. */
 static void read_note(struct reading *reading, struct key_span first, struct key_span rest)
 {
 	struct key_stamp stamp;
@@ -184,7 +184,7 @@ static void read_text(struct reading *reading, struct key_span text)
 	struct key_span line;
 
 	raft_assert(text.at != NULL);
-	/* Saved in UTF-16 no line can be read: one mistake, not one a line. */
+	/* No line of a UTF-16 file can be parsed, so report a single error instead of an error per line. */
 	if (text.len >= 2 && (memcmp(text.at, "\xff\xfe", 2) == 0 || memcmp(text.at, "\xfe\xff", 2) == 0 ||
 			      (text.at[0] == '\0') != (text.at[1] == '\0'))) {
 		config_mistake(&reading->mistakes, 0, NULL, NULL, "the file is in UTF-16: save it as UTF-8");
@@ -215,8 +215,8 @@ int keyring_read(const char *path, struct keyring **ret, void (*report)(void *ar
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	ssize_t len = fd < 0 ? -errno : key_read_file(fd, KEYRING_FILE_SIZE_MAX, &bytes);
 	if (fd >= 0) {
-		(void)fstat(fd, &file); /* otherwise its time is not known */
-		(void)close(fd);	/* nothing was written */
+		(void)fstat(fd, &file); /* On failure the modification time stays unknown. */
+		(void)close(fd);
 	}
 	if (len < 0)
 		config_mistake(&reading.mistakes, 0, NULL, NULL, "cannot read it: %s", key_explain((int)len));
@@ -228,7 +228,7 @@ int keyring_read(const char *path, struct keyring **ret, void (*report)(void *ar
 	if (reading.mistakes.count == 0)
 		*ret = reading.ring;
 	else
-		(void)keyring_free(reading.ring); /* always NULL */
+		(void)keyring_free(reading.ring);
 	return reading.mistakes.count;
 }
 
@@ -241,6 +241,6 @@ int keyring_parse(const char *name, const char *text, struct keyring **ret, void
 	if (reading.mistakes.count == 0)
 		*ret = reading.ring;
 	else
-		(void)keyring_free(reading.ring); /* always NULL */
+		(void)keyring_free(reading.ring);
 	return reading.mistakes.count;
 }

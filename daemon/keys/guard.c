@@ -1,4 +1,3 @@
-/* See guard.h. */
 #include "daemon/keys/guard.h"
 
 #include "daemon/base/assert.h"
@@ -11,12 +10,12 @@
 
 struct key_guard {
 	unsigned roles;
-	pthread_mutex_t mutex; /* the owner's thread alone writes ring, and reads it without the mutex */
+	pthread_mutex_t mutex; /* Only the owner's thread writes `ring`, so that thread may read it without the mutex. */
 	struct keyring *ring;
-	uint64_t *used_s; /* for each line of the ring; both threads write it, atomically */
+	uint64_t *used_s; /* time of last use for each line of `ring`; both threads write it atomically */
 	bool any_refused;
 	struct key_refused refused;
-	struct reports reports; /* of keys as text */
+	struct reports reports; /* recently reported keys, in base64 */
 };
 
 struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
@@ -25,11 +24,11 @@ struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
 
 	raft_assert(ring != NULL && roles != 0);
 	if (guard == NULL) {
-		(void)keyring_free(ring); /* always NULL */
+		(void)keyring_free(ring);
 		return NULL;
 	}
 	guard->roles = roles;
-	(void)pthread_mutex_init(&guard->mutex, NULL); /* does not fail with glibc */
+	(void)pthread_mutex_init(&guard->mutex, NULL); /* This cannot fail with glibc. */
 	return key_guard_set(guard, ring) ? guard : key_guard_free(guard);
 }
 
@@ -37,7 +36,7 @@ struct key_guard *key_guard_free(struct key_guard *guard)
 {
 	if (guard == NULL)
 		return NULL;
-	(void)keyring_free(guard->ring); /* always NULL */
+	(void)keyring_free(guard->ring);
 	free(guard->used_s);
 	(void)pthread_mutex_destroy(&guard->mutex);
 	free(guard);
@@ -63,7 +62,7 @@ bool key_guard_set(struct key_guard *guard, struct keyring *ring)
 	raft_assert(ring != NULL && ring != old);
 	uint64_t *used_s = calloc(keyring_size(ring) + 1, sizeof(*used_s));
 	if (used_s == NULL) {
-		(void)keyring_free(ring); /* always NULL */
+		(void)keyring_free(ring);
 		return false;
 	}
 	(void)pthread_mutex_lock(&guard->mutex);
@@ -72,9 +71,9 @@ bool key_guard_set(struct key_guard *guard, struct keyring *ring)
 	free(guard->used_s);
 	guard->used_s = used_s;
 	guard->ring = ring;
-	guard->reports.n = 0; /* whoever is refused by the next list, too, is worth a line */
+	guard->reports.n = 0; /* Report a key again if the new list also refuses it. */
 	(void)pthread_mutex_unlock(&guard->mutex);
-	(void)keyring_free(old); /* always NULL */
+	(void)keyring_free(old);
 	return true;
 }
 

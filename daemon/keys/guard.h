@@ -1,7 +1,8 @@
 /*
- * Who may connect to an endpoint now. Two threads ask: ZeroMQ's, for every connection, and the owner, for every frame.
+ * Decides which keys may use an endpoint. ZeroMQ's thread checks each new connection, and the thread that owns the guard checks each
+ * frame.
  *
- * The owner replaces the list when it has changed. It also takes the refused connections, to report them.
+ * The owner's thread also replaces the keyring after a change, and collects refused connections in order to log them.
  */
 #ifndef RAFT_KV_KEYS_GUARD_H
 #define RAFT_KV_KEYS_GUARD_H
@@ -18,25 +19,26 @@ struct key_refused {
 	bool has_line; /* the key is in the list, with a role that this endpoint does not serve */
 };
 
-/* roles: a bit 1 << enum key_role for each role that the endpoint serves. Takes the ring. NULL: no memory, and the ring is freed. */
+/* `roles` has the bit 1 << role set for each key_role that the endpoint accepts. Takes ownership of `ring`, even on failure. Returns
+ * NULL if out of memory. */
 struct key_guard *key_guard_new(struct keyring *ring, unsigned roles);
-struct key_guard *key_guard_free(struct key_guard *guard); /* returns NULL; NULL is fine */
+struct key_guard *key_guard_free(struct key_guard *guard); /* Accepts NULL. Always returns NULL. */
 
-/* For the owner's thread only. */
-/* Takes the ring. False: no memory; the ring is freed, and the list of before stays. */
+/* Functions for the thread that owns the guard --------------------------------------------------------------- */
+/* Replaces the keyring and takes ownership of `ring`. If out of memory, frees `ring`, keeps the old keyring and returns false. */
 bool key_guard_set(struct key_guard *guard, struct keyring *ring);
 const struct keyring *key_guard_ring(const struct key_guard *guard);
-/* The line of a key that may use the endpoint, or NULL. Valid until the next key_guard_set. */
+/* Returns the key's line, or NULL if the key may not use the endpoint. The pointer is valid until the next key_guard_set. */
 const struct key_line *key_guard_find(const struct key_guard *guard, const struct key *key);
-/* A refused connection that is to be reported (reports.h). False: there is none. */
+/* Fetches a refused connection that should be logged, rate-limited by reports.h. Returns false if there is nothing to log. */
 bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);
 
-/* Notes that the key of a line of key_guard_find was used, at time_s. */
+/* Records that a key was used at time_s. `line` must come from key_guard_find. */
 void key_guard_note_use(struct key_guard *guard, const struct key_line *line, uint64_t time_s);
-/* When the key last opened a connection or was noted, in seconds since 1970; 0: not since the guard was made. */
+/* Returns when the key was last used, in seconds since 1970, or 0 if it has not been used since the guard was created. */
 uint64_t key_guard_last_use_s(struct key_guard *guard, const struct key *key);
 
-/* For any thread. arg is the guard. */
+/* May be called from any thread. `arg` is the guard. */
 bool key_guard_allows(void *arg, const struct key *key, const char *address);
 
 #endif

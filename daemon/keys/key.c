@@ -1,4 +1,4 @@
-/* Keys as text: base64 of RFC 4648. See keys.h. */
+/* Converts keys to and from base64 (RFC 4648). */
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/assert.h"
@@ -9,7 +9,7 @@
 
 static const char alphabet[64] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/* The value of a character, or -1. */
+/* Returns the value of a base64 character, or -1. */
 static int digit(char c)
 {
 	if (c >= 'A' && c <= 'Z')
@@ -45,7 +45,7 @@ const char *key_decode(const char *text, size_t len, struct key *ret)
 		}
 	}
 	raft_assert(at == KEY_SIZE && n_bits == 2);
-	if ((bits & 3) != 0) /* each key has one text, so that searching a file for it finds it */
+	if ((bits & 3) != 0) /* Accept only the canonical encoding, so that a text search for a key always finds it. */
 		return "the last character before '=' cannot end a key: part of it is missing or mistyped";
 	*ret = key;
 	return NULL;

@@ -1,4 +1,4 @@
-/* A list of keys in memory. See keys.h. */
+/* A list of keys in memory, with a hash index. */
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/assert.h"
@@ -7,14 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PLACES_MIN 16u
+#define SLOTS_MIN 16u
 
-/* Open addressing: a place holds the number of a line plus 1, or 0. At most half of the places are taken. */
+/* `slots` is a hash table with open addressing, at most half full. A slot holds an index into `lines` plus 1, or 0 if empty. */
 struct keyring {
-	struct key_line *lines; /* room for n_places / 2 */
+	struct key_line *lines; /* The capacity is n_slots / 2. */
 	size_t n_lines;
-	uint32_t *places;
-	size_t n_places; /* a power of two */
+	uint32_t *slots;
+	size_t n_slots; /* a power of two */
 	unsigned n_cluster_keys;
 	struct key_stamp stamp;
 	uint64_t file_time_s;
@@ -40,29 +40,29 @@ const char *key_host(const struct key_line *line)
 
 /* Look-up -------------------------------------------------------------------------------------------------- */
 
-/* Where the search for a key begins. The bytes of a key are spread evenly already. */
-static size_t first_place(const struct keyring *ring, const struct key *key)
+/* Returns the slot where probing starts. Keys are random, so their first bytes suffice for the hash. */
+static size_t first_slot(const struct keyring *ring, const struct key *key)
 {
 	uint64_t bytes;
 
 	memcpy(&bytes, key->bytes, sizeof(bytes));
-	return (size_t)(bytes * UINT64_C(0x9e3779b97f4a7c15) >> 32) & (ring->n_places - 1);
+	return (size_t)(bytes * UINT64_C(0x9e3779b97f4a7c15) >> 32) & (ring->n_slots - 1);
 }
 
-/* The place that has this key, or the free one where it belongs. */
-static size_t find_place(const struct keyring *ring, const struct key *key)
+/* Returns the slot that holds this key, or the empty slot where the key would be inserted. */
+static size_t find_slot(const struct keyring *ring, const struct key *key)
 {
-	size_t place = first_place(ring, key);
+	size_t slot = first_slot(ring, key);
 
-	while (ring->places[place] != 0 && !key_equal(&ring->lines[ring->places[place] - 1].key, key))
-		place = (place + 1) & (ring->n_places - 1);
-	return place;
+	while (ring->slots[slot] != 0 && !key_equal(&ring->lines[ring->slots[slot] - 1].key, key))
+		slot = (slot + 1) & (ring->n_slots - 1);
+	return slot;
 }
 
 const struct key_line *keyring_find(const struct keyring *ring, const struct key *key)
 {
 	raft_assert(ring != NULL && key != NULL);
-	uint32_t number = ring->places[find_place(ring, key)];
+	uint32_t number = ring->slots[find_slot(ring, key)];
 	return number != 0 ? &ring->lines[number - 1] : NULL;
 }
 
@@ -92,7 +92,7 @@ struct keyring *keyring_free(struct keyring *ring)
 {
 	if (ring != NULL) {
 		free(ring->lines);
-		free(ring->places);
+		free(ring->slots);
 		free(ring);
 	}
 	return NULL;
@@ -124,7 +124,7 @@ uint64_t keyring_file_time_s(const struct keyring *ring)
 	return ring->file_time_s;
 }
 
-/* Making --------------------------------------------------------------------------------------------------- */
+/* Construction --------------------------------------------------------------------------------------------- */
 
 void keyring_set_stamp(struct keyring *ring, struct key_stamp stamp)
 {
@@ -136,22 +136,22 @@ void keyring_set_file_time(struct keyring *ring, uint64_t time_s)
 	ring->file_time_s = time_s;
 }
 
-/* False: no memory, and the list is as before. */
-static bool grow(struct keyring *ring, size_t n_places)
+/* Returns false and leaves the contents unchanged if out of memory. */
+static bool grow(struct keyring *ring, size_t n_slots)
 {
-	struct key_line *lines = realloc(ring->lines, n_places / 2 * sizeof(*lines));
+	struct key_line *lines = realloc(ring->lines, n_slots / 2 * sizeof(*lines));
 
 	if (lines == NULL)
 		return false;
 	ring->lines = lines;
-	uint32_t *places = calloc(n_places, sizeof(*places));
-	if (places == NULL)
+	uint32_t *slots = calloc(n_slots, sizeof(*slots));
+	if (slots == NULL)
 		return false;
-	free(ring->places);
-	ring->places = places;
-	ring->n_places = n_places;
+	free(ring->slots);
+	ring->slots = slots;
+	ring->n_slots = n_slots;
 	for (size_t k = 0; k < ring->n_lines; k++)
-		places[find_place(ring, &lines[k].key)] = (uint32_t)k + 1;
+		slots[find_slot(ring, &lines[k].key)] = (uint32_t)k + 1;
 	return true;
 }
 
@@ -162,7 +162,7 @@ struct keyring *keyring_new(struct key_stamp stamp)
 	if (ring == NULL)
 		return NULL;
 	ring->stamp = stamp;
-	return grow(ring, PLACES_MIN) ? ring : keyring_free(ring);
+	return grow(ring, SLOTS_MIN) ? ring : keyring_free(ring);
 }
 
 int keyring_add(struct keyring *ring, const struct key_line *line)
@@ -171,12 +171,12 @@ int keyring_add(struct keyring *ring, const struct key_line *line)
 		return -EEXIST;
 	if (line->role == KEY_CLUSTER && ring->n_cluster_keys == KEYRING_CLUSTER_KEYS_MAX)
 		return -E2BIG;
-	if (ring->n_lines == ring->n_places / 2 && !grow(ring, 2 * ring->n_places))
+	if (ring->n_lines == ring->n_slots / 2 && !grow(ring, 2 * ring->n_slots))
 		return -ENOMEM;
-	size_t place = find_place(ring, &line->key);
+	size_t slot = find_slot(ring, &line->key);
 	ring->n_cluster_keys += line->role == KEY_CLUSTER;
 	ring->lines[ring->n_lines++] = *line;
-	ring->places[place] = (uint32_t)ring->n_lines;
+	ring->slots[slot] = (uint32_t)ring->n_lines;
 	return 0;
 }
 

@@ -1,4 +1,4 @@
-/* What the files of this folder share. */
+/* Declarations that are private to daemon/keys. */
 #ifndef RAFT_KV_KEYS_INTERNAL_H
 #define RAFT_KV_KEYS_INTERNAL_H
 
@@ -8,11 +8,11 @@
 #include <string.h>
 #include <sys/types.h>
 
-#define KEY_ROLES 4u /* of enum key_role */
+#define KEY_ROLES 4u /* number of values of enum key_role */
 
 void keyring_set_file_time(struct keyring *ring, uint64_t time_s);
 
-/* Like key_parse. Returns NULL, or what is wrong with the text. */
+/* Like key_parse, but returns NULL on success and an error message otherwise. */
 const char *key_decode(const char *text, size_t len, struct key *ret);
 
 /* A part of a file in memory. */
@@ -21,17 +21,17 @@ struct key_span {
 	size_t len;
 };
 
-/* Takes the next line off text, without its end (LF, CR LF or CR). False at the end of the text. */
+/* Removes the first line from `text` and stores it without its terminator (LF, CR LF or CR). Returns false if `text` is empty. */
 bool key_next_line(struct key_span *text, struct key_span *ret_line);
-/* Takes the next word off line: what stands between blanks. A no-break space, as web pages have, counts as a blank. Its
- * length is 0 at the end of the line. */
+/* Removes the first word from `line` and returns it; the word is empty at the end of the line. No-break spaces also separate words,
+ * because text copied from web pages contains them. */
 struct key_span key_next_word(struct key_span *line);
 /* Skips a byte order mark. */
 struct key_span key_skip_mark(struct key_span text);
 
-/* Reads a whole file of at most max bytes. *ret_bytes is to be freed. The size, or negative errno. */
+/* Reads a whole file of at most `max` bytes. Returns its size or a negative errno. The caller frees *ret_bytes. */
 ssize_t key_read_file(int fd, size_t max, char **ret_bytes);
-/* What such an error means to an operator. */
+/* Returns a message for operators that explains an error of key_read_file. */
 const char *key_explain(int error);
 
 #endif

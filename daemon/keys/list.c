@@ -1,4 +1,4 @@
-/* A list of keys as bytes: in the log, and in frames. See keys.h; README.md has the table. */
+/* The binary encoding of a keyring, used in the log and in network frames. README.md has the layout. */
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/hash.h"
@@ -57,7 +57,7 @@ struct key_stamp keyring_decode_stamp(const uint8_t *bytes, size_t len)
 	return len >= HEADER_SIZE ? (struct key_stamp){get_le64(bytes), get_le64(bytes + 8)} : (struct key_stamp){0};
 }
 
-/* Names go to terminals, journals and files: they have no control characters. */
+/* Rejects control characters, because names are written to terminals, journals and files. */
 static bool decode_text(const uint8_t *bytes, size_t len, char ret[KEY_COMMENT_MAX + 1])
 {
 	if (len > KEY_COMMENT_MAX)
@@ -70,7 +70,7 @@ static bool decode_text(const uint8_t *bytes, size_t len, char ret[KEY_COMMENT_M
 	return true;
 }
 
-/* Returns the bytes that the line takes; 0: they are no line. It accepts only what authorized_keys can hold, too. */
+/* Returns the number of bytes consumed, or 0 if they are malformed. Values that authorized_keys could not express count as malformed. */
 static size_t decode_line(const uint8_t *bytes, size_t len, struct key_line *ret)
 {
 	static const struct key zero;
@@ -104,6 +104,6 @@ int keyring_decode(const uint8_t *bytes, size_t len, struct keyring **ret)
 		*ret = ring;
 		return 0;
 	}
-	(void)keyring_free(ring); /* always NULL */
+	(void)keyring_free(ring);
 	return r == -ENOMEM ? r : -EBADMSG;
 }

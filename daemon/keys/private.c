@@ -1,4 +1,4 @@
-/* Files of private keys, and where they are. See keys.h. */
+/* Locates and reads private key files. */
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/assert.h"
@@ -35,12 +35,12 @@ static int fail(char *ret_why, int error, const char *format, ...)
 
 	raft_assert(error < 0);
 	va_start(args, format);
-	(void)vsnprintf(ret_why, KEY_WHY_SIZE, format, args); /* cut when it is too long */
+	(void)vsnprintf(ret_why, KEY_WHY_SIZE, format, args); /* A long message is truncated. */
 	va_end(args);
 	return error;
 }
 
-/* The one key in the text; -ENOENT: there is nothing but comments. */
+/* Parses the single key in the text. Returns -ENOENT if the text has only comments. */
 static int find_key(const char *path, struct key_span text, struct key *ret, char *ret_why)
 {
 	struct key_span line;
@@ -57,7 +57,7 @@ static int find_key(const char *path, struct key_span text, struct key *ret, cha
 		const char *why = found				 ? "the file has a key already"
 				  : key_next_word(&line).len > 0 ? "a key stands alone in its line"
 								 : key_decode(word.at, word.len, &key);
-		/* The text may be a key in part: it is not shown. */
+		/* The error message does not quote the text, which may be part of a private key. */
 		if (why != NULL) {
 			explicit_bzero(&key, sizeof(key));
 			return fail(ret_why, -EINVAL, "%.1000s:%u: %s; raftctl key new writes such a file", path,
@@ -72,8 +72,8 @@ static int find_key(const char *path, struct key_span text, struct key *ret, cha
 	return 0;
 }
 
-/* Whoever may read the file has the key. */
-static int check_guarded(const char *path, int fd, char *ret_why)
+/* Refuses a key file that other users could read or change. */
+static int check_permissions(const char *path, int fd, char *ret_why)
 {
 	struct stat file;
 
@@ -92,8 +92,8 @@ static int check_guarded(const char *path, int fd, char *ret_why)
 	return 0;
 }
 
-/* -ENOENT: there is no file, or no key in it. */
-static int read_key_file(const char *path, bool guarded, struct key *ret, char *ret_why)
+/* Returns -ENOENT if the file is missing or contains no key. */
+static int read_key_file(const char *path, bool is_credential, struct key *ret, char *ret_why)
 {
 	char *bytes = NULL;
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
@@ -102,9 +102,9 @@ static int read_key_file(const char *path, bool guarded, struct key *ret, char *
 		return -ENOENT;
 	if (fd < 0)
 		return fail(ret_why, -errno, "cannot read %.1000s: %s", path, strerror(errno));
-	int r = guarded ? 0 : check_guarded(path, fd, ret_why);
+	int r = is_credential ? 0 : check_permissions(path, fd, ret_why);
 	ssize_t len = r < 0 ? 0 : key_read_file(fd, PRIVATE_FILE_SIZE_MAX, &bytes);
-	(void)close(fd); /* nothing was written */
+	(void)close(fd);
 	if (r < 0)
 		return r;
 	if (len < 0)
@@ -125,7 +125,7 @@ int key_read_private(const char *config_path, const char *name, struct key *ret,
 		return read_key_file(name, false, ret, ret_why);
 	if (credentials != NULL && credentials[0] == '/') {
 		int len = snprintf(path, sizeof(path), "%s/%s", credentials, name);
-		/* systemd guards this folder. An empty file there says that there is no key. */
+		/* systemd protects this directory, so permissions are not checked. An empty file there means that there is no key. */
 		if (len > 0 && (size_t)len < sizeof(path) && access(path, F_OK) == 0)
 			return read_key_file(path, true, ret, ret_why);
 	}

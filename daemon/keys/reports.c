@@ -1,4 +1,3 @@
-/* See reports.h. */
 #include "daemon/keys/reports.h"
 
 #include <stdio.h>

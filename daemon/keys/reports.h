@@ -1,8 +1,8 @@
 /*
- * Which refused connections are reported. A host with a wrong key tries again all the time, and a flood of connections must not fill the
- * journal: a subject (a key, an address) is reported once in REPORT_AGAIN_US, and no more than REPORTS_MAX subjects are.
+ * Rate limit for logging refused connections. A host with a wrong key reconnects constantly, and must not flood the journal. Within
+ * REPORT_AGAIN_US, each subject (a key or an address) is logged once, and at most REPORTS_MAX subjects are logged.
  *
- * Pure: the time is handed in. Not thread-safe.
+ * The caller passes in the time. The functions are not thread-safe.
  */
 #ifndef RAFT_KV_KEYS_REPORTS_H
 #define RAFT_KV_KEYS_REPORTS_H
@@ -23,10 +23,10 @@ struct reports {
 	} list[REPORTS_MAX]; /* oldest first */
 };
 
-/* Forgets what was reported long ago. */
+/* Forgets the subjects that were reported at least REPORT_AGAIN_US ago. */
 void reports_expire(struct reports *reports, uint64_t now_us);
 bool reports_has(const struct reports *reports, const char *subject);
-/* True: report it now. False: there were too many. */
+/* Returns true if the caller should log the subject, or false if the limit of REPORTS_MAX is reached. */
 bool reports_add(struct reports *reports, const char *subject, uint64_t now_us);
 
 #endif

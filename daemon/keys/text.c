@@ -1,4 +1,4 @@
-/* Lines and words of key files, as people and their editors write them. See keys_internal.h. */
+/* Splits key files into lines and words, and tolerates the quirks of text editors. */
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/assert.h"
@@ -31,7 +31,7 @@ bool key_next_line(struct key_span *text, struct key_span *ret_line)
 	return true;
 }
 
-/* The size of the blank at the beginning of the text; 0: there is none. */
+/* Returns the size in bytes of the blank character at the start of the text, or 0 if the text starts otherwise. */
 static size_t blank_size(struct key_span text)
 {
 	if (text.len == 0)
@@ -71,7 +71,7 @@ ssize_t key_read_file(int fd, size_t max, char **ret_bytes)
 		return S_ISDIR(file.st_mode) ? -EISDIR : -ENOTSUP;
 	if (file.st_size > (off_t)max)
 		return -EFBIG;
-	/* One byte more shows that another program is writing the file. */
+	/* Try to read one extra byte, to detect that another program is still writing the file. */
 	size_t capacity = (size_t)file.st_size + 1;
 	char *bytes = malloc(capacity);
 	if (bytes == NULL)
@@ -87,7 +87,7 @@ ssize_t key_read_file(int fd, size_t max, char **ret_bytes)
 		return (ssize_t)len;
 	}
 	int error = n < 0 ? errno : EAGAIN;
-	explicit_bzero(bytes, len); /* it may hold a private key */
+	explicit_bzero(bytes, len); /* The buffer may hold a private key. */
 	free(bytes);
 	return -error;
 }

@@ -1,4 +1,3 @@
-/* See view.h. */
 #include "daemon/keys/view.h"
 
 #include "daemon/keys/keys_internal.h"
@@ -43,7 +42,7 @@ bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
 	memcpy(view.cluster_key.bytes, bytes + AT_CLUSTER_KEY, KEY_SIZE);
 	if (keyring_decode(bytes + HEADER_SIZE, list_size, &view.list) != 0)
 		return false;
-	if (len >= key_view_size(view.list)) /* a later version may append more */
+	if (len >= key_view_size(view.list)) /* Later versions may append more fields. */
 		view.used_s = calloc(keyring_size(view.list), sizeof(*view.used_s));
 	if (view.used_s == NULL) {
 		key_view_fini(&view);
@@ -57,7 +56,7 @@ bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
 
 void key_view_fini(struct key_view *view)
 {
-	(void)keyring_free(view->list); /* always NULL */
+	(void)keyring_free(view->list);
 	free(view->used_s);
 	*view = (struct key_view){0};
 }

@@ -1,4 +1,3 @@
-/* See catalogue.h. */
 #include "daemon/page/catalogue.h"
 
 #include "daemon/base/assert.h"
@@ -11,7 +10,7 @@ static const char catalogue[] =
 #include "raft_catalog.inc"
 	;
 
-/* "@RAFT_NODE@" and the like. NULL: it is no field. */
+/* Looks up a placeholder such as "@RAFT_NODE@" at the start of `text`. Returns the text after it, or NULL if there is no placeholder. */
 static const char *read_field(const char *text, const struct kv_story_event *event, uint64_t *ret_value)
 {
 	const struct {
@@ -31,7 +30,7 @@ static const char *read_field(const char *text, const struct kv_story_event *eve
 	return NULL;
 }
 
-/* Copies up to `end`, with numbers for fields. What does not fit is cut. */
+/* Copies the text between `from` and `end`, and replaces placeholders with the event's numbers. Truncates the result to `size`. */
 static void fill(char *to, size_t size, const char *from, const char *end, const struct kv_story_event *event)
 {
 	size_t len = 0;
@@ -50,7 +49,7 @@ static void fill(char *to, size_t size, const char *from, const char *end, const
 	to[len] = '\0';
 }
 
-/* The first of two places, or the end of the text. */
+/* Returns the end of a catalogue entry: the next entry, the next heading, or the end of the text. */
 static const char *find_end(const char *text)
 {
 	const char *entry = strstr(text, "\n\n-- ");
@@ -61,7 +60,8 @@ static const char *find_end(const char *text)
 
 void catalogue_explain(const struct kv_story_event *event, struct catalogue_entry *ret_entry)
 {
-	static const char subject[] = "Subject: ", over[] = "over after "; /* as daemon/service writes it */
+	/* `over` must match the prefix that daemon/service logs when a problem ends. */
+	static const char subject[] = "Subject: ", over[] = "over after ";
 	char line[sizeof "\nEvent: \n" + KV_EVENT_NAME_MAX];
 	(void)snprintf(line, sizeof line, "\nEvent: %s\n", event->name);
 	const char *at = strstr(catalogue, line);

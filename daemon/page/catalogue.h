@@ -1,21 +1,21 @@
 /*
- * What an event means and what to do about it: systemd/raft.catalog, as `journalctl -x` shows it. Pure.
+ * Looks up the explanation of an event in systemd/raft.catalog, the text that `journalctl -x` shows.
  */
 #ifndef RAFT_KV_PAGE_CATALOGUE_H
 #define RAFT_KV_PAGE_CATALOGUE_H
 
 #include "kv/protocol/story.h"
 
-#define CATALOGUE_TITLE_MAX 160u /* with the final NUL, as the next one */
+#define CATALOGUE_TITLE_MAX 160u /* Both limits include the final NUL. */
 #define CATALOGUE_ADVICE_MAX 1600u
 
 struct catalogue_entry {
 	char title[CATALOGUE_TITLE_MAX];
-	char advice[CATALOGUE_ADVICE_MAX]; /* paragraphs, with an empty line between two */
+	char advice[CATALOGUE_ADVICE_MAX]; /* paragraphs separated by empty lines */
 };
 
-/* With the event's numbers in their places. An event without an entry has its name as the title, and no advice. The
- * end of a problem has none either, and its title begins with "Over: ". */
+/* Fills in the event's title and advice, with placeholders replaced. An event that is not in the catalogue gets its name as the title,
+ * and no advice. An event that ends a problem gets a title that begins with "Over: ", and no advice. */
 void catalogue_explain(const struct kv_story_event *event, struct catalogue_entry *ret_entry);
 
 #endif

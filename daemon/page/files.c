@@ -1,4 +1,4 @@
-/* The files of the page. The Makefile makes C strings of them. */
+/* The static files of the web page. The Makefile converts them to C strings. */
 #include "daemon/page/page.h"
 
 static const char index_html[] =

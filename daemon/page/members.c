@@ -1,4 +1,3 @@
-/* See members.h. */
 #include "daemon/page/members.h"
 
 #include "daemon/base/entry.h"
@@ -6,7 +5,7 @@
 
 #include <stdio.h>
 
-/* What follows from it -------------------------------------------------------------------------------- */
+/* Values derived from the members' status --------------------------------------------------------------- */
 
 uint64_t page_term(const struct page_member *members, unsigned n)
 {
@@ -59,7 +58,8 @@ uint64_t page_failed_checks(const struct page_member *member)
 		return failed | KV_CHECK_HEARD;
 	if (seen->state != KV_FOLLOWER_CURRENT)
 		failed |= KV_CHECK_APPLIED;
-	return seen->match > 0 ? failed & ~(uint64_t)KV_CHECK_HEARD : failed; /* the member learns it later */
+	/* The leader knows before the member does that the member's replies arrive. */
+	return seen->match > 0 ? failed & ~(uint64_t)KV_CHECK_HEARD : failed;
 }
 
 uint64_t page_unknown_checks(const struct page_member *member)
@@ -95,7 +95,7 @@ void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version)
 			       (unsigned)(version >> 16 & UINT16_MAX), (unsigned)(version & UINT16_MAX));
 }
 
-/* As JSON --------------------------------------------------------------------------------------------- */
+/* JSON output ----------------------------------------------------------------------------------------- */
 
 static void write_or_null(struct json *json, const char *key, bool known, uint64_t value)
 {
@@ -105,7 +105,7 @@ static void write_or_null(struct json *json, const char *key, bool known, uint64
 		json_null(json, key);
 }
 
-/* What is shown as it is: null when the member is too old to know it. */
+/* Writes the status fields that need no special formatting. A field is null if the member's version does not report it. */
 static void write_facts(struct json *json, const struct kv_member_status *status)
 {
 	for (unsigned k = 0; k < KV_FACTS; k++) {

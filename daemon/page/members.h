@@ -1,6 +1,6 @@
 /*
- * The members of a cluster as JSON: for `raftctl status --json` and for the page. raftctl(1) describes it. Pure but for the file that it
- * writes to. What this must not know: how the members were asked.
+ * Formats the members of a cluster as JSON, for `raftctl status --json` and for the web page. raftctl(1) describes the format. This code
+ * must not depend on how the members were queried.
  */
 #ifndef RAFT_KV_PAGE_MEMBERS_H
 #define RAFT_KV_PAGE_MEMBERS_H
@@ -12,41 +12,40 @@
 
 struct page_member {
 	uint64_t id;
-	const char *client; /* its endpoint for clients */
+	const char *client; /* the endpoint at which the member serves clients */
 	bool reachable;
-	bool told; /* status is what it says about itself */
+	bool told; /* The member has reported its status, so `status` is valid. */
 	struct kv_member_status status;
-	uint64_t lag; /* as its leader knows it, without status. PAGE_LAG_UNKNOWN: unknown */
-	const struct kv_follower *replication; /* what the leader sees of it. NULL: it leads, or that is unknown */
+	uint64_t lag; /* the lag according to the leader, used if the member reported no status; may be PAGE_LAG_UNKNOWN */
+	const struct kv_follower *replication; /* the leader's view of this member; NULL if unknown, or if this member leads */
 };
 #define PAGE_LAG_UNKNOWN UINT64_MAX
 
 enum page_copies { PAGE_COPIES_AGREE, PAGE_COPIES_INCOMPARABLE, PAGE_COPIES_DIFFER };
 
 uint64_t page_term(const struct page_member *members, unsigned n); /* the highest term of all members */
-/* The member that reports to be the leader in that term. A leader of an older term has been replaced and does not know it yet. NULL: there
- * is none. */
+/* Returns the member that claims to lead in the highest term, or NULL. A leader of an older term has been deposed without knowing it. */
 const struct kv_member_status *page_leader(const struct page_member *members, unsigned n);
-/* Members at the same entry must have the same hash. Those at different ones cannot be compared. */
+/* Compares the members' state hashes. Hashes are comparable only between members that have applied the same index. */
 enum page_copies page_compare_copies(const struct page_member *members, unsigned n);
-/* Entries that are committed and that the member has not applied. */
+/* Returns the number of committed entries that the member has not applied yet. */
 uint64_t page_lag(const struct kv_member_status *status, const struct kv_member_status *leader);
-/* Bits of enum kv_check, for a member that has told its status. The leader's word about a member counts more than its own. */
+/* Returns bits of enum kv_check for a member that has reported its status. The leader's view of the member overrides the member's own. */
 uint64_t page_failed_checks(const struct page_member *member);
 uint64_t page_unknown_checks(const struct page_member *member);
-/* Whether a member passes these checks. Unknown: it fails none, but is too old to make any itself. */
+/* The result of health checks. PAGE_UNKNOWN means that no check failed, but the member's version is too old to run checks. */
 enum page_verdict { PAGE_FAILS, PAGE_UNKNOWN, PAGE_PASSES };
 enum page_verdict page_judge(const struct page_member *member, uint64_t checks);
-void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict); /* false, null, true */
-/* Members before 0.2 tell neither level; they know level 1. */
+void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict); /* Writes false, null or true. */
+/* Members before version 0.2 report no feature levels, so these functions return level 1 for them. */
 uint64_t page_level(const struct kv_member_status *status);
 uint64_t page_level_known(const struct kv_member_status *status);
 #define PAGE_VERSION_SIZE 32u
 void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version);
 
-/* Into an object that is open: cluster, leader, term, feature_level, copies_agree, members. */
+/* Adds cluster, leader, term, feature_level, copies_agree and members to an open JSON object. */
 void page_write_members(struct json *json, const char *cluster, const struct page_member *members, unsigned n);
-/* Into the same object: applications. */
+/* Adds the array "applications" to an open JSON object. */
 void page_write_applications(struct json *json, const struct kv_applications *applications);
 
 #endif

@@ -1,4 +1,3 @@
-/* See page.h. */
 #include "daemon/page/page.h"
 
 #include "daemon/base/clock.h"
@@ -16,7 +15,7 @@ static void write_number(struct json *json, const char *key, uint64_t value)
 		json_null(json, key);
 }
 
-/* The leader, or what a member says that follows one. The newest term counts. */
+/* Returns the status of the leader of the highest term, or else of a member that follows that leader, or NULL. */
 static const struct kv_member_status *find_informed(const struct page_state *state)
 {
 	const struct kv_member_status *found = page_leader(state->members, state->n_members);
@@ -61,7 +60,7 @@ static void write_problem(struct json *json, const struct page_member *member, c
 	json_end_object(json);
 }
 
-/* The journal has a line for almost every alarm, with the same name but for the dashes. */
+/* Almost every alarm has a journal event of the same name, with dashes instead of underscores. That event supplies the advice. */
 static void write_alarm(struct json *json, const struct page_member *member, uint64_t alarm)
 {
 	struct kv_story_event event = {.member = member->id};
@@ -94,7 +93,7 @@ static void write_problems(struct json *json, const struct page_state *state)
 		const struct page_member *member = &state->members[k];
 		uint64_t alarms = member->told ? member->status.alarms : 0;
 		uint64_t failed = member->told && alarms == 0 ? page_failed_checks(member) : 0;
-		if (!led) /* the page says so once */
+		if (!led) /* The page reports a missing leader once, not for each member. */
 			failed &= ~(uint64_t)KV_CHECK_LEADER;
 		if (!member->reachable)
 			write_unreachable(json, member);
@@ -158,5 +157,5 @@ void page_write(const struct page_state *state, struct metrics_text *text)
 	long size = fflush(json.file) == 0 ? ftell(json.file) : -1;
 	text->overflow = ferror(json.file) != 0 || size < 0;
 	text->len = text->overflow ? 0 : (size_t)size;
-	(void)fclose(json.file); /* everything was flushed */
+	(void)fclose(json.file);
 }

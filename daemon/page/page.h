@@ -1,6 +1,6 @@
 /*
- * The page that shows the cluster in a browser: its files, which are part of the program, and the JSON document that they ask for every
- * second. daemon/metrics/README.md describes the document. What this must not know: HTTP, how the members were asked.
+ * The web page that shows the cluster. Its files are compiled into the program, and its script polls a JSON document every second.
+ * daemon/metrics/README.md describes the document. This code must not depend on HTTP, or on how the members were queried.
  */
 #ifndef RAFT_KV_PAGE_PAGE_H
 #define RAFT_KV_PAGE_PAGE_H
@@ -10,18 +10,18 @@
 #include "kv/protocol/story.h"
 
 struct page_state {
-	uint64_t member; /* whose page it is; 0: a bridge's */
+	uint64_t member; /* id of the member that serves the page; 0 if a bridge serves it */
 	const char *cluster;
 	const struct page_member *members;
 	unsigned n_members;
 	const struct kv_applications *applications;
 	const struct kv_story *story;
-	uint64_t now_ms; /* by the clock of the story */
+	uint64_t now_ms; /* on the same clock as the events in `story` */
 };
 
 void page_write(const struct page_state *state, struct metrics_text *text);
 
-/* The files for metrics_endpoint_options. */
+/* The page's static files, to be passed in metrics_endpoint_options. */
 extern const struct metrics_file page_files[];
 
 #endif

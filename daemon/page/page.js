@@ -1,11 +1,11 @@
-// Shows what /state.json says, and asks for it every second while somebody looks. daemon/metrics/README.md describes the document.
+// Renders /state.json, and polls it every second while the page is visible. daemon/metrics/README.md describes the document.
 //
-// All text from the cluster goes through textContent: none of it can become markup.
+// All text from the cluster is inserted as text nodes, so it can never become markup.
 "use strict";
 
 const POLL_MS = 1000;
 const GIVE_UP_MS = 4000;
-const WINDOW_S = 120; // of the charts
+const WINDOW_S = 120; // time span that the charts show
 const SVG = "http://www.w3.org/2000/svg";
 
 const byId = (id) => document.getElementById(id);
@@ -17,7 +17,7 @@ function element(name, className, ...content) {
 	return made;
 }
 
-// A changed text is read aloud by a screen reader, the same one is not.
+// Sets the text only if it differs, because a screen reader announces every assignment.
 function say(target, text) {
 	if (target.textContent !== text) target.textContent = text;
 }
@@ -48,7 +48,7 @@ function duration(seconds) {
 	return shown.join(" ").trim();
 }
 
-// Older events have their date.
+// Formats a time of day, and adds the date unless it is today.
 function when(seconds, now) {
 	const then = new Date(seconds * 1000);
 	const today = day.format(then) === day.format(new Date(now * 1000));
@@ -59,9 +59,9 @@ function list(ids) {
 	return `${ids.length > 1 ? "Members" : "Member"} ${ids.join(", ")}`;
 }
 
-// The state in a sentence --------------------------------------------------------------------------------
+// Headline and problems ----------------------------------------------------------------------------------
 
-// What several members report stands once.
+// Merges identical problems of several members, so that each problem is shown once.
 function groupProblems(problems) {
 	const groups = new Map();
 	for (const problem of problems) {
@@ -118,7 +118,7 @@ function showProblems(groups) {
 
 // Charts -------------------------------------------------------------------------------------------------
 
-// A chart keeps [time, value] of the last two minutes. A value that is not known is null and leaves a gap.
+// A chart keeps the [time, value] pairs of the last two minutes. An unknown value is null and leaves a gap.
 class Chart {
 	constructor(name, unit) {
 		this.name = name;
@@ -172,9 +172,9 @@ class Chart {
 }
 
 let charts = null;
-let last = null; // the state before
+let last = null; // the previously polled state
 
-// Growth of a counter of all members. One that went down began anew.
+// Sums a counter's increase over all members since the last poll. A counter that decreased was reset, and is skipped.
 function growth(state, name) {
 	let sum = 0;
 	for (const member of state.members) {
@@ -193,7 +193,7 @@ function highest(state, name) {
 	return Math.max(0, ...state.members.map((member) => member[name] || 0));
 }
 
-// Milliseconds, null when nothing was measured.
+// Returns the mean duration since the last poll in milliseconds, or null if nothing was measured.
 function mean(state, name) {
 	const count = growth(state, name);
 	return count > 0 ? growth(state, `${name}_us`) / count / 1000 : null;
@@ -270,9 +270,9 @@ function showApplications(applications) {
 	document.querySelector("#applications tbody").replaceChildren(...rows);
 }
 
-// Story --------------------------------------------------------------------------------------------------
+// Event history ------------------------------------------------------------------------------------------
 
-const shownEvents = new Map(); // so that what the reader has opened stays open
+const shownEvents = new Map(); // Elements are reused, so that expanded events stay expanded.
 
 function makeEvent(event, now) {
 	const className = event.level <= 3 ? "title bad" : event.level === 4 ? "title warn" : "title";
@@ -295,7 +295,7 @@ function showStory(state) {
 	document.querySelector("#story ol").replaceChildren(...made);
 }
 
-// Asking -------------------------------------------------------------------------------------------------
+// Polling ------------------------------------------------------------------------------------------------
 
 function show(state) {
 	const groups = groupProblems(state.problems);

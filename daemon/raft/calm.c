@@ -1,18 +1,18 @@
 /*
- * An idle leader sends heartbeats half as often: they are most of what an unused cluster costs.
+ * An idle leader sends heartbeats half as often, because heartbeats are most of the cost of an idle cluster.
  *
- *   the follower  says with each acknowledgement how much longer than usual it waits after a calm append, before it begins an
- *                 election. A program that does not know calm appends says 0.
- *   the leader    sends a calm append only to a member that said so, is near, has all entries and has answered the append before, and
- *                 only while no read, transfer or lease needs quick answers. The next append may then come later by as much as the
- *                 follower waits longer.
+ * A "calm" append is a heartbeat which announces that the next heartbeat may come later. In each acknowledgement, a follower reports its
+ * "patience": how much it extends its election timeout after a calm append. Older versions report 0.
  *
- * No election becomes likelier: a heartbeat may be late by election_timeout_min - heartbeat, as after every other append. A leader that
- * hangs is missed as soon: the wait is longer, but it began earlier, and it is drawn from a quarter of the spread, so that it ends
- * before election_timeout_max. Nor does a leader step down sooner than its followers begin an election: when heartbeats and their
- * answers are late by that time each, the answers still come within election_timeout_max.
+ * The leader sends calm appends only to a follower that reports patience, is near, has all entries, and has answered the previous
+ * append. No read, transfer or lease may need quick replies. The leader may then delay the next append by the follower's patience.
  *
- * Must not know: how elections work.
+ * Elections do not become likelier, because a heartbeat may still be late by election_timeout_min - heartbeat. A hung leader is detected
+ * as quickly as before. The longer timeout starts earlier, and its random part is a quarter of the usual range, so it ends before
+ * election_timeout_max. A leader also does not step down before its followers start an election. Even if heartbeats and replies are each
+ * late by that margin, the replies arrive within election_timeout_max.
+ *
+ * This file must not depend on how elections work.
  */
 #include "daemon/raft/internal.h"
 
@@ -30,7 +30,7 @@ uint64_t raft_patience_us(const struct raft *core)
 	return is_fit ? options->heartbeat_us : 0;
 }
 
-/* A calm append has come: the next one may be later. */
+/* Extends the election timeout after the leader has announced that its next heartbeat may come later. */
 void raft_wait_longer(struct raft *core)
 {
 	const struct raft_options *options = &core->options;
@@ -44,7 +44,8 @@ void raft_wait_longer(struct raft *core)
 				     raft_random_below(core, spread_us(options) / 4 + 1);
 }
 
-/* By how much the append after this one, which has no entries, may come later than a heartbeat interval; 0: it is not calm. */
+/* Returns how long the leader may delay its next heartbeat to this peer beyond the usual interval. 0 means that the heartbeat being sent
+ * is not marked as calm. */
 uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer)
 {
 	uint64_t own_us = raft_patience_us(core);
@@ -52,13 +53,13 @@ uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer)
 	raft_assert(core->role == RAFT_LEADER);
 	if (core->options.lease || core->transfer.target != RAFT_NO_MEMBER || core->reads.n > core->reads.n_done)
 		return 0;
-	/* After calm appends the followers' timeouts end close together. Members that are far apart would split their votes. */
+	/* Slower heartbeats leave less randomness in the election timeouts, so members with long round trips would split their votes. */
 	if (peer->trip_us > spread_us(&core->options) / 16)
 		return 0;
 	if (peer->kind != RAFT_PEER_MEMBER || peer->probing || peer->snapshot || peer->match != core->log.last_index)
 		return 0;
-	/* The round that begins with this append does not count. An older program, which drops calm appends, may have taken the
-	 * member's place: it gets the next one as usual. */
+	/* The peer must have answered the previous heartbeat round. If it has not, it may have been downgraded to a version that drops
+	 * calm appends, so it gets an ordinary heartbeat. */
 	if (peer->round + 1 < core->reads.round)
 		return 0;
 	return peer->patience_us < own_us ? peer->patience_us : own_us;

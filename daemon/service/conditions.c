@@ -1,4 +1,3 @@
-/* See conditions.h. */
 #include "daemon/service/conditions.h"
 
 #include "daemon/base/assert.h"
@@ -28,16 +27,16 @@ bool conditions_note(struct conditions *conditions, const char *event, uint64_t 
 	struct condition *condition = find(conditions, event, peer);
 	condition->seen_us = now_us;
 	*ret_times = ++condition->times;
-	if (condition->times > 1 && now_us < condition->told_us + CONDITION_AGAIN_US)
+	if (condition->times > 1 && now_us < condition->logged_us + CONDITION_AGAIN_US)
 		return false;
 	if (condition->times == 1)
 		condition->began_us = now_us;
-	condition->told_us = now_us;
-	(void)snprintf(condition->text, sizeof condition->text, "%s", text); /* shortened */
+	condition->logged_us = now_us;
+	(void)snprintf(condition->text, sizeof condition->text, "%s", text); /* A long text is truncated. */
 	return true;
 }
 
-/* Leaves the first sentence, without its full stop. What follows it is advice. */
+/* Truncates the text to its first sentence, without the full stop. The later sentences are advice. */
 static void cut_advice(char *text)
 {
 	for (char *end = strstr(text, ". "); end != NULL; end = strstr(end + 1, ". ")) {

@@ -1,8 +1,8 @@
 /*
- * Conditions that last and are noticed again and again: a member that sends frames of another cluster, a disk without room. The journal
- * says when one begins, once an hour while it lasts, and when it is over.
+ * Rate limit for logging lasting problems, such as a full disk or a member that sends frames of another cluster. A condition is logged
+ * when it begins, once an hour while it lasts, and when it is over.
  *
- * Pure: the time is handed in. What this must not know: where lines go.
+ * The caller passes in the time. This code must not depend on where log lines go.
  */
 #ifndef RAFT_KV_SERVICE_CONDITIONS_H
 #define RAFT_KV_SERVICE_CONDITIONS_H
@@ -10,18 +10,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CONDITIONS_MAX 64u /* at a time; then the one that was silent for longest gives way */
+#define CONDITIONS_MAX 64u /* When all slots are in use, the least recently seen condition is evicted. */
 #define CONDITION_OVER_US 60000000u
 #define CONDITION_AGAIN_US 3600000000u
 #define CONDITION_EVENT_MAX 40u
 #define CONDITION_TEXT_MAX 400u
 
-/* The event and the member that it comes from tell conditions apart; their texts may differ each time. */
+/* A condition is identified by its event name and peer. Its text may differ between occurrences. */
 struct condition {
 	char event[CONDITION_EVENT_MAX]; /* empty: the slot is free */
 	uint64_t peer;
-	char text[CONDITION_TEXT_MAX]; /* as it was written last */
-	uint64_t began_us, seen_us, told_us;
+	char text[CONDITION_TEXT_MAX]; /* the message that was last logged */
+	uint64_t began_us, seen_us, logged_us;
 	uint64_t times;
 };
 
@@ -30,11 +30,11 @@ struct conditions {
 	struct condition slots[CONDITIONS_MAX];
 };
 
-/* It was noticed now. True: the line is to be written; *ret_times: how often it was noticed, 1 when it begins. */
+/* Records an occurrence of a condition. Returns true if the caller should log it. *ret_times counts the occurrences, starting at 1. */
 bool conditions_note(struct conditions *conditions, const char *event, uint64_t peer, const char *text, uint64_t now_us,
 		     uint64_t *ret_times);
-/* Takes out one that was not noticed for CONDITION_OVER_US. Its text says what was wrong, and no longer what to do. False: there is none
- * (left). */
+/* Removes a condition that has not occurred for CONDITION_OVER_US, and copies it to *ret_ended without the advice in its text. Returns
+ * false if no condition has ended. */
 bool conditions_take_ended(struct conditions *conditions, uint64_t now_us, struct condition *ret_ended);
 
 #endif

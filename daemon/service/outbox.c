@@ -1,4 +1,3 @@
-/* See outbox.h. */
 #include "daemon/service/outbox.h"
 
 #include "daemon/base/thread.h"
@@ -11,8 +10,8 @@
 static struct {
 	pthread_mutex_t lock;
 	pthread_cond_t filled, emptied;
-	void (*deliver)(const struct outbox_line *line); /* NULL: the thread is not started */
-	unsigned first, count;				 /* the first line stays in its slot while it is delivered */
+	void (*deliver)(const struct outbox_line *line); /* NULL until the thread is started */
+	unsigned first, count;				 /* The first line stays in its slot while it is being delivered. */
 	struct outbox_line lines[OUTBOX_LINES];
 } outbox = {.lock = PTHREAD_MUTEX_INITIALIZER, .filled = PTHREAD_COND_INITIALIZER, .emptied = PTHREAD_COND_INITIALIZER};
 
@@ -28,15 +27,16 @@ static void *deliver_lines(void *arg)
 		(void)pthread_mutex_lock(&outbox.lock);
 		outbox.count--;
 		outbox.first =
-			outbox.count == 0 ? 0 : (outbox.first + 1) % OUTBOX_LINES; /* most slots stay untouched */
+			/* Restarting at slot 0 keeps the memory of most slots untouched. */
+			outbox.count == 0 ? 0 : (outbox.first + 1) % OUTBOX_LINES;
 		if (outbox.count == 0)
 			(void)pthread_cond_signal(&outbox.emptied);
 	}
 	return arg;
 }
 
-/* A child of fork has no thread. Its first line starts one. */
-static void begin_anew(void)
+/* A forked child does not inherit the thread. The child's first log line starts a new thread. */
+static void reset_after_fork(void)
 {
 	outbox.lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
 	outbox.filled = outbox.emptied = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
@@ -53,8 +53,8 @@ static bool start(void (*deliver)(const struct outbox_line *line))
 		return false;
 	}
 	(void)pthread_detach(thread);
-	(void)pthread_atfork(NULL, NULL, begin_anew);
-	(void)atexit(outbox_flush); /* without it only lines that wait at the end are lost */
+	(void)pthread_atfork(NULL, NULL, reset_after_fork);
+	(void)atexit(outbox_flush); /* If atexit fails, only the lines still queued at exit are lost. */
 	return true;
 }
 
@@ -62,7 +62,7 @@ static bool start(void (*deliver)(const struct outbox_line *line))
 static void wait_until_empty(uint64_t patience_us)
 {
 	struct timespec end;
-	(void)clock_gettime(CLOCK_MONOTONIC, &end); /* cannot fail with this clock */
+	(void)clock_gettime(CLOCK_MONOTONIC, &end);
 	uint64_t ns = (uint64_t)end.tv_nsec + patience_us * 1000u;
 	end.tv_sec += (time_t)(ns / 1000000000u);
 	end.tv_nsec = (long)(ns % 1000000000u);
@@ -73,7 +73,7 @@ static void wait_until_empty(uint64_t patience_us)
 bool outbox_add(const struct outbox_line *line, void (*deliver)(const struct outbox_line *line), uint64_t patience_us)
 {
 	if (outbox.deliver == NULL && !start(deliver)) {
-		deliver(line); /* a process that can have no thread must still say why it fails */
+		deliver(line); /* Write the line directly, because a process that cannot create threads must still log its errors. */
 		return true;
 	}
 	(void)pthread_mutex_lock(&outbox.lock);

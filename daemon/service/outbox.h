@@ -1,8 +1,8 @@
 /*
- * Log lines on their way out. A thread writes them, because a write blocks while nobody reads: a full pipe, a stopped terminal, a journal
- * that hangs. Lines that find the outbox full are dropped.
+ * A queue of log lines that a background thread writes. Writing can block on a full pipe, a stopped terminal or a hanging journal. Lines
+ * are dropped while the queue is full.
  *
- * One thread calls these functions. What this must not know: where lines go.
+ * Only one thread may call these functions. This code must not depend on where log lines go.
  */
 #ifndef RAFT_KV_SERVICE_OUTBOX_H
 #define RAFT_KV_SERVICE_OUTBOX_H
@@ -16,17 +16,17 @@
 
 struct outbox_line {
 	int level;
-	struct timespec time;	      /* of the wall clock */
-	struct service_fields fields; /* role is static */
-	char event[96];		      /* empty: none */
+	struct timespec time;	      /* wall clock time */
+	struct service_fields fields; /* fields.role must point to a static string. */
+	char event[96];		      /* empty if the line has no event name */
 	char message[OUTBOX_MESSAGE_MAX];
 };
 
-/* Queues the line for `deliver`, which is the same function in all calls. If no other line waits, the caller waits up to patience_us for the
- * delivery, so that a crash does not lose the lines before it. False: the line was dropped. */
+/* Queues the line for `deliver`, which must be the same function in all calls. If the queue was empty, waits up to patience_us for the
+ * delivery, so that a crash does not lose the preceding lines. Returns false if the line was dropped. */
 bool outbox_add(const struct outbox_line *line, void (*deliver)(const struct outbox_line *line), uint64_t patience_us);
 bool outbox_is_empty(void);
-/* Waits until all lines are delivered, for a second at most. Called at exit, too. */
+/* Waits up to a second until all lines are delivered. This also runs at exit. */
 void outbox_flush(void);
 
 #endif

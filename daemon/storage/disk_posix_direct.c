@@ -1,9 +1,9 @@
 /*
- * Writing the log past the page cache: one system call writes a record and syncs it, and the kernel copies nothing.
+ * Writes the log with O_DIRECT and O_DSYNC. A single system call writes and syncs a record, and the kernel copies nothing.
  *
- * The disk gets whole pages, as it does from the page cache: a smaller write would make a disk with sectors of 4096 bytes read first.
- * So the page in which the last write ended is kept, and written again with the next one.  Where this way does not work the caller
- * writes as usual, so nothing here may be needed for a write to be right.
+ * Only whole pages are written, because a smaller write would make a disk with 4096-byte sectors read first. So the last page of each
+ * write is kept in memory, and rewritten by the next write. If direct I/O does not work, the caller falls back to buffered writes, so
+ * correctness must not depend on this file.
  */
 #include "daemon/storage/disk_posix_internal.h"
 
@@ -19,7 +19,7 @@
 #define PAGE 4096u
 #define NO_PAGE UINT64_MAX
 
-/* Other file systems may write in other ways than these promise, or sync nothing. */
+/* Enables direct I/O only on ext4 and XFS. Other file systems may give weaker guarantees, or may not sync at all. */
 int disk_posix_start_direct(struct posix_disk *disk, struct direct *direct)
 {
 	struct statfs info;
@@ -44,7 +44,8 @@ int disk_posix_direct_flags(struct direct *direct)
 	return direct->page ? O_RDWR | O_DIRECT | O_DSYNC : O_WRONLY;
 }
 
-/* Reads what lies before the bytes to write, in the same page. With the lane's descriptor: there may be no other. */
+/* Reads the existing contents of the page in which a write starts. Uses the open write descriptor, because the process may have no
+ * descriptors to spare. */
 static int read_page(struct lane *lane, uint64_t at)
 {
 	ssize_t n = pread(lane->fd, lane->direct.page, PAGE, (off_t)at);
@@ -56,7 +57,7 @@ static int write_parts(int fd, const struct iovec *parts, int n_parts, uint64_t 
 	ssize_t n = pwritev(fd, parts, n_parts, (off_t)at);
 	if (n < 0 && errno != EINTR)
 		return -errno;
-	return n == (ssize_t)size ? 0 : -EINVAL; /* in part: all of it is written once more */
+	return n == (ssize_t)size ? 0 : -EINVAL; /* After a short write, the caller writes all the data again. */
 }
 
 int disk_posix_write_direct(struct lane *lane, const struct disk_job *job)
@@ -67,8 +68,9 @@ int disk_posix_write_direct(struct lane *lane, const struct disk_job *job)
 	uint64_t end = job->offset + job->size;
 	if (job->size == 0 || end % PAGE != 0)
 		return -EINVAL;
-	/* These bytes are copied to the page first: the rest of a page that was begun, or a header, which may lie anywhere in memory. The
-	 * others must be whole pages of memory. Some disks refuse other addresses, and some kernels report them as a failure. */
+	/* The first `head` bytes are copied to the aligned page buffer. They either complete a partly written page or are an unaligned
+	 * header. The remaining bytes must be page-aligned in memory, because some disks refuse other addresses and some kernels report
+	 * that as a failure. */
 	uint64_t head = before > 0 || (uintptr_t)job->buf % PAGE != 0 ? PAGE - before : 0;
 	if (job->size > head && (uintptr_t)(job->buf + head) % PAGE != 0)
 		return -EINVAL;

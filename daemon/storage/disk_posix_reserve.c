@@ -1,8 +1,8 @@
 /*
- * The files that the POSIX disk gives up when a write finds no room: see disk.h.
+ * Reserve files, which are deleted to free space when a write finds the disk full (see disk.h).
  *
- * A snapshot of the file system and `cp --reflink` share their blocks, and then removing them frees nothing. So files whose blocks are
- * shared are replaced by others: when the disk is opened, and with every job that names a file in the background.
+ * A file system snapshot or `cp --reflink` shares a file's blocks, and deleting the file then frees nothing. So reserve files with
+ * shared blocks are recreated when the disk is opened, and after every rename in the background.
  */
 #include "daemon/storage/disk_posix_internal.h"
 
@@ -15,8 +15,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define MARGIN ((uint64_t)8 * 1024 * 1024) /* that new files leave free, for overwriting */
-#define EXTENTS 16u			   /* of a file that are looked at: a few MiB seldom have more */
+#define MARGIN ((uint64_t)8 * 1024 * 1024) /* New files must leave this much space free for copy-on-write overwrites. */
+#define EXTENTS 16u			   /* Only this many extents are examined. A file of a few MiB seldom has more. */
 
 static void name_of(unsigned number, char ret_name[DISK_NAME_MAX + 1])
 {
@@ -31,13 +31,13 @@ bool disk_posix_spend_reserve(struct posix_disk *disk)
 		int fd = openat(disk->directory, name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
 		if (fd < 0)
 			continue;
-		bool emptied = ftruncate(fd, 0) == 0; /* XFS frees the blocks of a removed file later … */
+		bool emptied = ftruncate(fd, 0) == 0; /* Truncate first, because XFS frees the blocks of an unlinked file only later. */
 		(void)close(fd);
 		bool removed = unlinkat(disk->directory, name, 0) == 0;
 		if (!emptied && !removed)
 			continue;
-		(void)syncfs(
-			disk->directory); /* … and btrfs has the room only then; the job says whether there is any */
+		/* btrfs frees the space only after a sync. If the sync fails, the retried job reports whether there is room. */
+		(void)syncfs(disk->directory);
 		return true;
 	}
 	return false;
@@ -51,7 +51,7 @@ bool disk_posix_has_room(const struct posix_disk *disk, uint64_t size)
 	return (uint64_t)info.f_bavail * info.f_frsize >= size + MARGIN;
 }
 
-/* *ret_size: of the file. False: nothing is shared, or there is no such file. */
+/* Returns true if the file exists and shares blocks with another file. In that case *ret_size is the file's size. */
 static bool is_shared(const struct posix_disk *disk, const char *name, uint64_t *ret_size)
 {
 	union {
@@ -79,6 +79,6 @@ void disk_posix_renew_reserve(struct posix_disk *disk, struct lane *lane)
 		unsigned n_reserves;
 		name_of(k, job.name);
 		if (is_shared(disk, job.name, &job.size) && disk_posix_execute(disk, lane, &job, &n_reserves) < 0)
-			return; /* no room: the next time, then */
+			return; /* The disk is full, so leave the renewal to the next call. */
 	}
 }

@@ -1,13 +1,13 @@
 /*
- * Opening: reading the files, also where the disk cannot read them.
+ * Reads the files at startup, and handles unreadable sectors.
  *
- * A sector that the disk cannot read is damage like any other: file systems with checksums and dm-integrity report all damage as
- * EIO, and it stays. A disk that is away reports EIO as well, for everything, and loses nothing by it. So a page counts as
- * damaged only while the disk reads something else: another part of the same file, or another file, since a small one may be a single
- * page. The page is replaced by bytes that no checksum accepts.
+ * An unreadable sector is treated like any other damage, because checksumming file systems and dm-integrity report all damage as a
+ * permanent EIO. But a disconnected disk also reports EIO, for every read, and has lost nothing. So a page counts as damaged only if the
+ * disk can still read another part of the file, or another file (a small file may be a single page). The page is then replaced by bytes
+ * that fail every checksum.
  *
- * An error may also pass. So what could not be read is read again before anything is changed for it; if that succeeds, the start is
- * refused, and the next one reads all of the log.
+ * An error may also be transient. So unreadable pages are read again before any repair. If that read succeeds, startup fails, and the
+ * next start reads the whole log.
  */
 #include "daemon/storage/recovery.h"
 
@@ -18,9 +18,9 @@
 #include <string.h>
 
 #define WINDOW_BYTES ((size_t)256 * 1024)
-#define PROBES 8u	     /* places in a file, and other files, that are tried */
-#define TRIES 3u	     /* before damage counts */
-#define UNREADABLE_BYTE 0xee /* no header begins with it */
+#define PROBES 8u	     /* number of offsets per file, and of other files, that are read to see whether the disk works */
+#define TRIES 3u	     /* A page counts as damaged after this many failed reads. */
+#define UNREADABLE_BYTE 0xee /* No valid header begins with this byte. */
 
 static bool can_read(struct disk *disk, const char *name, uint64_t offset)
 {
@@ -88,7 +88,8 @@ int recovery_read_again(struct recovery *recovery)
 	return 0;
 }
 
-/* Page by page, since one of them cannot be read. Returns the bytes in the window, or negative errno. */
+/* Reads a range page by page after an EIO, and fills unreadable pages with UNREADABLE_BYTE. Returns the number of bytes read into
+ * recovery->window, or a negative errno. */
 static int64_t read_around(struct recovery *recovery, const struct file *file, uint64_t offset, size_t want)
 {
 	struct disk *disk = recovery->storage->disk;
@@ -110,7 +111,7 @@ static int64_t read_around(struct recovery *recovery, const struct file *file, u
 			return got < 0 ? got : (int64_t)done;
 		done += (size_t)got;
 	}
-	return recovery_reads_elsewhere(recovery, file) ? (int64_t)done : -EIO; /* it may have gone meanwhile */
+	return recovery_reads_elsewhere(recovery, file) ? (int64_t)done : -EIO; /* The disk may have been disconnected during the loop. */
 }
 
 static int fill_window(struct recovery *recovery, const struct file *file, uint64_t offset, size_t want)

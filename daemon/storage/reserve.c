@@ -1,9 +1,9 @@
 /*
- * Files that are given up for the log when the disk is full.
+ * Manages the reserve files, which are deleted to make room for the log when the disk is full.
  *
- * A file system that copies what is overwritten needs room for every record, for every name that changes, and for the first write of
- * a start. The disk takes that room from these files (disk.h). From then on clients' entries are refused, until all files are there
- * again: what is left is for terms, votes and an orderly stop and start.
+ * A copy-on-write file system needs free space for every record, every rename, and the first write after a start. The disk layer gets
+ * that space by deleting these files (disk.h). Clients' entries are then refused until all reserve files exist again. The remaining
+ * space is for terms, votes, and an orderly stop and start.
  */
 #include "daemon/storage/internal.h"
 
@@ -35,7 +35,7 @@ void reserve_recover(struct storage *storage)
 
 void reserve_spent(struct storage *storage, unsigned n)
 {
-	for (; n > 0 && storage->reserves != 0; n--) /* the disk gives up the first one that is there */
+	for (; n > 0 && storage->reserves != 0; n--) /* The disk layer deletes the lowest-numbered reserve file first. */
 		storage->reserves &= storage->reserves - 1;
 	storage->short_of_room = true;
 	storage->retry_full_us = storage->now_us + FULL_RETRY_US;
@@ -52,7 +52,7 @@ bool reserve_tend(struct storage *storage)
 		return storage->short_of_room;
 	struct storage_background background = {.kind = BACKGROUND_RESERVE,
 						.spare = lowest(~storage->reserves & ALL_RESERVES)};
-	/* One of them holds any record. */
+	/* Each reserve file is large enough for the largest log record. */
 	uint64_t size = storage_record_max(storage) / FORMAT_PAGE * FORMAT_PAGE;
 	struct disk_job job = {.type = DISK_JOB_PREPARE, .size = size};
 	(void)snprintf(job.name, sizeof(job.name), DISK_RESERVE_NAME, background.spare);

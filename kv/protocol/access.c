@@ -1,4 +1,4 @@
-/* See access.h. A new type of request is a row here; without one it is for operators. */
+/* Add a row here for each new request type. A type without a row is allowed only for operators. */
 #include "kv/protocol/access.h"
 
 #include "kv/protocol/request.h"
@@ -16,7 +16,7 @@ static const struct {
 	unsigned callers;
 } requests[] = {
 	[KV_REQUEST_COMMAND] = {"write", USERS},
-	[KV_REQUEST_GET] = {"read", ALL}, /* of all: the reads of a frame are answered together */
+	[KV_REQUEST_GET] = {"read", ALL}, /* Every role may read, because the reads in a frame are answered together. */
 	[KV_REQUEST_STATUS] = {"see the status", ALL},
 	[KV_REQUEST_DUMP] = {"read all keys", ALL},
 	[KV_REQUEST_LOG] = {"read the log", OPERATORS},
@@ -32,11 +32,12 @@ static const struct {
 	[KV_REQUEST_STORY] = {"see what happened", ALL},
 	[KV_REQUEST_REPLICATION] = {"see the status", ALL},
 	[KV_REQUEST_STEP_TIME] = {"correct the cluster's time", OPERATORS},
-	[KV_REQUEST_READ] = {"read", ALL}, /* as GET */
+	[KV_REQUEST_READ] = {"read", ALL},
 	[KV_REQUEST_RANGE] = {"read", ALL},
-	[KV_REQUEST_WATCH] = {"read", ALL}, /* as GET */
+	[KV_REQUEST_WATCH] = {"read", ALL},
 	[KV_REQUEST_KEYS] = {"see the access keys", ALL},
-	/* A member could have itself elected and do it. This way no change locks the operators out. */
+	/* Members may change keys, because a member could do so anyway by becoming leader. This lets operators recover from any change
+	 * that would lock them out. */
 	[KV_REQUEST_CHANGE_KEYS] = {"change the access keys", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},

@@ -1,23 +1,23 @@
 /*
- * Who may ask a member for what, at ports that use keys: one table, a row for each type of request. Pure.
+ * Defines which roles may send each request type to a member, on ports that require access keys.
  */
 #ifndef KV_ACCESS_H
 #define KV_ACCESS_H
 
 #include <stdint.h>
 
-/* What the sender's key makes it. Bits. */
+/* The sender's role, derived from its access key. The values are bit flags. */
 enum kv_caller {
 	KV_CALLER_CLIENT = 1,
 	KV_CALLER_OPERATOR = 2,
-	KV_CALLER_MEMBER = 4, /* another member of the cluster, or its host */
-	KV_CALLER_ITSELF = 8, /* the member that is asked, or its host */
+	KV_CALLER_MEMBER = 4, /* The key belongs to another member of the cluster. */
+	KV_CALLER_ITSELF = 8, /* The key belongs to the member that receives the request. */
 };
-#define KV_CALLER_ANYBODY UINT32_MAX /* ports without keys */
+#define KV_CALLER_ANYBODY UINT32_MAX /* used on ports that require no key */
 
-/* The bits of those that may make requests of this type: enum kv_request_type. */
+/* Returns the kv_caller bits of the roles that may send this kv_request_type. */
 unsigned kv_access_callers(uint8_t type);
-/* What such a request does, after "may not". */
+/* Returns a verb phrase for the request type, to follow "may not" in an error message. */
 const char *kv_access_verb(uint8_t type);
 
 #endif

@@ -1,4 +1,3 @@
-/* See applications.h. */
 #include "kv/protocol/applications.h"
 
 #include "daemon/base/assert.h"

@@ -1,8 +1,9 @@
 /*
- * What applications use of the cluster: the rows in KV_REQUEST_USAGE and in the reply to KV_REQUEST_APPLICATIONS. An application is a section
- * [socket NAME] of raft.conf. Pure functions over bytes.
+ * Encodes the resource usage of applications, for KV_REQUEST_USAGE and for the reply to KV_REQUEST_APPLICATIONS. An application is a
+ * [socket NAME] section of raft.conf.
  *
- * A row: max, bytes, keys, connections, requests_per_s as u64; the name in 72 bytes and the prefix in 256, both padded with zeros.
+ * A row holds max, bytes, keys, connections and requests_per_s as u64. The name (72 bytes) and the prefix (256 bytes) follow, both
+ * padded with zeros.
  */
 #ifndef KV_APPLICATIONS_H
 #define KV_APPLICATIONS_H
@@ -15,17 +16,17 @@
 #define KV_APPLICATION_NAME_SIZE 72u
 #define KV_APPLICATION_PREFIX_SIZE 256u
 #define KV_APPLICATION_SIZE (5u * 8u + KV_APPLICATION_NAME_SIZE + KV_APPLICATION_PREFIX_SIZE)
-#define KV_USAGE_EVERY_MS                                                                                              \
-	2000u /* a bridge reports at this interval while its applications have connections or requests */
+/* A bridge reports usage at this interval while its applications have connections or requests. */
+#define KV_USAGE_EVERY_MS 2000u
 
 struct kv_application {
-	uint64_t max;	/* its quota in bytes; 0: none */
-	uint64_t bytes; /* of the keys with its prefix, as in struct kv_usage */
+	uint64_t max;	/* quota in bytes; 0: unlimited */
+	uint64_t bytes; /* memory used by the keys under `prefix`, counted as in struct kv_usage */
 	uint64_t keys;
 	uint64_t connections;
 	uint64_t requests_per_s;
 	char name[KV_APPLICATION_NAME_SIZE];
-	char prefix[KV_APPLICATION_PREFIX_SIZE]; /* "": all keys */
+	char prefix[KV_APPLICATION_PREFIX_SIZE]; /* An empty prefix covers all keys. */
 };
 
 struct kv_applications {
@@ -33,7 +34,7 @@ struct kv_applications {
 	struct kv_application rows[KV_APPLICATIONS_MAX];
 };
 
-/* The row with this name, or a new one that has only name and prefix. NULL: the table is full. */
+/* Returns the row with this name, and adds it with zero counters if it is missing. Returns NULL if the table is full. */
 struct kv_application *kv_applications_add(struct kv_applications *applications, const char *name, const char *prefix);
 
 /* Writes n * KV_APPLICATION_SIZE bytes. */

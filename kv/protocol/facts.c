@@ -1,4 +1,3 @@
-/* See facts.h. */
 #include "kv/protocol/facts.h"
 
 #include "daemon/base/assert.h"
@@ -75,7 +74,7 @@ const char *kv_check_text(uint64_t check, bool failed)
 	return "unknown check";
 }
 
-/* Members of 0.1 make no checks, but tell their leader. */
+/* Members of version 0.1 run no health checks, but they do report their leader. */
 uint64_t kv_status_failed_checks(const struct kv_member_status *status)
 {
 	if (kv_status_tells(status, KV_FACT_failed_checks))
@@ -83,7 +82,7 @@ uint64_t kv_status_failed_checks(const struct kv_member_status *status)
 	return status->leader == 0 ? KV_CHECK_LEADER : 0;
 }
 
-/* Each check came in the same release as the fact beside it. */
+/* Infers which checks a member runs from the status fields that were added in the same release as those checks. */
 uint64_t kv_status_unknown_checks(const struct kv_member_status *status)
 {
 	if (!kv_status_tells(status, KV_FACT_failed_checks))

@@ -1,8 +1,7 @@
 /*
- * What a member says about itself: its facts, its health checks and its alarms. The facts are the rows of facts.def, the checks and
- * alarms are the lists below. Pure functions over bytes.
+ * The status that a member reports: its facts (the numeric fields listed in facts.def), its health checks and its alarms.
  *
- * What this must not know: where the values come from, how they are printed.
+ * This code must not depend on where the values come from, or on how they are printed.
  */
 #ifndef KV_FACTS_H
 #define KV_FACTS_H
@@ -11,17 +10,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The data of a reply to KV_REQUEST_STATUS: each fact as u64, in the order of the table. */
+/* The reply to KV_REQUEST_STATUS. Each field is sent as a u64, in the order of facts.def. */
 struct kv_member_status {
 #define FACT(name, shown, metric, meaning, value) uint64_t name;
 #include "kv/protocol/facts.def"
-	uint64_t told; /* how many of them the member sent: an older member knows fewer */
+	uint64_t told; /* the number of fields that the member sent; older versions send fewer */
 };
 
 enum kv_fact {
 #define FACT(name, shown, metric, meaning, value) KV_FACT_##name,
 #include "kv/protocol/facts.def"
-	KV_FACTS /* how many there are */
+	KV_FACTS
 };
 
 enum kv_fact_shown { KV_SHOWN_NUMBER, KV_SHOWN_SIGNED, KV_SHOWN_HEX, KV_SHOWN_BY_HAND };
@@ -31,20 +30,20 @@ struct kv_fact_info {
 };
 extern const struct kv_fact_info kv_fact_infos[KV_FACTS];
 uint64_t kv_status_fact(const struct kv_member_status *status, enum kv_fact fact);
-/* False: the member is too old to know this fact. Its value is 0 then, and means nothing. */
+/* Returns false if the member's version is too old to report this field. The field is then 0, which has no meaning. */
 bool kv_status_tells(const struct kv_member_status *status, enum kv_fact fact);
 
 #define KV_STATUS_SIZE (KV_FACTS * sizeof(uint64_t))
-void kv_status_encode(uint8_t *data, const struct kv_member_status *status); /* KV_STATUS_SIZE bytes */
-/* Takes the facts that both programs know. False: not a multiple of 8 or empty. */
+void kv_status_encode(uint8_t *data, const struct kv_member_status *status); /* Writes KV_STATUS_SIZE bytes. */
+/* Decodes the fields that both sender and receiver know. Returns false if `size` is 0 or not a multiple of 8. */
 bool kv_status_decode(const uint8_t *data, size_t size, struct kv_member_status *ret_status);
 
-#define KV_MARK_ENTRIES 4096u /* distance of the checkpoints in kv_member_status.mark_index */
+#define KV_MARK_ENTRIES 4096u /* The state hash is recorded at every multiple of this log index (kv_member_status.mark_index). */
 
-/* "MAJOR.MINOR.PATCH", whatever follows, as one number that can be compared: 16 bits each. 0: it is none. */
+/* Packs "MAJOR.MINOR.PATCH" into a comparable number with 16 bits per part. Ignores any suffix. Returns 0 for a malformed version. */
 uint64_t kv_version_number(const char *text);
 
-/* Health checks, each with its text when it succeeds and when it fails. A new one is a new row at the end: its position is its bit in
+/* The health checks, each with its texts for success and failure. Add new checks at the end, because a row's position is its bit in
  * kv_member_status.failed_checks. */
 #define KV_CHECKS(CHECK)                                                                                               \
 	CHECK(DISK, "disk: answers", "disk: a write has not returned for seconds")                                     \
@@ -57,7 +56,8 @@ uint64_t kv_version_number(const char *text);
 	CHECK(ROOM, "disk space: enough for the log", "disk space: none, this member takes no new entries")            \
 	CHECK(HEARD, "replication: the leader gets its answers", "replication: its answers do not reach the leader")
 
-/* What an operator has to do something about: a name for programs, a text for people. As above, in kv_member_status.alarms. */
+/* The alarms that need an operator's action, each with a name for programs and a text for people. Add new alarms at the end, because a
+ * row's position is its bit in kv_member_status.alarms. */
 #define KV_ALARMS(ALARM)                                                                                               \
 	ALARM(DISK_FULL, "disk_full",                                                                                  \
 	      "the disk has no room: this member takes no new entries, and does not stay leader")                      \
@@ -80,10 +80,11 @@ uint64_t kv_version_number(const char *text);
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,
 enum { KV_CHECKS(KV_CHECK_POSITION) KV_N_CHECKS };
 enum kv_check { KV_CHECKS(KV_CHECK_BIT) };
-#define KV_CHECKS_LIVE ((uint64_t)KV_CHECK_DISK) /* when one of these fails, a restart may help */
+#define KV_CHECKS_LIVE ((uint64_t)KV_CHECK_DISK) /* the checks whose failure a restart may fix */
 #define KV_CHECKS_READY ((UINT64_C(1) << KV_N_CHECKS) - 1)
 const char *kv_check_text(uint64_t check, bool failed);
-/* The checks that a member fails, and those that it is too old to make. A check that is unknown has not passed. */
+/* These two functions return the checks that a member fails, and the checks that its version does not have. An unknown check does not
+ * count as passed. */
 uint64_t kv_status_failed_checks(const struct kv_member_status *status);
 uint64_t kv_status_unknown_checks(const struct kv_member_status *status);
 

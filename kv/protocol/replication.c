@@ -1,4 +1,3 @@
-/* See replication.h. */
 #include "kv/protocol/replication.h"
 
 #include "daemon/base/assert.h"

@@ -1,7 +1,7 @@
 /*
- * Bodies of requests and of replies, and what the answers are called. See request.h; frames are in frame.c, the pages of DUMP and LOG in page.c.
+ * Encodes and decodes the bodies of requests and replies. Frames are in frame.c, and the pages of DUMP and LOG are in page.c.
  *
- * A decoder takes any bytes and returns false for those that no encoder makes.
+ * Decoders are safe on arbitrary input, and return false for bytes that no encoder produces.
  */
 #include "kv/protocol/request.h"
 
@@ -33,7 +33,7 @@ _Static_assert(KV_DUMP_BODY_SIZE(0) == DUMP_OFFSET_KEY, "here, too");
 
 /* Requests ----------------------------------------------------------------------------------------------- */
 
-/* Flags and then bytes: GET and READ. */
+/* Encodes the layout that GET and READ requests share: flags, then the payload. */
 static void encode_flagged(uint8_t *body, uint8_t flags, const uint8_t *bytes, size_t size)
 {
 	raft_assert((flags & ~(KV_GET_STALE | KV_GET_ORDERED)) == 0);

@@ -1,4 +1,3 @@
-/* See story.h. */
 #include "kv/protocol/story.h"
 
 #include "daemon/base/assert.h"
@@ -8,9 +7,9 @@
 
 #define HEADER_SIZE 16u
 #define EVENT_HEADER_SIZE 48u
-#define SAME_MS 10000u /* members notice the same event within this time */
+#define SAME_MS 10000u /* Reports from different members within this time count as the same event. */
 
-/* OWN: about the member that writes the line. SHARED: about the cluster or another member, so that several members write it. */
+/* An OWN event concerns the member that logs it. A SHARED event concerns the cluster or another member, so several members may log it. */
 enum scope { OWN, SHARED };
 static const struct {
 	const char *name;
@@ -18,7 +17,7 @@ static const struct {
 } kinds[] = {
 	/* Elections */
 	{"leader", OWN},
-	{"follower", OWN}, /* see take_as_leader */
+	{"follower", OWN}, /* When lists are merged, this event is converted to a "leader" event. */
 	{"step-down", OWN},
 	{"transfer", OWN},
 	{"transfer-aborted", OWN},
@@ -69,7 +68,7 @@ static bool is_same(const char *a, const char *b)
 	return size == strlen(b) && memcmp(a, b, size) == 0;
 }
 
-/* N_KINDS: none. */
+/* Returns N_KINDS for an unknown name. */
 static size_t find_kind(const char *name)
 {
 	size_t k = 0;
@@ -92,7 +91,7 @@ static void copy_text(char *to, size_t size_max, const char *text, size_t size)
 	to[size] = '\0';
 }
 
-/* By time. A full list forgets its oldest event. */
+/* Inserts the event in time order. A full list drops its oldest event. */
 static void insert(struct kv_story *story, const struct kv_story_event *event)
 {
 	uint32_t at = story->count;
@@ -127,7 +126,7 @@ void kv_story_note_line(struct kv_story *story, const char *name, const char *te
 	kv_story_note(story, &event);
 }
 
-/* Each follower says who leads. The line of the leader itself may be gone with its process. */
+/* Converts a follower's report of a new leader into a "leader" event. The leader's own event may have been lost when its process ended. */
 static void take_as_leader(struct kv_story_event *event)
 {
 	if (!is_same(event->name, "follower") || event->peer == 0)
@@ -156,7 +155,7 @@ static bool is_same_event(const struct kv_story_event *a, const struct kv_story_
 	return a->member == b->member && a->number == b->number;
 }
 
-/* The first one that saw it says when it was. */
+/* Merges a second report of an event into events[k], and keeps the earlier time. */
 static void combine(struct kv_story *story, uint32_t k, const struct kv_story_event *event)
 {
 	struct kv_story_event known = story->events[k];
@@ -184,7 +183,7 @@ static void add(struct kv_story *story, struct kv_story_event *event)
 	insert(story, event);
 }
 
-/* Bytes ------------------------------------------------------------------------------------------------ */
+/* Encoding --------------------------------------------------------------------------------------------- */
 
 void kv_story_request_encode(uint8_t *body, uint64_t after)
 {
@@ -243,7 +242,7 @@ void kv_story_encode(uint8_t *data, const struct kv_story *story, uint64_t after
 	put_le32(data + 8, n);
 }
 
-/* What is read here is shown to people: no byte of it may move a cursor. */
+/* Rejects control characters other than newline, because the text is printed on terminals. */
 static bool take_text(char *to, size_t size_max, const uint8_t *from, size_t size)
 {
 	if (size > size_max)
@@ -256,7 +255,7 @@ static bool take_text(char *to, size_t size_max, const uint8_t *from, size_t siz
 	return true;
 }
 
-/* Returns the size of the event, 0: it is malformed. */
+/* Returns the encoded size of the event, or 0 if it is malformed. */
 static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, struct kv_story_event *ret_event)
 {
 	if (left < EVENT_HEADER_SIZE || !all_zero(at + 44, 4))
@@ -278,7 +277,7 @@ static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, stru
 	return EVENT_HEADER_SIZE + name_size + text_size;
 }
 
-/* With a story: adds the events to it. Without: says whether they are well-formed. */
+/* Decodes the events and adds them to `story`. If `story` is NULL, only validates them. */
 static bool walk(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms)
 {
 	uint32_t n = get_le32(data + 8);

@@ -1,4 +1,3 @@
-/* See watch.h. */
 #include "kv/protocol/watch.h"
 
 #include "daemon/base/assert.h"
@@ -19,7 +18,7 @@ enum {
 	PAGE_OFFSET_RESERVED = 24,
 	PAGE_OFFSET_EVENTS = 32,
 
-	EVENT_OFFSET_INDEX = 0, /* 56 bits, as revisions have */
+	EVENT_OFFSET_INDEX = 0, /* The index takes 56 bits, like a revision. */
 	EVENT_OFFSET_KIND = 7,
 	EVENT_OFFSET_VALUE_SIZE = 8,
 	EVENT_OFFSET_KEY_SIZE = 12,
@@ -60,7 +59,7 @@ void kv_watch_encode(uint8_t *body, const struct kv_watch *watch)
 	}
 }
 
-/* Returns what is left of the body; SIZE_MAX: the prefixes are malformed. */
+/* Returns the number of bytes left after the prefixes, or SIZE_MAX if the prefixes are malformed. */
 static size_t decode_prefixes(const uint8_t *at, size_t size, struct kv_watch *watch)
 {
 	for (unsigned i = 0; i < watch->n_prefixes; i++) {
@@ -111,7 +110,7 @@ bool kv_watch_waits(const uint8_t *body, size_t size)
 	return size > BODY_OFFSET_FLAGS && (body[BODY_OFFSET_FLAGS] & KV_WATCH_WAIT) != 0;
 }
 
-/* Making a page ---------------------------------------------------------------------------------------- */
+/* Writing a page --------------------------------------------------------------------------------------- */
 
 bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store,
 			 uint64_t log_begin, uint64_t applied, uint8_t *data)
@@ -126,7 +125,7 @@ bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *
 		.size = PAGE_OFFSET_EVENTS,
 		.size_max = KV_WATCH_PAGE_SIZE_MAX,
 	};
-	/* A client that knows a part of the next entry has seen more than the state of this one. */
+	/* Skip ahead over entries that changed nothing, unless the client has already received part of the next entry. */
 	if (position->skip == 0)
 		position->after = kv_changes_same_state(store, position->after);
 	if ((watch->flags & KV_WATCH_NOW) != 0)
@@ -175,7 +174,7 @@ static void encode_event(uint8_t *at, const struct kv_event *event)
 	put_bytes(at + EVENT_OFFSET_KEY + event->key_size, event->value, event->value_size);
 }
 
-/* False: the page is full. */
+/* Returns false if the page must end before this event. */
 static bool add_event(void *arg, const struct kv_event *event)
 {
 	struct kv_watch_writer *writer = arg;
@@ -186,7 +185,8 @@ static bool add_event(void *arg, const struct kv_event *event)
 		return true;
 	}
 	if (event->value_is_lost) {
-		/* The history of this key begins after the entry. Events before it are told first. */
+		/* The event's value is lost, so the available history begins after this entry. Earlier events are delivered first, in a
+		 * page of their own. */
 		if (writer->page.count == 0)
 			writer->page.begin = event->index;
 		return false;

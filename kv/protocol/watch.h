@@ -1,9 +1,9 @@
 /*
- * The request for changes of keys, and the pages of events that a member answers with. Pure functions over bytes; kv/README.md has them.
- * changes.h finds the events.
+ * Encodes watch requests, which ask for changes of keys, and the pages of events that a member replies with. kv/README.md has the
+ * layouts. changes.h finds the events.
  *
- * The client keeps its position and sends it with each request. A page says how far it reaches. It can end between two changes of one
- * entry, when they are too large together: then `skip` is part of the position.
+ * The client keeps its position in the log and sends it with each request. Each page carries the new position. A page can end in the
+ * middle of a large entry. `skip` then counts the changes of that entry that the client has passed.
  */
 #ifndef KV_WATCH_H
 #define KV_WATCH_H
@@ -15,26 +15,27 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Flags. Without one of the first two, the leader answers like a linearizable read: no change that was acknowledged before the request is
- * missing. */
-#define KV_WATCH_STALE 1u /* any member may answer, at once. As KV_GET_STALE */
-#define KV_WATCH_WAIT                                                                                                  \
-	2u /* the leader answers as soon as there is an event. A client has one such request: a later one replaces it */
-#define KV_WATCH_NOW 4u /* the position is the present one, and the page has no events */
-/* Beside any of these: the page also has all messages, whatever their keys. Members of 0.4 refuse this flag, and bridges of 0.4 a page with a
- * message. */
+/* Request flags. Without KV_WATCH_STALE or KV_WATCH_WAIT, the request is a linearizable read. Its reply misses no change that was
+ * acknowledged before the request. */
+#define KV_WATCH_STALE 1u /* Any member may reply immediately, as with KV_GET_STALE. */
+/* The leader replies as soon as there is an event. A new waiting request replaces the client's previous request. */
+#define KV_WATCH_WAIT 2u
+#define KV_WATCH_NOW 4u /* Asks only for the current position. The reply has no events. */
+/* Also asks for all published messages, regardless of the prefixes. This flag combines with any other flag. Members of version 0.4
+ * refuse the flag, and bridges of version 0.4 refuse a page with a message. */
 #define KV_WATCH_MESSAGES 8u
 
-/* The client asks for all keys that begin with one of these. It chooses few that cover what it needs, and picks from the answer. */
+/* A request covers all keys that begin with any of its prefixes. A client that needs more prefixes sends broader prefixes and filters
+ * the reply. */
 #define KV_WATCH_PREFIXES_MAX 32u
 
 struct kv_watch_position {
-	uint64_t after; /* index of the last entry that is known whole */
-	uint32_t skip;	/* changes of the next entry that are known, whatever their keys */
+	uint64_t after; /* index of the last log entry that the client has received completely */
+	uint32_t skip;	/* number of changes of the next entry that are already handled, matching or not */
 };
 
 struct kv_watch_prefix {
-	const uint8_t *bytes; /* may be empty: all keys */
+	const uint8_t *bytes; /* An empty prefix matches all keys. */
 	uint16_t size;
 };
 
@@ -46,49 +47,49 @@ struct kv_watch {
 };
 
 size_t kv_watch_size(const struct kv_watch *watch);
-void kv_watch_encode(uint8_t *body, const struct kv_watch *watch);		    /* kv_watch_size bytes */
-bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watch); /* points into the body */
-/* Whether the body has the flag KV_WATCH_WAIT. The rest is not looked at. */
+void kv_watch_encode(uint8_t *body, const struct kv_watch *watch);		    /* Writes kv_watch_size() bytes. */
+bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watch); /* The decoded prefixes point into `body`. */
+/* Returns true if the body has the flag KV_WATCH_WAIT. Does not validate the body. */
 bool kv_watch_waits(const uint8_t *body, size_t size);
 
 bool kv_watch_wants(const struct kv_watch *watch, const struct kv_event *event);
-/* The work of one such call, in comparisons of a short prefix. */
+/* Estimates the cost of a call of kv_watch_wants, counted in comparisons of a short prefix. */
 uint32_t kv_watch_comparisons(const struct kv_watch *watch);
-#define KV_WATCH_COMPARISONS_PER_EFFORT 64u /* kv_store_effort */
+#define KV_WATCH_COMPARISONS_PER_EFFORT 64u /* This many prefix comparisons count as one unit of kv_store_effort. */
 
 struct kv_watch_page {
-	uint64_t begin; /* the member can tell entries after this one. Above the position: it has none of them */
-	struct kv_watch_position position; /* after the page */
+	uint64_t begin; /* The member has the history after this index. If `begin` exceeds the position, the requested events are gone. */
+	struct kv_watch_position position; /* the position to send in the next request */
 	uint32_t count;
-	const uint8_t *events; /* undecoded rest */
+	const uint8_t *events; /* the events that are not decoded yet */
 	size_t events_size;
 };
 
-/* A page has at most this size, or one event. */
+/* A page exceeds this size only if it holds a single event. */
 #define KV_WATCH_PAGE_SIZE_MAX (256u * 1024u)
 #define KV_WATCH_PAGE_HEADER_SIZE 32u
 #define KV_WATCH_EVENT_HEADER_SIZE 16u
 #define KV_WATCH_DATA_SIZE_MAX                                                                                         \
 	(KV_WATCH_PAGE_HEADER_SIZE + KV_WATCH_EVENT_HEADER_SIZE + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
 
-bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page *ret_page); /* checks the whole */
-bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_event);	     /* false: the end */
+bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page *ret_page); /* Also validates all events of the page. */
+bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_event);	     /* Returns false after the last event. */
 
-/* Making a page: begin, then entry after entry from position.after + 1 on, then end. */
+/* To write a page, call kv_watch_page_begin, then kv_watch_page_add for each entry from position.after + 1 on, then kv_watch_page_end. */
 struct kv_watch_writer {
 	const struct kv_watch *watch;
 	struct kv_watch_page page;
 	struct kv_changes_reader reader;
-	uint8_t *data; /* KV_WATCH_DATA_SIZE_MAX bytes, the caller's */
+	uint8_t *data; /* the caller's buffer of KV_WATCH_DATA_SIZE_MAX bytes */
 	size_t size;
-	size_t size_max; /* KV_WATCH_PAGE_SIZE_MAX, or what the caller sets after the beginning */
-	uint32_t passed; /* changes of the entry at hand */
+	size_t size_max; /* KV_WATCH_PAGE_SIZE_MAX by default; the caller may change it after kv_watch_page_begin */
+	uint32_t passed; /* number of changes of the current entry that were added or skipped */
 };
-/* The log has the entries after log_begin, and those up to `applied` were applied. False: nothing is to be added, as the member cannot tell
- * what comes after the position, or nothing does. */
+/* Starts a page. The log holds the entries after log_begin, and is applied up to `applied`. Returns false if there is nothing to add,
+ * because the history after the client's position is gone or empty. */
 bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store,
 			 uint64_t log_begin, uint64_t applied, uint8_t *data);
-/* The next entry, which the store has applied. command: NULL if it is none. False: the page is full, and ends. */
+/* Adds the events of the next applied entry. `command` is NULL if the entry is not a command. Returns false if the page is full. */
 bool kv_watch_page_add(struct kv_watch_writer *writer, const uint8_t *command, size_t size);
 /* Returns the size of the page. */
 size_t kv_watch_page_end(struct kv_watch_writer *writer);
