@@ -30,7 +30,7 @@ def ask(client, *words):
 
 
 def write_keys(client, name):
-    """What every version has: keys that were written, replaced, compared and deleted."""
+    """Writes, overwrites, compares and deletes keys, using only requests that every version supports."""
     for k in range(60):
         ask(client, "put", b"%s/%02d" % (name, k), b"%d" % k)
     for k in range(0, 60, 3):
@@ -45,7 +45,8 @@ def write_keys(client, name):
 
 
 def write_requests_of_0_3(client, name):
-    """Keys with a deadline, of which one passes before anybody opens the data; transactions, of which the last has kept results."""
+    """Writes keys with deadlines, of which "soon" expires before a test opens the data.
+    Also runs transactions, the last of which leaves its results cached in the session."""
     ask(client, "put", "-t", "876000h", name + b"/late", b"a hundred years")
     ask(client, "put", "-t", "30s", name + b"/soon", b"half a minute")
     ask(client, "expire", name + b"/01", "876000h")
@@ -69,13 +70,14 @@ def write(cluster, version):
             if new:
                 write_requests_of_0_3(client, name)
             if new and level >= 4:
-                holder = Connection(cluster.socket)  # until the bridge is killed: its lease is in the data, and ends when they are opened
+                # The connection stays open until the bridge is killed, so that the saved data contain its lease.
+                holder = Connection(cluster.socket)
                 ask(holder, "hold", name + b"/held/soon", b"by a client")
                 holders.append(holder)
         if name == b"before":
             assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
             wait_for(lambda: "snapshot" in " ".join(p.name for p in pathlib.Path(cluster.data(1)).iterdir()), 20, "a snapshot")
-    cluster.bridge.kill()  # so that it acknowledges no more answers
+    cluster.bridge.kill()  # A killed bridge acknowledges no more replies, so cached results stay in the data.
 
 
 def main():

@@ -1,7 +1,6 @@
-"""ZeroMQ's handshake with keys (ZMTP 3.0, mechanism CURVE) by hand: a DEALER that can stop anywhere, and send frames that no program sends.
+"""A hand-written ZeroMQ CURVE client (ZMTP 3.0, DEALER). It can stop at any point of the handshake, and send arbitrary frames.
 
-libzmq brings libsodium with it, which does the arithmetic.
-"""
+The cryptography comes from libsodium, which is installed with libzmq."""
 
 import base64
 import ctypes
@@ -27,7 +26,7 @@ def parse_key(text):
 
 
 def new_pair():
-    """(public, private)"""
+    """Returns a new key pair as (public, private)."""
     public, private = ctypes.create_string_buffer(32), ctypes.create_string_buffer(32)
     sodium().crypto_box_keypair(public, private)
     return public.raw, private.raw
@@ -40,7 +39,7 @@ def public_of(private):
 
 
 def secret(public, private):
-    """What both ends compute from their own private and the other's public key."""
+    """Returns the shared secret of one side's private key and the other side's public key."""
     found = ctypes.create_string_buffer(32)
     assert sodium().crypto_box_beforenm(found, public, private) == 0
     return found.raw
@@ -53,7 +52,7 @@ def seal(data, nonce, shared):
 
 
 def unseal(sealed, nonce, shared):
-    """The data, or None when another key has sealed it."""
+    """Returns the decrypted data, or None if they were encrypted with a different key."""
     data = ctypes.create_string_buffer(len(sealed) - MAC)
     wrong = sodium().crypto_box_open_easy_afternm(data, sealed, ctypes.c_ulonglong(len(sealed)), nonce, shared)
     return None if wrong else data.raw
@@ -66,7 +65,7 @@ def command(body):
 
 
 class Client:
-    """One end: its key pair, and the public key that the members should have. Good for any number of connections."""
+    """A client's key pair and the server's public key. A Client can be reused for any number of connections."""
 
     def __init__(self, server, private=None):
         self.server = server
@@ -78,7 +77,7 @@ class Client:
         self.hello = command(b"\x05HELLO\x01\0" + b"\0" * 72 + self.short_public + struct.pack(">Q", 1) + box)
 
     def initiate(self, welcome):
-        """(the answer to a WELCOME, the secret for messages)"""
+        """Returns the INITIATE command that answers a WELCOME, and the shared secret for later messages."""
         assert welcome[2:10] == b"\x07WELCOME", welcome
         opened = unseal(welcome[26:], b"WELCOME-" + welcome[10:26], self.shared)
         assert opened, "the members have another key"
@@ -91,7 +90,7 @@ class Client:
 
 
 class Connection:
-    """A connection whose handshake is complete. ConnectionError: the other end refuses the key."""
+    """A connection with a completed handshake. The constructor raises ConnectionError if the server refuses the key."""
 
     def __init__(self, endpoint, client):
         self.socket = zmtp.connect(endpoint)
@@ -115,7 +114,7 @@ class Connection:
         return data
 
     def send(self, payload):
-        """One message of one frame."""
+        """Sends the payload as a single-frame message."""
         nonce = struct.pack(">Q", self.nonce)
         self.nonce += 1
         body = b"\x07MESSAGE" + nonce + seal(b"\0" + payload, b"CurveZMQMESSAGEC" + nonce, self.shared)

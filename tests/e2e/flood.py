@@ -1,9 +1,8 @@
-"""Opens connections to members and never becomes a client: wrong keys, another cluster's key, handshakes that stop halfway.
+"""Floods members with connections that never authenticate: unknown keys, another cluster's key, and unfinished handshakes.
 
-    flood.py --rate 1000 --seconds 10 --server KEY ADDRESS:PORT...
+Usage: flood.py --rate 1000 --seconds 10 --server KEY ADDRESS:PORT...
 
-It runs only in a network from which no other one can be reached, and prints what became of its connections as JSON.
-"""
+The program runs only in an isolated network. It prints the outcomes of its connections as JSON."""
 
 import argparse
 import collections
@@ -23,13 +22,13 @@ KINDS = ("unknown key", "unknown key", "other cluster", "half open")
 
 
 def is_isolated():
-    """No default route leaves this network."""
+    """Returns True if this network namespace has no default route."""
     routes = pathlib.Path("/proc/net/route").read_text(encoding="ascii").splitlines()[1:]
     return all(line.split()[1] != "00000000" for line in routes)
 
 
 class Flood:
-    """Connections in the order in which they were opened; the oldest one is closed when there are too many."""
+    """Opens connections at a given rate, and closes the oldest connection when more than OPEN_MAX are open."""
 
     def __init__(self, targets, server):
         self.targets = targets

@@ -1,4 +1,4 @@
-"""A bridge whose listening socket outlives it, as systemd's raft-bridge.socket: clients that connect while it restarts wait for it."""
+"""Starts a bridge whose listening socket outlives it, as with raft-bridge.socket. Clients that connect during a restart wait."""
 
 import socket
 
@@ -6,13 +6,13 @@ from cluster import Process
 
 
 def held_bridge(cluster, name="held"):
-    """(process, path of the socket), started."""
+    """Starts the bridge, and returns (process, socket path)."""
     path = f"{cluster.dir}/{name}.sock"
     listener = socket.socket(socket.AF_UNIX)
     listener.bind(path)
     listener.listen(1024)
-    fd = listener.detach()  # stays open until this process ends
-    # The descriptor has number 3, and LISTEN_PID is the number of the process that gets it.
+    fd = listener.detach()  # The socket stays open until the test process ends.
+    # Socket activation passes the socket as descriptor 3, and sets LISTEN_PID to the receiving process.
     script = f'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&{fd}'
     command = ["sh", "-c", script, "sh", cluster.program("raft-bridge"), "--config", cluster.config]
     bridge = Process(name, command, f"{cluster.dir}/{name}.log", lambda _process: True)

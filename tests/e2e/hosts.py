@@ -1,4 +1,4 @@
-"""Hosts of their own on one machine: each has a network and an /etc/hosts of its own, and a switch joins them. Needs root."""
+"""Simulates several hosts on one machine. Each has its own network namespace and /etc/hosts, and a switch joins them. Needs root."""
 
 import os
 import pathlib
@@ -12,14 +12,14 @@ PEER_PORT, CLIENT_PORT = 7401, 7501
 
 
 def shell(pid, script):
-    """Runs a script in the network and with the mounts of process pid."""
+    """Runs a shell script in the network and mount namespaces of process `pid`."""
     command = ["nsenter", "--target", str(pid), "--net", "--mount", "sh", "-c", script]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert result.returncode == 0, f"{script}: {result.stderr}"
 
 
 class Keeper:
-    """A network and mounts of their own. They live as long as its process, and what runs in them."""
+    """Creates network and mount namespaces, and keeps them alive with a sleeping process."""
 
     def __init__(self):
         self.process = subprocess.Popen(["unshare", "--net", "--mount", "sleep", "infinity"])
@@ -44,7 +44,7 @@ while True:
 
 
 class Capture:
-    """The bytes of all packets that pass a switch, from the beginning of the block."""
+    """A context manager that captures all packets passing the switch."""
 
     def __init__(self, switch, path):
         self.path = pathlib.Path(path)
@@ -65,7 +65,7 @@ class Capture:
 
 
 class HostsCluster(Cluster):
-    """Member N on a host named kvN with the address 10.9.0.N, by names from /etc/hosts. The bridge and raftctl are on kv1."""
+    """Runs member N on a host named kvN at 10.9.0.N, resolved through /etc/hosts. The bridge and raftctl run on kv1."""
 
     def __init__(self, env, n_members=3, **more):
         if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "nsenter", "ip")):
@@ -95,7 +95,7 @@ class HostsCluster(Cluster):
         return {f"kv{k}": f"10.9.0.{k}" for k in self.ids}
 
     def write_names(self, k, names):
-        """What the /etc/hosts of host k says: {name: address or addresses}."""
+        """Writes /etc/hosts of host k. `names` maps each name to its addresses, separated by spaces."""
         lines = ["127.0.0.1 localhost"]
         for name, addresses in names.items():
             lines += [f"{address} {name}" for address in addresses.split()]
@@ -111,7 +111,7 @@ class HostsCluster(Cluster):
     def inside(self, k, command):
         return ["nsenter", "--target", str(self.keepers[k].pid), "--net", "--mount", *command]
 
-    # What the cluster of one host does otherwise
+    # Methods that override Cluster
 
     def make_endpoints(self, ids):
         return {k: [f"tcp://kv{k}:{port}" for port in (PEER_PORT, CLIENT_PORT)] for k in ids}

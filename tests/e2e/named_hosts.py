@@ -1,8 +1,7 @@
-"""Hosts with names, on which the commands of the manual run as they are written. Needs root.
+"""Simulates named hosts on which the manual's commands run unchanged. Needs root.
 
-Each host has a network, an /etc, a /var/lib and a /run of its own. There is no systemd and no SSH: this file does what systemctl, scp and
-'raftctl restart' would do. The manual's address 10.0.0.N becomes the name hostN.
-"""
+Each host has its own network, /etc, /var/lib and /run. There is no systemd or SSH, so this module emulates systemctl, scp and
+'raftctl restart'. The manual's address 10.0.0.N becomes the name hostN."""
 
 import json
 import os
@@ -22,7 +21,7 @@ MANUAL = pathlib.Path(__file__).resolve().parents[2] / "packaging/man/raft-kv.7"
 
 
 def manual(heading):
-    """The commands in the displays of a section of raft-kv(7), one for each line."""
+    """Returns the example command lines in a section of raft-kv(7)."""
     text = re.search(rf"^\.Ss {heading}\n(.*?)^\.S[sh] ", MANUAL.read_text(encoding="utf-8"), re.M | re.S)[1]
     blocks = re.findall(r"^\.Bd .*?\n(.*?)^\.Ed|^\.Dl ([^\n]*)$", text, re.M | re.S)
     return [re.sub(r"10\.0\.0\.(\d)", r"host\1", line) for block, one in blocks for line in (block or one).splitlines()]
@@ -59,7 +58,7 @@ class Host:
         return subprocess.run(self.inside("sh", "-ec", line), capture_output=True, text=True, timeout=60, check=False)
 
     def run(self, line):
-        """Runs a line of the manual, or one that raftctl has printed. Returns its output."""
+        """Runs a command line from the manual or from raftctl's instructions, and returns its output."""
         if " && " in line:
             return "".join(self.run(part) for part in line.split(" && "))
         copy = re.fullmatch(r"scp -r?p (\S+) root@host(\d):(\S+)", line)
@@ -93,7 +92,7 @@ class Host:
         wait_for(lambda: process.log_since_start().count("raft.conf: ") > before, 10, f"{process.name} to reload")
 
     def follow(self, said):
-        """Does the steps that a command has printed here, each on the hosts that it names, and the steps that those print."""
+        """Runs the numbered steps that a command printed, each on the hosts that it names. Also follows the steps that they print."""
         for heading, lines in re.findall(r"^\d+\. (.*):\n((?: {5}.*\n)+)", said, re.M):
             hosts = [self]
             if heading.startswith("On every host"):
@@ -110,13 +109,13 @@ class Host:
         return json.loads(self.run("raftctl key show --json"))
 
     def writes(self):
-        """A program on this host can write through its bridge."""
+        """Returns True if a write through this host's bridge succeeds."""
         with Connection(str(self.path("/run/raft/kv.sock")), 30.0) as client:
             return client.ask("put", self.name, "here")[0] == b"OK"
 
 
 class World:
-    """Three hosts with members, set up as the manual says; further hosts appear when they are named. Use as a context manager."""
+    """A context manager with three member hosts, set up as the manual says. Indexing with a new number creates another host."""
 
     def __init__(self, env, settings=""):
         if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "nsenter", "ip")):
@@ -133,7 +132,7 @@ class World:
         return self.hosts[k]
 
     def configure(self, settings):
-        """Replaces the lines that this class adds to section [raft] on every host."""
+        """Replaces the extra settings in the [raft] section of raft.conf on every host."""
         for host in self.hosts.values():
             path = host.path("/etc/raft/raft.conf")
             path.write_text(path.read_text(encoding="utf-8").replace(f"\n[raft]\n{self.settings}", f"\n[raft]\n{settings}"), encoding="utf-8")

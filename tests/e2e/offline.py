@@ -1,4 +1,4 @@
-"""A network without other hosts: what a test runs in it can name any address, and reaches none but its own loopback interface."""
+"""Runs commands in an empty network namespace, so that a test can use any address without reaching a real host."""
 
 import os
 import shutil
@@ -7,7 +7,7 @@ from cluster import Skip
 
 
 def offline(command):
-    """The command, in a network of its own."""
+    """Returns the command, wrapped to run in a new network namespace."""
     if not shutil.which("unshare") or not shutil.which("ip"):
         raise Skip("a network of its own needs unshare and ip")
     enter = ["unshare", "--net"] if os.geteuid() == 0 else ["unshare", "--user", "--map-root-user", "--net"]

@@ -1,8 +1,7 @@
-"""A Redis server of a test's own, on a Unix socket in a temporary directory: without ports, and without files unless asked for.
+"""Runs a private Redis server for a test, on a Unix socket in a temporary directory. By default it opens no port and saves no data.
 
-Debian's package redis-tools is enough. Its redis-check-rdb is the server when it is called redis-server; the package redis-server would also
-start a service on this machine.
-"""
+Debian's package redis-tools is enough, because its redis-check-rdb acts as the server when it is invoked as redis-server. The package
+redis-server would also start a service on this machine."""
 
 import os
 import pathlib
@@ -13,10 +12,10 @@ import tempfile
 
 from cluster import Process
 
-# For tests that speak the protocol themselves: resp.py and the judge.
+# Lets tests import resp.py and judge.py from tests/redis.
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "redis"))
 
-# As raft-redis(7) describes the bridge: one database, values up to 1 MiB.
+# These settings match the bridge's limits in raft-redis(7): one database, and values up to 1 MiB.
 SETTINGS = ["--port", "0", "--save", "", "--appendonly", "no", "--databases", "1", "--proto-max-bulk-len", "1mb",
             "--slowlog-log-slower-than", "-1"]
 

@@ -1,4 +1,4 @@
-"""The procedures of raft-kv(7) that give and take access, word for word on hosts with names. Then exactly the right keys work."""
+"""Runs the procedures of raft-kv(7) that grant and revoke access, verbatim on simulated hosts, and checks which keys work afterwards."""
 
 import os
 import re
@@ -14,13 +14,13 @@ HELD = "feature_level_max = 4\n"
 
 
 def carry_out(world, commands, hosts):
-    """hosts: for each command the number of its host, a list of them, or None to leave it out."""
+    """Runs each command on its entry of `hosts`: a host number, a list of host numbers, or None to skip the command."""
     assert len(commands) == len(hosts), commands
     return [world[k].run(command) for command, on in zip(commands, hosts) if on for k in (on if isinstance(on, list) else [on])]
 
 
 def keep_keys(world):
-    """Copies the private keys of all hosts to host1, as somebody who does not delete them."""
+    """Saves copies of all hosts' private keys on host1, so that the test can try them after they are revoked."""
     for host in world.hosts.values():
         for path in host.path("/etc/raft/private").glob("*.key"):
             public = re.search(r"The public key is (\S+)", path.read_text(encoding="ascii"))
@@ -29,7 +29,7 @@ def keep_keys(world):
 
 
 def expect_access(world, expected):
-    """Of all keys that any host ever had, each running member lets exactly these in: one key for each (host, name)."""
+    """Tries every key that any host ever had. Each running member must accept exactly one key per (host, name) in `expected`."""
     keep_keys(world)
     for member in (host for host in world.hosts.values() if host.member.running()):
         accepted = []
@@ -47,7 +47,7 @@ def connect_host9(world):
 
 
 def test_access_that_was_taken_away_stays_away(env):
-    """A host goes with all its keys. Neither the old list of a former member nor a member that was off gives anything back."""
+    """Removing a host revokes all its keys. Neither an old authorized_keys file nor a member that was down restores the access."""
     with World(env) as world:
         connect_host9(world)
         make, use = manual("Let an operator in from another computer")
@@ -80,7 +80,7 @@ def test_access_that_was_taken_away_stays_away(env):
 
 
 def test_a_member_joins_and_another_leaves(env):
-    """A member that was off learns the key of a leader that it has never met. The host of a former member keeps only its bridge."""
+    """A member that was down learns the key of a leader that joined meanwhile. A removed member's host keeps only its bridge's access."""
     with World(env) as world:
         keep_keys(world)
         assert "First remove it from the cluster" in world[1].attempt("raftctl key remove host3").stderr
@@ -107,7 +107,8 @@ def test_a_member_joins_and_another_leaves(env):
 
 @slow
 def test_each_key_is_replaced(env):
-    """Afterwards no old key works, and no bridge trusts the old key of the cluster. A key that a member needs cannot be removed."""
+    """After all keys are replaced, no old key works and no bridge trusts the old cluster key.
+    A key that a member uses cannot be removed."""
     with World(env) as world:
         connect_host9(world)
         old_cluster = next(key["key"] for key in world[1].keys()["authorized"] if key["role"] == "cluster")
@@ -130,7 +131,8 @@ def test_each_key_is_replaced(env):
 
 
 def test_files_that_differ_wait_for_the_operator(env):
-    """Below level 5 health warns of them, and an outdated one is not worked on. When the level rises, the operator sees them and chooses."""
+    """Below feature level 5, health warns if the members' key files differ, and raftctl refuses to edit an outdated file.
+    When the level rises, the operator sees the differences and chooses a list."""
     with World(env, HELD) as world:
         assert "[!]differ" not in world[1].run("raftctl health")
         for k in (1, 2, 3):
@@ -155,7 +157,7 @@ def test_files_that_differ_wait_for_the_operator(env):
 
 @slow
 def test_new_clusters_keep_the_list(env):
-    """After a recovery and a restore, from a host whose file is old, a removed key stays out and an added one stays in."""
+    """Restore and recovery keep the list of access keys, even on a host whose authorized_keys is outdated."""
     with World(env) as world:
         connect_host9(world)
         world[1].run("raftctl backup /run/backup")
@@ -180,7 +182,8 @@ def test_new_clusters_keep_the_list(env):
 
 
 def test_an_outdated_copy_is_found(env):
-    """health warns of it. After a recovery, a member with an empty directory needs the new copy to know the key of the leader."""
+    """`raftctl health` warns about an outdated authorized_keys.
+    After a recovery, an empty member needs the current file to know the leader's key."""
     with World(env) as world:
         assert "[!]outdated copy" not in world[3].run("raftctl health")
         world[2].follow(world[2].run("raftctl key new member 2"))
@@ -201,7 +204,7 @@ def test_an_outdated_copy_is_found(env):
 
 
 def test_all_keys_are_replaced_at_once(env):
-    """init --keys --force on a stopped cluster: the old list in the log locks nobody out, and lets no old key in."""
+    """After `init --keys --force` on a stopped cluster, only the new keys work, although the log still holds the old list."""
     with World(env) as world:
         connect_host9(world)
         for k in (1, 2, 3):

@@ -1,11 +1,11 @@
-"""Names and addresses of hosts as installers, DNS and renumbered networks have them."""
+"""Tests host names and addresses as they come from installers, DNS and renumbered networks."""
 
 import sys
 
 from cluster import Process, wait_for, words_ok
 from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 
-# Answers for kv1 … kv9 with their addresses, run on the host that its argument names.
+# A DNS server that resolves kv1 to kv9. Its argument is the address to listen on.
 DNS_SERVER = r"""
 import re, socket, struct, sys
 server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -32,7 +32,8 @@ class Unstarted(HostsCluster):
 
 
 def test_own_names_that_lead_to_loopback(env):
-    """As Debian's installer writes /etc/hosts: each member says that others cannot reach it, and by what. Corrected, they form a cluster."""
+    """If a host's own name resolves to loopback, as Debian's installer sets it up, its member logs that it is unreachable and why.
+    The cluster forms once /etc/hosts is corrected."""
     with Unstarted(env) as cluster:
         for k in cluster.ids:
             cluster.write_names(k, cluster.names() | {f"kv{k}": "127.0.1.1"})
@@ -49,12 +50,12 @@ def test_own_names_that_lead_to_loopback(env):
 
 
 def test_names_with_several_addresses(env):
-    """An IPv6 and an IPv4 address for one name, of which some are not the host's or lead nowhere: the members find each other."""
+    """Members find each other when their names have both IPv6 and IPv4 addresses, even if some addresses do not work."""
     with Unstarted(env) as cluster:
         for k in cluster.ids:
             names = {f"kv{n}": f"fd00:9::{n} 10.9.0.{n}" for n in cluster.ids}
             cluster.write_names(k, names | {f"kv{k}": f"127.0.1.1 fd00:9::{k} 10.9.0.{k}"})
-            if k != 3:  # its IPv6 address is in nobody's way
+            if k != 3:  # Host 3 has no IPv6 address, although its name resolves to such an address.
                 cluster.on(k, f"ip address add fd00:9::{k}/64 dev eth0 nodad")
         for member in cluster.members.values():
             member.start()
@@ -63,14 +64,14 @@ def test_names_with_several_addresses(env):
 
 
 class Numeric(Unstarted):
-    """With addresses in the configuration file."""
+    """A cluster whose raft.conf has IP addresses instead of host names."""
 
     def make_endpoints(self, ids):
         return {k: [f"tcp://10.9.0.{k}:{port}" for port in (PEER_PORT, CLIENT_PORT)] for k in ids}
 
 
 def test_all_hosts_get_new_addresses(env):
-    """Renumbered while all were down, with the same correct file everywhere: members and a bridge that went on find each other."""
+    """All hosts get new addresses while the members are down. With the new raft.conf, the members and a running bridge reconnect."""
     with Numeric(env) as cluster:
         for member in cluster.members.values():
             member.start()
@@ -98,7 +99,8 @@ def test_all_hosts_get_new_addresses(env):
 
 
 def test_an_address_is_corrected_before_the_cluster_is_founded(env):
-    """One wrong address in all files: correcting them is enough. Later `raftctl reload` names what it does not take."""
+    """Before the cluster has formed, correcting an address in raft.conf is enough.
+    Afterwards `raftctl reload` reports that it ignores such a change."""
     with Numeric(env) as cluster:
         right = cluster.endpoints[2]
         cluster.endpoints[2] = [endpoint.replace(".2:", ".22:") for endpoint in right]
@@ -119,8 +121,8 @@ def test_an_address_is_corrected_before_the_cluster_is_founded(env):
 
 
 def test_dns_server_that_is_gone(env):
-    """The machine with the DNS server and one member dies: the two members that are left take writes, while they look in vain for the
-    third one's address; and say so."""
+    """The host with the DNS server and one member fails.
+    The two remaining members keep accepting writes, and log that the third member's name cannot be resolved."""
     with Unstarted(env) as cluster:
         with open(f"{cluster.dir}/resolv.conf", "w", encoding="ascii") as file:
             file.write("nameserver 10.9.0.3\noptions timeout:1 attempts:1\n")

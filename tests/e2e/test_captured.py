@@ -1,4 +1,4 @@
-"""What somebody reads who captures the traffic between hosts."""
+"""Tests what an eavesdropper can read in the traffic between hosts."""
 
 import json
 
@@ -12,10 +12,11 @@ KEY, VALUE = b"name-of-a-key", b"what-nobody-may-read"
 
 
 def find_secrets(env, kind):
-    """Which secrets a capture of everything has that a cluster does, and the mechanisms of the handshakes."""
+    """Captures all traffic of a busy cluster. Returns the secrets and the ZeroMQ security mechanisms that appear in the capture."""
     with kind(env, n_members=3, name=NAME) as cluster:
         with Capture(cluster.switch, f"{cluster.dir}/captured") as capture:
-            assert cluster.raftctl("transfer", 2).returncode == 0  # the bridge is on the host of member 1
+            # Moves the leader away from the bridge's host, so that client traffic crosses the switch.
+            assert cluster.raftctl("transfer", 2).returncode == 0
             cluster.wait_leader(other_than=1)
             with cluster.connect() as client:
                 for _ in range(50):
@@ -38,21 +39,21 @@ def find_secrets(env, kind):
 
 
 def test_encrypted_traffic_tells_nothing(env):
-    """Writes, reads, raftctl, and an empty member that copies the data: no packet has a key, a value or the cluster's name."""
+    """With access keys, no packet contains a stored key, a value or the cluster's name, even while an empty member copies the data."""
     secrets, mechanisms = find_secrets(env, HostsWithKeys)
     assert not secrets, secrets
     assert mechanisms == {b"CURVE\0"}, mechanisms
 
 
 def test_traffic_without_keys_can_be_read(env):
-    """The same capture finds all of it where the cluster has no keys."""
+    """Without access keys, the packet capture does contain keys and values, which shows that the capture works."""
     secrets, mechanisms = find_secrets(env, HostsCluster)
     assert secrets >= {"key", "value"} and len(secrets) > 2, secrets
     assert mechanisms == {b"NULL\0"}, mechanisms
 
 
 def shows_open_ports(cluster):
-    """What each place says about them: the journal at the start, health, status and the status as JSON."""
+    """Returns whether the journal, health, status and status --json each warn about ports that need no access key."""
     log = cluster.members[1].log_since_start()
     health, status = (cluster.raftctl(word).stdout.decode() for word in ("health", "status"))
     member = json.loads(cluster.raftctl("status", "--json").stdout)["members"][0]
@@ -65,7 +66,7 @@ def shows_open_ports(cluster):
 
 
 def test_open_ports_are_named(env):
-    """Where other hosts get in without a key, every place says so that an operator looks at; with keys none does."""
+    """The journal, health and status warn if other hosts can connect without an access key. With access keys there is no warning."""
     with HostsCluster(env) as cluster:
         assert shows_open_ports(cluster) == [True] * 4, shows_open_ports(cluster)
     with HostsWithKeys(env) as cluster:

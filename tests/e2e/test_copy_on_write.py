@@ -1,4 +1,4 @@
-"""Members on file systems that need room for overwriting a file: on a full disk they stop and start as anywhere else."""
+"""Tests that members on copy-on-write file systems can stop and start while the disk is full."""
 
 import contextlib
 import os
@@ -18,7 +18,7 @@ def run(*command):
 
 @contextlib.contextmanager
 def small_disk(cluster, k, kind, megabytes, *options):
-    """A file system in a file, with the member's data directory on it. Yields its root."""
+    """Mounts a file system image and puts member k's data directory on it. Yields the mount point."""
     image, root = f"{cluster.dir}/{k}.img", f"{cluster.dir}/{k}.disk"
     if os.geteuid() != 0 or shutil.which(f"mkfs.{kind}") is None:
         raise Skip(f"a small disk needs root, and mkfs.{kind}")
@@ -40,7 +40,7 @@ def small_disk(cluster, k, kind, megabytes, *options):
 
 
 def fill(root):
-    """Until not even a page is left."""
+    """Fills the file system until not even a page is free."""
     with open(f"{root}/filling", "ab", buffering=0) as file:
         for size in (1 << 20, 4096):
             refused = 0
@@ -53,13 +53,13 @@ def fill(root):
 
 
 def reserve(cluster, k):
-    """The files that are given up on a full disk, as far as nothing else has a share in their blocks."""
+    """Returns member k's reserve files, which it deletes when the disk is full. Omits files that share blocks with a copy."""
     files = [f"{cluster.data(k)}/{name}" for name in os.listdir(cluster.data(k)) if re.fullmatch(r"reserve-\d", name)]
     return [file for file in files if "shared" not in run("filefrag", "-v", file).stdout]
 
 
 def copy(root):
-    """A copy of the data directory that shares its blocks."""
+    """Makes a copy of the data directory that shares blocks with the original."""
     if run("stat", "-f", "-c", "%T", root).stdout == "btrfs\n":
         copied = run("btrfs", "subvolume", "snapshot", root, f"{root}/copy")
     else:
@@ -76,7 +76,7 @@ def live_through_a_full_disk(cluster, k, root, share):
         member.stop()
         if share:
             copy(root)
-        else:  # as in a directory that an earlier release has made
+        else:  # Earlier releases created no reserve files.
             for file in reserve(cluster, k):
                 os.unlink(file)
         assert reserve(cluster, k) == []
@@ -111,23 +111,23 @@ def try_disk(env, share, *disk):
 
 @slow
 def test_btrfs(env):
-    """A member on btrfs stops and starts on a full disk, and goes on when there is room."""
+    """A member on btrfs stops and starts on a full disk, and resumes when space is freed."""
     try_disk(env, False, "btrfs", 400)
 
 
 @slow
 def test_btrfs_with_shared_blocks(env):
-    """The same after a snapshot of the file system: every write needs room."""
+    """A member survives a full btrfs disk after a file system snapshot, when even overwriting needs free space."""
     try_disk(env, True, "btrfs", 400)
 
 
 @slow
 def test_small_btrfs(env):
-    """The same on a small one, where data and metadata share their room, and names need some, too."""
+    """A member survives a full btrfs disk that mixes data and metadata, where even renames need free space."""
     try_disk(env, True, "btrfs", 200, "-M")
 
 
 @slow
 def test_xfs_with_shared_blocks(env):
-    """The same on XFS, after `cp --reflink`."""
+    """A member survives a full XFS disk after `cp --reflink` has copied its data directory."""
     try_disk(env, True, "xfs", 400, "-m", "reflink=1")

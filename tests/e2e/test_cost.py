@@ -1,4 +1,4 @@
-"""Requests that are cheap to send and expensive to serve: members stay within their memory, and within their work for a turn."""
+"""Tests requests that are cheap to send and expensive to serve. Members must bound their memory and their work per event loop turn."""
 
 import re
 import struct
@@ -9,13 +9,13 @@ from kvclient import ask_all, join
 from scrape import Metrics
 
 MIB = 1 << 20
-SHARE = 1000  # SERVER_WORK_SHARE
+SHARE = 1000  # must equal SERVER_WORK_SHARE in raftd
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
 PATIENT = {"request_timeout_ms": 30000}
 
 
 def redis(client, commands):
-    """Sends the commands in a pipeline. Returns the first line of each reply; none of them may have more."""
+    """Sends Redis commands in a pipeline, and returns the replies. Each reply must be a single line."""
     replies = []
     for first in range(0, len(commands), 1000):
         part = [[word if isinstance(word, bytes) else str(word).encode() for word in words] for words in commands[first : first + 1000]]
@@ -34,7 +34,7 @@ def metric(cluster, k, name, **labels):
 
 
 def test_small_writes_of_large_values_stay_within_the_limit(env):
-    """Pipelines of SETRANGE, COPY and RENAME fill the store up to store_max and no further; what fits is not refused."""
+    """Pipelines of SETRANGE, COPY and RENAME fill the store up to store_max and no further. Writes that fit are accepted."""
     with Cluster(env, n_members=3, raft={"store_max": "16MiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
         wait_level(cluster)
 
@@ -54,7 +54,8 @@ def test_small_writes_of_large_values_stay_within_the_limit(env):
 
 
 def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
-    """A log that makes more data than the host holds ends the member with status 78, which systemd does not restart. With that memory it starts."""
+    """A member that runs out of memory while replaying its log exits with status 78, which systemd does not restart.
+    It logs how much memory it needs, and starts with that amount."""
     if env.sanitized(env.bin):
         raise Skip("sanitizers need all address space")
     with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
@@ -76,7 +77,7 @@ def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
 
 
 def test_turns_keep_their_shares_of_work(env):
-    """Long pipelines of expensive writes and reads, and many watchers: no turn does more than its shares and one request for each."""
+    """Under expensive pipelines and several watchers, the work per event loop turn stays within its budget."""
     with Cluster(env, n_members=1, raft=METRICS, bridge=PATIENT) as cluster, cluster.connect() as client:
         wait_level(cluster)
         watchers = [cluster.connect_to(cluster.add_bridge(f"watcher-{k}")[1]) for k in range(4)]
@@ -105,7 +106,7 @@ def test_turns_keep_their_shares_of_work(env):
 
 
 def test_rewrites_of_large_values_are_taken_some_at_a_time(env):
-    """Short writes that each copy a large value do not pile up in the log before the requests of other hosts, and all take effect."""
+    """The leader throttles short writes that each copy a large value, so that they do not delay other hosts. All writes take effect."""
     with Cluster(env, n_members=1, raft={**METRICS, "store_max": "64GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
         wait_level(cluster)
         assert redis(client, [("SETRANGE", "large", 999_999, "x")]) == [b":1000000"]
@@ -115,11 +116,12 @@ def test_rewrites_of_large_values_are_taken_some_at_a_time(env):
 
 
 def test_client_that_reads_no_answers_cannot_fill_a_member(env):
-    """Reads of a client that takes no answers wait in the member's account. Beyond its part they are refused, and other clients are served."""
+    """A member bounds the reads that it queues for a client that reads no replies.
+    Further reads are refused, and other clients are served."""
     xxh3 = zmtp.load_xxh3()
     with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client:
         words_ok(client.ask("put", b"k" * 1000, b"v" * 1_000_000))
-        get = (2, struct.pack("<B7x", 1) + b"k" * 1000)  # stale
+        get = (2, struct.pack("<B7x", 1) + b"k" * 1000)  # a GET request with the flag for stale reads
         frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(k, *get) for k in range(500)]))
         with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection:
             zmtp.shake_hands(connection)
@@ -133,7 +135,8 @@ def test_client_that_reads_no_answers_cannot_fill_a_member(env):
 
 @slow
 def test_values_of_changing_sizes_leave_no_holes(env):
-    """Nine of ten values are deleted and five times larger ones fill the store, again and again: the process stays below 1.5 times store_max."""
+    """The process stays below 1.5 times store_max despite heap fragmentation.
+    Each round deletes nine of ten values, and refills the store with values five times as large."""
     limit = 200 * MIB
     with Cluster(env, n_members=1, raft={"store_max": limit}, bridge=PATIENT) as cluster:
         first, most = 0, 0

@@ -1,4 +1,4 @@
-"""The programs of packaging/examples for those who come from etcd."""
+"""Tests the programs in packaging/examples that help users migrate from etcd."""
 
 import json
 import os
@@ -13,7 +13,7 @@ EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "packaging/examples"
 
 
 class Etcd:
-    """One member with a temporary directory. Use as a context manager."""
+    """A context manager that runs a single etcd member."""
 
     def __init__(self, directory):
         if shutil.which("etcd") is None or shutil.which("etcdctl") is None:
@@ -42,7 +42,8 @@ class Etcd:
 
 
 def test_copy_from_etcd(env):
-    """Keys and values of any bytes arrive, more than one page of them; those with a lease only when asked for, with the time of the lease."""
+    """copy-from-etcd copies binary keys and values over several pages.
+    Keys with a lease need --leases, and keep the lease's remaining time."""
     lines = b'{\n  "text": "a \\"word\\""\n}\n'
     with Cluster(env, n_members=3) as cluster, Etcd(cluster.dir) as etcd, cluster.connect() as client:
         lease = etcd.ask("lease", "grant", "1000").split()[1].decode()
@@ -51,7 +52,7 @@ def test_copy_from_etcd(env):
         etcd.ask("put", "--lease", lease, "services/a", "10.0.0.5:80")
         etcd.ask("put", "big", data=bytes(1024 * 1024 + 1))
         etcd.ask("put", "--", b"-\xff\x01", b"-1")
-        for first in range(0, 450, 90):  # a transaction of etcd has at most 128 steps
+        for first in range(0, 450, 90):  # An etcd transaction has at most 128 operations.
             steps = "".join(f"put many/{k} {k}\n" for k in range(first, first + 90))
             etcd.ask("txn", data=f"\n{steps}\n\n".encode())
 
@@ -77,7 +78,8 @@ def test_copy_from_etcd(env):
 
 
 def test_follow_configuration(env):
-    """The file has what the store has, and the command runs, also for changes while the bridge was down, and after the cluster was created again."""
+    """follow-configuration mirrors keys to a file and runs its command after each change.
+    It catches up after the bridge was down, and after the cluster was recreated."""
     with Cluster(env, n_members=3) as cluster:
         path, log = os.path.join(cluster.dir, "config.json"), os.path.join(cluster.dir, "reloads")
         command = [sys.executable, EXAMPLES / "follow-configuration/follow-configuration", "--socket", cluster.socket, "config/", path]
@@ -107,13 +109,13 @@ def test_follow_configuration(env):
                 assert cluster.raftctl("delete", "config/old").returncode == 0
                 cluster.bridge.start()
                 wait_file({"text": text, "new": "2"})
-                cluster.bridge.stop()  # unlike a killed one, it ends each watch with a line, and removes its socket
+                cluster.bridge.stop()  # Unlike a killed bridge, a stopped bridge ends each watch with a final line and removes its socket.
                 assert cluster.raftctl("put", "config/new", "3").returncode == 0
                 cluster.bridge.start()
                 wait_file({"text": text, "new": "3"})
                 wait_for(lambda: pathlib.Path(log).read_text(encoding="utf-8") == "reload\n" * 4, 20, "the command to run after each change")
                 with cluster.connect() as other:
-                    for k in range(100):  # more than the new cluster has at its beginning
+                    for k in range(100):  # Pushes the revision beyond the revisions that the recreated cluster starts with.
                         words_ok(other.ask("put", b"config/new", b"%d" % k))
                 wait_file({"text": text, "new": "99"})
                 cluster.bridge.stop()

@@ -1,4 +1,4 @@
-"""The examples of raft-kv(7), typed as they stand there: every answer is the one that the manual shows. The watcher of raft-redis(7)."""
+"""Runs the protocol examples of raft-kv(7) and compares the replies with the manual. Also runs the watcher program of raft-redis(7)."""
 
 import pathlib
 import re
@@ -9,7 +9,7 @@ from kvclient import Connection
 from test_redis_clients import PYTHON
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "packaging/man/raft-kv.7"
-WITHOUT_EXAMPLE = {"help", "status", "ping", "quit"}  # described by their answer alone
+WITHOUT_EXAMPLE = {"help", "status", "ping", "quit"}  # These requests take no arguments, so the manual describes only their replies.
 
 
 def protocol():
@@ -17,7 +17,7 @@ def protocol():
 
 
 def examples():
-    """[[(request, [line of the answer])]]: a list for each example. Requests begin with a small letter, answers with a capital one."""
+    """Returns the manual's examples, each as a list of (request, reply lines). Requests begin in lower case, and replies in upper case."""
     found = []
     for block in re.findall(r"^\.Bd -literal.*\n((?:[^.].*\n)+)\.Ed$", protocol(), re.M):
         dialogue = []
@@ -31,11 +31,11 @@ def examples():
 
 
 class Revisions:
-    """Which revision here stands for which one of the manual. They are in the same order there, and equal where they are equal there."""
+    """Maps the revisions in the manual to the revisions of the test cluster. The mapping must preserve order and equality."""
 
     def __init__(self):
         self.real = {0: 0}
-        self.at = None  # of a watch: it counts entries without a revision, too
+        self.at = None  # the last position of a watch, which also counts log entries that create no revision
 
     def learn(self, written, real):
         assert self.real.setdefault(written, real) == real, f"{written} is {self.real[written]}, and now {real}"
@@ -43,12 +43,12 @@ class Revisions:
         assert order == sorted(set(order)), f"revisions in another order: {self.real}"
 
     def translate(self, request):
-        """The request with the revisions of here: after `cas KEY`, `watch PREFIX` and `if KEY`."""
+        """Replaces the manual's revisions after `cas KEY`, `watch PREFIX` and `if KEY` with the real revisions."""
         return re.sub(r"(^(?:cas|watch) \S+ |\bif \S+ )(\d+)", lambda match: match[1] + str(self.real[int(match[2])]), request)
 
 
 def compare(revisions, written, real):
-    """One line of an answer. Its first number is a revision; the milliseconds of a TTL only have to be left."""
+    """Compares a reply line with the manual. The first number is a revision. A TTL only has to be positive and at most 30 s."""
     pattern = r"^([A-Z_]+)(?: (\d+))?(.*)$"
     word, number, rest = re.match(pattern, written).groups()
     real_word, real_number, real_rest = re.match(pattern, real).groups()
@@ -63,7 +63,7 @@ def compare(revisions, written, real):
 
 
 def test_the_examples_of_the_manual(env):
-    """Every request has an example but those without arguments, and each example gives the answer that raft-kv(7) shows."""
+    """Every request that takes arguments has an example in raft-kv(7), and each example gets the reply that the manual shows."""
     dialogues = examples()
     requests = set(re.findall(r"^\.It Ic ([a-z]+)", protocol(), re.M))
     shown = {request.split()[0] for dialogue in dialogues for request, _ in dialogue}
@@ -84,7 +84,7 @@ def test_the_examples_of_the_manual(env):
 
 
 def test_the_watcher_of_the_manual(env):
-    """The program of raft-redis(7) tells every change: while the bridge stops or is killed, and after another founding of the cluster."""
+    """The watcher in raft-redis(7) prints every change, even if the bridge is stopped or killed, or the cluster is recreated."""
     page = PAGE.with_name("raft-redis.7").read_text(encoding="ascii")
     program = re.search(r"^\.Bd -literal\n(import redis.*?)^\.Ed$", page, re.M | re.S)[1]
     with Cluster(env, n_members=1) as cluster, open(f"{cluster.dir}/watcher", "w+b") as output:
@@ -96,7 +96,7 @@ def test_the_watcher_of_the_manual(env):
         def wait_told(*keys):
             expected = [f"b'put' b'config/{key}' b'1'" for key in keys]
 
-            def told():  # one may come twice
+            def told():  # Removes duplicates, because the watcher may print a change twice.
                 return list(dict.fromkeys(pathlib.Path(output.name).read_text(encoding="ascii").splitlines()))
 
             wait_for(lambda: told() == expected, 30, f"{keys} to be told")

@@ -1,4 +1,4 @@
-"""A host that opens connections to the members all the time, with wrong keys and with none, behind the firewall rules of raft-kv(7)."""
+"""Floods members with connections that have wrong keys or no keys, while the firewall rules of raft-kv(7) are active."""
 
 import json
 import pathlib
@@ -17,20 +17,20 @@ from test_keys import HostsWithKeys, public_key
 
 MIB = 1024 * 1024
 RATE = 1000
-GUEST = 9  # 10.9.0.9: the manual's host with programs
-LINES_MAX = 60  # 16 keys at each of two kinds of ports, 16 addresses, and the rest
+GUEST = 9  # 10.9.0.9 is the client host that the manual's firewall rules allow.
+LINES_MAX = 60  # The journal may report 16 keys for each of two ports, 16 addresses, and a few other events.
 PAUSE_S = 0.005
 
 
 def manual_rules():
-    """The rules of the manual, for the hosts of the test."""
+    """Returns the manual's nftables rules, with the test's addresses substituted."""
     page = pathlib.Path(__file__, "../../../packaging/man/raft-kv.7").resolve().read_text(encoding="utf-8")
     rules = re.search(r"^table inet .*?^}$", page, re.M | re.S)[0]
     return rules.replace("\\e", "\\").replace("10.0.0.", "10.9.0.")
 
 
 class Flood:
-    """Connections from the guest to all ports, for the length of the block."""
+    """A context manager that runs flood.py on the client host against all members' ports."""
 
     def __init__(self, cluster, seconds):
         targets = [f"10.9.0.{k}:{port}" for k in cluster.ids for port in (PEER_PORT, CLIENT_PORT)]
@@ -39,7 +39,7 @@ class Flood:
         self.process = subprocess.Popen(cluster.inside(GUEST, command), stdout=subprocess.PIPE)
 
     def finish(self):
-        """What became of the connections."""
+        """Waits for flood.py to end, and returns its counts of connection outcomes."""
         output = self.process.communicate()[0]
         assert self.process.returncode == 0, self.process.returncode
         return json.loads(output)
@@ -54,7 +54,7 @@ class Flood:
 
 
 class Steady(Counter):
-    """A client that pauses between its requests, so that they do not wait for each other, and keeps how long each one took."""
+    """A client that records the latency of each request. It pauses between requests, so that they do not queue up."""
 
     def __init__(self, path, number, history):
         super().__init__(path, number, history)
@@ -72,7 +72,7 @@ class Steady(Counter):
 
 
 def take_p99(load):
-    """In milliseconds, of the requests since the last call."""
+    """Returns the 99th percentile latency since the last call, in milliseconds."""
     times = []
     for worker in load.workers:
         taken, worker.times = worker.times, []
@@ -81,7 +81,7 @@ def take_p99(load):
 
 
 class Guarded(HostsWithKeys):
-    """Each member's host has the rules, and there is a guest."""
+    """A cluster with firewall rules on each member's host, and an additional client host."""
 
     def start(self):
         if not shutil.which("nft"):
@@ -98,12 +98,12 @@ class Guarded(HostsWithKeys):
 @slow
 @alone
 def test_a_flood_behind_the_firewall_rules(env):
-    """1,000 connections a second with wrong keys or half a handshake: no election, no failed request, few lines in the journal."""
+    """1,000 bad connections a second cause no election, no failed request, and only a few journal lines."""
     seconds = 600 if env.full else 10
-    quiet = 5000 if env.full else 2000  # requests before the flood, and after it
+    quiet = 5000 if env.full else 2000  # number of requests that are measured before and after the flood
     with Guarded(env, n_members=3) as cluster, Load(Steady, 4, cluster.socket, History()) as load:
         load.wait_progress()
-        take_p99(load)  # without the first ones
+        take_p99(load)  # Discards the warm-up requests.
         load.wait_progress(quiet)
         p99 = [take_p99(load)]
         before = cluster.status()
@@ -115,7 +115,7 @@ def test_a_flood_behind_the_firewall_rules(env):
         p99.append(take_p99(load))
         after = cluster.status()
         assert (after["leader"], after["term"]) == (before["leader"], before["term"])
-        assert 0 < counts["unknown key: refused"] < counts["begun"] / 10, counts  # the rules let few through
+        assert 0 < counts["unknown key: refused"] < counts["begun"] / 10, counts  # The firewall lets only a few connections through.
         lines = {k: member.log_since_start().count("\n") for k, member in cluster.members.items()}
         for k, member in cluster.members.items():
             assert lines[k] < LINES_MAX, f"member {k}: {lines[k]} lines"

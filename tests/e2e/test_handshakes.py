@@ -1,7 +1,6 @@
-"""Connections whose handshake is not complete: a member holds few of them, and little for each. tests/unit/test_access.c has more.
+"""Tests that a member bounds the number and the memory of unfinished handshakes. tests/unit/test_access.c has more cases.
 
-They go to members that the test has started, on the loopback interface.
-"""
+All connections go to the test's own members on the loopback interface."""
 
 import contextlib
 import os
@@ -13,10 +12,10 @@ from cluster import Cluster, Skip, process_field, wait_for, words_ok
 from test_keys import WithKeys
 
 MIB = 1024 * 1024
-COUNT = 1500  # strangers at one port
-STRANGERS_MAX = 512  # daemon/transport/strangers.h: for members and for clients each
-COMMAND_SIZE = 4_000_000  # fits the frames of both ports
-REQUEST_LEADER = 7  # kv/protocol/request.h
+COUNT = 1500  # number of unfinished connections that a test opens to each port
+STRANGERS_MAX = 512  # limit of unfinished handshakes per port, from daemon/transport/strangers.h
+COMMAND_SIZE = 4_000_000  # below the frame size limit of both ports
+REQUEST_LEADER = 7  # from kv/protocol/request.h
 
 
 def count_descriptors(pid):
@@ -29,7 +28,7 @@ def need_descriptors(env):
 
 
 def send_what_fits(connection, data):
-    """False: the member has closed the connection."""
+    """Sends without blocking. Returns False if the member has closed the connection."""
     try:
         connection.send(data)
     except BlockingIOError:
@@ -40,13 +39,13 @@ def send_what_fits(connection, data):
 
 
 def assert_serves(cluster):
-    with cluster.connect() as client:  # the bridge had its connection before
+    with cluster.connect() as client:  # This uses the bridge's existing connection to the member.
         words_ok(client.ask("put", b"k", b"v"))
-    assert cluster.raftctl("status").returncode == 0  # a new one
+    assert cluster.raftctl("status").returncode == 0  # raftctl needs a new connection.
 
 
 def test_unfinished_handshakes_are_few(env):
-    """1,500 connections that never finish their handshake, at each port: a member keeps the newest, and others get in."""
+    """With 1,500 unfinished handshakes at each port, a member drops the oldest, and clients and members can still connect."""
     need_descriptors(env)
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
         member, other, absent = cluster.members.values()
@@ -61,14 +60,14 @@ def test_unfinished_handshakes_are_few(env):
         assert_serves(cluster)
         other.stop()
         absent.stop()
-        other.start()  # the two that run are a majority only if the first one accepts its connections
+        other.start()  # A majority forms only if member 1 accepts the restarted member's connections.
         with cluster.connect() as client:
             wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", 20, "the other member to come back")
         env.note(f"{growth / MIB:.0f} MiB at most")
 
 
 def check_large_handshakes(env, cluster, greeting):
-    """Each stranger announces a command of 4 MB, and sends up to half of it."""
+    """Opens many connections that each announce a 4 MB handshake command and send up to half of it."""
     member = cluster.members[1]
     rss = member.rss()
     piece = b"x" * (MIB // 16)
@@ -80,7 +79,7 @@ def check_large_handshakes(env, cluster, greeting):
                 send_what_fits(connection, greeting + b"\x06" + struct.pack(">Q", COMMAND_SIZE))
             for _ in range(COMMAND_SIZE // 2 // len(piece)):
                 connections = [connection for connection in connections if send_what_fits(connection, piece)]
-            # It waits in the kernel's queue behind the strangers, and raftctl allows half a second for a connection.
+            # Retry, because raftctl's connection waits in the accept queue after the flood, and times out after half a second.
             wait_for(lambda: cluster.raftctl("status").returncode == 0, 20, "a new client to get in")
             assert_serves(cluster)
     growth = process_field(member.pid, "VmHWM") - rss
@@ -89,21 +88,22 @@ def check_large_handshakes(env, cluster, greeting):
 
 
 def test_large_unfinished_handshakes_cost_little(env):
-    """1,500 strangers send megabytes in place of a handshake, at one port and then at the other: at no moment do they cost 64 MiB."""
+    """1,500 connections per port that send megabytes instead of a handshake never cost the member 64 MiB."""
     need_descriptors(env)
     with WithKeys(env, n_members=1) as cluster:
         check_large_handshakes(env, cluster, curve.GREETING)
 
 
 def test_large_unfinished_handshakes_without_keys_cost_little(env):
-    """The same at ports without keys, where the member says that it is ready before the other end has."""
+    """Oversized handshakes also cost little memory on ports without keys, where the member sends READY before the client does."""
     need_descriptors(env)
     with Cluster(env, n_members=1) as cluster:
         check_large_handshakes(env, cluster, zmtp.GREETING)
 
 
 def test_a_large_first_frame_gets_through_among_strangers(env):
-    """Programs of 0.4 send frames of any size at once. After its first frame a connection is not closed for strangers."""
+    """A large first frame is accepted during a flood, because version 0.4 sends such frames.
+    After its first frame, a connection is never evicted to make room for new handshakes."""
     need_descriptors(env)
     xxh3 = zmtp.load_xxh3()
     if not xxh3:
@@ -115,7 +115,7 @@ def test_a_large_first_frame_gets_through_among_strangers(env):
             stack.enter_context(zmtp.connect(endpoint))
         client = stack.enter_context(zmtp.connect(endpoint))
         zmtp.shake_hands(client)
-        for _ in range(5):  # more bytes than all strangers may send, and more strangers than are kept
+        for _ in range(5):  # In total this exceeds both the byte limit and the connection limit for unfinished handshakes.
             client.sendall(frame)
             assert b"RKVC" in client.recv(4096)
             for _ in range(STRANGERS_MAX // 2):
@@ -123,7 +123,7 @@ def test_a_large_first_frame_gets_through_among_strangers(env):
 
 
 def test_a_large_first_request_gets_through(env):
-    """A client's first value may be a mebibyte."""
+    """A client's first request may carry a value of 1 MiB."""
     with Cluster(env, n_members=3) as cluster:
         with cluster.connect() as client:
             words_ok(client.ask("put", b"k", b"x" * MIB))

@@ -1,4 +1,4 @@
-"""Keys that clients hold: `hold` and `release` of the line protocol, on several hosts, while bridges and members fail."""
+"""Tests `hold` and `release`, which tie a key to a client's connection, on several hosts and while bridges and members fail."""
 
 import selectors
 import socket
@@ -8,11 +8,11 @@ import time
 from cluster import Cluster, slow, wait_for, words_error, words_ok
 from kvclient import Connection, join, split
 
-LEASE_S = 10  # raft-kv(7): the keys of a host that died are gone so much later
+LEASE_S = 10  # According to raft-kv(7), the keys that a dead host held are deleted after this time.
 
 
 class Hosts:
-    """A cluster with two bridges, which stand for two hosts. Each remembers its lease, as under systemd."""
+    """A cluster with two bridges, which represent two hosts. The first bridge keeps its lease across restarts, as under systemd."""
 
     def __init__(self, env, **options):
         self.cluster = Cluster(env, n_members=3, **options)
@@ -45,7 +45,8 @@ def wait_gone(client, key, timeout=5):
 
 
 def test_a_key_is_held_as_long_as_its_connection_lives(env):
-    """One client holds a key, others are told whose it is; it ends with the connection or with release, and each hold has a new token."""
+    """Only one client can hold a key, and other clients are told its value.
+    A hold ends with `release` or with the connection, and each hold gets a new token."""
     with Hosts(env) as hosts, hosts.here() as first, hosts.here() as second, hosts.there() as third:
         token = words_ok(first.ask("hold", b"locks/a", b"host 1"))
         assert third.ask("get", b"locks/a") == [b"VALUE", b"%d" % token, b"host 1"]
@@ -70,7 +71,7 @@ def test_a_key_is_held_as_long_as_its_connection_lives(env):
 
 
 def test_a_client_that_dies_while_it_waits_loses_its_keys(env):
-    """Whatever a connection waits for, and whatever it has sent behind that, its keys are free as soon as it is closed."""
+    """Closing a connection frees its keys at once, even if it has a blocked request with further requests queued after it."""
     with Hosts(env) as hosts, hosts.here() as other:
         words_ok(other.ask("hold", b"busy", b"other"))
         for waits in (b"hold -w 1h busy v\n", b"hold -w 1h busy v\nget x\nget y\n", b"watch w\n"):
@@ -87,7 +88,7 @@ def test_a_client_that_dies_while_it_waits_loses_its_keys(env):
 
 
 def test_a_half_closed_connection_gets_the_key_that_it_waits_for(env):
-    """printf 'hold …' | nc -N: the answers come, however long they take."""
+    """A client that has shut down its sending side, like `nc -N`, still gets all replies, however long they take."""
     with Hosts(env) as hosts, hosts.here() as other, hosts.here() as client:
         words_ok(other.ask("hold", b"busy", b"other"))
         client.send(b"hold mine v\nhold -w 1h busy v\nput a b\nget a\n")
@@ -100,13 +101,13 @@ def test_a_half_closed_connection_gets_the_key_that_it_waits_for(env):
 
 
 def test_waiting_clients_of_a_host_get_the_key_in_order(env):
-    """hold -w waits for the key; the connections of one host get it in the order of their requests."""
+    """With `hold -w`, the connections of one host get a key in the order of their requests."""
     with Hosts(env) as hosts, hosts.here() as holder:
         words_ok(holder.ask("hold", b"k", b"0"))
         waiting = [hosts.here() for _ in range(5)]
         for client in waiting:
             client.send(b"hold -w 1m k v\n")
-            assert holder.ask("ping") == [b"PONG"]  # the bridge has read what was sent before
+            assert holder.ask("ping") == [b"PONG"]  # After this reply the bridge has read the preceding hold request.
         began = time.monotonic()
         with hosts.here() as impatient:
             assert impatient.ask("hold", "-w", "200ms", b"k", b"v")[0] == b"HELD"
@@ -120,19 +121,20 @@ def test_waiting_clients_of_a_host_get_the_key_in_order(env):
 
 
 def test_who_waits_hears_of_a_key_that_a_transaction_puts_and_deletes(env):
-    """The last change of a transaction counts, not the first."""
+    """A waiting client gets a key that a single transaction first writes and then deletes."""
     with Hosts(env) as hosts, hosts.here() as other, hosts.there() as client:
         words_ok(other.ask("put", b"k", b"v"))
         assert client.ask("hold", "-w", "100ms", b"k", b"mine")[0] == b"HELD"
         client.send(b"hold -w 1h k mine\n")
         with hosts.there() as second:
-            assert second.ask("hold", "-w", "6s", b"k", b"mine")[0] == b"HELD"  # by then the key is watched
+            assert second.ask("hold", "-w", "6s", b"k", b"mine")[0] == b"HELD"  # After 6 s the bridge is watching the key.
         assert other.ask("txn", "put", b"k", b"done", "delete", b"k")[0] != b"ERR"
         words_ok(client.receive())
 
 
 def test_a_host_that_dies_loses_its_keys_in_time(env):
-    """The keys of a bridge that is killed stay for its clients, which get them again with a new token; without them they go."""
+    """The keys of a killed bridge are deleted when its lease expires.
+    After a quick restart, clients can hold their keys again, with new tokens."""
     with Hosts(env) as hosts, hosts.here() as watcher:
         lost = hosts.there()
         words_ok(lost.ask("hold", b"services/there", b"10.0.0.2:80"))
@@ -155,7 +157,7 @@ def test_a_host_that_dies_loses_its_keys_in_time(env):
 
 
 def test_a_client_is_told_before_others_can_get_its_key(env):
-    """Without a majority the bridge says after 8 s that the key is lost, and closes the connection."""
+    """Without a majority, the bridge tells the client after 8 s that its key is lost, and closes the connection."""
     with Hosts(env) as hosts, hosts.here() as client:
         words_ok(client.ask("hold", b"k", b"v"))
         for k in (1, 2, 3):
@@ -170,13 +172,13 @@ def test_a_client_is_told_before_others_can_get_its_key(env):
 
 @slow
 def test_a_loss_is_told_before_any_answer(env):
-    """The answer to a get arrives while the bridge is paused, and the key is lost meanwhile: the client hears of the loss, and gets no value."""
+    """If a client loses its key while the reply to its get is pending, the client receives the loss instead of the value."""
     with Hosts(env) as hosts, hosts.here() as client, hosts.here() as neighbour, hosts.there() as other:
         words_ok(client.ask("hold", b"k", b"v"))
         leader = hosts.cluster.members[hosts.cluster.wait_leader()]
         leader.pause()
         client.send(b"get k\n")
-        for _ in range(2):  # the bridge has had a turn since
+        for _ in range(2):  # After two round trips the bridge has forwarded the get.
             assert neighbour.ask("ping") == [b"PONG"]
         hosts.cluster.bridge.pause()
         leader.resume()
@@ -186,7 +188,7 @@ def test_a_loss_is_told_before_any_answer(env):
 
 
 def test_a_client_is_told_at_once_when_its_key_is_changed(env):
-    """Whoever puts or deletes a key takes it from the client that holds it."""
+    """A put or delete of a held key ends the hold, and the holder is told at once."""
     with Hosts(env) as hosts, hosts.there() as other:
         for change in (["put", b"k", b"theirs"], ["delete", b"k"]):
             with hosts.here() as client:
@@ -198,7 +200,7 @@ def test_a_client_is_told_at_once_when_its_key_is_changed(env):
 
 
 def test_holds_are_refused_before_all_members_know_them(env):
-    """At feature level 3 hold and release get an error that says why."""
+    """At feature level 3, hold and release fail with an error that names feature_level_max."""
     with Cluster(env, n_members=1, raft={"feature_level_max": 3}) as cluster, cluster.connect() as client:
         assert "feature_level_max" in words_error(client.ask("hold", b"k", b"v"), "unknown_command")
         assert "feature_level_max" in words_error(client.ask("release", b"k"), "unknown_command")
@@ -206,7 +208,7 @@ def test_holds_are_refused_before_all_members_know_them(env):
 
 
 class Locker:
-    """One of many connections: takes a lock, writes with the token, gives the lock back, and again. Each answer brings the next request."""
+    """A client that repeatedly takes a lock, writes with its token, and releases the lock. Each reply triggers the next request."""
 
     def __init__(self, path, number, names):
         self.path, self.number, self.name = path, number, names[number % len(names)]
@@ -224,7 +226,7 @@ class Locker:
         self.socket.sendall(join("hold", "-w", "20s", self.name, b"%d" % self.number))
 
     def read(self):
-        """Returns the words of an answer, or None while it is not whole."""
+        """Returns the words of a reply, or None if the reply is still incomplete."""
         data = self.socket.recv(4096)
         assert data, f"client {self.number}: the connection was closed while it waited for the answer to {self.asked}"
         line, end, self.buffer = (self.buffer + data).partition(b"\n")
@@ -233,7 +235,7 @@ class Locker:
         return split(line) if end else None
 
     def go_on(self, words):
-        """After an answer that is no loss."""
+        """Sends the next request after any reply other than "ERR lost"."""
         if self.asked == "hold" and words[0] == b"OK":
             token = int(words[1])
             self.tokens.append((self.name, token))
@@ -250,7 +252,7 @@ class Locker:
 
 
 class Lockers:
-    """All of them, served by one thread until each has its last answer."""
+    """Drives all Locker clients from a single thread. After stop(), each client still waits for its last reply."""
 
     def __init__(self, lockers):
         self.all, self.stopping, self.failure = lockers, False, None
@@ -293,7 +295,7 @@ class Lockers:
 
 
 def lock_while_leaders_die(env, n_clients, kills):
-    """Clients on two hosts take locks while the leader is killed every two seconds, so many times."""
+    """Lets clients on two hosts take locks while the leader is killed `kills` times, at intervals of two seconds."""
     with Hosts(env) as hosts:
         cluster = hosts.cluster
         names = [b"lock-%d" % k for k in range(max(4, n_clients // 10))]
@@ -305,7 +307,7 @@ def lock_while_leaders_die(env, n_clients, kills):
             cluster.members[leader].kill()
             cluster.members[leader].start()
             cluster.wait_leader(timeout=30)
-            time.sleep(max(0, began + 2 * (k + 1) - time.monotonic()))  # the pace of the failures
+            time.sleep(max(0, began + 2 * (k + 1) - time.monotonic()))  # This sleep only paces the kills.
         took = time.monotonic() - began
         clients.stop()
         check_log(cluster, lockers)
@@ -314,7 +316,7 @@ def lock_while_leaders_die(env, n_clients, kills):
 
 
 def check_log(cluster, lockers):
-    """No token was given twice, and what was written last has the highest token that wrote."""
+    """Checks that no token was issued twice, that the last write under each lock has an issued token, and that all locks are freed."""
     tokens = [token for locker in lockers for token in locker.tokens]
     assert tokens and len(set(tokens)) == len(tokens), "a token was given twice"
     given = {}
@@ -328,11 +330,11 @@ def check_log(cluster, lockers):
 
 
 def test_locks_while_leaders_die(env):
-    """No token comes twice and nobody writes with an old one, while the leader is killed every two seconds."""
+    """No lock token is issued twice while the leader is killed every two seconds."""
     lock_while_leaders_die(env, 20, 4)
 
 
 @slow
 def test_a_thousand_locks_while_leaders_die(env):
-    """The same with 1,000 connections for a minute."""
+    """No lock token is issued twice while 1,000 clients take locks and leaders are killed for a minute."""
     lock_while_leaders_die(env, 1000, 30)

@@ -1,7 +1,6 @@
-"""raft-kv on three hosts with a systemd of their own, set up and operated word for word as README.md and raft-kv(7) say.
+"""Sets up and operates raft-kv on three hosts with their own systemd, exactly as README.md and raft-kv(7) describe.
 
-The tests run in the order of the file, and each leaves a healthy cluster. Run alone, a test finds one as well.
-"""
+The tests run in file order, and each leaves a healthy cluster. A test that runs alone sets up the cluster itself."""
 
 import atexit
 import concurrent.futures
@@ -18,7 +17,7 @@ from kvclient import Connection
 from machine import Machine, base_tree, check_host
 from test_systemd import SOCKET, install, package
 
-SLOW = True  # all tests here
+SLOW = True  # applies to all tests in this file
 TOGETHER = "packages"
 DISK_MIB = 128
 PIECE = 512 * 1024
@@ -31,7 +30,7 @@ def in_network(pid, script):
 
 
 class Host(Machine):
-    """Host K has member K. The data directory is a file system of its own, which is there before the host boots."""
+    """Host k runs member k. Its data directory is a separate file system, mounted before the host boots."""
 
     def __init__(self, base, switch, k):
         super().__init__(base, f"host{k}")
@@ -41,13 +40,13 @@ class Host(Machine):
         subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", self.disk], check=True)
 
     def plug(self):
-        """The network cable, and the address."""
+        """Connects the host to the switch, and assigns its address."""
         in_network(self.switch.pid, f"ip link add p{self.k} type veth peer name eth0 netns {self.pid}")
         in_network(self.switch.pid, f"ip link set p{self.k} master br0 up")
         in_network(self.pid, f"ip address add {self.address}/16 dev eth0; ip link set eth0 up")
 
     def set_link(self, state):
-        """The state "down" cuts the host off, "up" connects it again."""
+        """Disconnects the host with "down", or reconnects it with "up"."""
         in_network(self.switch.pid, f"ip link set p{self.k} {state}")
 
     def write_config(self, text):
@@ -75,7 +74,7 @@ class Host(Machine):
 
 
 def on_each(hosts, what):
-    """At the same time."""
+    """Calls what(host) for all hosts in parallel, and returns the results."""
     with concurrent.futures.ThreadPoolExecutor() as pool:
         return list(pool.map(what, hosts))
 
@@ -102,8 +101,7 @@ def booted():
 
 
 def follow(hosts, on, commands):
-    """Carries out commands as they are written, on one of the hosts. There is no SSH here: scp copies from one host's files to another's.
-    Returns what the last one has printed."""
+    """Runs the commands on host `on`, and returns the last command's output. scp is emulated with cp, because the hosts have no SSH."""
     said = ""
     for command in commands:
         copy = re.fullmatch(r"scp -r?p (\S+) root@(\S+):(\S+)", command)
@@ -120,23 +118,23 @@ def follow(hosts, on, commands):
 
 
 def printed_steps(said):
-    """The commands in what raftctl has printed."""
+    """Extracts the commands from instructions that raftctl printed."""
     return re.findall(r"^ {5}(\S.*)$", said, re.M)
 
 
 def readme_steps():
-    """The commands of README.md, "Three hosts"."""
+    """Returns the commands in the section "Three hosts" of README.md."""
     text = pathlib.Path(__file__, "../../../README.md").resolve().read_text(encoding="utf-8")
     text = re.search(r"^\*\*Three hosts\*\*.*?^The cluster forms", text, re.M | re.S)[0]
     return [words[0] or words[1] for words in re.findall(r"`((?:raftctl|systemctl) [^`]+)`|^ {7}(\S.*)$", text, re.M)]
 
 
 def start(hosts, wrong=None):
-    """README.md, "Three hosts"; wrong: a mistake in the address of the second host."""
+    """Sets up the cluster as "Three hosts" in README.md says. `wrong` is a mistyped address to use for the second host."""
     *steps, restart, enable = readme_steps()
     assert len(steps) == 4 and enable.endswith("raft@1"), steps
     right = hosts[1].address
-    hosts[1].address = wrong or right  # for scp
+    hosts[1].address = wrong or right  # The emulated scp looks up hosts by their address.
     follow(hosts, hosts[0], [step.replace(right, hosts[1].address) for step in steps])
     hosts[1].address = right
     on_each(hosts, lambda host: follow(hosts, host, [restart, enable.replace("raft@1", f"raft@{host.k}")]))
@@ -161,7 +159,7 @@ def leader_of(hosts):
 
 
 def shows_journals(test):
-    """A failure comes with what the members and bridges have said."""
+    """A decorator that attaches the journals of members and bridges to a test failure."""
 
     @functools.wraps(test)
     def run(env):
@@ -191,7 +189,7 @@ def test_first_start_with_a_wrong_address(_env):
 
 @shows_journals
 def test_power_cut_and_late_addresses(_env):
-    """The power of all hosts fails, and their addresses come when systemd has long finished the boot: nobody has to do anything."""
+    """After a power cut, the cluster recovers by itself even if the hosts get their addresses long after booting."""
     hosts = healthy()
     for host in hosts:
         host.cut_power()
@@ -205,7 +203,7 @@ def test_power_cut_and_late_addresses(_env):
 
 @shows_journals
 def test_new_addresses_for_all_hosts(_env):
-    """raft-kv(7), "Change the address of a host", the last paragraph. The bridges go on running."""
+    """All hosts get new addresses as raft-kv(7) describes in "Change the address of a host". The bridges keep running."""
     hosts = healthy()
     assert all(host.writes() for host in hosts)
     for host in hosts:
@@ -222,12 +220,13 @@ def test_new_addresses_for_all_hosts(_env):
 
 @shows_journals
 def test_the_client_port_of_the_leader_is_blocked(_env):
-    """A packet filter drops what clients send to the leader: another member leads, and the journal names the port."""
+    """If a packet filter blocks the leader's client port, another member takes over, and the journal says to open the port."""
     hosts = healthy()
     assert all(host.writes() for host in hosts)
     leader = leader_of(hosts)
     others = [host for host in hosts if host is not leader]
-    in_network(leader.pid, "ip rule add pref 1 ipproto tcp sport 7501 blackhole")  # after the host's own addresses
+    # Priority 1 comes after the rule for local addresses, so local traffic still works.
+    in_network(leader.pid, "ip rule add pref 1 ipproto tcp sport 7501 blackhole")
     for host in others:
         wait_for(host.writes, 60, f"a write on {host.name}")
     assert leader_of(others)
@@ -238,7 +237,8 @@ def test_the_client_port_of_the_leader_is_blocked(_env):
 
 @shows_journals
 def test_the_disk_of_the_leader_is_full(env):
-    """No write fails, health names the member, and room is enough for it to go on."""
+    """When the leader's disk is full, no write fails and health names the member.
+    The member resumes without a restart once space is freed."""
     hosts = healthy()
     full, other = hosts[0], hosts[1]
     other.raftctl("transfer", "1")
@@ -246,7 +246,7 @@ def test_the_disk_of_the_leader_is_full(env):
     full.run("sh", "-c", "cat /dev/zero > /var/lib/raft/1/ballast", check=False)
     slowest = 0.0
     with other.connect() as client:
-        for number in range(DISK_MIB * 1024 * 1024 // 3 // PIECE):  # more than the segments that it has
+        for number in range(DISK_MIB * 1024 * 1024 // 3 // PIECE):  # Writes more than the preallocated log segments hold.
             began = time.monotonic()
             reply = client.ask("put", b"%d" % (number % 10), b"x" * PIECE)
             assert reply[0] == b"OK", reply
@@ -261,7 +261,7 @@ def test_the_disk_of_the_leader_is_full(env):
 
 @shows_journals
 def test_a_majority_is_lost(_env):
-    """raft-kv(7), "Recover from the loss of a majority": one member becomes a cluster, and the others join it."""
+    """One member recovers as a new cluster and the other hosts rejoin, as in "Recover from the loss of a majority" in raft-kv(7)."""
     hosts = healthy()
     left, *lost = hosts
     assert left.writes()
@@ -272,10 +272,11 @@ def test_a_majority_is_lost(_env):
     left.raftctl("--id", "1", "recover", "--data", "/var/lib/raft/1", "--yes")
     left.systemctl("start", "raft@1")
     wait_for(left.writes, 30, "a write")
-    on_each(lost, Host.boot)  # without a network
+    on_each(lost, Host.boot)  # The hosts boot without a network connection.
     for host in lost:
         host.systemctl("stop", "raft@*")
-        host.run("sh", "-c", f"mkdir /root/old && mv /var/lib/raft/{host.k}/* /root/old")  # it is a mount point
+        # The directory is a mount point, so only its contents can be moved.
+        host.run("sh", "-c", f"mkdir /root/old && mv /var/lib/raft/{host.k}/* /root/old")
         host.plug()
         host.systemctl("start", f"raft@{host.k}")
         left.raftctl("member", "add", host.k, f"tcp://{host.address}:7401", f"tcp://{host.address}:7501")

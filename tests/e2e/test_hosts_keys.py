@@ -1,4 +1,4 @@
-"""Keys on three hosts with a systemd of their own: a cluster without keys gets them, each key is replaced, and private keys are encrypted."""
+"""Tests access keys on three hosts with their own systemd: adding keys to a running cluster, replacing keys, and encrypting them."""
 
 import json
 import pathlib
@@ -8,14 +8,14 @@ from cluster import wait_for
 from test_hosts import follow, healthy, on_each, printed_steps, shows_journals
 from test_systemd import Load
 
-SLOW = True  # all tests here
+SLOW = True  # applies to all tests in this file
 TOGETHER = "packages"
 ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another|On every host")
 ELSEWHERE = re.compile(r"(On|of) each host (without a member|that has programs)")
 
 
 def carry_out(hosts, said):
-    """Does the steps that raftctl has printed on the first host, on the hosts that each one names."""
+    """Runs the numbered steps that raftctl printed on hosts[0], each on the hosts that the step names."""
     steps = re.findall(r"^\d+\. (.*):\n((?: {5}.*\n|  .*:\n)+)", said, re.M)
     assert steps, said
     for heading, text in steps:
@@ -28,7 +28,7 @@ def carry_out(hosts, said):
 
 
 def commands_of_manual(heading):
-    """The commands of a section of raft-kv(7): those in displays."""
+    """Returns the example commands in a section of raft-kv(7)."""
     page = pathlib.Path(__file__, "../../../packaging/man/raft-kv.7").resolve().read_text(encoding="utf-8")
     text = re.search(rf"^\.Ss {heading}\n(.*?)^\.S[sh] ", page, re.M | re.S)[1]
     blocks = re.findall(r"^\.Bd .*?\n(.*?)^\.Ed|^\.Dl ([^\n]*)$", text, re.M | re.S)
@@ -46,9 +46,10 @@ def listening_ports(host):
 
 @shows_journals
 def test_each_key_is_replaced_under_load(env):
-    """The steps that raftctl key new prints, for the keys of a bridge, an operator, a member and the cluster: no request fails."""
+    """No request fails while the keys of a bridge, an operator, a member and the cluster are replaced with `raftctl key new`."""
     hosts = healthy()
-    with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1]) as second:  # the bridge of the first gets a key
+    # Clients of the first host may have to reconnect, because its bridge gets a new key.
+    with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1]) as second:
         for words in (["bridge"], ["operator"], ["member", "1"], ["cluster"]):
             before = accepted_keys(hosts[0])
             carry_out(hosts, hosts[0].raftctl("key", "new", *words))
@@ -61,11 +62,11 @@ def test_each_key_is_replaced_under_load(env):
 
 @shows_journals
 def test_encrypted_private_keys(_env):
-    """raft-kv(7), "Encrypt private keys": the member starts and reloads without a readable file of its keys."""
+    """After "Encrypt private keys" in raft-kv(7), the member starts and reloads without any plaintext key file."""
     host = healthy()[0]
     encrypt, lines, restart, decrypt = commands_of_manual("Encrypt private keys")
     encrypt, edit = encrypt.rsplit("\n", 1)
-    assert edit == "systemctl edit raft@1"  # it wants a terminal
+    assert edit == "systemctl edit raft@1"  # This command needs a terminal, so the test writes the override file itself.
     host.run("sh", "-ec", encrypt)
     host.run("mkdir", "/etc/systemd/system/raft@1.service.d")
     host.path("/etc/systemd/system/raft@1.service.d/override.conf").write_text(lines + "\n", encoding="ascii")
@@ -83,7 +84,7 @@ def test_encrypted_private_keys(_env):
 
 @shows_journals
 def test_a_cluster_without_keys_gets_them_under_load(env):
-    """raft-kv(7), "Give access keys to a running cluster", from a configuration as version 0.2 wrote it: no request fails, the old ports close."""
+    """A cluster configured by version 0.2 gets access keys as raft-kv(7) describes. No request fails, and the old ports close."""
     hosts = healthy()
     addresses = [host.address for host in hosts]
     for host in hosts:

@@ -1,16 +1,16 @@
-"""The sample units of /usr/share/doc/raft-kv/examples on three hosts with a systemd of their own: a job that runs on one host at a time, one
-that runs once a day, and a service that is registered while it runs."""
+"""Tests the sample units in /usr/share/doc/raft-kv/examples on three hosts with their own systemd.
+The samples are a job that runs on one host at a time, a daily job, and a service registration."""
 
 from cluster import wait_for
 from test_hosts import healthy, on_each, shows_journals
 
-SLOW = True  # all tests here
+SLOW = True  # applies to all tests in this file
 TOGETHER = "packages"
 EXAMPLES = "/usr/share/doc/raft-kv/examples"
 JOB = "#!/bin/sh\nexec sleep infinity\n"
 STUBBORN_JOB = "#!/bin/sh\ntrap '' TERM\nwhile [ -e /usr/local/bin/scheduler ]; do sleep 1; done\n"
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n"
-TAKEN_OVER_S = 30  # a host that died has its keys for ten seconds
+TAKEN_OVER_S = 30  # A dead host keeps its locks for ten seconds.
 
 
 def install_unit(host, name):
@@ -19,20 +19,20 @@ def install_unit(host, name):
 
 
 def get(host, key):
-    """(revision, value), or None."""
+    """Returns the key's (revision, value), or None if the key does not exist."""
     with host.connect() as client:
         words = client.ask("get", key)
     return (int(words[1]), words[2]) if words[0] == b"VALUE" else None
 
 
 def runs_job(host):
-    """These hosts share their cgroups. Only the processes of this host have a name here."""
+    """Returns True if the job runs on this host. The hosts share their cgroups, but /proc shows only this host's processes."""
     names = "for pid in $(cat /sys/fs/cgroup/system.slice/scheduler.service/cgroup.procs); do cat /proc/$pid/comm; done"
     return "sleep" in host.run("sh", "-c", names, check=False).stdout.split()
 
 
 def wait_job(hosts, other_than=None):
-    """The only host that runs the job."""
+    """Waits until exactly one host runs the job, and returns that host."""
 
     def found():
         running = [host for host in hosts if runs_job(host)]
@@ -44,7 +44,8 @@ def wait_job(hosts, other_than=None):
 
 @shows_journals
 def test_a_job_runs_on_one_host_at_a_time(_env):
-    """scheduler.service on three hosts: one runs the program. Another one takes over when it is killed, stopped, or its host dies."""
+    """scheduler.service runs its program on one of three hosts.
+    Another host takes over if the service is killed or stopped, or its host dies."""
     hosts = healthy()
     for host in hosts:
         host.path("/usr/local/bin/scheduler").write_text(JOB, encoding="ascii")
@@ -70,7 +71,8 @@ def test_a_job_runs_on_one_host_at_a_time(_env):
 
 @shows_journals
 def test_a_service_is_registered_while_it_runs(_env):
-    """web-registration.service: the key is there while web.service runs, and gone when that is killed, stopped, or its host dies."""
+    """web-registration.service keeps a key while web.service runs.
+    The key disappears if web.service is killed or stopped, or its host dies."""
     hosts = healthy()
     host, other = hosts[0], hosts[1]
     key, value = f"services/web/{host.name}", f"{host.name}:80".encode()
@@ -102,7 +104,7 @@ def test_a_service_is_registered_while_it_runs(_env):
 
 @shows_journals
 def test_a_job_has_ended_when_its_host_is_cut_off(_env):
-    """The host of scheduler.service loses its network. Its job ignores SIGTERM, and still has ended before another host runs it."""
+    """When the host of scheduler.service loses its network, its job ends before another host starts it, even if it ignores SIGTERM."""
     hosts = healthy()
     for host in hosts:
         host.path("/usr/local/bin/scheduler").write_text(STUBBORN_JOB, encoding="ascii")
@@ -120,7 +122,7 @@ def test_a_job_has_ended_when_its_host_is_cut_off(_env):
 
 @shows_journals
 def test_a_job_runs_once_a_day(_env):
-    """nightly-report.service and its timer, installed as raftctl(1) says: all hosts start the service, and one runs the job."""
+    """All hosts start nightly-report.service, installed as raftctl(1) says, but only one host runs the job."""
     hosts = healthy()
     for host in hosts:
         host.path("/usr/local/bin/report").write_text("#!/bin/sh\nexec raftctl put report/$(uname -n) done\n", encoding="ascii")

@@ -1,4 +1,4 @@
-"""raftctl makes and changes the key files beside raft.conf. No member runs."""
+"""Tests how raftctl creates and edits the key files next to raft.conf. No member runs."""
 
 import contextlib
 import json
@@ -20,7 +20,7 @@ OTHER_KEY = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAE="
 
 
 class Folder:
-    """What /etc/raft is on a host: raft.conf and the key files."""
+    """A temporary directory that plays the role of /etc/raft, with raft.conf and the key files."""
 
     def __init__(self, env, path):
         self.env = env
@@ -51,7 +51,7 @@ def folder(env):
 
 
 def test_init_makes_keys_for_one_host(env):
-    """init N makes a key for each member, the bridge and the operator. Only their owner can read the private ones."""
+    """`init N` creates keys for each member, the bridge and the operator. Private keys are readable only by their owner."""
     with folder(env) as here:
         said = here.expect("init", "3", umask=0o077)
         assert f"raftd --config {here.path}/raft.conf --id 3" in said and "scp" not in said, said
@@ -71,7 +71,7 @@ def test_init_makes_keys_for_one_host(env):
 
 
 def test_init_makes_the_files_of_every_host(env):
-    """init HOST HOST puts what each other host needs into a folder of its own: its own private keys, and no other's."""
+    """`init HOST HOST` creates a folder of files for each host. Each folder has only that host's private keys."""
     with folder(env) as here:
         said = here.expect("init", "--name", "shop", "10.0.0.1", "10.0.0.2", "fd00::3", "10.0.0.2")
         assert f"scp -rp {here.path}/hosts/10.0.0.2/* root@10.0.0.2:/etc/raft/" in said, said
@@ -91,7 +91,7 @@ def test_init_makes_the_files_of_every_host(env):
 
 
 def test_further_hosts_get_their_files(env):
-    """init --add makes the files of a host for programs, which has no member's key, and with --id those of a new member's host."""
+    """`init --add` creates the files for a client host, without a member key. With --id it creates the files for a new member's host."""
     with folder(env) as here:
         assert here.run("init", "--add", "web1").returncode == USAGE, "there is no configuration"
         here.expect("init", "--force", "10.0.0.1", "10.0.0.2")
@@ -130,7 +130,7 @@ def test_further_hosts_get_their_files(env):
 
 
 def test_printed_steps_follow_the_ports_of_the_members(env):
-    """A new member gets the ports that the cluster uses. A host with programs gets the ports with keys, also before the members have moved."""
+    """A new member gets the cluster's port numbers. A client host gets the ports with keys, even before the members have moved to them."""
     restart = "     systemctl try-restart raft-bridge\n"
     with folder(env) as here:
         config = here.path / "raft.conf"
@@ -159,7 +159,7 @@ def test_printed_steps_follow_the_ports_of_the_members(env):
 
 
 def test_keys_are_shown_added_and_removed(env):
-    """key add and key remove change one line and keep the others as they are, comments and order included."""
+    """`key add` and `key remove` change only their own line, and preserve the other lines, comments and order."""
     with folder(env) as here:
         here.expect("init", "3")
         text = "\ufeff# ours\r\n" + here.authorized.read_text(encoding="ascii") + "# the end"
@@ -192,7 +192,7 @@ def test_keys_are_shown_added_and_removed(env):
 
 
 def test_a_new_key_waits_beside_the_old_one(env):
-    """key new never replaces a key: the members must know the new one first. The steps that it prints say when to use it."""
+    """`key new` never overwrites a key, because the members must learn the new key first. It prints the steps for switching over."""
     with folder(env) as here:
         here.expect("init", "1")
         for words, name, role in (
@@ -215,7 +215,7 @@ def test_a_new_key_waits_beside_the_old_one(env):
 
 
 def test_a_key_from_a_host_without_a_member(env):
-    """The command that key new prints there works on the host of a member."""
+    """The `key add` command that `key new` prints on a host without a member works on a member's host."""
     with folder(env) as here, folder(env) as there:
         here.expect("init", "1")
         shutil.copy(here.path / "raft.conf", there.path)
@@ -232,7 +232,7 @@ def test_a_key_from_a_host_without_a_member(env):
 
 
 def test_an_encrypted_key_is_decrypted_before_it_is_replaced(env):
-    """A new key beside an encrypted one would never be used, and the old one would stay valid."""
+    """`key new` refuses to replace an encrypted key, because the new key would never be used and the old key would stay valid."""
     with folder(env) as here:
         here.expect("init", "1")
         for words in (["member", "1"], ["cluster"]):
@@ -247,7 +247,7 @@ def test_an_encrypted_key_is_decrypted_before_it_is_replaced(env):
 
 
 def test_a_damaged_or_open_key_is_refused_by_name(env):
-    """A key file that others may read is not used, and the message has the command that mends it."""
+    """raftctl refuses a key file that other users can read, and prints the chmod command that fixes it."""
     with folder(env) as here:
         here.expect("init", "1")
         path = here.path / "private/member-1.key"
@@ -263,7 +263,7 @@ def test_a_damaged_or_open_key_is_refused_by_name(env):
 
 
 def test_a_running_cluster_gets_second_ports(env):
-    """init --keys --rolling adds a pair of ports with keys for each member, and keeps the rest of raft.conf."""
+    """`init --keys --rolling` adds a pair of ports with keys for each member, and preserves the rest of raft.conf."""
     with folder(env) as here:
         config = here.path / "raft.conf"
         text = "# ours\n[cluster]\nname = shop ; it\n[member 1]\npeer = tcp://127.0.0.1:{0}1\nclient = tcp://127.0.0.1:{0}2\n"

@@ -1,4 +1,4 @@
-"""Sockets of applications: [socket NAME] of raft.conf, opened by the bridge itself or passed by systemd."""
+"""Tests per-application sockets ([socket NAME] in raft.conf), both opened by the bridge and passed by systemd."""
 
 import os
 import sys
@@ -15,7 +15,7 @@ SOCKETS = {
 
 
 def answers(client, *words):
-    """An answer as text, without its revisions."""
+    """Sends a request, and returns the reply lines as text without their revisions."""
     return [b" ".join([reply[0], *reply[2:]]).decode() for reply in client.ask_lines(*words)]
 
 
@@ -28,7 +28,7 @@ def wait_level(client):
 
 
 def check_own_keys(application, everything):
-    """All requests of the application's socket, beside keys of others that lie before, after and around its prefix."""
+    """Tries every request type on an application's socket, while foreign keys exist on both sides of its prefix."""
     for key in (b"aaa", b"billing", b"billing0", b"zzz"):
         assert everything.ask("put", key, b"other")[0] == b"OK"
     assert application.ask("put", b"a", b"1")[0] == b"OK"
@@ -41,7 +41,8 @@ def check_own_keys(application, everything):
     assert answers(application, "scan", b"") == ["KEY a 1", "KEY b 2", "KEY c 3", "OK"]
     assert answers(application, "scan", b"", 1) == ["KEY a 1", "MORE a"]
     assert answers(application, "scan", "-k", "-a", b"a", b"") == ["KEY b", "KEY c", "OK"]
-    assert everything.ask("put", b"billing/", b"0")[0] == b"OK"  # the prefix itself is a key: the next page begins after it
+    # A key that equals the prefix is shown as "", and paging must continue after it.
+    assert everything.ask("put", b"billing/", b"0")[0] == b"OK"
     assert answers(application, "scan", "-k", b"", 1) == ["KEY ", "MORE "]
     assert answers(application, "scan", "-k", "-a", b"", b"", 1) == ["KEY a", "MORE a"]
     assert everything.ask("delete", b"billing/")[0] == b"OK"
@@ -61,7 +62,7 @@ def check_own_keys(application, everything):
 
 
 def test_an_application_sees_only_its_keys(env):
-    """Requests and answers of all kinds have the application's names; what others stored cannot be seen, changed or deleted."""
+    """An application uses key names without its prefix, and cannot see, change or delete keys outside the prefix."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster, Connection(cluster.socket) as everything:
         wait_level(everything)
         with Connection(f"{cluster.dir}/billing.sock") as application, Connection(f"{cluster.dir}/reports.sock") as reports:
@@ -84,7 +85,7 @@ def test_an_application_sees_only_its_keys(env):
 
 
 def test_one_application_cannot_take_all_connections(env):
-    """connections_max of a socket refuses its own clients only, and counts those that are open."""
+    """A socket's connections_max counts its open connections, and does not affect clients of other sockets."""
     with Cluster(env, n_members=1, sockets=SOCKETS, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster:
         path = f"{cluster.dir}/billing.sock"
         clients = [Connection(path) for _ in range(3)]
@@ -108,7 +109,7 @@ def test_one_application_cannot_take_all_connections(env):
 
 
 def test_a_watch_has_the_names_of_the_application(env):
-    """It tells the changes of the application's keys and no others, also to those who may not write."""
+    """A watch on an application's socket reports only that application's keys, and also works on a read-only socket."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster, Connection(cluster.socket) as everything:
         with Connection(f"{cluster.dir}/reports.sock") as watcher:
             watcher.send(b'watch ""\n')
@@ -124,7 +125,7 @@ def test_a_watch_has_the_names_of_the_application(env):
 
 
 class RedisClient(Connection):
-    """Speaks Redis's protocol, version 2."""
+    """A minimal RESP2 client."""
 
     def read(self):
         line = self.receive_line()
@@ -132,7 +133,7 @@ class RedisClient(Connection):
         if kind == b"*":
             return [self.read() for _ in range(int(rest))]
         if kind == b"$":
-            return None if int(rest) < 0 else self.receive_line().rstrip(b"\r")  # no value of these tests has a newline
+            return None if int(rest) < 0 else self.receive_line().rstrip(b"\r")  # No value in these tests contains a newline.
         return int(rest) if kind == b":" else rest
 
     def command(self, *words):
@@ -142,7 +143,7 @@ class RedisClient(Connection):
 
 
 def test_a_redis_client_sees_only_its_keys(env):
-    """The same socket speaks Redis's protocol: keys have the client's names, and what searches or counts finds only its own."""
+    """A Redis client on an application's socket uses key names without the prefix. KEYS, SCAN and DBSIZE find only its own keys."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster, Connection(cluster.socket) as everything:
         wait_level(everything)
         for key in (b"aaa", b"billing", b"billing0", b"zzz"):
@@ -160,7 +161,7 @@ def test_a_redis_client_sees_only_its_keys(env):
 
 
 def test_flush_is_allowed_for_each_socket(env):
-    """redis_flush of a socket decides for its clients, and that of [bridge] for all sockets without it. FLUSHDB deletes what the socket shows."""
+    """A socket's redis_flush overrides the setting in [bridge]. FLUSHDB deletes only the keys that the socket can see."""
     sockets = {name: {"prefix": f"{name}/", "path": f"{{dir}}/{name}.sock", **more} for name, more in (
         ("cache", {"redis_flush": "yes"}), ("billing", {"redis_flush": "no"}), ("other", {}))}
     for everywhere in ("no", "yes"):
@@ -182,7 +183,7 @@ def test_flush_is_allowed_for_each_socket(env):
                 assert main.command("FLUSHDB") == b"OK" and answers(everything, "scan", "-k", b"") == ["OK"]
 
 
-# Stands for systemd: listens at the paths, and becomes the bridge, which finds the sockets from descriptor 3 on.
+# Emulates socket activation: listens on the paths, then execs the bridge with the sockets as descriptors 3 and up.
 ACTIVATE = """
 import os, socket, sys
 names, folder, command = sys.argv[1], sys.argv[2], sys.argv[3:]
@@ -224,7 +225,8 @@ def expect_refused(path, *words):
 
 
 def test_sockets_of_systemd_get_the_keys_of_their_section(env):
-    """A passed socket has the rights of [socket NAME]; one whose section is missing or misspelled gets no keys at all."""
+    """A socket from systemd gets the permissions of its [socket NAME] section.
+    If the section is missing or misspelled, all access is denied."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster:
         with cluster.connect() as client:
             assert client.ask("put", b"billing/a", b"1")[0] == b"OK"

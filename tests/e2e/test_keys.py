@@ -1,4 +1,4 @@
-"""A cluster whose ports use keys: who gets in, and how each key is replaced while clients write."""
+"""Tests clusters that require access keys: which keys are accepted, and how each key is replaced while clients write."""
 
 import base64
 import json
@@ -22,11 +22,11 @@ NEGATIVE = 1
 UNREACHABLE = 3
 FAILED = 4
 NOBODY = 65534
-FILES = {"feature_level_max": 4}  # each member goes by authorized_keys
+FILES = {"feature_level_max": 4}  # At this feature level, each member uses its own authorized_keys instead of a list in the log.
 
 
 class WithKeys(Cluster):
-    """Its members, bridge and raftctl have the keys that raftctl init makes."""
+    """A cluster whose members, bridge and raftctl use the keys that `raftctl init` creates."""
 
     def start(self):
         self.expect("init", "--keys")
@@ -38,7 +38,8 @@ class WithKeys(Cluster):
         return result.stdout.decode()
 
     def restart(self, k):
-        """What raftctl restart --rolling does with one member. Under load the copies are the same only by chance: it has to catch up."""
+        """Restarts member k and waits until it has caught up, like `raftctl restart --rolling`.
+        It does not wait for equal state hashes, because under load they match only by chance."""
         self.members[k].stop()
         self.members[k].start()
         self.wait_leader()
@@ -54,7 +55,7 @@ class WithKeys(Cluster):
         return command
 
     def shell(self, line, k=1):
-        """Runs a line that a command has printed, on the host of member k."""
+        """Runs a printed command line on the host of member k."""
         if "--config" not in line:
             line = line.replace("raftctl ", f"raftctl --config {self.config} ")
         command = ["env", f"PATH={os.path.abspath(self.bin)}:{os.environ['PATH']}", "sh", "-ec", line]
@@ -67,7 +68,7 @@ class WithKeys(Cluster):
             self.shell(line)
 
     def follow(self, said):
-        """Does the steps that a command has printed. What systemd would restart, this restarts."""
+        """Runs the steps that a command printed, and emulates the systemctl commands among them."""
         commands = re.findall(r"^ {5}(\S.*)$", said, re.M)
         assert commands or said.startswith("the cluster "), said
         for command in commands:
@@ -82,7 +83,7 @@ class WithKeys(Cluster):
                 self.reload_bridge()
             elif command.startswith("raftctl key remove"):
                 self.follow(self.shell(command))
-            elif "&& systemctl try-reload-or-restart raft-bridge" not in command:  # this is for other hosts
+            elif "&& systemctl try-reload-or-restart raft-bridge" not in command:  # Skips the step that is meant for other hosts.
                 self.shell(command)
 
 
@@ -91,8 +92,9 @@ def public_key(cluster, name):
 
 
 def test_who_has_no_key_gets_nothing(env):
-    """Another user of the host with copies of the public files, and with keys of its own, cannot read, write, look or change."""
-    patient = {"election_timeout_min_ms": 2000, "election_timeout_max_ms": 4000}  # a busy machine causes no election
+    """Another user of the host can neither read nor change anything, even with copies of the public files and self-made keys."""
+    # Long timeouts keep a busy machine from causing an election.
+    patient = {"election_timeout_min_ms": 2000, "election_timeout_max_ms": 4000}
     with WithKeys(env, n_members=3, raft=patient) as cluster, tempfile.TemporaryDirectory() as folder:
         if os.geteuid() != 0:
             raise Skip("another user needs root")
@@ -135,7 +137,7 @@ def test_who_has_no_key_gets_nothing(env):
 
 
 def test_each_key_does_its_part(env):
-    """With the key of a client raftctl reads, writes and looks. The membership, backups and reloads need an operator's."""
+    """A client key allows reads, writes and status queries. Membership changes, backups and reloads need an operator key."""
     with WithKeys(env, n_members=3) as cluster:
         client = ["--key", f"{cluster.dir}/private/bridge.key"]
         for words in (["put", "a", "b"], ["get", "a"], ["status"], ["health"], ["member", "list"]):
@@ -149,11 +151,11 @@ def test_each_key_does_its_part(env):
 
 
 def test_a_reload_among_reads_harms_nobody(env):
-    """An operator's frame may ask for a reload between two reads. The member survives it."""
+    """A member survives a frame that has a reload request between reads."""
     xxh3 = zmtp.load_xxh3()
     if xxh3 is None:
         raise Skip("libxxhash cannot be loaded")
-    get, reload = (2, b"\0" * 8 + b"hello"), (13, b"")  # kv/protocol/request.h
+    get, reload = (2, b"\0" * 8 + b"hello"), (13, b"")  # The request types are from kv/protocol/request.h.
     with WithKeys(env, n_members=1) as cluster:
         words_ok(cluster.connect().ask("put", "hello", "world"))
         private = pathlib.Path(f"{cluster.dir}/private/operator.key").read_text(encoding="ascii").splitlines()
@@ -167,7 +169,8 @@ def test_a_reload_among_reads_harms_nobody(env):
 
 
 def test_a_bridge_without_a_key_says_what_to_do(env):
-    """Its clients are told at once where to look, its journal names the file or the command, and a reload mends it."""
+    """A bridge without a valid key refers its clients to the journal, which names the missing file or the command to run.
+    A reload then fixes the bridge."""
     with WithKeys(env, n_members=3, bridge={"request_timeout_ms": 1000}) as cluster:
         path = f"{cluster.dir}/private/bridge.key"
         key = public_key(cluster, "bridge.key")
@@ -188,13 +191,13 @@ def test_a_bridge_without_a_key_says_what_to_do(env):
 
 
 def test_a_bridge_that_started_before_its_key_came_asks_for_a_restart(env):
-    """systemd hands keys over at the start. A new key, in place of the one that was copied to the host, would help nobody."""
+    """If the key file appears after the bridge has started, the journal advises a restart, because systemd passes keys only at startup."""
     with WithKeys(env, n_members=1) as cluster:
         cluster.bridge.stop()
         credentials = f"{cluster.dir}/credentials"
         os.mkdir(credentials)
         with open(f"{credentials}/bridge.key", "w", encoding="ascii") as file:
-            file.write("#")  # SetCredential= of raft-bridge.service
+            file.write("#")  # This is the fallback that SetCredential= in raft-bridge.service supplies for a missing file.
         cluster.bridge.command = ["env", f"CREDENTIALS_DIRECTORY={credentials}", *cluster.bridge.command]
         cluster.bridge.start()
         wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), 10, "the bridge to take signals")
@@ -202,7 +205,7 @@ def test_a_bridge_that_started_before_its_key_came_asks_for_a_restart(env):
 
 
 def test_a_new_key_keeps_the_name_of_the_old_one(env):
-    """key remove HOST takes away all keys of a host, also those that have replaced others there."""
+    """`key remove HOST` removes all keys of a host, including keys that were created there as replacements."""
     with host_folder(env) as here, host_folder(env) as member_host, host_folder(env) as web:
         here.expect("init", "10.0.0.1", "10.0.0.2")
         shutil.copytree(here.path / "hosts/10.0.0.1", member_host.path, dirs_exist_ok=True)
@@ -224,7 +227,7 @@ def test_a_new_key_keeps_the_name_of_the_old_one(env):
 
 
 def test_the_steps_for_a_key_that_waits_are_printed_again(env):
-    """A second key new fails and changes nothing, but prints the same steps."""
+    """Repeating `key new` fails and changes nothing, but prints the same steps again."""
     with host_folder(env) as here, host_folder(env) as web:
         here.expect("init", "2")
         shutil.copy(here.path / "raft.conf", web.path)
@@ -255,7 +258,7 @@ def rotate(cluster, name, *words):
 
 
 def test_the_keys_of_bridge_and_operator_are_replaced_under_load(env):
-    """No request fails, and afterwards nobody uses the old key."""
+    """No request fails while the operator's and the bridge's keys are replaced, and the old keys are gone afterwards."""
     with WithKeys(env, n_members=3) as cluster:
         rotate(cluster, "operator", "operator", "alice")
         rotate(cluster, "bridge", "bridge")
@@ -263,14 +266,14 @@ def test_the_keys_of_bridge_and_operator_are_replaced_under_load(env):
 
 @slow
 def test_all_keys_are_replaced_below_level_5(env):
-    """The printed steps also work while each member goes by its file."""
+    """The steps for replacing keys also work below feature level 5, where each member uses its own authorized_keys."""
     with WithKeys(env, n_members=3, raft=FILES) as cluster:
         for name, *words in (("operator", "operator"), ("bridge", "bridge"), ("member-2", "member", "2"), ("cluster", "cluster")):
             rotate(cluster, name, *words)
 
 
 def test_health_finds_a_key_that_the_cluster_would_refuse(env):
-    """The member still runs with its old key. After a restart it would be cut off."""
+    """`raftctl health` reports a wrong key file while the member still runs with its old key, before a restart would lock it out."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters([1, 2, 3])
         shutil.copy(f"{cluster.dir}/private/member-3.key", f"{cluster.dir}/private/member-2.key")
@@ -279,7 +282,8 @@ def test_health_finds_a_key_that_the_cluster_would_refuse(env):
 
 
 def test_no_removal_locks_the_operators_out(env):
-    """Without any operator's key, the key of a member adds one. An edited file changes nothing, and the journal says so."""
+    """After the last operator key is removed, a member's key can add a new operator key.
+    Editing authorized_keys has no effect, and the journal says so."""
     with WithKeys(env, n_members=3) as cluster:
         key, path = public_key(cluster, "operator.key"), pathlib.Path(cluster.dir, "authorized_keys")
         cluster.expect("key", "remove", key)
@@ -295,7 +299,8 @@ def test_no_removal_locks_the_operators_out(env):
 
 
 def test_a_new_cluster_below_level_5_serves_with_a_copied_list(env):
-    """The data are deleted, and authorized_keys is a copy from the former log. With a member missing, the level cannot rise."""
+    """A new cluster works with an authorized_keys that was saved from a former cluster's log.
+    A missing member keeps the feature level below 5 at first."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.expect("key", "save")
@@ -314,7 +319,7 @@ def test_a_new_cluster_below_level_5_serves_with_a_copied_list(env):
 
 
 class WithManyKeys(WithKeys):
-    """Its file has more keys than the log can hold."""
+    """A cluster whose authorized_keys has more keys than the log can hold."""
 
     def start(self):
         self.expect("init", "--keys")
@@ -325,7 +330,8 @@ class WithManyKeys(WithKeys):
 
 
 def test_a_long_list(env):
-    """One that is too long stays in the files. One of 2,000 keys moves into the log, travels in a snapshot, and cannot grow past the limit."""
+    """A key list that is too long for the log stays in the files.
+    A list of 2,000 keys moves into the log, is carried by snapshots, and cannot grow past the limit."""
     with WithManyKeys(env, n_members=3) as cluster:
         path = pathlib.Path(cluster.dir, "authorized_keys")
         wait_for(lambda: "cannot move into the log" in cluster.members[1].log_since_start(), 20, "the leader to say why")
@@ -352,12 +358,12 @@ def test_a_long_list(env):
 
 
 def test_a_host_gets_its_first_operator_key(env):
-    """raftctl does not use the new key before the members know it: each printed step works, also the reloads."""
+    """raftctl does not use a new operator key before the members know it, so every printed step works, including the reloads."""
     with WithKeys(env, n_members=3, raft=FILES) as cluster:
         key = public_key(cluster, "operator.key")
         for words in (["remove", key], ["add", "operator", key], ["remove", key]):
             said = cluster.expect("key", *words)
-            if words[0] == "add":  # the refusal names this command, and its steps work the second time, too
+            if words[0] == "add":  # The error suggests this command, so the printed steps must also work when it is run a second time.
                 refusal = cluster.raftctl("transfer").stderr.decode()
                 assert f"raftctl key add operator {key}" in refusal, refusal
                 said = cluster.expect("key", *words)
@@ -370,7 +376,7 @@ def test_a_host_gets_its_first_operator_key(env):
 
 
 def test_a_host_without_an_operator_key_changes_keys(env):
-    """Its raftctl cannot make members of other hosts read their files. The printed steps do that on each host."""
+    """Without an operator key, raftctl cannot reload members on other hosts, so the printed steps do that over ssh."""
     with HostsWithKeys(env, n_members=3, raft=FILES) as cluster:
         private = f"{cluster.dir}/private"
         own = f"{cluster.dir}/private-1"
@@ -384,27 +390,27 @@ def test_a_host_without_an_operator_key_changes_keys(env):
         assert len([command for command in commands if command.startswith("scp ")]) == 2, said
         for command in commands:
             remote = re.fullmatch(r"ssh root@kv(\d) (.*)", command)
-            if not command.startswith("scp "):  # the hosts share the file
+            if not command.startswith("scp "):  # The simulated hosts share the file, so scp is not needed.
                 cluster.shell(remote[2] if remote else command, int(remote[1]) if remote else 1)
         cluster.expect("transfer")
 
 
 def test_the_key_of_a_member_is_replaced_under_load(env):
-    """No request fails while the member changes to its new key, and it takes part afterwards."""
+    """No request fails while a member switches to its new key, and the member replicates afterwards."""
     with WithKeys(env, n_members=3) as cluster:
         rotate(cluster, "member-2", "member", "2")
 
 
 @slow
 def test_the_key_of_the_cluster_is_replaced_under_load(env):
-    """Members with the old and with the new key work together, and no request fails."""
+    """Members with the old and the new cluster key work together, and no request fails."""
     with WithKeys(env, n_members=3) as cluster:
         rotate(cluster, "cluster", "cluster")
 
 
 @slow
 def test_a_bridge_follows_the_key_of_the_cluster(env):
-    """Nobody updates the file on its host. It learns the new key and drops the old one, and knows both after a restart."""
+    """A bridge learns a new cluster key and drops the old key without any change to its files. It still connects after a restart."""
     with WithKeys(env, n_members=1) as cluster:
         web, socket = pathlib.Path(cluster.dir, "web"), f"{cluster.dir}/web.sock"
         shutil.copytree(f"{cluster.dir}/private", web / "private")
@@ -425,7 +431,8 @@ def test_a_bridge_follows_the_key_of_the_cluster(env):
 
 @slow
 def test_a_running_cluster_gets_keys_under_load(env):
-    """It goes over a stage with two ports for each member, and no request fails. At the end the ports without keys are closed."""
+    """A running cluster gets access keys without a failed request, by temporarily serving on a second pair of ports.
+    The ports without keys are closed at the end."""
     with Cluster(env, n_members=3) as plain:
         plain.__class__ = WithKeys
         with Counting(plain.socket) as load:
@@ -455,12 +462,12 @@ def test_a_running_cluster_gets_keys_under_load(env):
 
 
 class HostsWithKeys(WithKeys, HostsCluster):
-    """The same on hosts of their own, which share the folder of the files."""
+    """A cluster with access keys on separate simulated hosts, which share the configuration folder."""
 
     inside = HostsCluster.inside
 
     def start(self):
-        """Each host has the private keys of all members, as the folder is one."""
+        """Because the hosts share a folder, each host has the private keys of all members."""
         self.expect("init", "--keys")
         self.share_private_keys()
         HostsCluster.start(self)
@@ -470,11 +477,11 @@ class HostsWithKeys(WithKeys, HostsCluster):
             subprocess.run(f"cp -n {folder}/private/* {self.dir}/private", shell=True, check=True)
 
     def join(self, k):
-        """A new member on a new host, with a vote."""
+        """Adds member k on a new host, and waits until it is a voter."""
         self.reload_members(self.expect("key", "new", "member", k))
         member = self.new_member(k)
         self.add_host(k)
-        for host in self.keepers.keys() - {"switch"}:  # the bridges stay on the first one
+        for host in self.keepers.keys() - {"switch"}:  # The bridges stay on the first host.
             self.write_names(host, self.names())
         member.start()
         self.expect("member", "add", k, *self.endpoints[k])
@@ -483,7 +490,7 @@ class HostsWithKeys(WithKeys, HostsCluster):
 
 @slow
 def test_a_host_for_programs_needs_no_step_when_ports_close(env):
-    """It gets its files while the members have two ports each. Its bridge and raftctl work there when the ports without keys are closed."""
+    """A client host that is set up during the switch to access keys keeps working when the ports without keys close."""
     with HostsCluster(env, n_members=3) as cluster:
         cluster.__class__ = HostsWithKeys
         moves = re.findall(r"raftctl (member move .*)", cluster.expect("init", "--keys", "--rolling"))
@@ -509,7 +516,7 @@ def test_a_host_for_programs_needs_no_step_when_ports_close(env):
 
 
 def test_the_key_of_another_cluster_is_not_used(env):
-    """The package has made keys of members on a host for programs. raftctl there uses the key of the host's programs all the same."""
+    """On a client host, raftctl uses the bridge's key and ignores the unrelated member keys that the package installation created."""
     with HostsWithKeys(env, n_members=3) as cluster:
         cluster.reload_members(cluster.expect("init", "--add", "web1"))
         here, other = f"{cluster.dir}/hosts/web1", f"{cluster.dir}/other"
@@ -523,7 +530,8 @@ def test_the_key_of_another_cluster_is_not_used(env):
 
 @slow
 def test_a_host_for_programs_follows_the_membership(env):
-    """With the files of init --add a bridge serves another host. It finds the members again when its file names none of them any more."""
+    """A bridge set up with `init --add` follows membership changes.
+    It finds the cluster even after all members in its raft.conf were replaced."""
     with HostsWithKeys(env, n_members=3) as cluster:
         cluster.reload_members(cluster.expect("init", "--add", "web1"))
         state, socket = f"{cluster.dir}/web1-state", f"{cluster.dir}/web1.sock"

@@ -1,4 +1,4 @@
-"""raftctl lock: a command that runs while its host holds a key."""
+"""Tests `raftctl lock`, which runs a command while it holds a key."""
 
 import os
 import pathlib
@@ -11,7 +11,7 @@ from cluster import Cluster, slow, wait_for, words_ok
 from scrape import Metrics
 
 ONCE_A_DAY = pathlib.Path(__file__).resolve().parents[2] / "packaging/examples/locks/once-a-day"
-# A shell that ends on SIGTERM, a program below it, and one that has left its session and its parent. Both programs ignore SIGTERM.
+# A shell that ends on SIGTERM. It starts a child and a detached process, which both ignore SIGTERM.
 STUBBORN_JOB = '''
 exec >/dev/null 2>&1
 program='trap "" TERM; echo $$ >>"$0"; while [ -e "$0" ]; do sleep 0.1; done'
@@ -23,7 +23,7 @@ LOOK_FOR_JOB = 'for pid in $(cat "$0"); do [ ! -e /proc/$pid ] || echo "$pid run
 
 
 class Locks:
-    """A cluster with a bridge that remembers its lease, and commands of raftctl lock."""
+    """A cluster whose bridge keeps its lease across restarts, with helpers to run `raftctl lock`."""
 
     def __init__(self, env, metrics=False):
         self.cluster = Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"} if metrics else None)
@@ -47,14 +47,15 @@ class Locks:
         return self.cluster.__exit__(*error)
 
     def other_host(self, name="other"):
-        """The configuration of a host with a bridge of its own."""
+        """Starts another bridge, and returns the path of a raft.conf that points to it."""
         _, path = self.cluster.add_bridge(name)
         config = pathlib.Path(self.cluster.dir, f"{name}-host.conf")
         config.write_text(pathlib.Path(self.cluster.config).read_text(encoding="ascii").replace(self.cluster.socket, path), encoding="ascii")
         return config
 
     def start_stubborn(self, key, there, *options):
-        """(raftctl with STUBBORN_JOB, one that waits for the key on the other host and looks for that job, the file with its pids)"""
+        """Runs STUBBORN_JOB under a lock, and queues a second raftctl on the other host that checks whether the job still runs.
+        Returns (holder process, waiting process, file with the job's pids)."""
         pids = pathlib.Path(self.cluster.dir, f"{key}.pids")
         pids.touch()
         holder = self.start(*options, key, "--", "sh", "-c", STUBBORN_JOB, pids)
@@ -86,7 +87,7 @@ class Locks:
 
 
 def test_a_command_runs_while_its_host_holds_the_key(env):
-    """The command has the token, its exit status is raftctl's, and the key is gone when raftctl ends."""
+    """The command receives the lock's token, raftctl returns the command's exit status, and the key is deleted when raftctl ends."""
     with Locks(env) as locks:
         token = locks.client.ask("get", b"job")
         assert token == [b"NOT_FOUND"]
@@ -109,7 +110,7 @@ def test_a_command_runs_while_its_host_holds_the_key(env):
 
 
 def test_quit_from_a_terminal_ends_the_whole_job(env):
-    """SIGQUIT for the process group, as from Ctrl-\\, ends raftctl. Programs that ignore it are gone before another host has the key."""
+    """SIGQUIT from the terminal ends raftctl. Processes of the job that ignore it are gone before another host gets the lock."""
     with Locks(env) as locks:
         pids = pathlib.Path(locks.cluster.dir, "pids")
         pids.touch()
@@ -123,7 +124,7 @@ def test_quit_from_a_terminal_ends_the_whole_job(env):
 
 
 def test_without_a_command_the_key_is_held_until_a_signal(env):
-    """Registration: the token on standard output, then silence until SIGTERM. The key outlives a restart of the bridge, with a new token."""
+    """Without a command, raftctl prints the token and holds the key until SIGTERM. The key survives a bridge restart, with a new token."""
     with Locks(env) as locks:
         process = locks.start("services/web", "--value", "10.0.0.1:80")
         assert process.stdout.readline().startswith("OK ")
@@ -140,7 +141,7 @@ def test_without_a_command_the_key_is_held_until_a_signal(env):
 
 
 def test_a_command_does_not_outlive_its_token(env):
-    """A restart of the bridge ends the command. Until it has ended, its token is valid; then another client can have the key at once."""
+    """A bridge restart terminates the command. The token stays valid until the command has ended, and then the lock is free at once."""
     with Locks(env) as locks:
         ready = pathlib.Path(locks.cluster.dir, "ready")
         write = " ".join(locks.cluster.raftctl_command("txn", "if", "$RAFT_LOCK_KEY", "$RAFT_LOCK_TOKEN", "put", "state", "saved"))
@@ -154,7 +155,7 @@ def test_a_command_does_not_outlive_its_token(env):
 
 
 def test_nobody_gets_the_key_while_a_command_ends(env):
-    """A command that needs long to end keeps the key after a restart of the bridge, for --timeout."""
+    """After a bridge restart, a command that is slow to terminate keeps its lock for up to --timeout."""
     with Locks(env) as locks:
         ready, may_end = (pathlib.Path(locks.cluster.dir, name) for name in ("ready", "may-end"))
         wait = f"trap 'until [ -e {may_end} ]; do sleep 0.1; done; exit 3' TERM"
@@ -170,7 +171,7 @@ def test_nobody_gets_the_key_while_a_command_ends(env):
 
 
 def test_a_command_goes_on_while_the_bridge_restarts(env):
-    """With --keep-running: an upgrade that a lock protects restarts the bridge itself. The key stays with this host, with a new token."""
+    """With --keep-running, the command survives a bridge restart, as an upgrade under a lock requires. The lock gets a new token."""
     with Locks(env) as locks:
         ready, may_end = (pathlib.Path(locks.cluster.dir, name) for name in ("ready", "may-end"))
         wait = f": >{ready}; until [ -e {may_end} ]; do sleep 0.1; done; exit 3"
@@ -195,7 +196,7 @@ while True:
 
 
 def test_a_terminal_interrupts_the_command_once(env):
-    """Ctrl-C reaches raftctl and its command: many programs end without their work when they get it twice. Other signals are passed on."""
+    """Ctrl-C reaches the command only once, because many programs abort their cleanup on a second SIGINT. Other signals are forwarded."""
     with Locks(env) as locks:
         path = pathlib.Path(locks.cluster.dir, "said")
         terminal, end = pty.openpty()
@@ -226,7 +227,7 @@ def test_a_command_does_not_outlive_raftctl(env):
         wait_for(ended.exists, 20, "the command to end")
 
 
-# The new process goes on only after its parent has ended.
+# A fork() wrapper for LD_PRELOAD that blocks the child until its parent has died.
 LATE_CHILD = """
 #include <dlfcn.h>
 #include <unistd.h>
@@ -241,7 +242,7 @@ pid_t fork(void)
 
 
 def test_no_command_begins_after_raftctl_was_killed(env):
-    """raftctl is killed before the process that it has made runs the command: the key is free, so the command must not begin."""
+    """If raftctl is killed between fork and exec, the command must not start, because the lock is already free."""
     with Locks(env) as locks:
         library, begun = f"{locks.cluster.dir}/late.so", pathlib.Path(locks.cluster.dir, "begun")
         subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-xc", "-", "-o", library], input=LATE_CHILD.encode(), check=True)
@@ -250,12 +251,12 @@ def test_no_command_begins_after_raftctl_was_killed(env):
             children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
             wait_for(lambda: children.read_text(encoding="ascii"), 20, "the process for the command")
             process.kill()
-            process.communicate(timeout=20)  # ends when the new process has closed its output, too
+            process.communicate(timeout=20)  # This returns only when the forked child has also closed its output.
         assert not begun.exists()
 
 
 def test_a_command_is_ended_when_no_bridge_gives_the_key_back(env):
-    """A bridge that was killed is back, and reaches no majority: others may have the key soon, so the command does not go on."""
+    """The command is terminated if the bridge restarts and reaches no majority, because another host may soon get the lock."""
     with Locks(env) as locks:
         ready = pathlib.Path(locks.cluster.dir, "ready")
         process = locks.start("--timeout", "1000", "job", "--value", "me", "--", "sh", "-c", f": >{ready}; exec sleep 600 >&- 2>&-")
@@ -272,7 +273,7 @@ def test_a_command_is_ended_when_no_bridge_gives_the_key_back(env):
 
 
 def test_a_command_is_ended_when_its_lock_is_lost(env):
-    """SIGTERM first, and SIGKILL for a command that does not end."""
+    """When the lock is lost, the command gets SIGTERM, and then SIGKILL if it does not end."""
     with Locks(env) as locks:
         for trap, status in (("trap 'exit 3' TERM", 3), ("trap '' TERM", 128 + 9)):
             ready = pathlib.Path(locks.cluster.dir, f"ready-{status}")
@@ -284,7 +285,7 @@ def test_a_command_is_ended_when_its_lock_is_lost(env):
 
 
 def test_a_command_has_ended_before_another_host_gets_the_key(env):
-    """A bridge that hangs closes no connection and renews nothing. The command on its host ends in time, whether it wants to or not."""
+    """If the bridge hangs and stops renewing its lease, the command ends before another host gets the lock, even if it ignores SIGTERM."""
     with Locks(env) as locks:
         cluster = locks.cluster
         config = locks.other_host()
@@ -307,7 +308,7 @@ def test_a_command_has_ended_before_another_host_gets_the_key(env):
 
 
 def test_no_command_begins_with_an_old_answer(env):
-    """raftctl is paused while it gets the key and loses it again: the command does not run."""
+    """The command does not run if raftctl gets and loses the lock while it is stopped by SIGSTOP."""
     with Locks(env, metrics=True) as locks:
         begun = pathlib.Path(locks.cluster.dir, "begun")
         words_ok(locks.client.ask("hold", b"job", b"another"))
@@ -326,7 +327,8 @@ def expect_alone(successor):
 
 
 def test_the_whole_job_ends_before_the_key_is_released(env):
-    """Processes that the command leaves behind end first: when the command ends, and when one of raftctl's two processes is killed."""
+    """The command's leftover processes end before the lock is released.
+    This holds when the command exits, and when either of raftctl's two processes is killed."""
     with Locks(env) as locks:
         there = locks.other_host()
         holder, successor, pids = locks.start_stubborn("ends", there, "--timeout", "500")
@@ -348,7 +350,7 @@ def test_the_whole_job_ends_before_the_key_is_released(env):
 
 @slow
 def test_the_whole_job_ends_before_its_lease(env):
-    """A job that ignores SIGTERM for a minute has ended when another host gets the key: its bridge hangs, or is killed."""
+    """If the bridge hangs or is killed, a job that ignores SIGTERM ends before another host gets the lock, despite a long --timeout."""
     for harm in ("pause", "kill"):
         with Locks(env) as locks:
             there = locks.other_host()
@@ -360,7 +362,7 @@ def test_the_whole_job_ends_before_its_lease(env):
 
 
 class Night:
-    """Hosts that all start once-a-day, and start it again after a failure as its unit does."""
+    """Simulates three hosts that start the sample once-a-day, and restart it after a failure as its unit does."""
 
     def __init__(self, locks):
         self.locks, self.dir = locks, pathlib.Path(locks.cluster.dir)
@@ -380,7 +382,8 @@ class Night:
         return self.locks.running[-1]
 
     def runs(self, name, harm):
-        """What the job wrote in a night in which `harm` happened while it ran on the first host. The third host comes when all is over."""
+        """Calls harm() while the job runs on the first host, and returns the job's output. The third host starts after the job has
+        finished."""
         hosts = [self.start(name, 0)]
         wait_for((self.dir / name).exists, 20, "the job to begin")
         hosts.append(self.start(name, 1))
@@ -393,7 +396,7 @@ class Night:
 
 @slow
 def test_a_job_once_a_night(env):
-    """The sample once-a-day on three hosts: the job is completed once, although the leader dies, the bridge restarts or the majority is lost."""
+    """The sample once-a-day completes its job exactly once, even if the leader dies, the bridge restarts or the majority is lost."""
     with Locks(env) as locks:
         cluster, night = locks.cluster, Night(locks)
 

@@ -1,4 +1,4 @@
-"""Odd surroundings and usual mistakes: each works, or gets a message with its cause and its remedy."""
+"""Tests unusual environments and common mistakes. Each case must work, or produce a message with the cause and the remedy."""
 
 import json
 import os
@@ -13,7 +13,7 @@ NEGATIVE, USAGE, CONFIG = 1, 2, 78
 
 
 def test_words_and_options_as_other_tools_have_them(env):
-    """Options may follow the arguments, a value may still look like one, and names from other tools lead to the right command."""
+    """Options may follow arguments, a value may look like an option, and command names of other tools get a helpful hint."""
     with Cluster(env, n_members=1) as cluster:
         assert cluster.raftctl("put", "k", "--json", "-t", "1h").stdout.startswith(b"OK ")
         assert json.loads(cluster.raftctl("get", "k", "--json").stdout)["value"] == "--json"
@@ -30,7 +30,7 @@ def test_words_and_options_as_other_tools_have_them(env):
 
 
 def test_status_for_a_user_and_events_in_a_pipe(env):
-    """A user without an access key gets the status from the bridge. watch-cluster writes no heartbeats into a pipe."""
+    """A user without an access key gets the status through the bridge. watch-cluster writes no heartbeats into a pipe."""
     with Cluster(env, n_members=2) as cluster:
         cluster.wait_voters(cluster.ids)
         user, leader = User(cluster), cluster.wait_leader()
@@ -48,7 +48,7 @@ def test_status_for_a_user_and_events_in_a_pipe(env):
 
 
 def test_a_start_in_odd_surroundings_says_what_to_do(env):
-    """A key that the members refuse, a limit for the size of files, keys of a secret volume, and a link-local address."""
+    """Messages explain a refused key, a file size limit, key files on a secret volume, and a link-local address."""
     with WithKeys(env, n_members=1) as cluster:
         stranger = pathlib.Path(cluster.dir, "other")
         stranger.mkdir()

@@ -1,5 +1,5 @@
-"""The page that shows the cluster in a browser, without a browser: its headers and files, and the document that it shows; and the same story
-in a terminal."""
+"""Tests the cluster's web page without a browser: its headers, its files and /state.json.
+Also tests `raftctl watch-cluster` in a terminal."""
 
 import fcntl
 import http.client
@@ -34,7 +34,7 @@ def events(state, name):
 
 
 def test_files_load_nothing_from_elsewhere(env):
-    """Page, style and script come from the bridge and from members, under a policy that allows nothing else, and keep to it."""
+    """Bridges and members serve the page with a content security policy that forbids other origins, and the page obeys that policy."""
     with Cluster(env, n_members=1, **PLACES) as cluster:
         cluster.wait_leader()
         for where in (bridge_place(cluster), f"{cluster.dir}/1.metrics"):
@@ -55,8 +55,8 @@ def test_files_load_nothing_from_elsewhere(env):
 
 
 def test_a_bridge_shows_all_members_and_what_happened(env):
-    """Roles, figures and the leader of all members; a killed leader is named with what to do, and the election is in the story, also for a
-    reader who comes later."""
+    """A bridge's page shows the roles and statistics of all members.
+    A killed leader is reported with advice, and the election stays in the event list after a bridge restart."""
     with Cluster(env, n_members=3, **PLACES) as cluster, cluster.connect() as client:
         leader = cluster.wait_leader()
         for number in range(20):
@@ -100,7 +100,7 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
 
 
 def test_a_member_shows_what_it_knows(env):
-    """All of itself; whether the others are connected; how far they are behind when it leads."""
+    """A member's page shows its own full status and which members are connected. The leader's page also shows their lag."""
     with Cluster(env, n_members=3, **PLACES) as cluster:
         leader = cluster.wait_leader()
         cluster.wait_agreement()
@@ -119,7 +119,7 @@ def test_a_member_shows_what_it_knows(env):
 
 
 def test_text_of_users_stays_text(env):
-    """A configuration file with markup as its name: the journal's line about it reaches the page as a string."""
+    """A log message that contains HTML markup from a file name reaches the page as a plain JSON string."""
     with Cluster(env, n_members=1, **PLACES) as cluster:
         cluster.wait_leader()
         cluster.members[1].stop()
@@ -141,7 +141,7 @@ def test_text_of_users_stays_text(env):
 
 
 class Terminal:
-    """raftctl watch-cluster in a terminal of this width, and what stands there."""
+    """Runs `raftctl watch-cluster` in a pseudo-terminal of the given width, and collects its output."""
 
     def __init__(self, cluster, columns):
         self.master, slave = pty.openpty()
@@ -158,10 +158,10 @@ class Terminal:
             while some := os.read(self.master, 4096):
                 self.output += some
         except OSError:
-            pass  # the other end was closed
+            pass  # The process has closed the terminal.
 
     def versions(self):
-        """All texts that any line has had."""
+        """Returns every line of output, including lines that were later overwritten."""
         return [text for line in self.output.decode().split("\r\n") for text in line.split("\r\x1b[K")]
 
     def __enter__(self):
@@ -175,7 +175,8 @@ class Terminal:
 
 
 def test_the_story_fits_a_terminal(env):
-    """60 columns: no line is longer, an election is told, and the heartbeat stays in one line. A pipe gets a line for each."""
+    """watch-cluster fits a terminal of 60 columns, reports an election, and updates the heartbeat in place.
+    With --count, a pipe gets a line per heartbeat."""
     with Cluster(env, n_members=5) as cluster:
         leader = cluster.wait_leader()
         cluster.wait_agreement()
@@ -194,7 +195,7 @@ def test_the_story_fits_a_terminal(env):
 
 
 def test_the_page_is_not_served_under_the_name_of_another_site(env):
-    """Such a site could read it through the operator's browser. Metrics stay open to proxies."""
+    """The page refuses foreign Host headers, to prevent DNS rebinding through an operator's browser. /metrics stays open for proxies."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"metrics_listen": f"tcp://127.0.0.1:{port}"}):
         own = ("localhost", "LOCALHOST:8000", f"127.0.0.1:{port}", "[::1]:7600")

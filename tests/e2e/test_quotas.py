@@ -1,4 +1,4 @@
-"""Quotas of applications (max in [socket NAME]), and what operators see of each application."""
+"""Tests application quotas (`max` in [socket NAME]), and the usage that operators see for each application."""
 
 import json
 
@@ -20,13 +20,14 @@ def by_name(document):
 
 
 def fill(client, name, count=1000):
-    """The first words of the answers to a pipeline of new keys."""
+    """Writes new keys in a pipeline, and returns the first two words of each reply."""
     client.send(b"".join(join(b"put", b"%s%d" % (name, k), VALUE) for k in range(count)))
     return [tuple(client.receive()[:2]) for _ in range(count)]
 
 
 def test_a_quota_holds_on_whichever_member_leads(env):
-    """A pipeline fills a prefix up to its quota and no further. Others go on, deletes make room, and a reload changes the quota."""
+    """A pipeline fills a prefix up to its quota and no further.
+    Other applications are unaffected, deletes free space, and a reload changes the quota."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster:
         with Connection(f"{cluster.dir}/shop.sock") as shop, Connection(f"{cluster.dir}/mail.sock") as mail:
             written = sum(answer[0] == b"OK" for answer in fill(shop, b"a"))
@@ -53,14 +54,14 @@ def test_a_quota_holds_on_whichever_member_leads(env):
 
 
 def redis(path, *commands):
-    """The replies to inline commands of Redis."""
+    """Sends inline Redis commands, and returns their replies."""
     with Connection(path) as client:
         client.send(b"".join(command + b"\r\n" for command in commands))
         return [client.receive_line().strip() for _ in commands]
 
 
 def test_a_quota_has_an_error_of_its_own(env):
-    """For lines and for Redis clients, also where a short command would make a large value."""
+    """Line protocol and Redis clients get a distinct quota error, even when a short command would create a large value."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
         assert {answer for answer in fill(shop, b"a") if answer[0] != b"OK"} == {(b"ERR", b"quota")}
         growing = [b"SET new " + 2 * VALUE, b"SETRANGE a0 500000 x", b"APPEND a0 " + 2 * VALUE]
@@ -70,7 +71,7 @@ def test_a_quota_has_an_error_of_its_own(env):
 
 
 def test_counters_go_on_in_a_full_quota(env):
-    """A pipeline of INCR is not refused and not told "busy" when the quota has no room for another key."""
+    """A pipeline of INCR on an existing key succeeds even when the quota is full."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
         path = f"{cluster.dir}/shop.sock"
         words_ok(shop.ask("put", b"n", b"0"))
@@ -81,7 +82,7 @@ def test_counters_go_on_in_a_full_quota(env):
 
 
 def test_operators_see_what_each_application_uses(env):
-    """Memory, connections and requests of all hosts: in raftctl status, on the pages, and in the metrics."""
+    """raftctl status, the web pages and the metrics show each application's memory, connections and requests, summed over all hosts."""
     with Cluster(env, n_members=3, sockets=SOCKETS, **PLACES) as cluster:
         cluster.sockets = {"mail": {"prefix": "mail/", "path": "{dir}/mail2.sock"}, "jobs": {"prefix": "jobs/", "path": "{dir}/jobs.sock"}}
         cluster.settings["bridge"].pop("metrics_listen")

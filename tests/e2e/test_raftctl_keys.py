@@ -1,4 +1,4 @@
-"""raftctl for deadlines, ranges and transactions: what it prints, as words and as JSON, and its exit codes."""
+"""Tests the text output, JSON output and exit codes of raftctl's commands for deadlines, ranges and transactions."""
 
 import base64
 import json
@@ -13,7 +13,7 @@ NOT_FOUND, USAGE, FAILED = 1, 2, 4
 
 
 class Tool:
-    """Runs raftctl, and expects an exit code."""
+    """Runs raftctl, checks its exit code, and returns its output."""
 
     def __init__(self, cluster):
         self.cluster = cluster
@@ -34,7 +34,7 @@ def started(cluster):
 
 
 def test_deadlines(env):
-    """put -t, expire and ttl: what ttl prints, expire takes; a mistake in a time is named, and nothing is written."""
+    """`expire` accepts the output of `ttl`. A malformed duration gets an error message, and nothing is written."""
     with Cluster(env, n_members=3) as cluster:
         ctl = started(cluster)
         assert ctl("put", "-t", "1h", "k", "v").startswith("OK ")
@@ -55,7 +55,7 @@ def test_deadlines(env):
 
 
 def test_ranges(env):
-    """scan, range, count and delete -p see the same keys; everything is deleted only with --yes."""
+    """scan, range, count and delete -p agree on which keys match. Deleting all keys requires --yes."""
     with Cluster(env, n_members=3) as cluster:
         ctl = started(cluster)
         for key in ("a/1", "a/2", "b/1", "c"):
@@ -69,7 +69,7 @@ def test_ranges(env):
         assert "--yes" in ctl("delete", "-p", "", code=USAGE) and ctl("count", "") == "2\n"
         assert "--yes" in ctl("delete", "--yes", "c", code=USAGE) and ctl("count", "") == "2\n"
         assert ctl.json("delete", "-p", "--yes", "") == {"count": 2}
-        with cluster.connect() as client:  # more than one transaction removes
+        with cluster.connect() as client:  # Creates more keys than a single transaction can delete.
             for first in range(0, 2500, 500):
                 steps = [word for n in range(first, first + 500) for word in ("put", b"many/%d" % n, b"")]
                 assert client.ask_lines("txn", *steps)[-1][0] == b"OK"
@@ -77,7 +77,7 @@ def test_ranges(env):
 
 
 def test_transactions(env):
-    """txn prints what the line protocol answers; the log shows its steps, and a dump its deadlines."""
+    """`txn` prints the line protocol's reply. `log` shows a transaction's steps, and `dump` shows its deadlines."""
     with Cluster(env, n_members=3) as cluster:
         ctl = started(cluster)
         revision = ctl("txn", "if", "k", "0", "put", "-t", "1h", "k", "a b", "put", "--", "-t", "").split()[1]
@@ -89,7 +89,7 @@ def test_transactions(env):
         }
         shown = ctl.json("txn", "get", "k", "get", "no")
         assert shown["done"] and [key["value"] for key in shown["keys"]] == ["a b", None], shown
-        with cluster.connect() as client:  # two values are too much for one answer
+        with cluster.connect() as client:  # These two values together exceed the size limit of a reply.
             for key in (b"big/1", b"big/2"):
                 assert client.ask("put", key, b"v" * 600_000)[0] == b"OK"
         shown, error = ctl("txn", "--json", "get", "big/1", "get", "big/2", "put", "k2", "x", code=FAILED).splitlines()
@@ -106,7 +106,7 @@ def test_transactions(env):
 
 
 def test_json_keeps_all_bytes(env):
-    """A key or a value that is no UTF-8 is there in base64, too."""
+    """JSON output adds a base64 field for a key or value that is not valid UTF-8."""
     with Cluster(env, n_members=1) as cluster:
         ctl = started(cluster)
         values = {"text": "é\0".encode(), "short": b"\xff", "middle": b"\xc3(", "three": b"\xff\xfe\xfd", "long": bytes(range(256))}
@@ -128,7 +128,7 @@ def test_json_keeps_all_bytes(env):
 
 
 def test_get_does_not_control_the_terminal(env):
-    """A terminal gets a value with control characters in quotes, and text as it is. A script gets the exact bytes."""
+    """On a terminal, `get` quotes values with control characters and prints plain text unchanged. A pipe gets the exact bytes."""
     text = "two\tlines\nof tëxt \u201b".encode()
     shown = {b"\x1b[2J": b'"\\x1b[2J"', b"a\rb": b'"a\\rb"', b"\x9b2J": b'"\\x9b2J"', b"\xc2\x9b2J": b'"\\xc2\\x9b2J"', text: text}
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:

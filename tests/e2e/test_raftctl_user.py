@@ -1,4 +1,4 @@
-"""raftctl for a user who cannot read the access keys of the host: the commands for keys ask the bridge at its socket."""
+"""Tests raftctl as a user who cannot read the host's access keys. Its data commands then go through the bridge's socket."""
 
 import json
 import os
@@ -17,13 +17,13 @@ NOBODY = 65534
 
 
 class User:
-    """Runs raftctl with a configuration whose private keys belong to somebody else."""
+    """Runs raftctl as a user who cannot read the private keys."""
 
     def __init__(self, cluster):
         self.cluster = cluster
         self.dir = f"{cluster.dir}/user"
         os.makedirs(f"{self.dir}/private")
-        shutil.copy(cluster.program("raftctl"), self.dir)  # where this user can reach it
+        shutil.copy(cluster.program("raftctl"), self.dir)  # The unprivileged user may have no access to the build directory.
         with open(cluster.config, encoding="ascii") as old, open(f"{self.dir}/raft.conf", "w", encoding="ascii") as new:
             new.write(old.read().replace("[cluster]\n", "[cluster]\nkeyed_ports = all\n"))
         os.chmod(f"{self.dir}/private", 0)
@@ -70,7 +70,7 @@ WRITES = [
 
 
 def fill(cluster):
-    """More than one page, keys and values of any bytes, and steps that are too large for one transaction."""
+    """Writes binary keys and values, and more data than fits a single page of a scan."""
     values = {b"text": "two\nlines, é".encode(), b"binary": bytes(range(256)), b"empty": b"", b"-s": b"an option?", b"\xff": b"odd"}
     with cluster.connect() as client:
         wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 30, "the level to rise")
@@ -79,7 +79,7 @@ def fill(cluster):
 
 
 def test_a_user_without_an_access_key(env):
-    """All commands for keys have the output and the exit status that they have for an operator."""
+    """Every data command gives an unprivileged user the same output and exit status as an operator."""
     with Cluster(env, n_members=3) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -90,7 +90,7 @@ def test_a_user_without_an_access_key(env):
         for words in WRITES:
             expected, result = (run(*words, data=b"from\0a pipe") for run in (lambda *w, data: operator(cluster, *w, data=data), user.run))
             if words == ["delete", "k"] and expected.returncode == 0:
-                assert result.returncode == NOT_FOUND, result  # the operator has deleted it
+                assert result.returncode == NOT_FOUND, result  # The operator's run has already deleted the key.
                 continue
             shown = [re.sub(rb"\d+", b"N", one.stdout) for one in (result, expected)]
             assert result.returncode == expected.returncode and shown[0] == shown[1], f"{words}: {result}, and not {expected}"
@@ -100,7 +100,7 @@ def test_a_user_without_an_access_key(env):
 
 
 def test_a_deadline_in_the_past(env):
-    """It deletes the key. The answer is that there is no such key, for an operator and for a user."""
+    """A deadline in the past deletes the key, and raftctl reports "not found" to both operators and unprivileged users."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -113,7 +113,7 @@ def test_a_deadline_in_the_past(env):
 
 
 def test_a_step_in_quotes(env):
-    """A step that the shell passes as one argument is refused, and the message says how to write it."""
+    """A transaction step that is quoted as a single argument is refused, and the message explains how to write it."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -126,7 +126,7 @@ def test_a_step_in_quotes(env):
 
 
 def test_a_value_of_a_step_from_standard_input(env):
-    """"-" means the same in txn as in put. Standard input has one value only."""
+    """In `txn`, as in `put`, the value "-" is read from standard input. Only one value may be "-"."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -146,7 +146,7 @@ def test_a_value_of_a_step_from_standard_input(env):
 
 
 def test_steps_that_a_user_gets_no_answer_for(env):
-    """A transaction that is too large names the steps that were left out."""
+    """If a transaction's reply is too large, raftctl names the steps that were left out."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -154,12 +154,12 @@ def test_steps_that_a_user_gets_no_answer_for(env):
             assert user.run("put", key, "-", data=b"v" * 600_000).returncode == 0
         words = ["txn", "--json", "get", "big/1", "get", "big/2", "put", "k", "x"]
         expected, result = operator(cluster, *words), user.run(*words)
-        shown = re.sub(rb'"revision":\d+,"keys"', b'"keys"', expected.stdout, count=1)  # the bridge does not tell it
+        shown = re.sub(rb'"revision":\d+,"keys"', b'"keys"', expected.stdout, count=1)  # The bridge does not report this revision.
         assert (result.returncode, result.stdout, result.stderr) == (expected.returncode, shown, expected.stderr), (result.stderr, expected.stderr)
 
 
 def test_a_user_is_told_about_the_socket(env):
-    """What needs a member, and what is wrong with the socket."""
+    """Errors tell an unprivileged user that an option needs an access key, or why the bridge's socket cannot be used."""
     with Cluster(env, n_members=1) as cluster:
         user = User(cluster)
         result = user.run("--id", 1, "get", "-s", "k")
@@ -178,7 +178,7 @@ def test_a_user_is_told_about_the_socket(env):
 
 
 def test_a_user_of_one_application(env):
-    """With the small configuration of raft-bridge(8), which names the socket of the application, the commands show only its keys."""
+    """With the example configuration of raft-bridge(8), raftctl uses an application's socket and sees only that application's keys."""
     with Cluster(env, n_members=1, sockets={"billing": {"prefix": "billing/", "path": "{dir}/billing.sock", "mode": "0666"}}) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -194,7 +194,7 @@ def test_a_user_of_one_application(env):
 
 
 def test_scripts_do_not_see_a_restart_of_the_bridge(env):
-    """With a socket that stays open, as systemd's, no command fails, and none is executed twice."""
+    """With socket activation, no raftctl command fails or runs twice while the bridge restarts."""
     with Cluster(env, n_members=1) as cluster:
         bridge, path = held_bridge(cluster)
         user = User(cluster)
@@ -221,7 +221,8 @@ def test_scripts_do_not_see_a_restart_of_the_bridge(env):
 
 
 def test_a_request_that_a_stopping_bridge_has_not_read(env):
-    """It is sent to the next bridge. After one that was read and not answered, the user has to look."""
+    """raftctl retries a request that a stopping bridge has not read.
+    If the bridge read it without replying, raftctl reports an unknown outcome."""
     with Cluster(env, n_members=1) as cluster, socket.socket(socket.AF_UNIX) as listener:
         path = f"{cluster.dir}/stopping.sock"
         listener.bind(path)
@@ -245,7 +246,8 @@ def test_a_request_that_a_stopping_bridge_has_not_read(env):
 
 
 def test_a_bridge_that_hangs(env):
-    """--timeout ends a request that the bridge does not read, also one that does not fit into the socket. Only a write may have an effect."""
+    """--timeout ends a request to a hung bridge, even if the request overflows the socket buffer.
+    Only a write is reported as possibly applied."""
     with Cluster(env, n_members=1) as cluster:
         user = User(cluster)
         cluster.bridge.pause()
@@ -256,7 +258,7 @@ def test_a_bridge_that_hangs(env):
 
 
 def test_a_list_that_is_cut_short_does_not_look_complete(env):
-    """The only member stops in the middle of a scan or a log, or before: the JSON is invalid, and the lines end with a mark."""
+    """If the member stops during a scan or log listing, JSON output is left invalid, and text output ends with an "incomplete" line."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 500}) as cluster:
         with cluster.connect() as client:
             for number in range(12):
@@ -267,7 +269,7 @@ def test_a_list_that_is_cut_short_does_not_look_complete(env):
         for command in commands:
             command[command.index("--config"):command.index("--config")] = ["--timeout", "1000"]
             with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
-                output = process.stdout.read(1)  # it has its first page, and waits for room in the pipe
+                output = process.stdout.read(1)  # raftctl now has its first page, and blocks on the full pipe.
                 cluster.members[1].pause()
                 output += process.stdout.read()
             cluster.members[1].resume()

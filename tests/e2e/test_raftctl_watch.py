@@ -1,4 +1,4 @@
-"""raftctl watch: changes of keys, line by line."""
+"""Tests `raftctl watch`, which prints a line for each change of a key."""
 
 import itertools
 import json
@@ -9,14 +9,16 @@ from cluster import Cluster, wait_for, words_ok
 
 
 def test_raftctl_watch(env):
-    """Changes come once and in order while the leader dies and the bridge restarts, from now or from a revision on; --count ends it."""
+    """Each change is printed once and in order, even if the leader dies or the bridge restarts.
+    A watch starts now or at a revision, and --count ends it."""
     with Cluster(env, n_members=3) as cluster:
         path = os.path.join(cluster.dir, "changes")
 
         def lines():
             with open(path, encoding="utf-8") as file:
                 words = [line.split(" ", 2)[::2] if line[0] != "A" else "AT" for line in file.read().splitlines()]
-            return [word for word, _same in itertools.groupby(words)]  # the position goes on without changes
+            # Collapses repeated AT lines, because the position also advances without changes.
+            return [word for word, _same in itertools.groupby(words)]
 
         def put(key, value):
             assert cluster.raftctl("put", "--", key, value).returncode == 0
@@ -35,7 +37,7 @@ def test_raftctl_watch(env):
                     put("config/c", "")
                     cluster.bridge.start()
                     wait_for(lambda: lines()[3:] == [["PUT", 'config/c ""'], "AT"], 20, "the change while the bridge was down")
-                    cluster.bridge.stop()  # unlike a killed one, it ends each watch with a line
+                    cluster.bridge.stop()  # Unlike a killed bridge, a stopped bridge ends each watch with a final line.
                     put("config/c", "1")
                     cluster.bridge.start()
                     wait_for(lambda: lines()[5:] == [["PUT", "config/c 1"], "AT"], 20, "the change while the bridge restarted")
@@ -45,7 +47,7 @@ def test_raftctl_watch(env):
         result = cluster.raftctl("watch", "--count", 2, "config/", before)
         assert result.returncode == 0 and [line.split()[2:] for line in result.stdout.splitlines()] == [[b"config/a", b'"two', b'words"'], [b"config/b", b"1"], []], result
         positions = [before]
-        for _step in range(2):  # from line AT to line AT, and never into a transaction
+        for _step in range(2):  # Each watch resumes at the last AT line, and must not stop in the middle of a transaction.
             assert cluster.raftctl("txn", "put", "both/1", "1", "put", "both/2", "2").returncode == 0
             result = cluster.raftctl("watch", "--count", 1, "both/", positions[-1])
             words = [line.split() for line in result.stdout.splitlines()]
@@ -72,7 +74,8 @@ def test_raftctl_watch(env):
 
 
 def test_raftctl_watch_as_json(env):
-    """Each line is a document, with the names and the base64 of scan --json. A watch goes on from the position of the one before."""
+    """`watch --json` prints an object per line, with the same fields as `scan --json`.
+    A watch can resume at an earlier watch's position."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
 
         def watch(*words):

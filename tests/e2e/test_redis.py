@@ -1,4 +1,4 @@
-"""The bridge as a Redis server: Debian's redis-server is the judge (tests/redis)."""
+"""Tests the bridge as a Redis server, mostly by comparing it with Debian's redis-server (see tests/redis)."""
 
 import contextlib
 import pathlib
@@ -7,7 +7,7 @@ import socket
 import subprocess
 
 from cluster import Cluster, free_ports, slow, wait_for
-from redis_server import RedisServer  # before the judge: it sets its path
+from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
 from judge import Judge, report
 from notifications import NotificationsJudge
 from scrape import Metrics
@@ -17,7 +17,7 @@ FLUSH = {"redis_flush": "yes"}
 
 
 def test_the_judge_finds_a_difference(_env):
-    """Two servers of Redis that differ in one setting: the judge finds the command that shows it, and nothing else."""
+    """Comparing two Redis servers that differ in one setting finds exactly the command that exposes the setting."""
     with RedisServer() as server, RedisServer("--databases", "2") as other:
         judge = Judge(server.socket, other.socket)
         found = next(filter(None, map(judge.run, range(1000))))
@@ -27,7 +27,7 @@ def test_the_judge_finds_a_difference(_env):
 
 
 def test_replies(env):
-    """Random commands get the replies of Debian's redis-server, byte by byte; tests/redis/run.py repeats and extends this."""
+    """Random commands get the same reply bytes as from Debian's redis-server. tests/redis/run.py runs longer comparisons."""
     seeds = 5000 if env.full else 120
     with RedisServer() as redis, Cluster(env, n_members=3, bridge=FLUSH) as cluster:
         judge = Judge(redis.socket, cluster.socket)
@@ -38,7 +38,7 @@ def test_replies(env):
 
 
 def test_locks_that_select_a_database(env):
-    """The scripts of @sesamecare-oss/redlock select a database first. With one database, they do the same as in Redis."""
+    """The lock scripts of @sesamecare-oss/redlock, which call SELECT first, behave as on a Redis server with one database."""
     select = 'redis.pcall("SELECT", tonumber(ARGV[1])) '
     set_all = 'for i, key in ipairs(KEYS) do redis.call("set", key, ARGV[2], "PX", ARGV[3]) end return #KEYS'
     take = select + 'for i, key in ipairs(KEYS) do if redis.call("exists", key) == 1 then return 0 end end ' + set_all
@@ -49,7 +49,7 @@ def test_locks_that_select_a_database(env):
         for script, keys, *arguments, expected in (
             (take, "ab", "0", "mine", "100000", 2),
             (take, "bc", "0", "other", "100000", 0),
-            (take, "c", "3", "other", "100000", 1),  # there is no such database
+            (take, "c", "3", "other", "100000", 1),  # Database 3 does not exist.
             (extend, "ab", "0", "mine", "200000", 2),
             (extend, "bc", "0", "mine", "200000", 0),
             (release, "abc", "0", "mine", 2),
@@ -61,7 +61,7 @@ def test_locks_that_select_a_database(env):
 
 
 def test_notifications(env):
-    """A subscriber is told of the changes of keys that Redis tells, in the same order, with the same events."""
+    """A subscriber gets the same keyspace notifications as from Redis, in the same order."""
     with RedisServer("--notify-keyspace-events", "AKE") as redis, Cluster(env, n_members=3, bridge=FLUSH) as cluster:
         judge = NotificationsJudge(redis.socket, cluster.socket)
         for seed in range(1000 if env.full else 20):
@@ -70,7 +70,7 @@ def test_notifications(env):
 
 
 def test_descriptions_of_clients(env):
-    """CLIENT INFO and LIST have all fields of Debian's redis-server in its order: client libraries read them by name."""
+    """CLIENT INFO and CLIENT LIST have all fields of Debian's redis-server in the same order, because client libraries parse them."""
     with RedisServer() as redis, Cluster(env, n_members=1) as cluster, Connection(redis.socket) as old, Connection(cluster.socket) as new:
         for command in ("INFO", "LIST"):
             expected, actual = ([field.split(b"=")[0] for field in client.ask("CLIENT", command).content.split()] for client in (old, new))
@@ -78,7 +78,7 @@ def test_descriptions_of_clients(env):
 
 
 def test_lists_of_commands(env):
-    """COMMAND LIST shows the same names as Debian's redis-server with each filter, of those that both have."""
+    """With each filter, COMMAND LIST matches Debian's redis-server for the commands that both servers support."""
     with RedisServer() as redis, Cluster(env, n_members=1) as cluster, Connection(redis.socket) as old, Connection(cluster.socket) as new:
         def names(client, *words):
             return {name.content for name in client.ask("COMMAND", "LIST", *words).content}
@@ -89,14 +89,15 @@ def test_lists_of_commands(env):
         filters += [("PATTERN", pattern) for pattern in ("GE*", "client|*", "*[st]", "")] + [("MODULE", "json")]
         for words in filters:
             expected, actual = (names(client, "FILTERBY", *words) & both for client in (old, new))
-            assert expected - {b"cluster"} == actual - {b"cluster"}, (words, expected ^ actual)  # it has no subcommands here
+            # The bridge's CLUSTER command has no subcommands, so its categories differ.
+            assert expected - {b"cluster"} == actual - {b"cluster"}, (words, expected ^ actual)
         for words in (["x"], ["FILTERBY"], ["FILTERBY", "MODULE"], ["FILTERBY", "x", "y"], ["FILTERBY", "MODULE", "x", "y"]):
             expected, actual = (client.ask("COMMAND", "LIST", *words) for client in (old, new))
             assert expected == actual, (words, expected, actual)
 
 
 def test_messages_follow_writes(env):
-    """Whoever reads a key on a message finds what was written before it, in a pipeline and in a transaction."""
+    """A subscriber that reads a key after a message sees the write that preceded the PUBLISH, in a pipeline or a transaction."""
     with (
         Cluster(env, n_members=3, bridge=FLUSH) as cluster,
         Connection(cluster.socket) as writer,
@@ -119,12 +120,12 @@ def test_messages_follow_writes(env):
 
 
 def timers(port):
-    """What the kernel does about silence on the connections to this port."""
+    """Returns the output of `ss` with the kernel's timers, such as keepalive, for the connections to this port."""
     return subprocess.run(["ss", "-tnoH", "sport", "=", str(port)], capture_output=True, text=True, check=True).stdout
 
 
 def test_locks_end_with_tcp_connections(env):
-    """A client that closes a TCP connection while it waits loses its locks at once; one whose host is gone is asked for soon."""
+    """A blocked TCP client loses its locks as soon as it closes its connection. Keepalive probes detect a dead host quickly."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=3, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, Connection(cluster.socket) as other:
         assert other.ask("RAFT.HOLD", "busy", "other").is_list()
@@ -132,7 +133,7 @@ def test_locks_end_with_tcp_connections(env):
             for behind in (b"", encode([b"GET", b"x"]) * 2000):
                 with Connection(("127.0.0.1", port)) as client:
                     assert client.ask("RAFT.HOLD", "mine", "me").content[0].content == b"1"
-                    if waits[0] == b"RAFT.HOLD" or not behind:  # a request ends a watch
+                    if waits[0] == b"RAFT.HOLD" or not behind:  # Nothing is pipelined after RAFT.WATCH, because any request ends a watch.
                         client.send(encode(waits) + behind)
                     wait_for(lambda: re.search(r"timer:\(keepalive,(\d|1[0-4])(\.\d+)?sec", timers(port)), 5, "a probe to be due within 15 s")
                     assert other.ask("RAFT.HOLD", "mine", "other").content[0].content == b"0"
@@ -142,7 +143,7 @@ def test_locks_end_with_tcp_connections(env):
 
 @slow
 def test_a_key_that_was_given_back_leaves_no_time_limit(env):
-    """A TCP client that holds a key is cut off when it reads nothing for 30 s. One that has released its key is not."""
+    """A TCP client that holds a key is disconnected if it reads nothing for 30 s. A client that has released its key is not."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, Connection(cluster.socket) as other:
         other.ask("SET", "page", "x" * 900000)
@@ -157,7 +158,7 @@ def test_a_key_that_was_given_back_leaves_no_time_limit(env):
 
 
 def test_a_watch_ends_with_its_connection(env):
-    """After RAFT.WATCH nothing can be taken for the reply to another command: the connection closes, also after an error and when the bridge stops."""
+    """The connection closes when a RAFT.WATCH ends for any reason, so that no event can be mistaken for another command's reply."""
     with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
 
         def connect():
@@ -169,7 +170,7 @@ def test_a_watch_ends_with_its_connection(env):
             return client
 
         def rest(client):
-            """What comes after the messages."""
+            """Skips the watch events, and returns the first other reply."""
             while (reply := client.receive()).startswith(b"*") and parse(reply).content[0].content == b"raft.watch":
                 pass
             return reply
@@ -197,7 +198,7 @@ def listens(port):
 
 
 def test_a_taken_tcp_port(env):
-    """The bridge serves its Unix socket while another program has the port of redis_listen, and takes the port when it is free."""
+    """While another program occupies the redis_listen port, the bridge serves its Unix socket. It binds the port once it is free."""
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
         with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, Connection(cluster.socket) as client:
@@ -224,7 +225,7 @@ def restart_with_password(cluster, **file):
 
 
 def test_a_password_guards_the_tcp_port(env):
-    """Who has not given the password gets what Redis answers with requirepass. The Unix socket asks for none."""
+    """Before AUTH, a TCP client gets the same replies as from Redis with requirepass. The Unix socket needs no password."""
     port = free_ports(1)[0]
     requests = [
         *(text.split() for text in (
@@ -254,7 +255,7 @@ def test_a_password_guards_the_tcp_port(env):
 
 
 def test_a_password_file_never_means_no_password(env):
-    """An empty first line keeps the port closed. A password may begin with the character of comments."""
+    """A password file with an empty first line keeps the TCP port closed. A password may begin with "#"."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
         for text in ("", "\nsecret\n"):
@@ -271,7 +272,8 @@ def test_a_password_file_never_means_no_password(env):
 
 
 def test_a_password_from_systemd(env):
-    """Only what the unit hands over for a missing file means no password. A mistake names the operator's file, not systemd's copy."""
+    """Only the unit's fallback credential for a missing file turns off the password.
+    Errors name the operator's file, not systemd's copy."""
     port = free_ports(1)[0]
     unit = pathlib.Path(__file__, "../../../systemd/raft-bridge.service").resolve().read_text(encoding="utf-8")
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
@@ -288,7 +290,7 @@ def test_a_password_from_systemd(env):
 
 
 def test_clients_that_do_not_read_share_a_limit(env):
-    """What waits for all subscribers together has a limit. Those that take the most are disconnected, and the others get all messages."""
+    """The output buffers of all subscribers share a limit. The largest consumers are disconnected, and the rest get all messages."""
     text = b"x" * 900_000
     with (
         Cluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster,
@@ -301,7 +303,7 @@ def test_clients_that_do_not_read_share_a_limit(env):
         for client in modest:
             client.ask("SUBSCRIBE", "small")
         reader.ask("SUBSCRIBE", "large", "small")
-        reader.receive()  # the second confirmation
+        reader.receive()  # Reads the confirmation for the second channel.
         assert publisher.ask("PUBLISH", "small", text).content == b"11"
         assert parse(reader.receive()).content[2].content == text
         for _ in range(8):
@@ -318,7 +320,8 @@ def test_clients_that_do_not_read_share_a_limit(env):
 
 
 def test_applications_hear_only_of_their_own_keys(env):
-    """Sockets with the same keys hear each other; one that may only read is heard by nobody else. Notifications have the names that the socket knows."""
+    """Messages reach only sockets with the same key prefix, and a read-only socket's messages reach no other socket.
+    Notifications use key names without the socket's prefix."""
     sockets = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}, "reader": {"prefix": "*", "access": "read", "path": "{dir}/reader.sock"}}
     with Cluster(env, n_members=1, sockets=sockets) as cluster, contextlib.ExitStack() as stack:
         paths = (cluster.socket, f"{cluster.dir}/app.sock", f"{cluster.dir}/reader.sock")
@@ -335,12 +338,12 @@ def test_applications_hear_only_of_their_own_keys(env):
         assert heard(app) == b"__keyspace@0__:k"
         for listener in (everything, reader):
             assert [heard(listener), heard(listener)] == [b"__keyspace@0__:other", b"__keyspace@0__:app/k"]
-        # The reader's own socket hears its message, and the main one does not.
+        # A message from the read-only socket reaches that socket's subscribers, but not the main socket's.
         assert [one.ask("PUBLISH", "__keyspace@0__:x", "y").content for one in publishers] == [b"2", b"1", b"1"]
 
 
 def test_client_list_shows_addresses_and_idle_time(env):
-    """A TCP connection has the addresses of its two ends, and its idle time grows while it sends nothing."""
+    """CLIENT LIST shows both addresses of a TCP connection, and an idle time that grows while the client sends nothing."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}):
         with Connection(("127.0.0.1", port)) as quiet, Connection(("127.0.0.1", port)) as asker:

@@ -1,4 +1,4 @@
-"""Clients of Redis against the bridge, with the settings that they have by themselves. tests/redis/clients has their programs."""
+"""Runs Redis client libraries with their default settings against the bridge. The test programs are in tests/redis/clients."""
 
 import fcntl
 import filecmp
@@ -11,8 +11,8 @@ from cluster import Cluster, Skip, slow, wait_for
 from held_socket import held_bridge
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "redis/clients"
-PYTHON = "/usr/bin/python3"  # Debian's, which has Debian's python3-redis
-COUNTS = 50  # that each client must reach after each fault
+PYTHON = "/usr/bin/python3"  # Debian's interpreter, which can import the package python3-redis
+COUNTS = 50  # Each client must make this many increments after each fault.
 TIMEOUT_S = 60
 
 
@@ -22,7 +22,7 @@ def run(command, timeout=TIMEOUT_S, **options):
 
 
 class Client:
-    """A program that increments its own counter; README.md there says what it prints."""
+    """Runs a program that increments its own counter. tests/redis/clients/README.md describes the output."""
 
     def __init__(self, cluster, path, name, command):
         self.name = name
@@ -37,16 +37,16 @@ class Client:
         return pathlib.Path(self.output).read_text(errors="replace").splitlines()
 
     def wait_counts(self, number):
-        """Until it has counted so much further."""
+        """Waits until the program has printed `number` more lines."""
         n_lines = len(self.lines())
         wait_for(lambda: len(self.lines()) >= n_lines + number, TIMEOUT_S, f"{self.name} to count", interval=0.05)
 
     def again(self):
-        """What it says of connections that it had to open again."""
+        """Returns the output lines that report a reconnect."""
         return [line for line in self.lines() if line.startswith("again")]
 
     def finish(self, value):
-        """It counted to this value, and no write was lost or done twice."""
+        """Checks that the program counted up to `value`, and that no increment was lost or applied twice."""
         assert self.process.wait(TIMEOUT_S) == 0, f"{self.name}: {self.lines()[-3:]}"
         numbers = [int(line) for line in self.lines() if not line.startswith("again")]
         assert numbers == list(range(1, len(numbers) + 1)) or self.again(), f"{self.name} did not count in order"
@@ -54,7 +54,7 @@ class Client:
 
 
 def check_faults(env, commands):
-    """All at the same time: usual work, the leader's death, a restart of the bridge."""
+    """Runs all client programs concurrently, while the leader is killed and the bridge is restarted."""
     with Cluster(env, n_members=3) as cluster:
         bridge, path = held_bridge(cluster)
         clients = [Client(cluster, path, name, command) for name, command in commands.items()]
@@ -82,13 +82,13 @@ def check_faults(env, commands):
 
 
 def npm_clients(build):
-    """The folder with the programs and their libraries: installed once, and again when the lock has changed."""
+    """Returns a folder with the Node programs and their libraries. Runs `npm ci` only if package-lock.json has changed."""
     folder = pathlib.Path(build, "redis-clients")
     lock = CLIENTS / "package-lock.json"
     installed = folder / "installed.json"
     folder.mkdir(exist_ok=True)
     with open(folder / "installing", "wb") as guard:
-        fcntl.flock(guard, fcntl.LOCK_EX)  # tests run side by side
+        fcntl.flock(guard, fcntl.LOCK_EX)  # Other tests may be installing into this folder at the same time.
         for file in [CLIENTS / "package.json", lock, *CLIENTS.glob("*.js")]:
             if not (folder / file.name).exists() or not filecmp.cmp(file, folder / file.name, shallow=False):
                 shutil.copy(file, folder)
@@ -99,12 +99,12 @@ def npm_clients(build):
 
 
 def test_python(env):
-    """redis-py: strings, transactions, scans, locks; it loses nothing when the leader dies and when the bridge restarts."""
+    """redis-py can use strings, transactions, scans and locks, and loses no write when the leader dies or the bridge restarts."""
     check_faults(env, {"redis-py": [PYTHON, CLIENTS / "client.py"]})
 
 
 def test_libraries_with_scripts(env):
-    """django-redis and Symfony's locks send scripts in Lua. Each does what it does with Redis, or its program sees an exception."""
+    """The Lua scripts of django-redis and Symfony's locks either work as with Redis, or raise an exception in the program."""
     if not pathlib.Path("/usr/share/php/Symfony/Component/Lock").exists():
         raise Skip("only Debian has both as packages")
     with Cluster(env, n_members=3) as cluster:
@@ -114,7 +114,7 @@ def test_libraries_with_scripts(env):
 
 @slow
 def test_other_languages(env):
-    """hiredis, phpredis, redis-rb, node-redis, ioredis with redlock, connect-redis: the same, all at the same time."""
+    """hiredis, phpredis, redis-rb, node-redis, ioredis and connect-redis lose no write when the leader dies or the bridge restarts."""
     folder = npm_clients(env.bin)
     program = folder / "hiredis"
     run([os.environ.get("CC", "cc"), "-Wall", "-Wextra", "-Werror", "-o", program, CLIENTS / "client.c", "-lhiredis"])
@@ -125,10 +125,11 @@ def test_other_languages(env):
 
 @slow
 def test_rate_limiters(env):
-    """The rate limiters of Flask, Express, Fastify and NestJS, rate-limiter-flexible and warlock: limits hold, and no count is lost or doubled."""
+    """Rate limiters and warlock enforce their limits, and lose or double no count under faults.
+    The limiters are those of Flask, Express, Fastify and NestJS, and rate-limiter-flexible."""
     folder = npm_clients(env.bin)
     names = ("rate-limit-redis", "rate-limit-redis-4.3", "rate-limit-redis-4.0", "fastify", "fastify-rate-limit-10", "flexible", "nest")
     commands = {name: ["node", folder / "limiters.js"] for name in names} | {"warlock": ["node", folder / "warlock.js"]}
-    if pathlib.Path("/usr/lib/python3/dist-packages").exists():  # only Debian has the package
+    if pathlib.Path("/usr/lib/python3/dist-packages").exists():  # Only Debian packages Flask-Limiter.
         commands["flask"] = [PYTHON, CLIENTS / "limiter.py"]
     check_faults(env, commands)

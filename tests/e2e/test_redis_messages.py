@@ -1,11 +1,11 @@
-"""PUBLISH and subscriptions of Redis clients. Each bridge stands for a host."""
+"""Tests PUBLISH and subscriptions of Redis clients. Each bridge represents a host."""
 
 import contextlib
 import select
 import selectors
 
 from cluster import Cluster, slow, wait_for
-import redis_server  # sets the path of the next import
+import redis_server  # This import adds tests/redis to sys.path for the next import.
 from resp import CLOSED, Connection, encode, parse
 
 assert redis_server
@@ -16,12 +16,12 @@ def pipeline(*commands):
 
 
 def words(connection):
-    """The next confirmation or message."""
+    """Returns the elements of the next subscription confirmation or message."""
     return [item.content for item in parse(connection.receive()).content]
 
 
 def test_messages_reach_all_hosts_in_order_with_the_writes(env):
-    """Subscribers of two bridges get each message once, between the changes before and after it, also while the leader dies."""
+    """Subscribers on two bridges get each message exactly once and in order with the writes, even while the leader dies."""
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
         paths = [cluster.socket, cluster.add_bridge("other")[1]]
         writer, *listeners = (stack.enter_context(Connection(path, timeout=20)) for path in [cluster.socket, *paths])
@@ -41,10 +41,10 @@ def test_messages_reach_all_hosts_in_order_with_the_writes(env):
 
 
 def test_a_subscription_begins_with_its_confirmation(env):
-    """No message comes before it, none that was published before the request, and each that is published after it."""
+    """A subscriber gets its confirmation first, then every message published after it, and no message published before SUBSCRIBE."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.add_bridge("other")[1]) as publisher, Connection(cluster.socket) as steady:
         for number in range(60):
-            if number == 30:  # from here on the bridge follows the messages all the time
+            if number == 30:  # In the second half, a permanent subscriber keeps the bridge receiving messages.
                 steady.ask("SUBSCRIBE", "quiet")
             with Connection(cluster.socket) as listener:
                 publisher.ask("PUBLISH", "news", "before")
@@ -61,28 +61,30 @@ def test_a_subscription_begins_with_its_confirmation(env):
 
 
 def test_commands_after_a_subscription_are_answered(env):
-    """A pool resets a connection in the pipeline in which it subscribed."""
+    """RESET and later commands are answered when they are pipelined after SUBSCRIBE, as connection pools do."""
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as client:
         client.send(pipeline("SUBSCRIBE __keyspace@0__:x", "RESET", "PING"))
         assert words(client)[0] == b"subscribe" and [client.receive(), client.receive()] == [b"+RESET\r\n", b"+PONG\r\n"]
 
 
 def test_a_transaction_publishes_without_its_client(env):
-    """The client has closed its connection before the cluster executes the EXEC."""
+    """A PUBLISH inside a transaction is delivered even if the client disconnects before the cluster executes the EXEC."""
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:
         listener.ask("SUBSCRIBE", "news")
         other.ask("SET", "key", "0")
         cluster.members[1].pause()
         with Connection(cluster.socket) as client:
             client.send(pipeline("MULTI", "SET key 1", "PUBLISH news written", "EXEC"))
-            assert select.select([client.socket], [], [], 10)[0]  # closing with unread replies resets the connection
+            # Wait for a reply, because closing a socket with unread data resets the connection.
+            assert select.select([client.socket], [], [], 10)[0]
         wait_for(lambda: other.ask("CLIENT", "LIST").content.count(b"\n") == 2, 10, "the bridge to drop the connection")
         cluster.members[1].resume()
         assert words(listener) == [b"message", b"news", b"written"] and other.ask("GET", "key").content == b"1"
 
 
 def test_messages_stay_on_their_host_below_level_5(env):
-    """A cluster that is held back refuses messages. PUBLISH and EXEC work all the same, in order, for the subscribers of the same bridge."""
+    """Below feature level 5, messages are not replicated.
+    PUBLISH and EXEC still deliver them in order to subscribers of the same bridge."""
     with Cluster(env, n_members=3, raft={"feature_level_max": 4}) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as writer:
         listener.ask("SUBSCRIBE", "news")
         writer.send(pipeline("INCR n", "PUBLISH news 1", "MULTI", "INCR n", "PUBLISH news 2", "EXEC", "INCR n"))
@@ -91,7 +93,7 @@ def test_messages_stay_on_their_host_below_level_5(env):
 
 
 def test_subscribers_notice_that_messages_are_missing(env):
-    """After the cluster was founded anew the bridge closes their connections, and a new subscription works."""
+    """After the cluster is recreated, the bridge disconnects its subscribers, and a new subscription works."""
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket, timeout=20) as listener, Connection(cluster.socket) as writer:
         listener.ask("SUBSCRIBE", "news")
         writer.ask("PUBLISH", "news", "old")
@@ -109,7 +111,7 @@ def test_subscribers_notice_that_messages_are_missing(env):
 
 @slow
 def test_a_burst_cuts_off_no_subscriber_that_reads(env):
-    """Notifications of 1 GB in all, twice the limit of all output, reach 400 subscribers whole."""
+    """400 subscribers that keep reading receive a burst of 1 GB of notifications, which is twice the bridge's output limit."""
     n_keys, selector = 4000, selectors.DefaultSelector()
     key = b"%0300d"
     size = len(encode([b"pmessage", b"__key*", b"__keyspace@0__:" + key % 0, b"set"]) + encode([b"pmessage", b"__key*", b"__keyevent@0__:set", key % 0]))

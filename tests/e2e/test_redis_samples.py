@@ -1,4 +1,4 @@
-"""The programs of packaging/examples that use a Redis client library, and the exact count of raft-redis(7)."""
+"""Tests the programs in packaging/examples that use a Redis library, and the exactly-once counting recipe of raft-redis(7)."""
 
 import pathlib
 import re
@@ -10,18 +10,18 @@ import urllib.request
 
 from cluster import Cluster, wait_for
 from held_socket import held_bridge
-from redis_server import RedisServer  # first: it sets the path of resp
+from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
 from resp import Connection
 from test_redis_clients import PYTHON
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "packaging/examples"
-VISITS = 20  # on each instance, after each fault
-COUNTERS = 8  # clients that count at the same time
-COUNTS = 20  # of each client after each fault
+VISITS = 20  # requests to each web server after each fault
+COUNTERS = 8  # number of concurrent counting clients
+COUNTS = 20  # increments by each client after each fault
 
 
 class Instance:
-    """One web server of the application."""
+    """Runs an instance of the sample web server web-sessions."""
 
     def __init__(self, socket, log):
         command = [PYTHON, EXAMPLES / "web-sessions/web-sessions", "--socket", socket, "--port", "0", "--limit", "1000"]
@@ -29,7 +29,7 @@ class Instance:
         self.address = self.process.stdout.readline().strip()
 
     def ask(self, path="", cookie="", form=None):
-        """(status, text, cookie)"""
+        """Sends an HTTP request, and returns (status, text, cookie)."""
         data = urllib.parse.urlencode(form).encode() if form is not None else None
         request = urllib.request.Request(self.address + path, data, {"Cookie": cookie})
         try:
@@ -46,7 +46,8 @@ class Instance:
 
 
 def test_web_sessions(env):
-    """Two instances on two bridges share sessions and limits; every request is answered while each member dies in turn, and after a restart of the bridge."""
+    """Two web servers on two bridges share sessions and rate limits.
+    Every request succeeds while each member dies in turn, and after a bridge restart."""
     with Cluster(env, n_members=3) as cluster, open(f"{cluster.dir}/web.log", "wb") as log:
         instances = [Instance(path, log) for path in (cluster.socket, cluster.add_bridge("second")[1])]
         try:
@@ -84,7 +85,8 @@ def copy(redis, cluster, *options):
 
 
 def test_copy_from_redis(env):
-    """Strings of any bytes arrive with their time to live; other types are reported; a second run changes nothing but what has changed."""
+    """copy-from-redis copies binary strings with their TTLs, and reports keys of other types.
+    A second run applies the changes since the first."""
     binary = bytes(range(256))
     with RedisServer() as redis, Cluster(env, n_members=3) as cluster:
         with Connection(redis.socket) as old, Connection(cluster.socket) as new:
@@ -109,7 +111,7 @@ def test_copy_from_redis(env):
 
 
 def test_copy_takes_a_password_that_others_cannot_see(env):
-    """It comes from a file or from the environment."""
+    """copy-from-redis reads the password from a file or from the environment, where other users cannot see it."""
     with RedisServer() as redis, Cluster(env, n_members=1) as cluster:
         with Connection(redis.socket) as old:
             old.ask("CONFIG", "SET", "requirepass", "se/cr@t")
@@ -121,7 +123,7 @@ def test_copy_takes_a_password_that_others_cannot_see(env):
 
 
 def test_copy_several_patterns(env):
-    """--match can be given several times; another database needs a socket of its own."""
+    """--match can be given several times. Copying a database other than 0 requires a separate socket."""
     with RedisServer("--databases", "2") as redis, Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as new:
         with Connection(redis.socket) as old:
             for key in ("flag:1", "counter:1", "counter:flag:1", "session:1"):
@@ -133,7 +135,7 @@ def test_copy_several_patterns(env):
 
 
 def test_check_for_a_move(_env):
-    """--check names all that raft-kv would refuse, also when there is no raft-kv; a command that it has is not named."""
+    """--check lists everything that raft-kv would refuse and nothing that it supports, without needing a running raft-kv."""
     known = set(re.findall(r'^COMMAND\("([^"]+)"', (EXAMPLES.parents[1] / "bridge/resp/commands.def").read_text(encoding="ascii"), re.M))
     text = (EXAMPLES / "copy-from-redis/copy-from-redis").read_text(encoding="utf-8")
     assert set(re.search(r'COMMANDS = """(.*?)"""', text, re.S)[1].split()) == {name for name in known if not name.startswith("raft.")}
@@ -168,7 +170,7 @@ def test_check_for_a_move(_env):
 
 
 def test_check_of_keys_and_eviction(env):
-    """--check refuses the keys that the copy leaves out, and no others; it names a policy that deletes keys."""
+    """--check reports exactly the keys that a copy would leave out, and warns about an eviction policy."""
     size = 1024 * 1024
     with RedisServer("--proto-max-bulk-len", "2mb") as redis, Cluster(env, n_members=1) as cluster, Connection(redis.socket) as old:
         for key, value in (("k" * 1024, "1"), ("largest", "v" * size)):
@@ -192,14 +194,14 @@ def test_check_of_keys_and_eviction(env):
 
 
 def test_check_sees_that_flush_is_allowed(env):
-    """With --to, the check looks up redis_flush."""
+    """With --to, --check accepts FLUSHALL if the bridge has redis_flush enabled."""
     with RedisServer() as redis, Cluster(env, n_members=1, bridge={"redis_flush": "yes"}) as cluster, Connection(redis.socket) as old:
         old.ask("FLUSHALL")
         assert copy(redis, cluster, "--check").returncode == 0 and run_copy(f"unix://{redis.socket}", "--check").returncode == 1
 
 
 class Counter(threading.Thread):
-    """Counts in n by the steps of raft-redis(7), again and again until told to stop."""
+    """A thread that keeps incrementing the key "n" with the exactly-once recipe of raft-redis(7)."""
 
     def __init__(self, path, name, steps):
         super().__init__()
@@ -216,7 +218,7 @@ class Counter(threading.Thread):
                 self.n_counted += 1
 
     def count(self, identity):
-        """Whether n has this count."""
+        """Tries the increment with this unique id. Returns True if it has been applied, now or in an earlier attempt."""
         if self.connection.closed:
             self.connection.close()
             self.connection = Connection(self.path)
@@ -231,7 +233,7 @@ class Counter(threading.Thread):
 
 
 def test_the_exact_count_of_the_manual(env):
-    """The steps of raft-redis(7) count exactly once while leaders and the bridge are killed."""
+    """The recipe in raft-redis(7) counts exactly once while leaders and the bridge are killed."""
     page = (EXAMPLES.parent / "man/raft-redis.7").read_text(encoding="ascii")
     steps = [line.split("#")[0] for line in re.search(r"^(WATCH done/ID\n.*?^EXEC\n)", page, re.M | re.S)[1].splitlines()]
     with Cluster(env, n_members=3) as cluster:

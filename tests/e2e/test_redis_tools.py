@@ -1,4 +1,4 @@
-"""Redis' own tools against the bridge: redis-cli and redis-benchmark."""
+"""Runs redis-cli and redis-benchmark against the bridge."""
 
 import re
 import subprocess
@@ -9,7 +9,7 @@ TIMEOUT_S = 60
 
 
 def cli(path, *arguments, text=None, status=0, errors=""):
-    """What redis-cli prints."""
+    """Runs redis-cli, checks its exit status and error output, and returns its standard output."""
     command = ["redis-cli", "-s", path, *map(str, arguments)]
     result = subprocess.run(command, input=text or "", capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert result.returncode == status and result.stderr == errors, f"{command}: {result}"
@@ -17,7 +17,7 @@ def cli(path, *arguments, text=None, status=0, errors=""):
 
 
 def check_commands(path):
-    """Typed as arguments and as lines, in both versions of the protocol."""
+    """Sends commands as arguments and on standard input, in both RESP2 and RESP3."""
     assert cli(path, "set", "greeting", "hello world") == "OK\n"
     assert cli(path, "GET", "greeting") == "hello world\n"
     assert cli(path, "-3", "--json", "mget", "greeting", "none") == '["hello world",null]\n'
@@ -31,7 +31,7 @@ def check_commands(path):
 
 
 def check_many_keys(path):
-    """--pipe writes them, --scan and --bigkeys find them."""
+    """Writes many keys with --pipe, and finds them with --scan and --bigkeys."""
     requests = "".join(f"*3\r\n$3\r\nSET\r\n$9\r\nkey:{k:05}\r\n$5\r\n{k:05}\r\n" for k in range(5000))
     said = cli(path, "--pipe", text=requests + "SET big " + "x" * 60000 + "\r\n")
     assert "errors: 0, replies: 5001" in said, said
@@ -44,7 +44,7 @@ def check_many_keys(path):
 
 
 def check_benchmark(path, *options):
-    """redis-benchmark ends at the first error reply."""
+    """Checks that redis-benchmark completes all tests. It would stop at the first error reply."""
     command = ["redis-benchmark", "-s", path, "-t", "ping,set,get,incr,mset", "-n", "5000", "-r", "1000", "--csv", *options]
     result = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     tests = [line.split('"')[1] for line in result.stdout.splitlines()[1:]]
@@ -52,7 +52,7 @@ def check_benchmark(path, *options):
 
 
 def test_redis_cli(env):
-    """redis-cli works as with Redis, also with --pipe, --scan and --bigkeys; it does not notice that the leader dies."""
+    """redis-cli works as with Redis, including --pipe, --scan and --bigkeys. It sees no error when the leader dies."""
     with Cluster(env, n_members=3) as cluster:
         check_commands(cluster.socket)
         check_many_keys(cluster.socket)
@@ -67,7 +67,8 @@ def test_redis_cli(env):
 
 
 def test_redis_benchmark(env):
-    """redis-benchmark's tests of strings get no error, with and without pipelining."""
+    """redis-benchmark's string tests get no error, with and without pipelining."""
     with Cluster(env, n_members=3) as cluster:
         check_benchmark(cluster.socket)
-        check_benchmark(cluster.socket, "-P", "16", "-c", "20")  # 50 would take a busy machine longer than the bridge's 1.5 s
+        # With the default of 50 clients, a busy machine would exceed the bridge's timeout of 1.5 s.
+        check_benchmark(cluster.socket, "-P", "16", "-c", "20")

@@ -1,4 +1,4 @@
-"""What the leader sees of the members decides: in status, health, /readyz, the metrics, the journal and before a member is stopped."""
+"""Tests that the leader's view of its followers shows in status, health, /readyz, metrics, the journal and rolling restarts."""
 
 import json
 import os
@@ -19,13 +19,14 @@ SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
 
 
 def use_unknown_key(cluster, k):
-    """The next start of member k uses a key that the running members do not accept. It will hear the leader, and its answers are lost."""
+    """Gives member k a key that the running members do not accept. After a restart it hears the leader, but its replies are refused."""
     cluster.expect("key", "new", "member", k)
     os.rename(f"{cluster.dir}/private/member-{k}.key.new", f"{cluster.dir}/private/member-{k}.key")
 
 
 def test_a_member_whose_answers_are_lost(env):
-    """It follows the leader, and still nothing calls it healthy; no other member is restarted; all ends when it is heard."""
+    """A follower whose replies do not reach the leader is reported as unhealthy everywhere, and blocks rolling restarts.
+    The warnings end once the leader hears it again."""
     with WithKeys(env, n_members=3, raft=SOCKETS | FILES) as cluster:
         cluster.wait_voters(cluster.ids)
         leader = cluster.wait_leader()
@@ -73,7 +74,7 @@ def test_a_member_whose_answers_are_lost(env):
 
 
 def test_a_member_that_pauses_is_replaced_last(env):
-    """member replace keeps an old member that the leader hears again after some seconds, until the new one has a vote."""
+    """`member replace` keeps an old member that was silent for only a few seconds, until the new member is a voter."""
     with Cluster(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         old = cluster.followers(cluster.wait_leader())[0]
@@ -95,7 +96,8 @@ def test_a_member_that_pauses_is_replaced_last(env):
 
 
 def test_a_removed_member_without_a_key_learns_it(env):
-    """A member is removed with its key while it is down. It stops when it returns; where nobody can tell it, it names the removal first."""
+    """A member that was removed with its key while it was down exits when it returns.
+    If no member can tell it so, its journal suggests removal as the first cause."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         shutil.copytree(cluster.dir, f"{cluster.dir}/host3", ignore=shutil.ignore_patterns("data", "host3", "*.sock"))
@@ -117,7 +119,7 @@ def test_a_removed_member_without_a_key_learns_it(env):
 
 
 def test_a_lost_authorized_keys_is_named(env):
-    """Also where the private keys are encrypted. Even the key of another member is found before anybody stops."""
+    """A missing authorized_keys blocks a rolling restart, even with encrypted private keys. So does another member's key in a key file."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         systemd = Systemd(cluster)
@@ -136,7 +138,7 @@ def test_a_lost_authorized_keys_is_named(env):
 
 
 def test_no_member_is_stopped_that_could_not_start_again(env):
-    """A key, a section or the data are gone: restart --rolling stops nobody, and health says why."""
+    """If a member's key, configuration section or data are missing, `restart --rolling` stops no member, and health says why."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         systemd = Systemd(cluster)
@@ -150,7 +152,7 @@ def test_no_member_is_stopped_that_could_not_start_again(env):
             assert health.returncode == NEGATIVE and re.search(rf"\[-]next start: .*{reason}", health.stdout.decode()), health
             assert cluster.member_status()[2]["alarms"] == ["next_start"] and reason in cluster.members[2].log_since_start()
             os.rename(f"{path}.away", path)
-        os.rename(path, f"{path}.encrypted")  # systemd would decrypt it
+        os.rename(path, f"{path}.encrypted")  # An encrypted key counts as present, because systemd would decrypt it.
         assert systemd.raftctl("restart", "--rolling", "--dry-run").returncode == 0
         os.rename(f"{path}.encrypted", path)
         config = pathlib.Path(cluster.config)

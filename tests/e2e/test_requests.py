@@ -1,4 +1,4 @@
-"""Transactions, ranges and deadlines through a real cluster."""
+"""Tests transactions, ranges and deadlines on a real cluster."""
 
 import json
 import random
@@ -17,12 +17,12 @@ SEED = 21
 
 
 def lines(client, *words):
-    """An answer as text, without its revisions."""
+    """Sends a request, and returns the reply lines as text without their revisions."""
     return [b" ".join([reply[0], *reply[2:]]).decode() for reply in client.ask_lines(*words)]
 
 
 def test_requests_of_several_keys(env):
-    """scan, range, count, txn, put -t, expire, ttl and delete -p, from the socket to the members and back."""
+    """scan, range, count, txn, put -t, expire, ttl and delete -p work through the bridge and a cluster of three members."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
         wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 20, "the level to rise")
         assert lines(client, "txn", "put", b"a/1", b"x", "put", b"a/2", b"y z", "get", b"a/1") == ["KEY a/1 x", "OK"]
@@ -45,7 +45,8 @@ def test_requests_of_several_keys(env):
 
 
 def test_requests_are_refused_while_the_level_is_held(env):
-    """feature_level_max on one member keeps all from new requests, and says so; without it and after a reload they are served."""
+    """While any member sets feature_level_max, newer requests fail with an error that names it.
+    They work after it is removed and reloaded."""
     with Cluster(env, n_members=3, raft={"feature_level_max": 2}) as cluster, Connection(cluster.socket) as client:
         cluster.wait_voters(cluster.ids)
         for words in (("count", b""), ("txn", "put", b"a", b"b"), ("put", "-t", "1h", b"a", b"b"), ("watch", "-i", b"a")):
@@ -61,7 +62,7 @@ def test_requests_are_refused_while_the_level_is_held(env):
 
 
 def turns(cluster, k):
-    """How many turns of the member's loop took longer than each time."""
+    """Returns, for each histogram bucket bound, how many of the member's event loop turns took longer."""
     samples = Metrics(f"{cluster.dir}/{k}.metrics").samples
     counts = {float(dict(labels)["le"]): n for (name, labels), n in samples.items() if name == "raftkv_loop_turn_duration_seconds_bucket"}
     return {bound: counts[max(counts)] - n for bound, n in counts.items()}
@@ -70,7 +71,7 @@ def turns(cluster, k):
 @slow
 @alone
 def test_many_keys_due_in_one_second(env):
-    """Hundreds of thousands of deadlines in one second: all members remove the keys, and other clients are answered meanwhile."""
+    """Hundreds of thousands of keys expire within one second. All members delete them, and other clients are served meanwhile."""
     keys, step, ahead_s = 1_000_000 if env.full else 200_000, 200, 40 if env.full else 15
     window = 16 * step
     with Cluster(env, n_members=3, raft={"metrics_listen": "{dir}/%i.metrics"}) as cluster, Connection(cluster.socket) as client:
@@ -103,7 +104,7 @@ def test_many_keys_due_in_one_second(env):
 
 
 class Client(Worker):
-    """Moves values between keys, and looks at them in all ways that there are."""
+    """A client that mixes transactions, scans, counts, writes with deadlines, gets and deletes on a few keys."""
 
     def __init__(self, path, number, history):
         super().__init__(path, number, history)
@@ -142,7 +143,7 @@ class Client(Worker):
 
 @slow
 def test_transactions_and_ranges_are_linearizable_while_members_die(env):
-    """Transactions, pages, counts and deadlines of a few keys through kills and pauses: one order explains all answers."""
+    """Transactions, scans, counts and deadlines on a few keys stay linearizable while members are killed and paused."""
     history = History()
     with Cluster(env, bridge={"request_timeout_ms": 1000}) as cluster:
         with Connection(cluster.socket) as client:

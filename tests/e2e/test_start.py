@@ -1,4 +1,4 @@
-"""A member that cannot start yet waits, says for what, and starts as soon as it can."""
+"""Tests that a member which cannot start yet logs the reason, waits, and starts as soon as it can."""
 
 import fcntl
 import os
@@ -11,11 +11,11 @@ from cluster import Cluster, Process, Skip, free_ports, member_ready, wait_for, 
 from scrape import get
 from test_service_manager import ManagedCluster
 
-NOT_OURS = "tcp://192.0.2.1:7401"  # reserved for documentation
+NOT_OURS = "tcp://192.0.2.1:7401"  # This address is reserved for documentation, so no host has it.
 
 
 class Unstarted(ManagedCluster):
-    """One member that the test starts itself, when it has put something in its way."""
+    """A cluster that does not start its member, so that the test can first set up an obstacle."""
 
     def start(self):
         pass
@@ -27,8 +27,8 @@ def listen_at(endpoint):
 
 
 def test_what_may_pass_is_waited_for(env):
-    """An address that this host does not have, then a port in use: both named in the journal and the status line, until they are
-    corrected or free. `systemctl start` gets its answer meanwhile, and `systemctl stop` works."""
+    """A member waits for a missing address and for a port in use, and names each in the journal and the status line.
+    Meanwhile `systemctl start` returns, and `systemctl stop` works."""
     with Unstarted(env, n_members=1) as cluster:
         member, manager = cluster.members[1], cluster.managers[1]
         peer, client = cluster.endpoints[1]
@@ -62,8 +62,8 @@ def test_what_may_pass_is_waited_for(env):
 
 
 def test_the_data_directory_is_waited_for(env):
-    """It is on a disk that is mounted late, and is never made by raftd. Or the member still runs by hand when its unit is started: the unit
-    takes over when that one ends."""
+    """raftd never creates its data directory, and waits for it, because the disk may be mounted late.
+    It also waits while another raftd, started by hand, still uses the directory."""
     with Unstarted(env, n_members=1) as cluster:
         by_hand = cluster.members[1]
         os.rmdir(cluster.data(1))
@@ -85,7 +85,7 @@ def test_the_data_directory_is_waited_for(env):
 
 
 def test_a_directory_of_another_user_is_named(env):
-    """After one start by hand as root some files are root's: the service says which, and how to hand them over, and starts then."""
+    """If a manual start as root left files owned by root, the service logs the chown command, and starts once that is run."""
     if os.geteuid() != 0 or not shutil.which("setpriv"):
         raise Skip("running as another user needs root and setpriv")
     with Unstarted(env, n_members=1) as cluster:
@@ -109,7 +109,7 @@ def test_a_directory_of_another_user_is_named(env):
 
 
 def test_a_bridge_serves_without_its_metrics(env):
-    """The address for them is in use, or comes late: clients are served meanwhile, and the metrics as soon as it can be had."""
+    """While the metrics address is unavailable, the bridge serves clients. It serves metrics as soon as it can bind the address."""
     port = free_ports(1)[0]
     with listen_at(f"tcp://127.0.0.1:{port}") as taken:
         with Cluster(env, n_members=1, bridge={"metrics_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
@@ -123,7 +123,7 @@ def test_a_bridge_serves_without_its_metrics(env):
 
 
 def test_room_on_the_disk_is_waited_for(env):
-    """The disk is full when the member starts for the first time. It starts when there is room, without another start by hand."""
+    """A member that first starts on a full disk waits, and starts by itself once there is space."""
     with Unstarted(env, n_members=1) as cluster:
         member, data = cluster.members[1], cluster.data(1)
         mount = ["mount", "-t", "tmpfs", "-o", "size=8m", "raft-e2e", data]
@@ -143,7 +143,7 @@ def test_room_on_the_disk_is_waited_for(env):
 
 
 def test_a_log_that_nobody_reads_stops_nobody(env):
-    """Standard error of member and bridge is a full pipe from the start: they serve clients, and stop on SIGTERM."""
+    """A member and a bridge whose standard error is a full pipe still serve clients, and stop on SIGTERM."""
     with Cluster(env, n_members=1) as cluster:
         pipe = f"{cluster.dir}/log"
         os.mkfifo(pipe)

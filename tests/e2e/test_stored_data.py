@@ -1,4 +1,4 @@
-"""Data directories and backups that earlier versions wrote (tests/data) open, and hold what they held."""
+"""Tests that the data directories and backups of earlier versions (tests/data) still open with the same contents."""
 
 import json
 import pathlib
@@ -10,7 +10,7 @@ STORED = sorted(path.parent for path in (pathlib.Path(__file__).resolve().parent
 
 
 class Stored(Cluster):
-    """One member with such data; nothing runs yet."""
+    """A single-member cluster that is started only after the test has put old data in place."""
 
     def start(self):
         pass
@@ -22,12 +22,13 @@ class Stored(Cluster):
 
 
 def lasting(dump):
-    """Without the keys whose deadline has passed since."""
+    """Returns the lines of a dump, without the short-lived keys that have expired since the data were written."""
     return [line for line in dump.splitlines() if b"/soon " not in line]
 
 
 def expect_state(cluster, folder):
-    """Keys, values and deadlines are there; and with the same hash, unless something has expired, the sessions."""
+    """Checks that keys, values and deadlines match the saved dump.
+    If no key has expired, also compares the state hash, which covers sessions."""
     cluster.begin()
     wait_for(lambda: b"/soon " not in cluster.dump(1), 20, "keys to be removed whose deadline passed long ago")
     written = (folder / "dump").read_bytes()
@@ -41,7 +42,7 @@ def expect_state(cluster, folder):
 
 
 def test_directories_of_all_versions_open(env):
-    """The directory of a member that was killed, with a snapshot and a log behind it."""
+    """Each version's data directory opens. It comes from a killed member, and has a snapshot and later log entries."""
     assert len(STORED) >= 3, f"{STORED}"
     for folder in STORED:
         with Stored(env, n_members=1, name="stored") as cluster:
@@ -53,7 +54,7 @@ def test_directories_of_all_versions_open(env):
 
 
 def test_backups_of_all_versions_are_restored(env):
-    """Into an empty directory, from which a new cluster begins."""
+    """Each version's backup can be restored into an empty directory, and starts a new cluster."""
     for folder in STORED:
         with Stored(env, n_members=1, name="stored") as cluster:
             restored = cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), folder / "backup")

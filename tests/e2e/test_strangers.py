@@ -1,5 +1,5 @@
-"""Who gets into a cluster on three hosts that was set up as README.md says: a host without a key, with a client's, with a member's, and a
-user of a member's host."""
+"""Tests access control on three hosts that are set up as README.md says.
+The outsiders are a host without a key, a host with a client's or a member's key, and a local user of a member's host."""
 
 import atexit
 import concurrent.futures
@@ -16,7 +16,7 @@ from machine import base_tree
 from test_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
 from test_systemd import install, package
 
-SLOW = True  # all tests here
+SLOW = True  # applies to all tests in this file
 TOGETHER = "packages"
 REFUSED = 4
 CLONE_NEWNET = 0x40000000
@@ -28,7 +28,7 @@ CHANGE = [["member", "remove", "3"], ["transfer"], ["backup", "/tmp/all"], ["rel
 
 
 def from_network(pid, function, *arguments):
-    """Calls the function in the network of process pid."""
+    """Calls the function in the network namespace of process `pid`."""
 
     def enter_and_call():
         with open(f"/proc/{pid}/ns/net", "rb") as network:
@@ -36,13 +36,13 @@ def from_network(pid, function, *arguments):
                 raise OSError(ctypes.get_errno(), "setns")
         return function(*arguments)
 
-    with concurrent.futures.ThreadPoolExecutor(1) as one:  # only the thread changes its network, and it ends
+    with concurrent.futures.ThreadPoolExecutor(1) as one:  # setns affects only the calling thread, so use a temporary thread.
         return one.submit(enter_and_call).result()
 
 
 @functools.cache
 def fourth():
-    """A host on the same network, with the package and the keys that its installation made."""
+    """Returns a fourth host on the same network, with the package installed and the keys that the installation created."""
     booted()
     host = Host(base_tree(package()), booted()[0].switch, 4)
     atexit.register(host.stop)
@@ -54,7 +54,7 @@ def fourth():
 
 
 def with_secret():
-    """Three healthy hosts, of which the store has a secret, and who leads them in which term."""
+    """Stores a secret in a healthy cluster. Returns the hosts and the current (leader, term)."""
     hosts = healthy()
     with hosts[0].connect() as client:
         words_ok(client.ask("put", "secret", SECRET))
@@ -67,7 +67,7 @@ def leadership(hosts):
 
 
 def gets_nothing(run):
-    """run(command) is refused whatever it asks for."""
+    """Checks that every raftctl command passed to run() fails and does not reveal the secret."""
     for words in [*LOOK, ["put", "secret", "x"], *CHANGE]:
         result = run(words)
         assert result.returncode != 0 and SECRET not in result.stdout, result
@@ -79,12 +79,12 @@ def public_key(host):
 
 
 def endpoint(host, use):
-    """Where the member of this host listens for members or clients."""
+    """Returns the "peer" or "client" endpoint of this host's member."""
     return re.search(rf"^{use} = (tcp://{host.address}:\d+)$", host.read_config(), re.M)[1]
 
 
 def client_of(host, private):
-    """A hand-made client with a private key of this host."""
+    """Returns a low-level CURVE client that uses the named private key of this host."""
     text = host.run("cat", f"/etc/raft/private/{private}").stdout
     key = next(line for line in text.splitlines() if line and not line.startswith("#"))
     return curve.Client(curve.parse_key(public_key(host)), curve.parse_key(key))
@@ -92,7 +92,7 @@ def client_of(host, private):
 
 @shows_journals
 def test_a_host_without_a_key_gets_nowhere(_env):
-    """It has copies of the public files, and keys of its own. It reads, writes, sees and changes nothing, and as a member it gets no vote."""
+    """A host with the public files and self-made keys can neither read nor change anything, and cannot join as a member."""
     hosts, before = with_secret()
     stranger = fourth()
     files = [f"scp -p /etc/raft/{name} root@{stranger.address}:/etc/raft/" for name in ("raft.conf", "authorized_keys")]
@@ -104,7 +104,7 @@ def test_a_host_without_a_key_gets_nowhere(_env):
     stranger.run("rm", "/etc/raft/authorized_keys")
     gets_nothing(lambda words: stranger.run("raftctl", *words, check=False))
 
-    stranger.write_config(hosts[0].read_config().replace(hosts[1].address, stranger.address))  # it takes itself for member 2
+    stranger.write_config(hosts[0].read_config().replace(hosts[1].address, stranger.address))  # The outsider now poses as member 2.
     own = stranger.run("cat", "/root/raft/authorized_keys").stdout
     stranger.path("/etc/raft/authorized_keys").write_text(f"{own}cluster {public_key(hosts[0])}\n", encoding="ascii")
     stranger.systemctl("start", "raft@2")
@@ -120,7 +120,7 @@ def test_a_host_without_a_key_gets_nowhere(_env):
 
 @shows_journals
 def test_a_host_with_a_clients_key_changes_nothing(_env):
-    """The steps of raftctl init --add let it read and write. It cannot vote, change the membership or make a backup."""
+    """A host set up with `raftctl init --add` can read and write. It cannot vote, change the membership or make a backup."""
     hosts, before = with_secret()
     guest = fourth()
     *steps, enable = printed_steps(hosts[0].raftctl("init", "--add", guest.address))
@@ -146,7 +146,7 @@ def test_a_host_with_a_clients_key_changes_nothing(_env):
 
 @shows_journals
 def test_a_members_key_speaks_for_that_member(_env):
-    """Somebody who has the key of member 2 asks for votes in the name of member 3: nobody listens, and the journal names the key."""
+    """A vote request that claims to be from member 3 but uses member 2's key is ignored and logged."""
     xxh3 = zmtp.load_xxh3()
     if not xxh3:
         raise Skip("there is no libxxhash")
@@ -161,7 +161,7 @@ def test_a_members_key_speaks_for_that_member(_env):
 
 @shows_journals
 def test_a_user_outside_the_group_gets_nothing(_env):
-    """Neither through the socket nor through the ports, with the installed files or with copies of them."""
+    """A local user outside the socket's group gets no access through the socket or the ports, even with copies of the public files."""
     hosts, before = with_secret()
     host = hosts[0]
     host.run("useradd", "--create-home", "mallory")

@@ -1,4 +1,4 @@
-"""The cluster's time on hosts whose dates are wrong: what a minority cannot do, what operators see, and how they correct it."""
+"""Tests the cluster's time on hosts with wrong clocks: a minority cannot change it, and operators can see and correct errors."""
 
 import os
 import pathlib
@@ -11,7 +11,7 @@ from test_membership import done, refused
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
-# The file in WALL_CLOCK has the seconds that are added to the date. Timers and the other clocks stay.
+# An LD_PRELOAD library that adds the seconds in the file $WALL_CLOCK to CLOCK_REALTIME. Timers and other clocks are unaffected.
 WALL_CLOCK = r"""
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -34,7 +34,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 
 
 class Hosts(Cluster):
-    """Three members, each with a date of its own."""
+    """A cluster of three members, each with its own wall clock offset."""
 
     def __init__(self, env, offsets=(0, 0, 0), **more):
         super().__init__(env, 3, **more)
@@ -59,7 +59,7 @@ class Hosts(Cluster):
         wait_for(raised, 30, f"the alarms {wanted}", 0.1)
 
     def left_s(self, key):
-        """None: the key is gone."""
+        """Returns the key's remaining time to live in seconds, or None if the key is gone."""
         with self.connect() as connection:
             words = connection.ask("ttl", key)
         return int(words[2]) / 1000 if words[0] == b"TTL" else None
@@ -69,7 +69,7 @@ class Hosts(Cluster):
             words_ok(connection.ask("put", "-t", ttl, key, "1"))
 
     def expect_date(self, offset):
-        """A key that is to go in an hour, by clocks with this offset, has an hour left."""
+        """Checks that the cluster's time is the real time plus `offset` seconds, using a key with an absolute deadline."""
         self.put("date", f"@{int((time.time() + offset + HOUR_S) * 1000)}")
         assert abs(self.left_s("date") - HOUR_S) < 60, self.left_s("date")
 
@@ -79,7 +79,8 @@ class Hosts(Cluster):
 
 
 def test_one_wrong_clock_moves_nothing_and_is_named(env):
-    """Member 1 founds the cluster and leads it with a date that is a day ahead; status, health, time and a metric name it."""
+    """A leader whose clock is a day ahead does not affect the cluster's time.
+    Status, health, `raftctl time` and a metric report the wrong clock."""
     with Hosts(env, (DAY_S, 0, 0), raft={"metrics_listen": "{dir}/metrics-%i"}) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.put("session", "2h")
@@ -104,7 +105,7 @@ def test_one_wrong_clock_moves_nothing_and_is_named(env):
 
 
 def test_time_has_passed(env):
-    """All hosts were suspended for 8 hours. Nothing is deleted until the operator says so, and then only what is due."""
+    """After all hosts were suspended for 8 hours, no key expires until the operator confirms the jump. Then only overdue keys expire."""
     with Hosts(env) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.put("short", "1h")
@@ -123,7 +124,7 @@ def test_time_has_passed(env):
 
 
 def test_date_was_wrong(env):
-    """A cluster that was a year ahead is set back; keys keep their time, also after a restart and a recovery."""
+    """When a cluster that was a year ahead is set back, keys keep their remaining time, even after a restart and a recovery."""
     with Hosts(env, [365 * DAY_S] * 3) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.put("session", "2h")
@@ -137,7 +138,7 @@ def test_date_was_wrong(env):
 
         cluster.stop_all()
         done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
-        cluster.set_clocks(0, DAY_S, 0)  # one voter, but no majority of raft.conf
+        cluster.set_clocks(0, DAY_S, 0)  # Member 2 is the only voter, but it is not a majority of the members in raft.conf.
         cluster.members[2].start()
         cluster.wait_leader()
         cluster.expect_date(0)
@@ -147,7 +148,7 @@ def test_date_was_wrong(env):
 
 
 def test_without_deadlines_the_time_steps_forward_by_itself(env):
-    """Boards without a clock found a cluster in 1970. Once their dates are set, the cluster has the right time."""
+    """A cluster that starts in 1970, on boards without a real-time clock, gets the right time once the hosts' clocks are set."""
     with Hosts(env, [60 - int(time.time())] * 3) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.set_clocks(0, 0, 0)
@@ -156,7 +157,7 @@ def test_without_deadlines_the_time_steps_forward_by_itself(env):
 
 
 def restore_without_time(cluster):
-    """Member 1 runs alone, from a backup below feature level 5 that has the key "week"."""
+    """Restores member 1 alone from a backup that has the key "week". The backup is below feature level 5, so it has no cluster time."""
     cluster.wait_voters([1, 2, 3])
     with cluster.connect() as connection:
         wait_for(lambda: connection.ask("put", "-t", "7d", "week", "1")[0] == b"OK", 30, "the feature level to rise")
@@ -173,7 +174,8 @@ def restore_without_time(cluster):
 
 
 def test_time_to_live_needs_a_majority_of_clocks(env):
-    """After a restore, no key is accepted that the step to the majority's time would delete. Other writes go on."""
+    """After a restore, writes with a TTL are refused until a majority's clocks are known, because the time could still jump.
+    Other writes succeed."""
     with Hosts(env, raft={"feature_level_max": 4}) as cluster:
         restore_without_time(cluster)
         with cluster.connect() as connection:
@@ -191,7 +193,7 @@ def test_time_to_live_needs_a_majority_of_clocks(env):
 
 
 def test_restored_cluster_that_stays_small_finds_the_time(env):
-    """A backup without a time is restored. The other members are then taken out of raft.conf, and deadlines have their dates."""
+    """After restoring a backup without a cluster time, removing the other members from raft.conf lets the single member set the time."""
     with Hosts(env, raft={"feature_level_max": 4}) as cluster:
         restore_without_time(cluster)
         with cluster.connect() as connection:
@@ -204,7 +206,7 @@ def test_restored_cluster_that_stays_small_finds_the_time(env):
 
 
 def test_restored_member_waits_for_the_clocks_of_others(env):
-    """The first member of a restored cluster is ten days ahead. Only the time that has passed by a majority's clocks counts."""
+    """The first member of a restored cluster has a clock that is ten days ahead. Keys expire only by the clocks of a majority."""
     with Hosts(env) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.put("hour", "1h")

@@ -1,6 +1,7 @@
 /*
- * The reader of authorized_keys against any bytes: it never crashes, and it either finds every key that it lists, or reports
- * as many well-formed lines as it says. The same bytes also go to the decoders of a list and of a view.
+ * Fuzzes the parser of authorized_keys. It must never crash.
+ * Either every parsed key can be looked up, or the number of well-formed error lines matches the returned count. The input also goes to
+ * keyring_decode and key_view_decode.
  */
 #include "daemon/keys/view.h"
 
@@ -70,7 +71,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		check_ring(ring);
 	else
 		require(count <= CONFIG_MISTAKES_SHOWN_MAX ? shown == count : shown == CONFIG_MISTAKES_SHOWN_MAX + 1);
-	(void)keyring_free(ring); /* always NULL */
+	(void)keyring_free(ring);
 	(void)close(fd);
 	return 0;
 }

@@ -1,7 +1,6 @@
 /*
- * Arbitrary bytes as requests in Redis's protocol, in pieces: no crash, whatever the commands are, and however little of a request has come.
- * A store executes them, so their answers are written, too. Nothing that is too big is kept. Some requests have to wait, and some are
- * skipped before they are complete.
+ * Feeds arbitrary bytes to the Redis protocol parser in pieces. It must not crash, and must not buffer more than the size limits allow.
+ * A store executes the commands, so replies are encoded too. Some requests have to wait, and some are skipped before they are complete.
  */
 #include "tests/unit/resp_world.h"
 
@@ -13,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct resp_world world;
-	size_t piece = size > 0 ? data[0] + 1u : 1; /* the first byte says how the rest is cut */
+	size_t piece = size > 0 ? data[0] + 1u : 1; /* The first byte sets the size of the pieces. */
 	resp_world_init(&world, &key_space_all);
 	for (size_t at = 1; at < size && !world.ended; at += piece) {
 		world.speaker.busy = piece % 2 == 0;

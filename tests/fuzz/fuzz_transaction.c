@@ -1,6 +1,6 @@
 /*
- * Fuzzes the steps of transactions (kv/store/transaction.h): no bytes may crash the decoder or the store that runs them, and what the store
- * answers can be decoded.
+ * Fuzzes the steps of transactions (kv/store/transaction.h).
+ * No input may crash the decoder or the store, and the store's results must be decodable.
  */
 #include "daemon/base/assert.h"
 #include "kv/store/snapshot_stream.h"

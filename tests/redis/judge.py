@@ -1,4 +1,4 @@
-"""Sends the same sequences to a Redis server and to another server that speaks its protocol, and compares the replies."""
+"""Sends the same command sequences to Redis and to another server that speaks its protocol, and compares the replies."""
 
 import collections
 import dataclasses
@@ -11,7 +11,7 @@ from sequences import Sequences, Step
 
 EXPIRY_SECONDS = 5
 BUSY_SECONDS = 60
-BUSY = (b"NOMAJORITY", b"UNKNOWN", b"OVERLOADED")  # the machine does too much else for the cluster to answer in time
+BUSY = (b"NOMAJORITY", b"UNKNOWN", b"OVERLOADED")  # These errors mean that the machine was too loaded for the cluster to reply in time.
 SHRINK_STEPS = 200
 
 
@@ -26,7 +26,7 @@ class Difference:
 
 
 class Side:
-    """One of the two servers, with the connections of a sequence."""
+    """One of the two compared servers, with the connections that the current sequence uses."""
 
     def __init__(self, address):
         self.address = address
@@ -34,16 +34,16 @@ class Side:
         self.connections = {}
 
     def names(self):
-        """The commands that it has, in small letters."""
+        """Returns the names of the commands that the server supports, in lower case."""
         return {item.content[0].content.decode() for item in self.control.ask("COMMAND").content}
 
     def begin(self):
-        """No key, and no connection that remembers anything."""
+        """Resets the server for a new sequence: closes all connections and deletes all keys."""
         for connection in self.connections.values():
             connection.close()
         self.connections = {}
         deadline = time.monotonic() + BUSY_SECONDS
-        # Also removes what Redis counts although it has expired.
+        # FLUSHALL also removes expired keys that Redis would still count.
         while (reply := self.control.ask("FLUSHALL")).kind == b"-" and reply.content.startswith(BUSY) and time.monotonic() < deadline:
             pass
         if reply.kind == b"-":
@@ -63,7 +63,8 @@ class Side:
 
     @staticmethod
     def all_pages(connection, step, reply):
-        """SCAN's first reply becomes one with the keys of all pages. The cursor stays in replies inside of transactions."""
+        """Follows a SCAN's cursor, and returns a single reply with the keys of all pages. SCAN replies inside transactions are
+        unchanged."""
         if step.words[0].upper() != b"SCAN" or not reply.startswith(b"*2"):
             return reply
         keys, page = set(), parse(reply)
@@ -89,7 +90,7 @@ class Judge:
         self.allowed = collections.Counter()
 
     def play(self, steps, depth=100, trace=None):
-        """The first difference that no rule allows, or None. depth: requests that are sent before their replies are read."""
+        """Runs the steps on both servers, and returns the first difference that no rule allows, or None. `depth` is the pipeline depth."""
         for side in self.sides:
             side.begin()
         queued = collections.defaultdict(list)
@@ -131,7 +132,7 @@ class Judge:
         return None
 
     def replay(self, steps):
-        """Each step with the reply of Redis, one after the other."""
+        """Runs the steps on Redis alone, and yields each step with its reply."""
         redis = self.sides[0]
         redis.begin()
         for step in steps:
@@ -142,14 +143,14 @@ class Judge:
             yield step, reply
 
     def tiny_number(self, steps, expected):
-        """Whether Redis refused to add to a value that is too close to zero for it."""
+        """Returns "INCRBYFLOAT" if Redis refused to add to a value that is too close to zero for it, otherwise ""."""
         if b"-ERR value is not a valid float" not in expected:
             return ""
         keys = {step.words[1] for step, _ in self.replay(steps) if step.words[0].upper() == b"INCRBYFLOAT" and len(step.words) > 1}
         return "INCRBYFLOAT" if any(rules.is_tiny(self.sides[0].control.ask("GET", key).content) for key in keys) else ""
 
     def missed_watch(self, steps, last, expected):
-        """Whether Redis gave up this EXEC for keys that were changed, and are again as they were at WATCH."""
+        """Returns "WATCH" if Redis aborted this EXEC although the watched keys are back in their state at WATCH, otherwise ""."""
         redis, watched = self.sides[0], {}
         if last.words[0].upper() != b"EXEC" or expected not in (b"*-1\r\n", b"_\r\n"):
             return ""
@@ -158,7 +159,8 @@ class Judge:
             return [redis.control.ask(command, key).content for command in ("GET", "PEXPIRETIME")]
 
         for step, reply in self.replay(steps):
-            unchanged, name = reply.startswith((b"+QUEUED", b"-ERR ")), step.words[0].upper()  # as without MULTI
+            # A queued or refused command, such as EXEC without MULTI, leaves the watched keys in place.
+            unchanged, name = reply.startswith((b"+QUEUED", b"-ERR ")), step.words[0].upper()
             if not unchanged and step is not last and step.connection == last.connection and name in (b"EXEC", b"DISCARD", b"UNWATCH", b"RESET"):
                 watched.clear()
             elif step.connection == last.connection and name == b"WATCH":
@@ -166,7 +168,7 @@ class Judge:
         return "WATCH" if watched and all(state(key) == before for key, before in watched.items()) else ""
 
     def shrink(self, steps, depth, kind):
-        """The shortest list of steps that still shows a difference of this kind."""
+        """Removes as many steps as possible while the sequence still shows a difference of this kind."""
         size, tries = max(1, len(steps) // 2), 0
         while tries < SHRINK_STEPS:
             start, shorter = 0, False
@@ -184,7 +186,7 @@ class Judge:
         return steps
 
     def run(self, seed):
-        """(difference, steps) of the shortest sequence, or None."""
+        """Runs the sequence of this seed. Returns None, or (difference, steps) with the steps shrunk to a minimum."""
         steps = self.sequences.make(seed)
         depth = (1, 100)[seed % 2]
         difference = self.play(steps, depth)
@@ -195,7 +197,8 @@ class Judge:
 
 
 def together(step, following):
-    """Whether the following command may be sent before the reply to this one has come. A malformed one may cost Redis earlier replies."""
+    """Returns True if `following` may be pipelined after `step`.
+    Malformed requests are sent alone, because Redis may drop earlier replies."""
     return following.connection == step.connection and not step.gone and step.words[0].upper() != b"SCAN" and following.words != (b"",)
 
 

@@ -1,43 +1,43 @@
-"""Compares the notifications of keys that a subscriber gets while another connection sends random commands."""
+"""Compares the keyspace notifications of two servers while a client sends random commands."""
 
 import rules
 from judge import Difference, Judge
 from resp import Connection, encode, parse
 from sequences import LAST, Step
 
-# Malformed requests; what the manual states about WATCH; FLUSHALL, which tells subscribers of raft-kv that each key was deleted.
+# Not compared: malformed requests, WATCH (a documented difference), and flushes, for which raft-kv reports each deleted key.
 LEFT_OUT = {b"", b"WATCH", b"FLUSHALL", b"FLUSHDB"}
 BEGIN, END = b"(begin)", b"(end)"
 
 
 def is_compared(step):
-    """The manual states what a SET with a deadline in the past tells."""
+    """Returns False for steps with documented differences, such as a SET whose deadline may be in the past."""
     words = [word.upper() for word in step.words]
     ends = words[0] == b"SET" and (b"EXAT" in words or b"PXAT" in words)
     return step.connection != LAST and not step.gone and words[0] not in LEFT_OUT and not ends
 
 
 class Subscriber:
-    """All channels of one server."""
+    """Subscribes to all channels of a server."""
 
     def __init__(self, address):
         self.connection = Connection(address)
         self.connection.ask("PSUBSCRIBE", "*")
 
     def messages_until(self, key):
-        """[(channel, message)] up to the one that says that this key was set, or until the connection ends."""
+        """Returns the (channel, message) pairs up to the notification that `key` was set, or until the connection ends."""
         messages = []
         while not messages or messages[-1] != (b"__keyevent@0__:set", key):
             reply = self.connection.receive()
             if not reply.startswith(b"*"):
-                return [*messages, (reply, b"")]  # closed or silent
+                return [*messages, (reply, b"")]  # The connection was closed or timed out.
             messages.append(tuple(item.content for item in parse(reply).content[2:]))
         return messages
 
 
 class NotificationsJudge(Judge):
     def play(self, steps, depth=100, trace=None):
-        """The first message that differs, or None. Deadlines end in the past or far away: the clock sends none."""
+        """Returns the first notification that differs, or None. No key expires during a run, because deadlines are past or far ahead."""
         steps = list(filter(is_compared, steps))
         found, replies = [], []
         for side in self.sides:

@@ -1,24 +1,25 @@
-"""Redis' protocol: encodes requests, cuts a stream into replies, and turns a reply into a tree. Knows no server and no command."""
+"""A minimal client for the Redis protocol. It encodes requests, splits a stream into replies, and parses a reply into a tree."""
 
 import socket
 import time
 
 CLOSED = b"(connection closed)\r\n"
 SILENT = b"(no reply)\r\n"
-COUNTED = {b"*": 1, b"~": 1, b">": 1, b"%": 2}  # items for each that the header counts
+# For each aggregate type, the number of items that follow per element counted in its header.
+COUNTED = {b"*": 1, b"~": 1, b">": 1, b"%": 2}
 
 
 def encode(words):
-    """A request as every client library sends it."""
+    """Encodes a request as an array of bulk strings, as client libraries do."""
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
 
 class Incomplete(Exception):
-    """More bytes must come."""
+    """Raised when the data end in the middle of a reply."""
 
 
 def reply_end(data, start=0):
-    """The position after the reply that begins at start."""
+    """Returns the offset just after the reply that begins at `start`."""
     left, position = 1, start
     while left:
         line_end = data.find(b"\r\n", position)
@@ -37,7 +38,7 @@ def reply_end(data, start=0):
 
 
 class Tree:
-    """A reply: its kind (the first byte), and a text or the items."""
+    """A parsed reply. `kind` is its type byte, and `content` is its bytes or its list of items."""
 
     def __init__(self, kind, content):
         self.kind = kind
@@ -53,7 +54,7 @@ class Tree:
         return isinstance(self.content, list)
 
     def number(self):
-        """Of an integer, also of one that is written as text; None for everything else."""
+        """Returns the value of an integer reply or a numeric string, or None for any other reply."""
         try:
             return int(self.content) if not self.is_list() and self.content is not None else None
         except ValueError:
@@ -61,7 +62,7 @@ class Tree:
 
 
 def parse(data):
-    """The tree of one complete reply."""
+    """Parses a complete reply into a Tree."""
     tree, _ = parse_at(data, 0)
     return tree
 
@@ -85,7 +86,7 @@ def parse_at(data, position):
 
 
 class Connection:
-    """Sends bytes, and returns the bytes of one reply after another. After the last one comes CLOSED, again and again."""
+    """A connection that returns each reply as raw bytes. After the server has closed it, receive() keeps returning CLOSED."""
 
     def __init__(self, address, timeout=5.0):
         self.timeout = timeout
@@ -112,10 +113,10 @@ class Connection:
         try:
             self.socket.sendall(data)
         except (BrokenPipeError, ConnectionResetError):
-            pass  # what the other side said before it closed can still be read
+            pass  # Replies that the server sent before closing can still be read.
 
     def receive(self):
-        """The bytes of the next reply."""
+        """Returns the bytes of the next reply."""
         deadline = time.monotonic() + self.timeout
         while not self.closed:
             try:
@@ -130,7 +131,7 @@ class Connection:
             except ConnectionResetError:
                 data = b""
             except TimeoutError:
-                self.closed = True  # what comes later would belong to other requests
+                self.closed = True  # Give up the connection, because a late reply would be matched with the wrong request.
                 return SILENT
             self.buffer += data
             self.closed = data == b""
@@ -138,6 +139,6 @@ class Connection:
         return rest or CLOSED
 
     def ask(self, *words):
-        """The tree of the reply to one command."""
+        """Sends a command, and returns its parsed reply."""
         self.send(encode([word if isinstance(word, bytes) else str(word).encode() for word in words]))
         return parse(self.receive())

@@ -1,7 +1,7 @@
-"""Which replies may differ: RULES where two equal servers differ, too, and STATED where raft-redis(7) states a difference.
+"""Defines which replies may differ. RULES allows differences per command, such as those between two Redis servers. STATED has
+differences that raft-redis(7) documents.
 
-A rule gets the trees of both replies, Redis' first, and says whether they mean the same.
-"""
+A rule gets both parsed replies, Redis' first, and returns True if they are equivalent."""
 
 import re
 
@@ -10,11 +10,11 @@ from resp import CLOSED, SILENT, Tree, parse
 SAME, DIFFERENT = "", "different"
 
 
-sequence = {"seconds": 0.0}  # how long the judge has been sending the sequence
+sequence = {"seconds": 0.0}  # time since the current command sequence started
 
 
 def near(per_second):
-    """Numbers that the clock moves while the servers answer, by so much in a second."""
+    """Returns a rule for numbers that change with time. It allows a difference of `per_second` for each elapsed second."""
 
     def rule(expected, actual):
         numbers = expected.number(), actual.number()
@@ -24,17 +24,18 @@ def near(per_second):
 
 
 def any_order(expected, actual):
-    """The same items, in another order."""
+    """Accepts two lists with the same items in any order."""
     return expected.is_list() and actual.is_list() and sorted(map(repr, expected.content)) == sorted(map(repr, actual.content))
 
 
 def page_of_scan(expected, actual):
-    """Pages of two servers end at different keys. Outside of transactions the judge reads all pages and compares their keys."""
+    """Accepts any two SCAN pages, because servers split pages differently.
+    Outside transactions, judge.py compares the keys of all pages."""
     return [tree.is_list() and len(tree.content) == 2 and tree.content[1].is_list() for tree in (expected, actual)] == [True, True]
 
 
 def same_kind(expected, actual):
-    """A number or text of the server's own choice."""
+    """Accepts any two scalar replies of the same type, for values that each server chooses freely."""
     return expected.kind == actual.kind and not expected.is_list() and (expected.content is None) == (actual.content is None)
 
 
@@ -43,7 +44,7 @@ def same_shape(expected, actual):
 
 
 def greeting(expected, actual):
-    """HELLO names the server's version and the connection's number."""
+    """Compares HELLO replies, ignoring the server's version and the connection's id."""
     own = {b"version", b"id"}
     if not same_shape(expected, actual):
         return False
@@ -54,7 +55,7 @@ def greeting(expected, actual):
 
 
 def same_fraction(expected, actual):
-    """Redis calculates with 64 binary digits."""
+    """Compares INCRBYFLOAT results as doubles, because Redis rounds to a 64-bit mantissa and so may print other final digits."""
     try:
         return float(expected.content) == float(actual.content)
     except (TypeError, ValueError):
@@ -62,12 +63,12 @@ def same_fraction(expected, actual):
 
 
 def same_double(expected, actual):
-    """Lua has no integers beyond 2^53, and turns the largest one into the smallest."""
+    """Compares integers beyond 2^53 as doubles, because Lua rounds them, and turns the largest integer into the smallest."""
     numbers = expected.number(), actual.number()
     return None not in numbers and abs(float(numbers[0])) == abs(float(numbers[1])) >= 2**53
 
 
-# {command: (name, rule)}
+# Maps each command to (name of the difference, rule).
 RULES = {
     b"TTL": ("expiry", near(5)),
     b"EXPIRETIME": ("expiry", near(5)),
@@ -82,7 +83,7 @@ RULES = {
     b"WAIT": ("WAIT", same_kind),
     b"EVAL": ("scripts", same_double),
 }
-ENDING = {"INCRBYFLOAT"}  # the servers hold different data afterwards
+ENDING = {"INCRBYFLOAT"}  # These differences end a sequence, because the servers hold different data afterwards.
 SUBCOMMAND_RULES = {
     (b"PUBSUB", b"CHANNELS"): ("order", any_order),
     (b"CLIENT", b"ID"): ("identity", same_kind),
@@ -92,7 +93,7 @@ SUBCOMMAND_RULES = {
 
 
 def is_tiny(text):
-    """Whether it is a number other than 0 that Redis rounds to 0."""
+    """Returns True if the text is a nonzero number that Redis rounds to 0."""
     match = re.fullmatch(rb"[+-]?[0-9.]*[1-9][0-9.]*[eE]-([0-9]+)", text or b"")
     return bool(match) and int(match[1]) > 4900
 
@@ -102,11 +103,12 @@ def only_in(expected_part, actual_part):
 
 
 def long_fraction(expected, actual):
-    """The number has more digits before the point than raft-kv calculates with."""
+    """Detects that raft-kv refused a number with more digits before the point than it supports."""
     return re.search(rb"[$]\d+\r\n-?\d{21}", expected) and b"-ERR value is not a valid float\r\n" in actual
 
 
-# {name in raft-redis(7), DIFFERENCES FROM REDIS: whether the bytes of two replies show it}. The servers may hold different data afterwards.
+# Maps each name under DIFFERENCES FROM REDIS in raft-redis(7) to a test of two raw replies for that difference.
+# The servers may hold different data afterwards.
 STATED = {
     "transactions": only_in(b"+QUEUED", b"-ERR Command not allowed inside a transaction"),
     "INCRBYFLOAT": long_fraction,
@@ -118,22 +120,22 @@ STATED = {
 }
 
 
-# Where two servers of Redis differ, too.
+# These differences also occur between two Redis servers.
 INNATE = {"clock", "order", "random", "identity"}
 
 
 def in_manual():
-    """The names that the manual must have."""
+    """Returns the names of the differences that raft-redis(7) must document."""
     return {name for name, _ in [*RULES.values(), *SUBCOMMAND_RULES.values()]} - INNATE | set(STATED) | {"WATCH"}
 
 
 def stated(expected, actual):
-    """The name of the difference in the manual, or ""."""
+    """Returns the name of the documented difference that the two replies show, or ""."""
     return next((name for name, shows in STATED.items() if shows(expected, actual)), "")
 
 
 def compare(words, expected, actual, queued=()):
-    """SAME, the name of the rule that allows the difference, or DIFFERENT. queued: the commands that an EXEC carries out."""
+    """Returns SAME, DIFFERENT, or the name of the rule that allows the difference. For EXEC, `queued` has the transaction's commands."""
     if expected == actual:
         return SAME
     if {expected, actual} & {CLOSED, SILENT}:
@@ -149,7 +151,7 @@ def compare_trees(words, expected, actual, queued=()):
         results = []
         for item in zip(queued, expected.content, actual.content):
             results.append(compare_trees(*item))
-            if results[-1] in ENDING:  # what follows may differ
+            if results[-1] in ENDING:  # The servers' data have diverged, so later replies may differ.
                 return results[-1]
         return DIFFERENT if DIFFERENT in results else max(results)
     if expected.kind == actual.kind == b"-" and expected.content.split(b" script: ")[0] == actual.content:
@@ -161,7 +163,7 @@ def compare_trees(words, expected, actual, queued=()):
 
 
 def kind_of(words, expected, actual):
-    """A name for differences that probably have one cause: the command, and both replies without their particulars."""
+    """Returns a name that groups differences with the same likely cause: the command, and both replies without numbers or quoted text."""
 
     def class_of(reply):
         text = re.sub(rb"'[^']*'|[0-9]+", b"", reply[:60].split(b"\r\n")[0])

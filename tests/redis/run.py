@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Compares raft-bridge with Debian's redis-server: random commands, and every difference in the replies.
+"""Compares raft-bridge with Debian's redis-server: sends random commands to both, and reports differences in the replies.
 
     run.py                                 # 500 sequences against three members and a bridge from build/
-    run.py --minutes 60                    # new seeds all the time; a kind of difference is reported once
-    run.py --seed 4711                     # one sequence again, with every reply
+    run.py --minutes 60                    # random seeds for an hour; each kind of difference is reported once
+    run.py --seed 4711                     # replays one sequence and prints every reply
     run.py --server SOCKET                 # against a server that runs already. All its keys are deleted!
-    run.py --server redis                  # two servers of Redis, which must not differ: tests the judge
+    run.py --server redis                  # two servers of Redis, which must not differ; tests the comparison itself
 
-A difference prints its seed and the shortest sequence that still shows it. rules.py has the differences that are allowed.
+Each difference is printed with its seed and the shortest sequence that shows it. rules.py has the differences that are allowed.
 """
 
 import argparse
@@ -51,7 +51,7 @@ def seeds(arguments):
 
 
 def judged_server(arguments, stack):
-    """The path of the socket."""
+    """Starts the server under test if necessary, and returns the path of its socket."""
     if arguments.server == "redis":
         return stack.enter_context(RedisServer()).socket
     if arguments.server:
@@ -69,7 +69,8 @@ def trace(step, expected, actual, result):
 
 def main():
     arguments = parse_arguments()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("run.py: terminated"))  # in order, with the servers
+    # Exit through SystemExit, so that the servers are stopped too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("run.py: terminated"))
     with contextlib.ExitStack() as stack:
         judge = Judge(stack.enter_context(RedisServer()).socket, judged_server(arguments, stack))
         if arguments.seed is not None:

@@ -1,4 +1,4 @@
-"""Makes sequences of commands: which connection sends which one, in which order. The same seed gives the same sequence."""
+"""Generates random sequences of commands, spread over several connections. The same seed gives the same sequence."""
 
 import dataclasses
 import random
@@ -7,10 +7,10 @@ from commands import Words
 from resp import encode
 
 CONNECTIONS_MAX = 3
-EXPIRING = 98  # the connection that sets keys which expire at once; it has no transactions
-LAST = 99  # the connection that looks at all keys at the end
+EXPIRING = 98  # number of the connection that sets keys which expire at once; it uses no transactions
+LAST = 99  # number of the connection that reads all keys at the end
 
-# What programs that do not speak the protocol send, or send wrongly. Each gets one reply, and most close the connection.
+# Malformed or unusual raw requests. Each gets one reply, and most close the connection.
 MALFORMED = (
     b"*x\r\n", b"*99999999999\r\n", b"*1\r\n$-5\r\n", b"*1\r\n$x\r\n", b"*2\r\n$3\r\nGET\r\n$99999999999\r\n", b"*2\r\n$3\r\nGET\r\n:1\r\n",
     b"*1\r\n$600000000\r\n", b"*1\r\n" + b"$" * 70000, b"*" + b"1" * 70000, b"GET \"a\r\n", b"GET 'a'b\r\n",
@@ -21,12 +21,12 @@ MALFORMED = (
 
 @dataclasses.dataclass(frozen=True)
 class Step:
-    """One command on one of the connections."""
+    """A command, and the number of the connection that sends it."""
 
     connection: int
     words: tuple
-    raw: bytes = b""  # sent instead of the words: other ways to write a request
-    gone: bytes = b""  # a key that expires by this command: everything waits for that
+    raw: bytes = b""  # If set, these bytes are sent instead of the encoded words.
+    gone: bytes = b""  # A key that this command sets to expire. The sequence pauses until the key is gone.
 
     def request(self):
         return self.raw or encode(self.words)
@@ -36,7 +36,7 @@ class Step:
 
 
 def show(data):
-    """Bytes as redis-cli takes them."""
+    """Formats bytes as an argument for redis-cli."""
     text = "".join(chr(byte) if 32 <= byte < 127 and byte not in b'"\\' else f"\\x{byte:02x}" for byte in data[:400])
     return text if text and " " not in text and "\\" not in text else f'"{text}"'
 
@@ -46,7 +46,7 @@ class Sequences:
         self.commands = commands
 
     def make(self, seed):
-        """The sequence of a seed: some connections that take turns, then a look at all keys."""
+        """Returns the steps for a seed: interleaved commands of several connections, then reads of all keys."""
         rng = random.Random(seed)
         words = Words(rng)
         lists = [self.make_connection(rng, words, number) for number in range(rng.choice((1, 1, 1, 2, CONNECTIONS_MAX)))]
@@ -88,7 +88,7 @@ class Sequences:
 
 
 def inline(rng, number, words):
-    """The request as a line of text, as a person types it, where that is possible."""
+    """Returns a step that sends the command inline, as a person would type it, unless its words would need quoting."""
     if any(byte < 32 or byte > 126 or byte in b"\"'\\ " for word in words for byte in word) or b"" in words:
         return Step(number, tuple(words))
     separator = rng.choice((b" ", b"  ", b" \t"))

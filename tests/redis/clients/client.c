@@ -1,4 +1,4 @@
-/* hiredis: strings, expiry, a transaction, requests in a pipeline. It leaves it to the program to connect again. */
+/* Tests hiredis with strings, expiry, a transaction and a pipeline. hiredis leaves reconnecting to the program. */
 #include <hiredis/hiredis.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -20,7 +20,7 @@ static void connect_again(void)
 	}
 }
 
-/* A number, also of a text; NULL replies and broken connections give -1. */
+/* Frees the reply and returns its integer or string as a number. Returns -1 for nil, an error or a broken connection. */
 static long long take(redisReply *reply)
 {
 	long long number = -1;
@@ -79,7 +79,7 @@ int main(int n_arguments, char **arguments)
 		return 2;
 	path = arguments[1];
 	const char *name = arguments[2];
-	signal(SIGPIPE, SIG_IGN); /* writing to a closed connection is an error like others */
+	signal(SIGPIPE, SIG_IGN); /* Writing to a closed connection must return an error instead of killing the process. */
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	connect_again();
 	usual_work(name);

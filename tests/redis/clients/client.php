@@ -1,5 +1,5 @@
 <?php
-// phpredis: strings, expiry, transactions, scans.
+// Tests phpredis with strings, expiry, transactions and scans.
 [, $path, $name] = $argv;
 $redis = new Redis();
 $redis->connect($path);

@@ -1,4 +1,4 @@
-"""redis-py: strings, expiry, pipelines, optimistic transactions, scans, its lock, subscriptions."""
+"""Tests redis-py with strings, expiry, pipelines, optimistic transactions, scans, locks and subscriptions."""
 
 import sys
 

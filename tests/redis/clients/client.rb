@@ -1,4 +1,4 @@
-# redis-rb: strings, expiry, transactions, scans.
+# Tests redis-rb with strings, expiry, transactions and scans.
 require "redis"
 
 path, NAME = ARGV

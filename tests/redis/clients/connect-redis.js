@@ -1,4 +1,4 @@
-// connect-redis: the sessions of an Express application.
+// Tests connect-redis, the session store for Express applications.
 import { RedisStore } from "connect-redis";
 import { createClient } from "redis";
 import { count, same } from "./count.js";

@@ -1,4 +1,4 @@
-// What the programs here have in common: checks, and the counter of README.md.
+// Helpers for the Node test programs: an equality check, and the counting loop that README.md describes.
 import { setTimeout as pause } from "node:timers/promises";
 
 export function same(actual, expected) {
@@ -23,11 +23,11 @@ export async function count(client, name) {
 	}
 }
 
-// The same for a library with a counter of its own: hit() counts and returns the sum, and the pattern finds its key.
+// Like count(), for a library that keeps its own counter. hit() increments it and returns the total. `pattern` matches its key.
 export async function countHits(client, name, pattern, hit) {
 	let last = 0;
 	while (!(await client.exists("stop"))) {
-		await pause(20); // many of these programs run at once, on few cores
+		await pause(20); // Saves processor time, because many of these programs run at once.
 		try {
 			same(await hit(), last + 1);
 			console.log(String(++last));

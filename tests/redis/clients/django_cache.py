@@ -1,4 +1,6 @@
-"""django-redis, the cache of Django: DJANGO_CACHE SOCKET. Its incr() sends a script, and uses GET and SET if that is refused."""
+"""Tests django-redis, a cache backend for Django. Its incr() sends a Lua script, and falls back to GET and SET if that is refused.
+
+Usage: django_cache.py SOCKET"""
 
 import sys
 import threading

@@ -1,4 +1,4 @@
-// ioredis: strings, expiry, a pipeline, a transaction, scans; and libraries for locks, which want a client like this one.
+// Tests ioredis with strings, expiry, a pipeline, a transaction and scans, and the lock libraries that build on ioredis.
 import { once } from "node:events";
 import { Redlock as SesameRedlock } from "@sesamecare-oss/redlock";
 import { Redis } from "ioredis";
@@ -43,18 +43,18 @@ const mutex = new Mutex(client, name, { lockTimeout: 10000, refreshInterval: 10 
 await mutex.acquire();
 same(await new Mutex(client, name, { acquireAttemptsLimit: 1 }).tryAcquire(), false);
 await client.pexpire(`mutex:${name}`, 5000);
-while ((await client.pttl(`mutex:${name}`)) <= 5000); // the library extends it
+while ((await client.pttl(`mutex:${name}`)) <= 5000); // Waits until the library extends the lock.
 await mutex.release();
 same(await client.exists(`mutex:${name}`), 0);
 
-// Changes with revision and value are ordinary messages.
+// The __changes__ channels deliver each change, with revision and value, as an ordinary pub/sub message.
 const listener = client.duplicate();
 await listener.psubscribe(`__changes__:${name}/config/*`);
 const change = once(listener, "pmessage");
 const [, revision] = await client.call("RAFT.CAS", `${name}/config/a`, 0, "x y", "EX", 100);
 same((await change).slice(1), [`__changes__:${name}/config/a`, `put ${revision} x y`]);
 
-// The library connects again without a word, and the lock is gone. The token tells.
+// ioredis reconnects silently, which loses the lock. RAFT.HELD with the token detects the loss.
 const holder = client.duplicate();
 const [, token] = await holder.call("RAFT.HOLD", `${name}/config/lock`, "me");
 const guarded = () => holder.multi().call("RAFT.HELD", `${name}/config/lock`, token).incr(`${name}/guarded`).exec();

@@ -1,4 +1,4 @@
-"""Flask-Limiter, which sends the scripts of the library limits: limiter.py SOCKET NAME."""
+"""Tests Flask-Limiter, which sends the Lua scripts of the `limits` library. Usage: limiter.py SOCKET NAME"""
 
 import sys
 import time
@@ -30,7 +30,7 @@ def counter():
     return int(store.get(store.keys("LIMITER*generous*")[0]))
 
 
-app.testing = True  # errors of the store are raised
+app.testing = True  # Makes Flask raise Redis errors instead of returning status 500.
 browser = app.test_client()
 assert [browser.get("/strict").status_code for _ in range(4)] == [200, 200, 200, 429]
 assert [0 < store.ttl(key) <= 3600 for key in store.keys("LIMITER*")] == [True]
@@ -39,7 +39,7 @@ assert not store.keys("LIMITER*") and browser.get("/strict").status_code == 200
 
 last = 0
 while True:
-    time.sleep(0.02)  # many of these programs run at once, on few cores
+    time.sleep(0.02)  # Saves processor time, because many of these programs run at once.
     try:
         if last is None:
             last = counter()

@@ -1,4 +1,5 @@
-// Rate limiters, which send scripts. NAME chooses the library. Each refuses the fourth of three requests, and then counts with a high limit.
+// Tests rate limiters that send Lua scripts. NAME chooses the library.
+// With a limit of three, the fourth request must be refused. The program then counts requests under a high limit.
 import "reflect-metadata";
 import { once } from "node:events";
 import { Redis } from "ioredis";
@@ -8,7 +9,8 @@ const [path, name] = process.argv.slice(2);
 const client = new Redis(path);
 const WINDOW_MS = 600000;
 
-// Each of these returns a function that makes one request, and returns how many more the limit allows: null if it was refused.
+// Makes a request, and returns how many more the limit allows, or null if it was refused.
+// Each setup function below returns a function with the same result.
 async function ask(url) {
 	const response = await fetch(url);
 	const text = await response.text();

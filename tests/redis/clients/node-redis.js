@@ -1,4 +1,4 @@
-// node-redis: strings, expiry, a transaction, WATCH, scans.
+// Tests node-redis with strings, expiry, a transaction, WATCH and scans.
 import { createClient, WatchError } from "redis";
 import { count, same } from "./count.js";
 

@@ -1,5 +1,5 @@
 <?php
-// Symfony's Lock component: symfony_lock.php SOCKET. It sends scripts only.
+// Tests Symfony's Lock component, which sends only Lua scripts. Usage: symfony_lock.php SOCKET
 require '/usr/share/php/Symfony/Component/Lock/autoload.php';
 
 use Symfony\Component\Lock\Exception\LockAcquiringException;

@@ -1,4 +1,4 @@
-// warlock, with the version of node-redis that it was written for: takes a lock, extends it, counts under it and releases it.
+// Tests warlock with the node-redis version that it was written for. Each round takes, extends and releases a lock, then counts.
 import { promisify } from "node:util";
 import { Redis } from "ioredis";
 import Warlock from "node-redis-warlock";
@@ -15,7 +15,7 @@ const touch = answered(warlock.touch);
 const lock = (key) => new Promise((resolve, reject) => warlock.lock(key, 10000, (error, release, id) => (error ? reject(error) : resolve(release && id))));
 
 await countHits(client, name, `${name}/n`, async () => {
-	const key = `${name}/${Math.random()}`; // a lock whose reply was lost stays taken
+	const key = `${name}/${Math.random()}`; // Use a new key each time, because a lock stays taken if its reply was lost.
 	const id = await lock(key);
 	same([await lock(key), await touch(key, "other", 20000), await unlock(key, "other")], [false, 0, 0]);
 	same([await touch(key, id, 200000), (await client.pttl(`${key}:lock`)) > 10000], ["OK", true]);
