@@ -1,17 +1,17 @@
-/* Threads beside the event loop. They block all signals, because signals are for the program's own threads. */
+/* Starts helper threads. They block all signals, so that signals reach only the program's own threads. */
 #ifndef RAFT_KV_BASE_THREAD_H
 #define RAFT_KV_BASE_THREAD_H
 
 #include <pthread.h>
 #include <signal.h>
 
-/* top -H shows the name. 0 or negative errno. */
+/* Starts a thread whose name `top -H` shows. Returns 0 or a negative errno. */
 static inline int thread_start(pthread_t *ret_thread, const char *name, void *(*run)(void *), void *arg)
 {
 	sigset_t all;
 	sigset_t before;
 
-	(void)sigfillset(&all); /* the calls for the signal mask cannot fail */
+	(void)sigfillset(&all); /* The signal mask calls cannot fail with these arguments. */
 	(void)pthread_sigmask(SIG_SETMASK, &all, &before);
 	int r = pthread_create(ret_thread, NULL, run, arg);
 	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);

@@ -17,7 +17,7 @@
 #define KEY_TEXT_SIZE 45u    /* 44 characters and a NUL */
 #define KEY_COMMENT_MAX 100u /* Longer comments are truncated. */
 #define KEY_PREFIX_LEN 8u    /* A "#:added" line in authorized_keys identifies its key by this many leading characters. */
-#define KEY_WHY_SIZE 1400u   /* An error message must hold a path and a sentence. */
+#define KEY_WHY_SIZE 1400u   /* buffer size for an error message that includes a path */
 #define KEY_PATH_SIZE 4096u
 
 struct key {

@@ -14,7 +14,7 @@
 #define REPORTS_MAX 16u
 #define REPORT_SUBJECT_SIZE 48u
 
-/* Zero-initialise. */
+/* A zeroed struct is a valid empty state. */
 struct reports {
 	unsigned n;
 	struct {

@@ -55,7 +55,7 @@ static const char *find_end(const char *text)
 	const char *entry = strstr(text, "\n\n-- ");
 	const char *heading = strstr(text, "\n\n# ");
 	const char *end = entry != NULL && (heading == NULL || entry < heading) ? entry : heading;
-	return end != NULL ? end : text + strlen(text) - 1; /* without the last newline */
+	return end != NULL ? end : text + strlen(text) - 1; /* The - 1 drops the final newline. */
 }
 
 void catalogue_explain(const struct kv_story_event *event, struct catalogue_entry *ret_entry)

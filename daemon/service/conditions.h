@@ -18,14 +18,14 @@
 
 /* A condition is identified by its event name and peer. Its text may differ between occurrences. */
 struct condition {
-	char event[CONDITION_EVENT_MAX]; /* empty: the slot is free */
+	char event[CONDITION_EVENT_MAX]; /* An empty name marks a free slot. */
 	uint64_t peer;
 	char text[CONDITION_TEXT_MAX]; /* the message that was last logged */
 	uint64_t began_us, seen_us, logged_us;
 	uint64_t times;
 };
 
-/* Zero-initialise. */
+/* A zeroed struct is a valid empty state. */
 struct conditions {
 	struct condition slots[CONDITIONS_MAX];
 };

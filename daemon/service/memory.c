@@ -1,4 +1,3 @@
-/* See memory.h. */
 #include "daemon/service/memory.h"
 
 #include "daemon/base/assert.h"
@@ -12,7 +11,7 @@
 #include <sys/sysinfo.h>
 #include <unistd.h>
 
-/* The path of the process in the hierarchy: the line "0::PATH". False: the kernel has no control groups of version 2. */
+/* Reads the process's cgroup path from the line "0::PATH". Returns false if the kernel does not use cgroup v2. */
 static bool read_path(const char *file_name, char ret_path[PATH_MAX])
 {
 	static const char prefix[] = "0::/";
@@ -26,13 +25,13 @@ static bool read_path(const char *file_name, char ret_path[PATH_MAX])
 			memcpy(ret_path, line + sizeof prefix - 2, sizeof line - (sizeof prefix - 2));
 	}
 	if (file != NULL)
-		(void)fclose(file); /* only read */
+		(void)fclose(file);
 	if (found)
 		ret_path[strcspn(ret_path, "\n")] = '\0';
 	return found;
 }
 
-/* UINT64_MAX: this group has no limit. */
+/* Reads the number in a cgroup's setting file. Returns UINT64_MAX if the cgroup has no such limit. */
 static uint64_t read_limit(const char *hierarchy, const char *path, const char *setting)
 {
 	char name[2 * PATH_MAX];
@@ -42,10 +41,10 @@ static uint64_t read_limit(const char *hierarchy, const char *path, const char *
 		return UINT64_MAX;
 	FILE *file = fopen(name, "re");
 	if (file == NULL)
-		return UINT64_MAX; /* the topmost group has none */
+		return UINT64_MAX; /* The root cgroup has no limit files. */
 	if (fscanf(file, "%" SCNu64, &limit) != 1)
-		limit = UINT64_MAX; /* "max" */
-	(void)fclose(file);	    /* only read */
+		limit = UINT64_MAX; /* The file contains "max", which means unlimited. */
+	(void)fclose(file);
 	return limit;
 }
 
@@ -73,7 +72,7 @@ uint64_t service_memory_from(const struct service_memory_places *places, unsigne
 		char *slash = strrchr(path, '/');
 		if (slash == NULL)
 			return memory;
-		*slash = '\0'; /* the group above */
+		*slash = '\0'; /* Continue with the parent cgroup. */
 		own = false;
 	}
 }
@@ -92,7 +91,7 @@ uint64_t service_memory(unsigned sharing, enum service_memory_kind kind)
 
 uint64_t service_memory_mapped(void)
 {
-	uint64_t pages = read_limit("/proc", "/self", "statm"); /* its first number */
+	uint64_t pages = read_limit("/proc", "/self", "statm"); /* The first number in statm is the total size in pages. */
 
 	return pages != UINT64_MAX ? pages * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
 }
@@ -103,6 +102,6 @@ bool service_memory_can_map(uint64_t bytes)
 
 	if (area == MAP_FAILED)
 		return false;
-	(void)munmap(area, (size_t)bytes); /* it was just mapped */
+	(void)munmap(area, (size_t)bytes);
 	return true;
 }

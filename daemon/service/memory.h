@@ -1,5 +1,5 @@
 /*
- * How much memory this process may use, as far as the kernel tells.
+ * Determines how much memory this process may use, from the machine's size and cgroup limits.
  */
 #ifndef RAFT_KV_SERVICE_MEMORY_H
 #define RAFT_KV_SERVICE_MEMORY_H
@@ -7,26 +7,27 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Files to look at, so that tests can bring their own. */
+/* The inputs for computing the memory limit. Tests substitute their own files. */
 struct service_memory_places {
-	const char *membership; /* /proc/self/cgroup */
-	const char *hierarchy;	/* /sys/fs/cgroup */
-	uint64_t machine_bytes; /* memory of the machine */
+	const char *membership; /* normally /proc/self/cgroup */
+	const char *hierarchy;	/* normally /sys/fs/cgroup */
+	uint64_t machine_bytes; /* the machine's total RAM */
 };
 
 enum service_memory_kind {
-	SERVICE_MEMORY_FAST, /* above it the kernel slows the process down (MemoryHigh=), or ends it */
-	SERVICE_MEMORY_HARD, /* above it the kernel ends the process (MemoryMax=) */
+	SERVICE_MEMORY_FAST, /* the limit above which the kernel throttles (MemoryHigh=) or kills the process */
+	SERVICE_MEMORY_HARD, /* the limit above which the kernel kills the process (MemoryMax=) */
 };
 
-/* The memory of the machine, or less where a control group (version 2) has a limit: that of the unit or of its slice, or the
- * container's. What `sharing` processes like this one share is divided by their number; the control group of a unit is its own. */
+/* Returns the smallest of the machine's RAM and the cgroup v2 limits of the unit, its slice and the container. Each amount is divided
+ * among `sharing` processes, except the limit of the process's own service unit. */
 uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind);
-uint64_t service_memory(unsigned sharing, enum service_memory_kind kind); /* of this process */
+/* Calls service_memory_from with the real values for this process. */
+uint64_t service_memory(unsigned sharing, enum service_memory_kind kind);
 
-/* Bytes of address space that this process has; 0: not known. */
+/* Returns the size of this process's address space in bytes, or 0 if it is unknown. */
 uint64_t service_memory_mapped(void);
-/* Whether the kernel gives this process so much more address space. It does not at LimitAS=, or without overcommitment. */
+/* Tests whether the process can map `bytes` more memory. LimitAS= or disabled overcommit can prevent that. */
 bool service_memory_can_map(uint64_t bytes);
 
 #endif
