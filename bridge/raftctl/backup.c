@@ -1,8 +1,8 @@
 /*
- * raftctl backup: writes the state of one member at one index to a file. The member keeps that state while it goes on working, and
- * sends it in pieces. The file gets its name when it is complete, on the disk, and read back without an error.
+ * raftctl backup: writes the state of one member at one index to a file. The member keeps that state while it continues to work, and sends
+ * it in pieces. The file gets its final name after it was synced and read back without an error.
  *
- * The header has the checksum of all that follows it. So a backup for a pipe is collected in memory first.
+ * The header contains the checksum of the data that follows. A pipe cannot seek, so a backup for a pipe is collected in memory first.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -10,13 +10,13 @@
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/fail.h"
 #include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 #include "daemon/base/clock.h"
 #include "daemon/base/hash.h"
 #include "daemon/metrics/json.h"
 #include "kv/protocol/backup.h"
 
 #include <dirent.h>
-#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -31,19 +31,19 @@
 
 #define BACKUPS_PATH_SIZE (CONFIG_PATH_MAX + CONFIG_NAME_MAX + 40u)
 #define TRIES 5u
-#define READER_LOOK_US 20000u
+#define READER_POLL_US 20000u
 
 struct backup {
 	struct ctl_call call;
 	const struct ctl *ctl;
 	FILE *file;
 	XXH3_state_t *hash;
-	struct kv_backup_header header; /* `applied` names the state that the member keeps for this backup */
+	struct kv_backup_header header; /* header.applied identifies the state that the member keeps for this backup. */
 	uint64_t offset;
 };
 
-/* Fetches and writes the next piece. *ret_gone: the member does not keep the state any more. */
-static int take_piece(struct backup *backup, bool *ret_gone)
+/* Fetches the next piece and writes it to the file. Sets *ret_state_dropped if the member no longer keeps the state. */
+static int take_piece(struct backup *backup, bool *ret_state_dropped)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
 	const struct kv_backup_request request = {
@@ -55,32 +55,29 @@ static int take_piece(struct backup *backup, bool *ret_gone)
 	int code = ctl_call_any(&backup->call, &question, &answer);
 	if (code != CTL_OK)
 		return code;
-	*ret_gone = answer.answer == KV_ANSWER_NOT_FOUND;
-	if (*ret_gone)
+	*ret_state_dropped = answer.answer == KV_ANSWER_NOT_FOUND;
+	if (*ret_state_dropped)
 		return CTL_OK;
 	if (answer.answer != KV_ANSWER_OK)
 		return ctl_call_refused(&answer);
-	uint64_t total;
 	if (answer.size < KV_BACKUP_DATA_HEADER_SIZE)
 		return ctl_unreadable_answer();
-	memcpy(&total, answer.data, sizeof total);
 	const uint8_t *bytes = answer.data + KV_BACKUP_DATA_HEADER_SIZE;
 	size_t size = answer.size - KV_BACKUP_DATA_HEADER_SIZE;
 	backup->header.applied = answer.number;
-	backup->header.size = le64toh(total);
+	backup->header.size = get_le64(answer.data);
 	if (backup->header.applied == 0)
 		return ctl_fail(CTL_FAILED, "the store is empty. There is nothing to back up");
 	if (size > backup->header.size - backup->offset || (size == 0 && backup->offset < backup->header.size))
 		return ctl_unreadable_answer();
 	backup->offset += size;
-	hash_add(backup->hash, bytes, size); /* cannot fail with a state */
+	hash_add(backup->hash, bytes, size);
 	if (fwrite(bytes, 1, size, backup->file) != size)
 		return ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
 	return CTL_OK;
 }
 
-/* One attempt from the beginning. */
-static int take_all(struct backup *backup, bool *ret_gone)
+static int fetch_from_start(struct backup *backup, bool *ret_state_dropped)
 {
 	uint8_t header[KV_BACKUP_HEADER_SIZE] = {0};
 	backup->header.applied = backup->offset = backup->header.size = 0;
@@ -89,15 +86,15 @@ static int take_all(struct backup *backup, bool *ret_gone)
 	    fwrite(header, 1, sizeof header, backup->file) != sizeof header)
 		return ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
 	do {
-		int code = take_piece(backup, ret_gone);
-		if (code != CTL_OK || *ret_gone)
+		int code = take_piece(backup, ret_state_dropped);
+		if (code != CTL_OK || *ret_state_dropped)
 			return code;
 	} while (backup->offset < backup->header.size);
 	return CTL_OK;
 }
 
-/* The header is written last: a file without it is no backup. */
-static int complete(struct backup *backup)
+/* The header is written last, so that an incomplete file is never taken for a backup. */
+static int write_header(struct backup *backup)
 {
 	uint8_t buf[KV_BACKUP_HEADER_SIZE];
 	struct kv_member_status status;
@@ -115,15 +112,15 @@ static int complete(struct backup *backup)
 	return CTL_OK;
 }
 
-static int take(struct backup *backup)
+static int fetch_with_retries(struct backup *backup)
 {
 	for (unsigned tries = 0; tries < TRIES; tries++) {
-		bool gone = false;
-		int code = take_all(backup, &gone);
+		bool state_dropped = false;
+		int code = fetch_from_start(backup, &state_dropped);
 		if (code != CTL_OK)
 			return code;
-		if (!gone)
-			return complete(backup);
+		if (!state_dropped)
+			return write_header(backup);
 	}
 	return ctl_fail(CTL_FAILED,
 			"the backup was too slow: in %u attempts, too many writes came meanwhile. Try again when there "
@@ -131,7 +128,7 @@ static int take(struct backup *backup)
 			TRIES);
 }
 
-/* Without --id the leader: it has applied every acknowledged write. */
+/* Without --id, the backup comes from the leader, because the leader has applied every acknowledged write. */
 static int choose_member(struct ctl *ctl)
 {
 	struct ctl_links links;
@@ -157,9 +154,9 @@ static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_heade
 	backup.hash = XXH3_createState();
 	if (backup.hash == NULL)
 		return ctl_out_of_memory();
-	int code = ctl_open(ctl, ctl->options.id, &links) == 0 ? take(&backup) : CTL_FAILED;
+	int code = ctl_open(ctl, ctl->options.id, &links) == 0 ? fetch_with_retries(&backup) : CTL_FAILED;
 	ctl_links_close(&links);
-	(void)XXH3_freeState(backup.hash); /* always succeeds */
+	(void)XXH3_freeState(backup.hash);
 	*ret_header = backup.header;
 	return code;
 }
@@ -170,10 +167,11 @@ static void print_result(FILE *to, const struct kv_backup_header *header, const 
 		      header->size + KV_BACKUP_HEADER_SIZE, path);
 }
 
-/* Into a file ------------------------------------------------------------------------------------------ */
+/* Backup into a file ---------------------------------------------------------------------------------- */
 
-/* 0 or negative errno. NFS and cloud storage know no RENAME_NOREPLACE. No other backup can take the name between the look and the rename,
- * because only one can create the temporary file. */
+/* Renames a file unless the target exists. Returns 0 or a negative errno.
+ * NFS and cloud storage lack RENAME_NOREPLACE, so the fallback is lstat and then rename. Two backups cannot race there, because only one of
+ * them can create the temporary file. */
 static int rename_new(const char *from, const char *to)
 {
 	struct stat status;
@@ -184,8 +182,7 @@ static int rename_new(const char *from, const char *to)
 	return errno == ENOENT && rename(from, to) == 0 ? 0 : -errno;
 }
 
-/* Gives the complete file its name. */
-static int name_it(const struct ctl *ctl, const char *temporary, const char *path)
+static int publish_backup(const struct ctl *ctl, const char *temporary, const char *path)
 {
 	char copy[BACKUPS_PATH_SIZE];
 	(void)snprintf(copy, sizeof copy, "%s", path);
@@ -216,29 +213,29 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 	if (code == CTL_OK)
 		code = ctl_read_backup(temporary, &(struct kv_backup_header){0}, NULL);
 	if (code == CTL_OK)
-		code = name_it(ctl, temporary, path);
+		code = publish_backup(ctl, temporary, path);
 	if (code == CTL_OK)
 		print_result(stdout, ret_header, path);
 	else
-		(void)unlink(temporary); /* may fail: then it stays, and the next one says so */
+		(void)unlink(temporary); /* If this fails, the next backup reports the leftover file. */
 	return code;
 }
 
-/* Into a pipe ------------------------------------------------------------------------------------------ */
+/* Backup into a pipe ---------------------------------------------------------------------------------- */
 
 static bool is_standard_output(const char *path)
 {
 	return strcmp(path, "-") == 0 || strcmp(path, "/dev/stdout") == 0;
 }
 
-/* Whether the name stands for something to write into, which no file may replace: a pipe, a device, or an open descriptor. */
+/* Returns true for a pipe, a device or an open descriptor. A backup is written into such a path and must not replace it. */
 static bool is_stream(const char *path)
 {
 	struct stat status;
 	if (is_standard_output(path) || (stat(path, &status) == 0 && !S_ISREG(status.st_mode)))
 		return true;
 	if (strncmp(path, "/dev/shm/", 9) == 0)
-		return false; /* ordinary files, and links to them */
+		return false; /* /dev/shm holds ordinary files. */
 	return (strncmp(path, "/dev/", 5) == 0 || strncmp(path, "/proc/", 6) == 0) && lstat(path, &status) == 0 &&
 	       S_ISLNK(status.st_mode);
 }
@@ -267,22 +264,22 @@ static int backup_stream(struct ctl *ctl, FILE *to, const char *path)
 	int code = fetch(ctl, memory, &header);
 	if (code == CTL_OK)
 		code = copy_out(memory, to, path);
-	(void)fclose(memory); /* has been read */
+	(void)fclose(memory);
 	if (code == CTL_OK)
 		print_result(stderr, &header, path);
 	return code;
 }
 
-/* A named pipe may get its reader a moment later. Returns a descriptor, or -1 with errno. */
+/* Opens the path for writing, and waits until a named pipe has a reader. Returns a descriptor, or -1 with errno set. */
 static int open_for_reader(const struct ctl *ctl, const char *path)
 {
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	int fd;
 	while ((fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0 && errno == ENXIO &&
 	       clock_us(CLOCK_MONOTONIC) < deadline_us)
-		(void)usleep(READER_LOOK_US);
+		(void)usleep(READER_POLL_US);
 	if (fd >= 0)
-		(void)fcntl(fd, F_SETFL, O_APPEND); /* writes block from here on */
+		(void)fcntl(fd, F_SETFL, O_APPEND); /* This clears O_NONBLOCK. */
 	return fd;
 }
 
@@ -299,7 +296,7 @@ static int open_stream(struct ctl *ctl, const char *path)
 		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path,
 				errno == ENXIO ? "no program reads from it" : strerror(errno));
 	int code = backup_stream(ctl, to, path);
-	(void)fclose(to); /* has been flushed */
+	(void)fclose(to); /* copy_out has flushed the stream and checked for errors. */
 	return code;
 }
 
@@ -310,16 +307,16 @@ static int open_stream(struct ctl *ctl, const char *path)
 #define TIME_FORMAT "%Y%m%d-%H%M%S"
 #define TIME_SIZE 15u
 
-/* As in raft-backup.service. */
+/* raft-backup.service writes to this directory. */
 #define TIMER_DIRECTORY "/var/lib/raft-backup"
 /* `systemctl enable raft-backup.timer` makes this link. */
 #define TIMER_ENABLED_LINK "/etc/systemd/system/timers.target.wants/raft-backup.timer"
-/* The timer runs once a day. */
-#define AGE_MAX_S (2 * 86400)
+/* The timer runs once a day, so a backup is overdue after two days. */
+#define BACKUP_AGE_MAX_S (2 * 86400)
 #define PARTIAL_AGE_MAX_S 86400
 
-/* The clock of a file server may be this far ahead. A file with a later date was written while a clock was wrong. */
-#define AHEAD_MAX_S 3600
+/* The clock of a file server may be up to an hour ahead. A file date further in the future comes from a wrong clock. */
+#define CLOCK_AHEAD_MAX_S 3600
 
 struct old_backup {
 	struct kv_backup_header header;
@@ -329,7 +326,7 @@ struct old_backup {
 struct old_backups {
 	struct old_backup *items;
 	size_t n;
-	size_t n_without_identity; /* backups without an identity; they are not among the items */
+	size_t n_without_identity; /* Backups without a cluster identity are only counted, and never deleted. */
 };
 
 /* Makes the path for a new backup: DIRECTORY/CLUSTER-YYYYMMDD-HHMMSS.backup, in UTC. */
@@ -344,7 +341,7 @@ static void backups_name(const char *directory, const char *cluster, char ret[BA
 	raft_assert(n > 0 && (size_t)n < BACKUPS_PATH_SIZE);
 }
 
-/* Whether backups_name made this name, with another suffix perhaps. */
+/* Returns whether the name has the form CLUSTER-YYYYMMDD-HHMMSS, followed by the suffix. */
 static bool has_backup_name(const char *name, const char *cluster, const char *suffix)
 {
 	size_t prefix = strlen(cluster);
@@ -358,7 +355,7 @@ static void remove_if_old(int directory, const char *name)
 {
 	struct stat info;
 	if (fstatat(directory, name, &info, 0) == 0 && info.st_mtime < time(NULL) - PARTIAL_AGE_MAX_S)
-		(void)unlinkat(directory, name, 0); /* if it stays, the next backup tries again */
+		(void)unlinkat(directory, name, 0); /* If this fails, the next backup tries again. */
 }
 
 static bool read_header(int directory, const char *name, struct kv_backup_header *ret_header)
@@ -368,11 +365,11 @@ static bool read_header(int directory, const char *name, struct kv_backup_header
 	if (fd < 0)
 		return false;
 	ssize_t size = read(fd, buf, sizeof buf);
-	(void)close(fd); /* only read */
+	(void)close(fd); /* Nothing was written, so errors do not matter. */
 	return size > 0 && kv_backup_header_decode(buf, (size_t)size, ret_header) == KV_BACKUP_OK;
 }
 
-/* False: no memory. */
+/* Returns false if memory is short. */
 static bool add_old_backup(struct old_backups *old, int directory, const char *name, uint64_t identity)
 {
 	struct old_backup backup;
@@ -440,11 +437,12 @@ static int backups_prune(const char *new_path, const char *cluster, uint64_t ide
 			 "another cluster with this name. Delete them when you do not need them",
 			 old.n_without_identity, directory);
 	free(old.items);
-	(void)closedir(dir); /* only read */
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	return code;
 }
 
-/* The latest date of a backup that is not in the future; 0: there is none. Users who may not read backups can see their dates. */
+/* Returns the date of the newest backup, or 0 if there is no backup. Dates in the future are ignored. File dates are used because they are
+ * visible to users who may not read the backups. */
 static time_t newest_date(const char *cluster, time_t now)
 {
 	const struct dirent *entry;
@@ -456,9 +454,9 @@ static time_t newest_date(const char *cluster, time_t now)
 	while ((entry = readdir(dir)) != NULL)
 		if (has_backup_name(entry->d_name, cluster, SUFFIX) &&
 		    fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && info.st_mtime > newest &&
-		    info.st_mtime <= now + AHEAD_MAX_S)
+		    info.st_mtime <= now + CLOCK_AHEAD_MAX_S)
 			newest = info.st_mtime;
-	(void)closedir(dir); /* only read */
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	return newest;
 }
 
@@ -489,8 +487,8 @@ bool backups_report(const char *cluster, struct json *json)
 		return true;
 	time_t now = time(NULL);
 	time_t newest = newest_date(cluster, now);
-	bool just_enabled = enabled.st_mtime <= now + AHEAD_MAX_S && now - enabled.st_mtime <= AGE_MAX_S;
-	bool fresh = just_enabled || now - newest <= AGE_MAX_S;
+	bool just_enabled = enabled.st_mtime <= now + CLOCK_AHEAD_MAX_S && now - enabled.st_mtime <= BACKUP_AGE_MAX_S;
+	bool fresh = just_enabled || now - newest <= BACKUP_AGE_MAX_S;
 	print_age(json, newest != 0, now > newest ? (uint64_t)(now - newest) : 0, fresh);
 	return fresh;
 }

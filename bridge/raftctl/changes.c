@@ -1,7 +1,7 @@
 /*
  * raftctl watch: prints changes of keys.
  *
- * It is a client of the bridge on this host. When the bridge restarts, it goes on after the last position that it was told.
+ * The command is a client of the bridge on this host. After a restart of the bridge, it continues from the last position that it received.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -18,22 +18,23 @@
 
 struct changes {
 	struct connection connection;
-	char at[24];	   /* the last position; empty: from now on */
-	uint64_t n;	   /* changes that were printed */
-	uint64_t revision; /* of the last of them */
-	bool waits;	   /* and has said so */
+	char position[24]; /* The bridge sent this revision in its last AT line. Empty: no AT line yet. */
+	uint64_t n_printed;
+	uint64_t last_printed_revision;
+	bool wait_reported;
 	struct ctl_items items;
-	bool is_unreadable; /* a line could not be printed as JSON */
+	bool has_unreadable_line;
 };
 
 static void wait_for(struct changes *changes, const char *whom, const char *why)
 {
-	if (!changes->waits)
+	if (!changes->wait_reported)
 		ctl_note("waiting for the %s: %s", whom, why);
-	changes->waits = true;
+	changes->wait_reported = true;
 }
 
-/* "PUT REVISION KEY VALUE", "DELETE REVISION KEY", "EXPIRE REVISION KEY" or "AT REVISION", decoded in place. False: it is none of these. */
+/* Prints one line of the watch as JSON, and decodes the line in place. The line is "PUT REVISION KEY VALUE", "DELETE REVISION KEY", "EXPIRE
+ * REVISION KEY" or "AT REVISION". Returns false for a malformed line. */
 static bool print_json(struct ctl_items *items, char *text)
 {
 	struct line line;
@@ -46,7 +47,7 @@ static bool print_json(struct ctl_items *items, char *text)
 		event[size] = (char)tolower(line.words[0].data[size]);
 	event[size] = '\0';
 	(void)line_read_u64(&line.words[1], &revision);
-	items->json.comma = false; /* each line is a document */
+	items->json.comma = false; /* Each line is a JSON document of its own. */
 	json_begin_object(&items->json, NULL);
 	json_string(&items->json, "event", event);
 	if (line.n_words > 2)
@@ -66,26 +67,27 @@ static void print_line(struct changes *changes, char *line)
 	if (!changes->items.as_json)
 		puts(line);
 	else if (!print_json(&changes->items, line))
-		changes->is_unreadable = true;
+		changes->has_unreadable_line = true;
 }
 
-/* --count changes were printed. The line after them says whether there are more of the same transaction: a position is between two. */
+/* Handles a line that arrives after --count was reached. Further changes of the last transaction are still printed, because a position can
+ * only lie between two transactions. Returns true after it has printed the final position. */
 static bool print_end(struct changes *changes, char *line, bool is_position, uint64_t revision)
 {
-	bool belongs = !is_position && revision == changes->revision;
+	bool belongs = !is_position && revision == changes->last_printed_revision;
 	char position[32];
-	(void)snprintf(position, sizeof position, "AT %llu", (unsigned long long)changes->revision);
+	(void)snprintf(position, sizeof position, "AT %llu", (unsigned long long)changes->last_printed_revision);
 	print_line(changes, is_position || belongs ? line : position);
 	return !belongs;
 }
 
-/* CTL_OK: --count changes were printed; CTL_UNREACHABLE: another attempt makes sense. */
-static int print(struct changes *changes, const struct ctl *ctl, char *line)
+/* Prints the lines of the watch. Returns CTL_OK when --count is reached, and CTL_UNREACHABLE if the caller should reconnect. */
+static int print_lines(struct changes *changes, const struct ctl *ctl, char *line)
 {
 	const char *prefix = ctl->arguments[0];
 	bool is_complete = false;
 	do {
-		/* A bridge that stops ends the watch with "OK REVISION". The next one continues after the last position. */
+		/* A stopping bridge ends the watch with "OK REVISION". raftctl then reconnects and continues from the last position. */
 		bool is_temporary = connection_is_temporary_error(line);
 		if (is_temporary && !is_complete)
 			wait_for(changes, "members", line);
@@ -98,57 +100,60 @@ static int print(struct changes *changes, const struct ctl *ctl, char *line)
 					"cannot watch %s: %s", prefix, connection_explain(line));
 		bool is_position = begins(line, "AT ");
 		uint64_t revision = strtoull(strchr(line, ' ') + 1, NULL, 10);
-		bool is_listed = ctl->options.list && *changes->at == '\0'; /* in the order of the keys */
+		/* -i first lists the present keys, in key order and not by revision. */
+		bool is_listed = ctl->options.list && *changes->position == '\0';
 		bool ends = is_complete && print_end(changes, line, is_position, revision);
 		if (!is_complete)
 			print_line(changes, line);
-		if (changes->is_unreadable)
+		if (changes->has_unreadable_line)
 			return ctl_fail(CTL_FAILED,
 					"the bridge sent a change that this version of raftctl cannot read");
 		if (fflush(stdout) != 0)
 			return ctl_fail(CTL_FAILED, "cannot write the output: %s", strerror(errno));
 		if (ends)
 			return CTL_OK;
-		changes->waits = false;
+		changes->wait_reported = false;
 		if (is_position) {
-			(void)snprintf(changes->at, sizeof changes->at, "%llu", (unsigned long long)revision);
+			(void)snprintf(changes->position, sizeof changes->position, "%llu",
+				       (unsigned long long)revision);
 		} else {
-			changes->n++;
-			changes->revision = revision;
+			changes->n_printed++;
+			changes->last_printed_revision = revision;
 		}
-		is_complete = ctl->options.count != 0 && changes->n >= ctl->options.count;
+		is_complete = ctl->options.count != 0 && changes->n_printed >= ctl->options.count;
 		if (is_complete && is_listed)
 			return CTL_OK;
 	} while (connection_read(&changes->connection, &line));
 	return is_complete ? CTL_OK : CTL_UNREACHABLE;
 }
 
-/* One connection. */
-static int follow(struct changes *changes, const struct ctl *ctl)
+static int watch_on_connection(struct changes *changes, const struct ctl *ctl)
 {
-	const char *after = *changes->at != '\0' ? changes->at : ctl->n_arguments > 1 ? ctl->arguments[1] : NULL;
+	const char *after = *changes->position != '\0' ? changes->position
+			    : ctl->n_arguments > 1     ? ctl->arguments[1]
+						       : NULL;
 	char *line;
-	bool lists = ctl->options.list && *changes->at == '\0';
+	bool lists = ctl->options.list && *changes->position == '\0';
 	if (!connection_begin(&changes->connection, lists ? "watch -i --" : "watch --") ||
 	    !connection_add(&changes->connection, ctl->arguments[0]) ||
 	    (after != NULL && !connection_add(&changes->connection, after)) ||
 	    !connection_ask(&changes->connection, &line))
 		return CTL_UNREACHABLE;
-	return print(changes, ctl, line);
+	return print_lines(changes, ctl, line);
 }
 
-int ctl_changes(struct ctl *ctl)
+int ctl_watch_keys(struct ctl *ctl)
 {
 	struct changes changes = {.connection = {.fd = -1}, .items = ctl_items_for(ctl)};
 	int code = CTL_UNREACHABLE;
 	if (!connection_open(&changes.connection, ctl->options.config_path))
-		return ctl_fail(CTL_UNREACHABLE, "%s", changes.connection.why);
+		return ctl_fail(CTL_UNREACHABLE, "%s", changes.connection.error_text);
 	while (code == CTL_UNREACHABLE) {
 		if (connection_open(&changes.connection, ctl->options.config_path)) {
-			code = follow(&changes, ctl);
+			code = watch_on_connection(&changes, ctl);
 			connection_close(&changes.connection);
 		} else {
-			wait_for(&changes, "bridge", changes.connection.why);
+			wait_for(&changes, "bridge", changes.connection.error_text);
 		}
 		if (code == CTL_UNREACHABLE)
 			(void)usleep(CONNECTION_RETRY_US);

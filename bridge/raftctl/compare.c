@@ -10,7 +10,7 @@ void compare_add(struct compare *compare, unsigned member, uint64_t index, uint6
 	for (unsigned k = 0; k < COMPARE_SAMPLES; k++)
 		if (index == 0 || (to->samples[k].index == index && to->samples[k].hash == hash))
 			return;
-	to->samples[to->count++ % COMPARE_SAMPLES] = (struct compare_sample){index, hash};
+	to->samples[to->n_ever_added++ % COMPARE_SAMPLES] = (struct compare_sample){index, hash};
 }
 
 enum compare_verdict compare_two(const struct compare *compare, unsigned a, unsigned b, uint64_t *ret_index)
@@ -33,7 +33,8 @@ enum compare_verdict compare_two(const struct compare *compare, unsigned a, unsi
 
 enum compare_verdict compare_all(const struct compare *compare, const unsigned *members, unsigned n)
 {
-	bool reached[RAFT_MEMBERS_MAX] = {true}; /* found to be the same as the first, directly or not */
+	/* reached[k] is true if a chain of equal copies links member k to the first member. */
+	bool reached[RAFT_MEMBERS_MAX] = {true};
 	unsigned n_reached = n > 0 ? 1 : 0;
 	uint64_t index;
 	for (unsigned round = 0; round < n; round++) {

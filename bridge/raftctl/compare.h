@@ -1,8 +1,8 @@
 /*
- * Decides whether the members' copies agree, from hashes that they reported at different moments: a hash of the state at some
- * index. Two members can be compared where they were seen at the same index.
+ * Decides whether the members' copies of the data agree. The input is samples: a sample is the hash of a member's state at one log index.
+ * Two members can be compared if both have a sample at the same index.
  *
- * Pure: no members, no time. Knows nothing of where the samples come from.
+ * This module does no I/O and reads no clock.
  */
 #ifndef RAFTCTL_COMPARE_H
 #define RAFTCTL_COMPARE_H
@@ -12,30 +12,30 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define COMPARE_SAMPLES 64u /* of a member; later ones replace the oldest */
+#define COMPARE_SAMPLES 64u /* A new sample replaces the oldest sample. */
 
 struct compare_sample {
-	uint64_t index; /* 0: none */
+	uint64_t index; /* 0: the slot is unused */
 	uint64_t hash;
 };
 
 struct compare {
 	struct compare_member {
-		unsigned count; /* ever added */
+		unsigned n_ever_added;
 		struct compare_sample samples[COMPARE_SAMPLES];
 	} members[RAFT_MEMBERS_MAX];
 };
 
 enum compare_verdict {
-	COMPARE_SAME,	 /* at every common index, and there is one */
-	COMPARE_UNKNOWN, /* no common index */
+	COMPARE_SAME,	 /* The members have a common index, and their hashes are equal at every common index. */
+	COMPARE_UNKNOWN, /* The members have no common index. */
 	COMPARE_DIFFERENT,
 };
 
 void compare_add(struct compare *compare, unsigned member, uint64_t index, uint64_t hash);
-/* *ret_index: a common one; one where they differ, if they do. */
+/* Compares members a and b. If they differ, *ret_index is an index with different hashes. If they agree, it is any common index. */
 enum compare_verdict compare_two(const struct compare *compare, unsigned a, unsigned b, uint64_t *ret_index);
-/* Whether all of these n members are the same, by way of one another; different as soon as two of them are. */
+/* Returns COMPARE_DIFFERENT if any two members differ. Returns COMPARE_SAME if a chain of equal pairs connects all n members. */
 enum compare_verdict compare_all(const struct compare *compare, const unsigned *members, unsigned n);
 
 #endif

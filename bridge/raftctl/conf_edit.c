@@ -29,12 +29,12 @@ struct refresh {
 	struct scan scan;
 	FILE *file;
 	unsigned changes;
-	unsigned members_end; /* line of the last key of the last member: new ones follow it */
-	bool dropped;	      /* the line before: a blank line after it goes, too */
+	unsigned last_member_line;  /* New members are written after this line. */
+	bool previous_line_dropped; /* A blank line after a dropped line is dropped, too. */
 	bool found[KV_MEMBERS_MAX];
 };
 
-/* The id of the member whose section this is; 0: another section. */
+/* Returns N for the section [member N], and 0 for any other section. */
 static uint64_t member_of(const char *section)
 {
 	enum schema_section kind;
@@ -51,7 +51,8 @@ static const struct kv_member *find_member(struct refresh *refresh, uint64_t id)
 	return member;
 }
 
-/* The section that the line belongs to. Comments after the last key of a section belong to none: they may introduce the next one. */
+/* Returns the section that the line belongs to. A comment after the last key of a section gets NULL, because it may introduce the next
+ * section. */
 static const char *section_of(const struct refresh *refresh, unsigned line)
 {
 	const char *section = NULL;
@@ -75,7 +76,7 @@ static const struct scan_item *item_of(const struct refresh *refresh, unsigned l
 	return NULL;
 }
 
-/* The rest of the line stays: there may be a comment after the value. */
+/* Writes the line with a new value. The rest of the line is kept, because a comment may follow the value. */
 static void write_with_value(FILE *file, const char *line, size_t len, const struct scan_item *item, const char *value)
 {
 	size_t old_size = strlen(item->value);
@@ -84,15 +85,16 @@ static void write_with_value(FILE *file, const char *line, size_t len, const str
 				  ? memmem(equals, len - (size_t)(equals - line), item->value, old_size)
 				  : NULL;
 	if (old == NULL) {
-		fprintf(file, "%s = %s\n", item->key, value); /* it was quoted */
+		/* The old value was quoted, so the whole line is replaced. */
+		fprintf(file, "%s = %s\n", item->key, value);
 		return;
 	}
-	(void)fwrite(line, 1, (size_t)(old - line), file); /* the owner of the file looks for errors */
+	(void)fwrite(line, 1, (size_t)(old - line), file); /* Write errors are checked when the file is closed. */
 	(void)fputs(value, file);
 	(void)fwrite(old + old_size, 1, len - (size_t)(old - line) - old_size, file);
 }
 
-/* Writes a changed endpoint. False: the line stays as it is. */
+/* Writes the line with the member's new endpoint. Returns false and writes nothing if the line needs no change. */
 static bool change_endpoint(struct refresh *refresh, const char *line, size_t len, const struct scan_item *item,
 			    const struct kv_member *member)
 {
@@ -109,7 +111,7 @@ static bool change_endpoint(struct refresh *refresh, const char *line, size_t le
 	return true;
 }
 
-/* Whether the line goes although its section stays. */
+/* Returns true for a keyed_ports, also_peer or also_client line that is no longer needed. */
 static bool is_superfluous(const struct refresh *refresh, const struct scan_item *item, const struct kv_member *member)
 {
 	if (item == NULL || item->key == NULL || item->value == NULL)
@@ -139,20 +141,20 @@ static void write_line(struct refresh *refresh, unsigned number, const char *lin
 	uint64_t id = member_of(section_of(refresh, number));
 	const struct kv_member *member = id != 0 ? find_member(refresh, id) : NULL;
 	bool blank = len == strspn(line, " \t\r\n");
-	if ((id != 0 && member == NULL) || (refresh->dropped && blank)) {
+	if ((id != 0 && member == NULL) || (refresh->previous_line_dropped && blank)) {
 		if (item != NULL && item->key == NULL) {
 			printf("member %" PRIu64 ": removed\n", id);
 			refresh->changes++;
 		}
-		refresh->dropped = !blank;
+		refresh->previous_line_dropped = !blank;
 	} else if (is_superfluous(refresh, item, member)) {
 		printf("[%s] %s: removed\n", item->section, item->key);
 		refresh->changes++;
 	} else if (member == NULL || !change_endpoint(refresh, line, len, item, member)) {
-		refresh->dropped = false;
+		refresh->previous_line_dropped = false;
 		(void)fwrite(line, 1, len, refresh->file);
 	}
-	if (number == refresh->members_end)
+	if (number == refresh->last_member_line)
 		add_missing(refresh);
 }
 
@@ -163,8 +165,8 @@ static int write_members(struct refresh *refresh, const char *text, size_t len)
 		return ctl_out_of_memory();
 	for (size_t k = 0; k < refresh->scan.n_items; k++)
 		if (member_of(refresh->scan.items[k].section) != 0)
-			refresh->members_end = refresh->scan.items[k].line;
-	raft_assert(refresh->members_end > 0);
+			refresh->last_member_line = refresh->scan.items[k].line;
+	raft_assert(refresh->last_member_line > 0);
 	unsigned number = 0;
 	for (const char *end = text + len; text < end; text += line_size(text, end))
 		write_line(refresh, ++number, text, line_size(text, end));
@@ -231,7 +233,7 @@ bool conf_edit_shift(const char *endpoint, unsigned shift, char ret[CONFIG_ENDPO
 	return len > 0 && (size_t)len <= CONFIG_ENDPOINT_MAX;
 }
 
-/* The second ports of all members. */
+/* Writes the keyed_ports line, which lists the second ports of all members. */
 static void print_keyed_ports(FILE *file, const struct config *config, unsigned shift)
 {
 	static struct ports keyed;
@@ -246,8 +248,8 @@ static void print_keyed_ports(FILE *file, const struct config *config, unsigned 
 	fputc('\n', file);
 }
 
-/* What follows this line. */
-static void add_after(FILE *file, const struct scan_item *item, const struct config *config, unsigned shift)
+/* Writes the new lines that belong after this item: keyed_ports, also_peer or also_client. */
+static void add_lines_after(FILE *file, const struct scan_item *item, const struct config *config, unsigned shift)
 {
 	char endpoint[CONFIG_ENDPOINT_MAX + 1];
 	if (item->key == NULL || item->section == NULL)
@@ -277,7 +279,7 @@ int conf_edit_second_ports(const struct conf_text *old, const struct config *con
 			fputc('\n', file);
 		number++;
 		for (; next < scan.n_items && scan.items[next].line <= number; next++)
-			add_after(file, &scan.items[next], config, shift);
+			add_lines_after(file, &scan.items[next], config, shift);
 		line += size;
 	}
 	scan_fini(&scan);

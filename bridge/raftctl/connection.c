@@ -26,7 +26,8 @@ bool connection_open(struct connection *connection, const char *config_path)
 	const char *path = config_read(config_path, &config, ctl_ignore_mistake, NULL) == 0 ? config.bridge_socket
 											    : "/run/raft/kv.sock";
 	if (strlen(path) >= sizeof address.sun_path) {
-		(void)snprintf(connection->why, sizeof connection->why, "the path of the socket is too long");
+		(void)snprintf(connection->error_text, sizeof connection->error_text,
+			       "the path of the socket is too long");
 		return false;
 	}
 	memcpy(address.sun_path, path, strlen(path));
@@ -35,8 +36,9 @@ bool connection_open(struct connection *connection, const char *config_path)
 		connection->fd = fd;
 		return true;
 	}
-	connection->error = errno;
-	(void)snprintf(connection->why, sizeof connection->why, "cannot connect to %.110s: %s%s", path, strerror(errno),
+	connection->last_errno = errno;
+	(void)snprintf(connection->error_text, sizeof connection->error_text, "cannot connect to %.110s: %s%s", path,
+		       strerror(errno),
 		       errno == EACCES
 			       ? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
 				 "read and write all data. For the socket of one application, see raft-bridge(8)"
@@ -59,11 +61,11 @@ void connection_close(struct connection *connection)
 void connection_limit(const struct connection *connection, uint64_t ms)
 {
 	const struct timeval limit = {.tv_sec = (time_t)(ms / 1000), .tv_usec = (suseconds_t)(ms % 1000 * 1000)};
-	(void)setsockopt(connection->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit); /* cannot fail */
+	(void)setsockopt(connection->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
 	(void)setsockopt(connection->fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
 }
 
-/* Room for so many bytes more. */
+/* Makes room for `size` more bytes in the line, and returns where they go. Returns NULL if memory is short. */
 static char *reserve(struct connection *connection, size_t size)
 {
 	if (connection->capacity - connection->len < size) {
@@ -108,8 +110,8 @@ bool connection_add(struct connection *connection, const char *word)
 
 static bool fail(struct connection *connection, int error)
 {
-	connection->error = error;
-	(void)snprintf(connection->why, sizeof connection->why, "%s",
+	connection->last_errno = error;
+	(void)snprintf(connection->error_text, sizeof connection->error_text, "%s",
 		       error == EAGAIN	 ? "the bridge has not answered in time"
 		       : error == ENOMEM ? "out of memory"
 					 : "the bridge has closed the connection");
@@ -139,13 +141,13 @@ bool connection_ask(struct connection *connection, char **ret_line)
 	return connection_send(connection) && connection_read(connection, ret_line);
 }
 
-/* A bridge that closes a connection with unread bytes resets it. */
+/* The kernel resets a connection when the bridge closes it without having read all bytes. */
 bool connection_is_unread(const struct connection *connection)
 {
-	return connection->error == EPIPE || connection->error == ECONNRESET;
+	return connection->last_errno == EPIPE || connection->last_errno == ECONNRESET;
 }
 
-/* Looks at the bytes before it takes them: what follows the line stays in the socket, where poll sees it. */
+/* Peeks first and then reads only one line. Later lines stay in the socket, so that poll still reports them. */
 bool connection_read(struct connection *connection, char **ret_line)
 {
 	connection->len = 0;
@@ -177,7 +179,7 @@ bool connection_is_temporary_error(const char *answer)
 
 const char *connection_explain(const char *answer)
 {
-	/* An old bridge counts the words before it looks at the first one. */
+	/* An old bridge may answer an unknown command with "too many words", because it counts the words first. */
 	if (!begins(answer, "ERR unknown_command the first word is not a command") &&
 	    !begins(answer, "ERR bad_request too many words"))
 		return answer;

@@ -1,6 +1,6 @@
 /*
- * A connection to the bridge on this host, which speaks the line protocol: one request at a time. For commands that need what only a bridge
- * has; the others ask the members.
+ * A connection to the bridge on this host. It speaks the line protocol, with one request at a time. `lock` and `watch` always use the
+ * bridge. Other commands use it only for users without an access key.
  */
 #ifndef RAFTCTL_CONNECTION_H
 #define RAFTCTL_CONNECTION_H
@@ -16,35 +16,37 @@ static inline bool begins(const char *text, const char *prefix)
 }
 
 struct connection {
-	int fd; /* -1: none */
+	int fd; /* -1: not connected */
 	char *line;
 	size_t len, capacity;
-	char why[384]; /* there is none */
-	int error;     /* errno of the last open, ask or read that failed; 0: the bridge closed the connection */
+	char error_text[384];
+	int last_errno; /* 0: the bridge closed the connection */
 };
 
-/* To the socket that the configuration names. True also if it is open already. */
+/* Connects to the bridge's socket that raft.conf names. Also returns true if the connection is already open. */
 bool connection_open(struct connection *connection, const char *config_path);
 void connection_close(struct connection *connection);
-/* The connection counts as broken when the bridge reads or answers nothing for longer; 0: it may take any time. */
+/* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */
 void connection_limit(const struct connection *connection, uint64_t ms);
 
-/* A request: its beginning as it is, then words, quoted where they must be. Then ask sends it and reads the answer; send only sends it. */
+/* Starts a request with `text`, which is not quoted. The add functions then append words, and quote them where necessary. */
 bool connection_begin(struct connection *connection, const char *text);
 bool connection_add(struct connection *connection, const char *word);
 bool connection_add_bytes(struct connection *connection, const uint8_t *data, size_t size);
-bool connection_end(struct connection *connection); /* in place of sending it: the request is complete in `line` */
+bool connection_end(struct connection *connection); /* Completes the request in `line` without sending it. */
 bool connection_send(struct connection *connection);
-/* The answer is one line without its end, and valid until the next call. False: the connection is broken. */
+/* Sends the request and reads one line of answer, without its line feed. The line is valid until the next call. Returns false if the
+ * connection is broken. */
 bool connection_ask(struct connection *connection, char **ret_line);
-/* After connection_ask has failed: the bridge stopped before it read the request, and has not executed it. */
+/* Call this after connection_ask has failed. True means that the bridge stopped before it read the request, so nothing was executed. */
 bool connection_is_unread(const struct connection *connection);
-/* The next line, whether it was asked for or not. */
+/* Reads the next line from the bridge without sending a request. */
 bool connection_read(struct connection *connection, char **ret_line);
 
-/* An error that may be over soon: no leader, no room, a bridge that stops. */
+/* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
 bool connection_is_temporary_error(const char *answer);
-/* An answer that is an error, for people. For requests that came with version 0.3, such as hold and watch. */
+/* Returns the error text to show for a failed `hold` or `watch`. Bridges before version 0.3 lack these requests, and the text then says
+ * so. */
 const char *connection_explain(const char *answer);
 
 #define CONNECTION_RETRY_US 200000u

@@ -23,10 +23,10 @@
 
 #define CACHE_BYTES (1024u * 1024u)
 #define PIECE_BYTES (256u * 1024u)
-/* Members that come back with data from before hold elections of their own. The leader with the highest term wins, and that must be the one
- * with the new data. */
-#define TERMS_ABOVE 100000u
-#define LOOK_MS 100 /* the disk wakes us; this is for deadlines of its own */
+/* The new data directory starts 100,000 terms above the old term. Former members may come back and hold elections of their own. The
+ * highest term wins, so the member with the new data must stay ahead of them. */
+#define TERM_GAP 100000u
+#define POLL_TIMEOUT_MS 100 /* poll returns at least this often, so that the storage can check its timers. */
 
 const char *ctl_data_error(int result)
 {
@@ -50,7 +50,7 @@ uint64_t ctl_data_owner(const struct ctl *ctl)
 	return id;
 }
 
-/* A shared lock: several raftctl may read at the same time. A member takes an exclusive one. */
+/* raftctl takes a shared lock, so that several commands can read at once. A member takes an exclusive lock. */
 int ctl_data_hold(const char *directory, int *ret_fd)
 {
 	char path[CONFIG_PATH_MAX + 8];
@@ -59,28 +59,29 @@ int ctl_data_hold(const char *directory, int *ret_fd)
 		return CTL_OK;
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
-		return CTL_OK; /* never used, or not readable: opening the disk reports that */
+		/* No member has used the directory, or it is unreadable. Opening the disk reports the second case. */
+		return CTL_OK;
 	if (flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
-		(void)close(fd); /* only read */
+		(void)close(fd); /* Nothing was written, so errors do not matter. */
 		return ctl_fail(CTL_FAILED, "%s is in use by a running member. Stop the member first", directory);
 	}
 	*ret_fd = fd;
 	return CTL_OK;
 }
 
-/* Gives the lock back at once: holding it could keep a member from starting. */
+/* The lock is released at once, because holding it could keep a member from starting. */
 bool ctl_data_is_in_use(const char *directory)
 {
 	int fd;
 	bool used = ctl_data_hold(directory, &fd) != CTL_OK;
 	if (fd >= 0)
-		(void)close(fd); /* gives the lock back */
+		(void)close(fd); /* Closing releases the lock. */
 	return used;
 }
 
 static int report_open(const struct ctl *ctl, const char *directory, int r, const char *message)
 {
-	/* The files hold only a hash of the cluster's name. */
+	/* The message cannot name the other cluster, because data files hold only a hash of the cluster's name. */
 	if (r == STORAGE_E_WRONG_CLUSTER && strstr(message, "a cluster with another name") != NULL)
 		return ctl_fail(CTL_FAILED,
 				"%s has data of another cluster than %s, the one in %s. Use another directory, or the "
@@ -107,7 +108,7 @@ int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, str
 	const struct storage_options options = {
 		.cluster_id = kv_cluster_id(ctl->config.cluster_name),
 		.member_id = id,
-		.incarnation = 1, /* not written: read_only */
+		.incarnation = 1, /* The storage is read-only, so this value is never written. */
 		.segment_size = ctl->config.segment_size,
 		.cache_bytes_max = CACHE_BYTES,
 		.read_only = true,
@@ -127,7 +128,7 @@ int ctl_sync_directory(const char *directory)
 	if (fd < 0)
 		return -errno;
 	int r = fsync(fd) < 0 ? -errno : 0;
-	(void)close(fd); /* only read */
+	(void)close(fd); /* Nothing was written, so errors do not matter. */
 	return r;
 }
 
@@ -136,7 +137,7 @@ int ctl_sync_directory(const char *directory)
 #define PAGE_ENTRIES 1024u
 #define PAGE_BYTES (4u * 1024u * 1024u)
 
-/* Replaces *ring by the list of this configuration, if it has one. */
+/* Replaces *ring by the list of access keys in this configuration. Does nothing if the configuration has no list. */
 static int take_list(const struct raft_config *config, struct keyring **ring)
 {
 	if (config->keys_size == 0)
@@ -156,7 +157,7 @@ static int read_snapshot(struct storage *storage, uint64_t index, struct keyring
 	if (r == 0)
 		r = snapshot_meta_decode(meta, info.config_size, &time_ms, &config) ? take_list(&config, ring)
 										    : STORAGE_E_CORRUPT;
-	(void)snapshot_reader_free(reader); /* always NULL */
+	(void)snapshot_reader_free(reader);
 	return r;
 }
 
@@ -217,14 +218,14 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 	raft_assert(raft_config_problem(ret) == NULL);
 }
 
-/* Waits until the disk has finished some work. 0 or negative errno. */
-static int turn(struct storage *storage)
+/* Waits until the disk has finished some work. Returns 0 or a negative errno. */
+static int await_disk(struct storage *storage)
 {
 	struct pollfd fd = {.fd = storage_fd(storage), .events = POLLIN};
 	int r = storage_process(storage, clock_us(CLOCK_MONOTONIC));
 	if (r < 0)
 		return r;
-	if (poll(&fd, 1, LOOK_MS) < 0 && errno != EINTR)
+	if (poll(&fd, 1, POLL_TIMEOUT_MS) < 0 && errno != EINTR)
 		return -errno;
 	return storage_process(storage, clock_us(CLOCK_MONOTONIC));
 }
@@ -239,13 +240,13 @@ static int write_bytes(struct storage *storage, struct kv_snapshot_stream *strea
 			r = storage_snapshot_write(storage, buf + at, size - at, &taken);
 			at += taken;
 			if (r == 0 && taken == 0)
-				r = turn(storage);
+				r = await_disk(storage);
 		}
 	}
 	return r == 0 ? storage_snapshot_finish(storage) : r;
 }
 
-/* 0, STORAGE_E_… or negative errno. */
+/* Returns 0, a STORAGE_E_ value or a negative errno. */
 static int write_snapshot(struct storage *storage, const struct storage_snapshot_begin *begin, struct kv_store *store)
 {
 	struct storage_snapshot_progress progress;
@@ -260,24 +261,24 @@ static int write_snapshot(struct storage *storage, const struct storage_snapshot
 	free(buf);
 	storage_snapshot_written(storage, &progress);
 	while (r == 0 && progress.phase != STORAGE_SNAPSHOT_IDLE) {
-		r = turn(storage);
+		r = await_disk(storage);
 		storage_snapshot_written(storage, &progress);
 	}
 	return r == 0 ? progress.result : r;
 }
 
-/* The log begins after the snapshot. */
+/* Writes an empty log that begins after the snapshot. */
 static int write_log(struct storage *storage, const struct ctl_new_data *data)
 {
 	storage_raise_level(storage, data->level);
 	const struct storage_write write = {.seq = 1,
-					    .term = data->term + TERMS_ABOVE,
+					    .term = data->term + TERM_GAP,
 					    .commit = data->index,
 					    .reset_index = data->index,
 					    .reset_term = data->entry_term};
 	int r = storage_append(storage, &write);
 	while (r == 0 && storage_durable_seq(storage) < write.seq)
-		r = turn(storage);
+		r = await_disk(storage);
 	return r;
 }
 
@@ -298,7 +299,7 @@ static int write_state(const struct ctl *ctl, const struct ctl_new_data *data, u
 	return r == 0 ? write_log(storage, data) : r;
 }
 
-/* Files that root has made must be writable for the member's user. */
+/* Gives all files to the owner of the directory. raftctl may run as root, and the member's user must be able to write the files. */
 static int give_to_owner(const char *directory)
 {
 	struct stat owner;
@@ -311,12 +312,12 @@ static int give_to_owner(const char *directory)
 		if (entry->d_name[0] != '.' &&
 		    fchownat(dirfd(dir), entry->d_name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW) < 0)
 			r = -errno;
-	(void)closedir(dir); /* only read */
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	return r;
 }
 
-/* Opening a data directory removes temporary files, and give_to_owner changes the owner of all files. So a directory with other files
- * is refused and named. An unreadable one is CTL_OK: opening it reports the error. */
+/* Refuses a directory with files that do not belong to a member. Such files are in danger: opening the storage removes temporary files, and
+ * give_to_owner changes the owner of all files. An unreadable directory passes, because opening it reports the error. */
 static int check_nothing_foreign(const char *directory)
 {
 	static const char *const ours[] = {"lock",	"lost+found", "promise",  "segment-",
@@ -335,7 +336,7 @@ static int check_nothing_foreign(const char *directory)
 				directory, entry->d_name);
 	}
 	if (dir != NULL)
-		(void)closedir(dir); /* only read */
+		(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	return code;
 }
 

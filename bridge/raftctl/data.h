@@ -1,6 +1,5 @@
 /*
- * Data directories of stopped members: finds the member of a directory, opens one for reading, and makes a new one from a state.
- * Knows nothing of where the state comes from.
+ * Reads the data directories of stopped members, and creates new data directories from a given state.
  */
 #ifndef RAFTCTL_DATA_H
 #define RAFTCTL_DATA_H
@@ -12,18 +11,18 @@
 /* Returns the text for a result of the storage, which is a STORAGE_E_ value or a negative errno. */
 const char *ctl_data_error(int result);
 
-/* The id of the member that the directory of --data belongs to: that of --id, or of the member with this directory in raft.conf.
- * 0: there is none; this was reported. */
+/* Returns the id of the member that owns the directory of --data. --id decides; without it, the directory is looked up in raft.conf. Prints
+ * an error and returns 0 if no member is found. */
 uint64_t ctl_data_owner(const struct ctl *ctl);
 
-/* Whether a running member uses the directory; reports it. */
+/* Returns true and prints an error if a running member uses the directory. */
 bool ctl_data_is_in_use(const char *directory);
 
-/* Keeps members from starting in the directory until *ret_fd is closed; -1: no member has ever run in it. CTL_OK, or CTL_FAILED
- * after saying that one runs. */
+/* Keeps members from starting in the directory until *ret_fd is closed. *ret_fd is -1 if the directory has no readable lock file. Prints an
+ * error and returns CTL_FAILED if a member is running there. */
 int ctl_data_hold(const char *directory, int *ret_fd) __attribute__((warn_unused_result));
 
-/* Opens the directory of a stopped member for reading. Says what is wrong. CTL_OK: *ret_storage is to be freed. */
+/* Opens the directory of a stopped member for reading, and prints any error. After CTL_OK the caller frees *ret_storage. */
 int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
 		  struct storage_state *ret_state) __attribute__((warn_unused_result));
 
@@ -33,25 +32,27 @@ int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id
 
 struct ctl_new_data {
 	uint64_t id;
-	uint64_t index;	     /* of the last entry in the state; never 0 */
-	uint64_t entry_term; /* of that entry */
-	uint64_t term;	     /* that the member knows of; its next one is higher */
-	uint64_t time_ms;    /* not before that of any entry */
-	unsigned level;	     /* feature level of the state; 0: of any */
-	bool others_join; /* the other members of the configuration file join with blank directories; false: it is alone */
+	uint64_t index;	     /* The state includes all entries up to this index, which is never 0. */
+	uint64_t entry_term; /* The entry at `index` has this term. */
+	uint64_t term;	     /* This is the highest known term. The member starts with a higher term. */
+	uint64_t time_ms;    /* No entry in the state has a later time. */
+	unsigned level;	     /* 0: the lowest feature level */
+	/* True: the other members in raft.conf join with empty directories. False: the member is alone. */
+	bool others_join;
 };
 
-/* Makes the empty directory one whose member, the only voter, goes on from this state, under a new incarnation. Says what
- * is wrong. */
+/* Fills an empty data directory with the state in `store`. The directory's member becomes the only voter, with a new incarnation. Prints
+ * any error. */
 int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data,
 		    struct kv_store *store) __attribute__((warn_unused_result));
 
-/* restore.c: reads a backup, and reports damage. CTL_OK: *ret_store is to be freed. NULL: only compares the checksum. */
 struct kv_backup_header;
+/* Reads a backup and reports damage. After CTL_OK the caller frees *ret_store. If ret_store is NULL, only the checksum is verified. The
+ * function is in restore.c. */
 int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store)
 	__attribute__((warn_unused_result));
 
-/* Makes names in the directory durable. 0 or negative errno. */
+/* Syncs the directory, so that its file names survive a crash. Returns 0 or a negative errno. */
 int ctl_sync_directory(const char *directory) __attribute__((warn_unused_result));
 
 #endif

@@ -1,12 +1,15 @@
 /*
- * Finds out who the members are. The cluster's log decides that, not the configuration file, so the members of the file are
- * asked first. When none answers in time, the file's members are used.
+ * Finds the members of the cluster, and opens connections to them.
+ *
+ * The cluster's log decides who the members are, and raft.conf may be outdated. So raftctl asks the members in raft.conf for the current
+ * list. If no member answers in time, raftctl uses the list in raft.conf.
  */
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/common/membership.h"
 #include "bridge/raftctl/call.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,12 +19,13 @@
 #define CONNECT_US_MAX 5000000u
 
 struct search {
-	struct kv_membership *newest; /* count 0: none yet */
+	struct kv_membership *newest; /* newest->count is 0 until a member has answered. */
 	bool first_will_do;
-	bool answered[RAFT_MEMBERS_MAX]; /* members in the order of the file */
+	bool answered[RAFT_MEMBERS_MAX]; /* The index is the member's position in raft.conf. */
 };
 
-/* The list with the highest index is the newest. A recovered cluster continues at a higher index than a member with old data has. */
+/* The member list with the highest index is the newest. This also holds after a recovery, because a recovered cluster skips to a higher
+ * index. */
 static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *answer)
 {
 	struct search *search = arg;
@@ -34,7 +38,8 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 	return search->first_will_do;
 }
 
-/* After all hosts got new addresses, the list has the old ones until there is a leader. Members that answered are where the file says. */
+/* Keeps the addresses from raft.conf for all members that answered at them. After all hosts got new addresses, the cluster's list has the
+ * old addresses until a leader is elected. */
 static void keep_places(struct config *config, const struct config *file, const struct search *search)
 {
 	for (unsigned k = 0; k < file->n_members; k++)
@@ -43,7 +48,7 @@ static void keep_places(struct config *config, const struct config *file, const 
 				config->members[j] = file->members[k];
 }
 
-/* Adds the members that only the file names. */
+/* Fills ctl->known with the members of the cluster, followed by the members that only raft.conf names. */
 static void find_known(struct ctl *ctl, const struct config *file)
 {
 	struct config *known = &ctl->known;
@@ -67,7 +72,8 @@ bool ctl_read_access(struct ctl *ctl)
 	const char *given[] = {path, NULL};
 	const char *usual[] = {"operator.key", "bridge.key", "bridge.key", NULL};
 	const char *file = ctl->options.key_path;
-	if (ctl->options.id != 0) { /* systemctl reload, on a host whose operators have their keys elsewhere */
+	/* `systemctl reload` needs the member's own key on a host without an operator key. */
+	if (ctl->options.id != 0) {
 		(void)snprintf(member, sizeof member, "member-%" PRIu64 ".key", ctl->options.id);
 		usual[1] = member;
 	}
@@ -92,7 +98,7 @@ static int open_links(const struct ctl *ctl, const struct config *config, uint64
 	uint64_t timeout_us = ctl->options.timeout_ms * 1000u;
 	int r = ctl_links_open(&ctl->access, config, id, ret_links);
 	if (ctl->options.timeout_given)
-		ret_links->connect_us = timeout_us < CONNECT_US_MAX ? timeout_us : CONNECT_US_MAX;
+		ret_links->connect_us = min_u64(timeout_us, CONNECT_US_MAX);
 	return r;
 }
 
@@ -181,14 +187,14 @@ bool ctl_discover_or_report(struct ctl *ctl)
 	return discover(ctl, false, true);
 }
 
-/* Running members with the data of a former cluster --------------------------------------------------- */
+/* Finding running members with the data of a former cluster ------------------------------------------- */
 
 struct neighbours {
 	struct ctl_links links;
 	struct ctl_neighbour newest;
 };
 
-/* A member with a term or entries has data. The one with the newest entry is reported. */
+/* Remembers the member with the newest entry. A member without a term and without entries has no data, and is ignored. */
 static bool take_neighbour(void *arg, unsigned link, const struct kv_answer_body *answer)
 {
 	struct neighbours *neighbours = arg;
@@ -197,10 +203,10 @@ static bool take_neighbour(void *arg, unsigned link, const struct kv_answer_body
 	if (!kv_status_decode(answer->data, answer->size, &status) || (status.term == 0 && status.last == 0))
 		return false;
 	newest->has_leader |= status.leader != 0;
-	if (newest->id != 0 && status.last <= newest->last)
+	if (newest->id != 0 && status.last <= newest->last_index)
 		return false;
 	newest->id = neighbours->links.links[link].member->id;
-	newest->last = status.last;
+	newest->last_index = status.last;
 	return false;
 }
 
@@ -221,11 +227,11 @@ int ctl_find_neighbour(const struct ctl *ctl, uint64_t id, struct ctl_neighbour 
 		r = ctl_ask_all(&neighbours.links, KV_REQUEST_STATUS, 2 * neighbours.links.connect_us, take_neighbour,
 				&neighbours);
 		if (r < 0)
-			ctl_note("cannot use the connections to the members: %s", strerror(-r));
+			(void)ctl_sockets_failed(r);
 	}
 	ctl_links_close(&neighbours.links);
 	*ret = neighbours.newest;
-	return r < 0 ? CTL_FAILED /* and it was said why */ : CTL_OK;
+	return r < 0 ? CTL_FAILED : CTL_OK;
 }
 
 int ctl_refuse_neighbour(const struct ctl *ctl, const struct ctl_neighbour *neighbour, const char *advice)

@@ -1,8 +1,8 @@
 /*
- * raftctl dump: prints the store of one member, or of a backup, in key order, as put commands of the line protocol.
+ * raftctl dump: prints the keys of one member or of a backup in key order, as put commands of the line protocol.
  *
- * All pages are of one state. The member keeps it while it goes on working. If it could not, or was restarted, everything is read
- * again. Nothing is printed before the dump is complete.
+ * All pages of a dump come from one state, which the member keeps while it continues to work. If the member drops that state or restarts,
+ * the dump starts again. Nothing is printed before the dump is complete.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -17,26 +17,26 @@
 #include <stdio.h>
 #include <string.h>
 
-/* At least this many attempts; more only within the timeout. */
+/* A dump gets at least five attempts, and further attempts until --timeout has passed. */
 #define TRIES_MIN 5u
 
 struct dump {
 	struct ctl_call call;
 	const struct ctl *ctl;
-	FILE *file;	 /* a temporary file; stdout when a backup is dumped */
-	uint8_t unknown; /* KV_DUMP_ flags that the member does not know, and refuses */
+	FILE *file;	       /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
+	uint8_t refused_flags; /* An older member has refused these KV_DUMP_ flags. */
 	bool begun;
 	bool more;
-	uint64_t applied, hash;	      /* of the first page */
-	uint8_t key[KV_KEY_SIZE_MAX]; /* the last one */
-	size_t key_size;
+	uint64_t applied, hash; /* A later page must match these values of the first page. */
+	uint8_t last_key[KV_KEY_SIZE_MAX];
+	size_t last_key_size;
 };
 
 static void write_item(struct dump *dump, const struct kv_item *item)
 {
 	if (dump->ctl->options.revisions)
 		(void)fprintf(dump->file, "%llu ", (unsigned long long)item->revision);
-	/* What belongs to a lease belongs to a client: the line for it asks for the key as that client did. */
+	/* A key with a lease belongs to a client, so it is printed as a `hold` request and not as `put`. */
 	(void)fputs(item->lease == 0 ? "put " : item->key[0] == '-' ? "hold -- " : "hold ", dump->file);
 	if (item->deadline != 0 && item->lease == 0)
 		(void)fprintf(dump->file, "-t @%llu ", (unsigned long long)item->deadline);
@@ -46,7 +46,7 @@ static void write_item(struct dump *dump, const struct kv_item *item)
 	(void)fputc('\n', dump->file);
 }
 
-/* Writes the page's items. False: the page is malformed. */
+/* Writes the items of the page. Returns false if the page is malformed. */
 static bool write_page(struct dump *dump, struct kv_dump_page *page)
 {
 	uint32_t n = 0;
@@ -55,26 +55,26 @@ static bool write_page(struct dump *dump, struct kv_dump_page *page)
 		if (item.key_size > KV_KEY_SIZE_MAX || item.value_size > KV_VALUE_SIZE_MAX)
 			return false;
 		write_item(dump, &item);
-		memcpy(dump->key, item.key, item.key_size);
-		dump->key_size = item.key_size;
+		memcpy(dump->last_key, item.key, item.key_size);
+		dump->last_key_size = item.key_size;
 		n++;
 	}
 	return page->items_size == 0 && (n > 0 || !page->more);
 }
 
-/* Fetches and writes one page. CTL_OK: *ret_changed says whether the state of the first one is gone. */
+/* Fetches and writes one page. Sets *ret_changed if the member no longer has the state of the first page. */
 static int take_page(struct dump *dump, bool *ret_changed)
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_dump_request request = {
 		.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) |
-				   ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~dump->unknown)),
+				   ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~dump->refused_flags)),
 		.applied = dump->begun ? dump->applied : 0,
-		.key = dump->key,
-		.key_size = dump->key_size};
+		.key = dump->last_key,
+		.key_size = dump->last_key_size};
 	kv_dump_encode(body, &request);
 	struct ctl_question question = {
-		.type = KV_REQUEST_DUMP, .body = body, .size = KV_DUMP_BODY_SIZE(dump->key_size)};
+		.type = KV_REQUEST_DUMP, .body = body, .size = KV_DUMP_BODY_SIZE(dump->last_key_size)};
 	struct kv_answer_body answer;
 	struct kv_dump_page page;
 	dump->call.deadline_us = ctl_deadline_us(dump->ctl);
@@ -84,8 +84,8 @@ static int take_page(struct dump *dump, bool *ret_changed)
 	*ret_changed = dump->begun && answer.answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_changed)
 		return CTL_OK;
-	if (answer.answer == KV_ANSWER_BAD_REQUEST && (dump->unknown & KV_DUMP_DEADLINES) == 0) {
-		dump->unknown |= dump->unknown == 0 ? KV_DUMP_LEASES : KV_DUMP_DEADLINES;
+	if (answer.answer == KV_ANSWER_BAD_REQUEST && (dump->refused_flags & KV_DUMP_DEADLINES) == 0) {
+		dump->refused_flags |= dump->refused_flags == 0 ? KV_DUMP_LEASES : KV_DUMP_DEADLINES;
 		return take_page(dump, ret_changed);
 	}
 	if (answer.answer != KV_ANSWER_OK)
@@ -102,11 +102,11 @@ static int take_page(struct dump *dump, bool *ret_changed)
 	return write_page(dump, &page) ? CTL_OK : ctl_unreadable_answer();
 }
 
-/* One attempt from the beginning, with an empty file. *ret_changed: the member lost the state, try again. */
-static int take_all(struct dump *dump, bool *ret_changed)
+/* Dumps all pages into an empty file. Sets *ret_changed if the member lost the state and the caller must start again. */
+static int fetch_from_start(struct dump *dump, bool *ret_changed)
 {
 	dump->begun = false;
-	dump->key_size = 0;
+	dump->last_key_size = 0;
 	do {
 		int code = take_page(dump, ret_changed);
 		if (code != CTL_OK || *ret_changed)
@@ -125,9 +125,9 @@ static int retry_all(struct dump *dump)
 		if (file == NULL)
 			return ctl_fail(CTL_FAILED, "cannot create a temporary file: %s", strerror(errno));
 		if (dump->file != NULL)
-			(void)fclose(dump->file); /* of an attempt that failed */
+			(void)fclose(dump->file); /* This file belongs to a failed attempt. */
 		dump->file = file;
-		int code = take_all(dump, &changed);
+		int code = fetch_from_start(dump, &changed);
 		if (code != CTL_OK || !changed)
 			return code;
 		tries++;
@@ -148,14 +148,14 @@ static int print_file(FILE *file)
 		if (n == 0)
 			break;
 		if (fwrite(buf, 1, n, stdout) != n)
-			return CTL_OK; /* main says so */
+			return CTL_OK; /* check_output reports the failed write. */
 	}
 	if (ferror(file) != 0)
 		return ctl_mark_incomplete(ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno)));
 	return CTL_OK;
 }
 
-/* A backup ------------------------------------------------------------------------------------------------- */
+/* Dumping a backup ------------------------------------------------------------------------------------ */
 
 struct selection {
 	struct dump *dump;
@@ -166,14 +166,15 @@ struct selection {
 static bool write_selected(void *arg, const struct kv_item *item)
 {
 	const struct selection *selection = arg;
+	/* Keys are sorted, so no later key begins with the prefix. */
 	if (item->key_size < selection->prefix_size ||
 	    memcmp(item->key, selection->prefix, selection->prefix_size) != 0)
-		return false; /* the keys are in order: no further one begins with the prefix */
+		return false;
 	write_item(selection->dump, item);
 	return true;
 }
 
-/* FILE [PREFIX] */
+/* The arguments are FILE and an optional PREFIX. */
 static int dump_backup(const struct ctl *ctl)
 {
 	struct kv_backup_header header;
@@ -212,7 +213,7 @@ int ctl_dump(struct ctl *ctl)
 	if (code == CTL_OK)
 		code = print_file(dump.file);
 	if (dump.file != NULL)
-		(void)fclose(dump.file); /* temporary */
+		(void)fclose(dump.file);
 	ctl_links_close(&links);
 	return code;
 }

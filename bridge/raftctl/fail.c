@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 static void __attribute__((format(printf, 1, 0))) print_line(const char *format, va_list arguments)
@@ -44,6 +45,11 @@ int ctl_unreadable_answer(void)
 	return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
 }
 
+int ctl_sockets_failed(int negative_errno)
+{
+	return ctl_fail(CTL_FAILED, "cannot use the connections to the members: %s", strerror(-negative_errno));
+}
+
 void ctl_print_mistake(void *arg, const char *line)
 {
 	(void)arg;
@@ -56,8 +62,8 @@ void ctl_ignore_mistake(void *arg, const char *line)
 	(void)line;
 }
 
-/* A pipe hides the exit status. With an open quote and no line feed the mark is no item: `while read` skips it, and xargs and the line
- * protocol refuse it. */
+/* A pipe hides the exit status, so the failure is also marked in the output. The mark has an open quote and no line feed, so that no reader
+ * takes it for an item. `while read` skips the mark, and xargs and the line protocol refuse it. */
 int ctl_mark_incomplete(int code)
 {
 	(void)fputs(isatty(STDOUT_FILENO) ? "" : "\"incomplete: raftctl failed here", stdout);

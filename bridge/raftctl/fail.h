@@ -1,19 +1,20 @@
 /*
- * How a command ends: its exit status and what it says on stderr.
+ * The exit statuses of raftctl, and its messages on stderr.
  */
 #ifndef RAFTCTL_FAIL_H
 #define RAFTCTL_FAIL_H
 
-/* Documented in the manual page and by `raftctl help`. */
+/* raftctl(1) and `raftctl help` document these values. */
 enum ctl_exit {
 	CTL_OK = 0,
-	CTL_NEGATIVE = 1,    /* not found; status, verify: no leader, or copies that differ; health: not well; check:
-			      * damage; restart: the cluster is not well */
-	CTL_USAGE = 2,	     /* the command line or the configuration is wrong */
-	CTL_UNREACHABLE = 3, /* no member that was asked can be reached */
-	CTL_FAILED = 4,	     /* refused by a member, or an error on this host */
-	CTL_TIMEOUT = 5,     /* no answer in time; of a write: it may or may not take effect */
-	CTL_HELD = 75,	     /* lock: another client has the key. EX_TEMPFAIL, which few commands end with */
+	/* The result is negative: a key is missing, no member leads, copies differ, a member is unhealthy, or data is damaged. */
+	CTL_NEGATIVE = 1,
+	CTL_USAGE = 2,	     /* The command line or the configuration is wrong. */
+	CTL_UNREACHABLE = 3, /* raftctl cannot connect to any member that it needs. */
+	CTL_FAILED = 4,	     /* A member refused the request, or an error occurred on this host. */
+	CTL_TIMEOUT = 5,     /* No answer came in time. A write may or may not take effect. */
+	/* Another client holds the key of `lock`. The value is EX_TEMPFAIL, which the locked command is unlikely to return. */
+	CTL_HELD = 75,
 };
 
 /* Prints "raftctl: " and the text as one line on stderr. */
@@ -25,12 +26,13 @@ int ctl_fail(enum ctl_exit code, const char *format, ...) __attribute__((format(
 int ctl_out_of_memory(void);
 int ctl_path_too_long(void);
 int ctl_unreadable_answer(void);
+int ctl_sockets_failed(int negative_errno);
 
-/* Callbacks for the mistakes that config_read and keyring_read find in a file. */
+/* config_read and keyring_read call these functions for each mistake in a file. */
 void ctl_print_mistake(void *arg, const char *line);
 void ctl_ignore_mistake(void *arg, const char *line);
 
-/* Ends the lines of a list that a failure has cut short. Returns code. */
+/* Marks the list on stdout as incomplete after a failure. Returns `code`. */
 int ctl_mark_incomplete(int code);
 
 #endif

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* What often helps after such an error. */
+/* Returns advice to append to the message for this errno, or "". */
 static const char *advice(int error)
 {
 	if (error == EEXIST)
@@ -19,7 +19,8 @@ static const char *advice(int error)
 	return error == EACCES || error == EPERM ? ". Run the command as root" : "";
 }
 
-/* Creates the file; an existing one may be the operator's next configuration. On an error nothing is left. */
+/* Creates the file, and removes it again after an error. An existing file is never replaced, because it may be the operator's next
+ * configuration. */
 static int create(const char *path, mode_t mode, const char *text, size_t len)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
@@ -30,7 +31,7 @@ static int create(const char *path, mode_t mode, const char *text, size_t len)
 			close(fd);
 		return ctl_fail(CTL_FAILED, "cannot create %s: %s%s", path, strerror(error), advice(error));
 	}
-	/* Members and the bridge do not run as root and must read some files, whatever the umask of root. */
+	/* fchmod overrides root's umask, because members and the bridge run as other users and must read some of these files. */
 	bool failed = fwrite(text, 1, len, file) != len || fchmod(fd, mode) < 0 || fflush(file) != 0 || fsync(fd) < 0;
 	int error = errno;
 	failed = fclose(file) != 0 || failed;
@@ -62,7 +63,7 @@ int file_write(const struct new_file *file, const char *text, size_t len)
 		code = file->check(file->arg, path);
 	if (code == CTL_OK)
 		code = publish(path, file->path, file->replace);
-	(void)unlink(path); /* fails when publish has renamed it */
+	(void)unlink(path); /* This fails harmlessly if publish has renamed the file. */
 	return code;
 }
 
@@ -74,7 +75,7 @@ int file_read(const char *path, size_t max, char **ret_text, size_t *ret_len)
 	bool failed = file == NULL || text == NULL || ferror(file) != 0;
 	int error = errno;
 	if (file != NULL)
-		(void)fclose(file); /* only read */
+		(void)fclose(file); /* Nothing was written, so errors do not matter. */
 	if (failed) {
 		free(text);
 		return ctl_fail(CTL_FAILED, "cannot read %s: %s", path, strerror(error));

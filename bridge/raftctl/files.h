@@ -1,5 +1,5 @@
 /*
- * Files that a command writes: a file is there as a whole or not at all. Errors are reported.
+ * Reads and writes small files. A written file appears completely or not at all. All functions print their errors.
  */
 #ifndef RAFTCTL_FILES_H
 #define RAFTCTL_FILES_H
@@ -13,20 +13,20 @@
 
 struct new_file {
 	const char *path;
-	mode_t mode;  /* whatever the umask */
-	bool replace; /* an existing file is replaced; else it is refused */
-	/* Looks at the file before it gets its name. CTL_OK, or what it reported. NULL: no look is needed. */
+	mode_t mode;  /* The umask does not apply. */
+	bool replace; /* If this is false, an existing file is an error. */
+	/* This optional callback validates the temporary file. The file gets its final name only if the callback returns CTL_OK. */
 	int (*check)(void *arg, const char *path);
 	void *arg;
 };
 
-/* Writes the text under a temporary name, checks it, and gives it its name. */
+/* Writes the text to a temporary file, validates that file, and then gives it its final name. */
 int file_write(const struct new_file *file, const char *text, size_t len) __attribute__((warn_unused_result));
 
-/* The first `max` bytes of a file, with a NUL after them. CTL_OK: *ret_text is to be freed. */
+/* Reads at most `max` bytes of the file and appends a NUL. After CTL_OK the caller frees *ret_text. */
 int file_read(const char *path, size_t max, char **ret_text, size_t *ret_len) __attribute__((warn_unused_result));
 
-/* A directory with exactly this mode. One that exists gets it, too. */
+/* Creates the directory if it is missing, and sets its mode in any case. */
 int file_make_directory(const char *path, mode_t mode) __attribute__((warn_unused_result));
 
 /* Closes a stream from open_memstream, which may be NULL. Returns CTL_OK if the text is complete. */

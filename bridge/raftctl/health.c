@@ -1,6 +1,6 @@
 /*
- * raftctl health: prints the checks of /healthz and /readyz for every member, or for the one of --id. It asks the client endpoint, so it
- * needs no metrics_listen.
+ * raftctl health: prints the checks of /healthz and /readyz for every member, or only for the member of --id. The command asks the members'
+ * client endpoints, so it works without metrics_listen.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -21,10 +21,11 @@
 struct health {
 	struct survey survey;
 	uint64_t checks;
-	const char *well;		/* what a member is called that passes them */
-	bool joining[RAFT_MEMBERS_MAX]; /* has no vote yet: the cluster may not bear the loss of another one */
-	char cannot_start[RAFT_MEMBERS_MAX]
-			 [KEY_WHY_SIZE]; /* why a member of this host could not start again; empty: it could */
+	const char *healthy_word; /* A member that passes the checks is called "live" or "ready". */
+	/* A joining member fails the check: until it votes, the cluster may not survive another loss. */
+	bool joining[RAFT_MEMBERS_MAX];
+	/* The text is empty unless the member is on this host and could not start again. */
+	char next_start_problem[RAFT_MEMBERS_MAX][KEY_WHY_SIZE];
 	enum key_lists keys;
 };
 
@@ -40,7 +41,7 @@ static void check_next_starts(struct ctl *ctl, struct health *health)
 {
 	for (unsigned k = 0; k < health->survey.n_members; k++) {
 		const struct page_member *member = &health->survey.members[k];
-		char *why = health->cannot_start[k];
+		char *why = health->next_start_problem[k];
 		if (!ctl_is_member_here(ctl, member->id) ||
 		    (member->told ? ctl_check_next_start(ctl, member->id, why)
 				  : ctl_check_start_files(ctl, member->id, why)))
@@ -50,12 +51,12 @@ static void check_next_starts(struct ctl *ctl, struct health *health)
 
 static enum page_verdict judge(const struct health *health, unsigned k)
 {
-	if (health->joining[k] || health->cannot_start[k][0] != '\0')
+	if (health->joining[k] || health->next_start_problem[k][0] != '\0')
 		return PAGE_FAILS;
 	return page_judge(&health->survey.members[k], health->checks);
 }
 
-/* "disk" of "disk: answers". */
+/* Returns the name of a check, which is its text before the colon: "disk" for "disk: answers". */
 static const char *name_check(uint64_t check, char ret[NAME_SIZE])
 {
 	const char *text = kv_check_text(check, false);
@@ -79,8 +80,8 @@ static void print_checks(const struct page_member *member, uint64_t checks)
 
 static void print_next_start(const struct health *health, unsigned k)
 {
-	if (health->cannot_start[k][0] != '\0')
-		printf("  [-]" NEXT_START_NAME ": %s\n", health->cannot_start[k]);
+	if (health->next_start_problem[k][0] != '\0')
+		printf("  [-]" NEXT_START_NAME ": %s\n", health->next_start_problem[k]);
 }
 
 static void print_text(const struct health *health)
@@ -98,7 +99,7 @@ static void print_text(const struct health *health)
 			print_next_start(health, k);
 			continue;
 		}
-		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->well);
+		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->healthy_word);
 		print_checks(member, health->checks);
 		if (health->joining[k])
 			printf("  [-]" JOINING_NAME ": the member copies the data and has no vote yet\n");
@@ -116,7 +117,7 @@ static void print_text(const struct health *health)
 		     "'raftctl key save'");
 }
 
-/* Returns whether the backups are fresh; they are reported only when that is wanted. */
+/* Returns false if with_backups is set and the newest backup is too old. */
 static bool print_json(const struct health *health, bool with_backups)
 {
 	const struct survey *survey = &health->survey;
@@ -134,14 +135,14 @@ static bool print_json(const struct health *health, bool with_backups)
 		json_begin_object(&json, NULL);
 		json_u64(&json, "id", survey->links.links[k].member->id);
 		json_bool(&json, "reachable", survey->members[k].told);
-		page_write_verdict(&json, health->well, judge(health, k));
+		page_write_verdict(&json, health->healthy_word, judge(health, k));
 		json_begin_array(&json, "failed");
 		for (uint64_t check = 1; check <= checks; check <<= 1)
 			if ((failed & check) != 0)
 				json_string(&json, NULL, kv_check_text(check, true));
 		if (health->joining[k])
 			json_string(&json, NULL, JOINING_NAME);
-		if (health->cannot_start[k][0] != '\0')
+		if (health->next_start_problem[k][0] != '\0')
 			json_string(&json, NULL, NEXT_START_NAME);
 		json_end_array(&json);
 		json_begin_array(&json, "unknown");
@@ -168,12 +169,12 @@ static bool print_json(const struct health *health, bool with_backups)
 int ctl_health(struct ctl *ctl)
 {
 	struct health health = {.checks = ctl->options.live ? KV_CHECKS_LIVE : KV_CHECKS_READY,
-				.well = ctl->options.live ? "live" : "ready"};
+				.healthy_word = ctl->options.live ? "live" : "ready"};
 	const struct survey *survey = &health.survey;
 	if (ctl->options.live && ctl->options.ready)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
 	int r = survey_take(ctl, &health.survey);
-	int code = CTL_FAILED; /* and survey_take has said why */
+	int code = CTL_FAILED; /* survey_take prints its own errors. */
 	if (r == 0) {
 		bool with_backups = !ctl->options.live && ctl->options.id == 0;
 		bool fresh = true;

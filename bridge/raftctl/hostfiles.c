@@ -13,26 +13,26 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The keys that one host has, beside the cluster's. */
+/* Each host has its own set of these keys. Only the cluster key is shared between hosts. */
 struct host_keys {
-	char name[KEY_COMMENT_MAX + 1]; /* in authorized_keys */
-	char folder[FILES_PATH_MAX];	/* where its files go */
+	char name[KEY_COMMENT_MAX + 1]; /* authorized_keys shows this name beside the host's keys. */
+	char folder[FILES_PATH_MAX];	/* The host's files are written to this folder. */
 	bool has_operator;
 	struct key_pair bridge, operator, members[RAFT_MEMBERS_MAX];
 };
 
 struct cluster_keys {
-	const char *name; /* of the cluster */
+	const char *cluster_name;
 	struct key_pair cluster;
 	struct places places;
-	struct host_keys hosts[RAFT_MEMBERS_MAX + 1]; /* of each place */
+	struct host_keys hosts[RAFT_MEMBERS_MAX + 1]; /* hosts[k] belongs to places.places[k]. */
 };
 
-/* Making ------------------------------------------------------------------------------------------------- */
+/* Making keys ----------------------------------------------------------------------------------------- */
 
 static void name_host(struct host_keys *keys, const char *host)
 {
-	if (!endpoint_host_is_loopback(host)) /* "127.0.0.1" says nothing on another host */
+	if (!endpoint_host_is_loopback(host)) /* A loopback address would not identify this host to other hosts. */
 		(void)snprintf(keys->name, sizeof keys->name, "%.100s", host);
 	else if (gethostname(keys->name, sizeof keys->name - 1) != 0)
 		(void)snprintf(keys->name, sizeof keys->name, "localhost");
@@ -49,7 +49,7 @@ static int make_host(struct host_keys *keys, const struct place *place)
 	return code;
 }
 
-/* authorized_keys ---------------------------------------------------------------------------------------- */
+/* The text of authorized_keys ------------------------------------------------------------------------- */
 
 static struct key_line line_for(enum key_role role, uint64_t member, const struct key_pair *pair, const char *name)
 {
@@ -73,11 +73,11 @@ static int format_authorized(const struct cluster_keys *keys, char **ret_text, s
 	fprintf(file,
 		"# Who may connect to the members of cluster %s when it is founded. Afterwards its log has the list.\n"
 		"# Each line has a role, a public key and a name. To change it: man raftctl, \"key\".\n\n",
-		keys->name);
-	print_pair(file, KEY_CLUSTER, 0, &keys->cluster, keys->name);
+		keys->cluster_name);
+	print_pair(file, KEY_CLUSTER, 0, &keys->cluster, keys->cluster_name);
 	for (unsigned k = 0; k < places->n; k++)
 		for (unsigned j = 0; j < places->places[k].n_members; j++)
-			print_pair(file, KEY_MEMBER, places->places[k].members[j], &keys->hosts[k].members[j],
+			print_pair(file, KEY_MEMBER, places->places[k].member_ids[j], &keys->hosts[k].members[j],
 				   keys->hosts[k].name);
 	for (unsigned k = 0; k < places->n; k++)
 		print_pair(file, KEY_CLIENT, 0, &keys->hosts[k].bridge, keys->hosts[k].name);
@@ -86,7 +86,7 @@ static int format_authorized(const struct cluster_keys *keys, char **ret_text, s
 	return file_close_text(file);
 }
 
-/* Writing ------------------------------------------------------------------------------------------------ */
+/* Writing the files of a host ------------------------------------------------------------------------- */
 
 static int find_folder(const struct host_files *files, const struct place *place, char ret[FILES_PATH_MAX])
 {
@@ -99,7 +99,7 @@ static int find_folder(const struct host_files *files, const struct place *place
 	    snprintf(ret, FILES_PATH_MAX, "%shosts/%s/", here, place->host) >= (int)FILES_PATH_MAX)
 		return ctl_path_too_long();
 	int code = file_make_directory(path, 0700);
-	/* The copy gives /etc/raft the mode of this directory. */
+	/* scp -p gives /etc/raft on the other host the mode of this directory, so the mode must be 0755. */
 	return code == CTL_OK ? file_make_directory(ret, 0755) : code;
 }
 
@@ -107,7 +107,7 @@ static int write_pair(const struct host_files *files, const char *folder, const 
 		      const struct key_pair *pair)
 {
 	char about[320];
-	(void)snprintf(about, sizeof about, "%s of cluster %s", what, files->cluster);
+	(void)snprintf(about, sizeof about, "%s of cluster %s", what, files->cluster_name);
 	return keyfiles_write_private(folder, name, about, pair, files->replace);
 }
 
@@ -119,8 +119,8 @@ static int write_host_keys(const struct host_files *files, const struct cluster_
 	if (place->n_members > 0)
 		code = write_pair(files, keys->folder, "cluster.key", "all members", &all->cluster);
 	for (unsigned k = 0; k < place->n_members && code == CTL_OK; k++) {
-		(void)snprintf(name, sizeof name, "member-%" PRIu64 ".key", place->members[k]);
-		(void)snprintf(what, sizeof what, "member %" PRIu64, place->members[k]);
+		(void)snprintf(name, sizeof name, "member-%" PRIu64 ".key", place->member_ids[k]);
+		(void)snprintf(what, sizeof what, "member %" PRIu64, place->member_ids[k]);
 		code = write_pair(files, keys->folder, name, what, &keys->members[k]);
 	}
 	if (code == CTL_OK)
@@ -129,7 +129,8 @@ static int write_host_keys(const struct host_files *files, const struct cluster_
 		return code;
 	if (keys->has_operator)
 		return write_pair(files, keys->folder, "operator.key", "operators on this host", &keys->operator);
-	/* The package has made one for the cluster that it brings. The copy must replace it, or raftctl would use it. */
+	/* The package has installed an operator.key for its default cluster on that host. This empty key file overwrites it, so that
+	 * raftctl does not use the wrong key. */
 	return keyfiles_write_no_key(keys->folder, "operator.key", files->replace);
 }
 
@@ -143,7 +144,7 @@ static int write_named(const char *folder, const char *name, const char *text, s
 	return file_write(&(struct new_file){.path = path, .mode = 0644, .replace = replace}, text, len);
 }
 
-/* authorized: the text of that file. */
+/* `authorized` is the text of the host's authorized_keys. */
 static int write_host(const struct host_files *files, const struct cluster_keys *all, unsigned k,
 		      const char *authorized, size_t authorized_len)
 {
@@ -159,7 +160,7 @@ static int write_host(const struct host_files *files, const struct cluster_keys 
 	return code;
 }
 
-/* A new cluster ------------------------------------------------------------------------------------------ */
+/* The files of a new cluster -------------------------------------------------------------------------- */
 
 static int write_cluster(const struct host_files *files, struct cluster_keys *keys)
 {
@@ -188,7 +189,7 @@ int host_files_write_cluster(const struct host_files *files, const struct places
 	int code = CTL_OK;
 	if (keys == NULL)
 		return ctl_out_of_memory();
-	keys->name = files->cluster;
+	keys->cluster_name = files->cluster_name;
 	keys->places = *places;
 	for (unsigned k = 0; k < places->n; k++)
 		here = here || places->places[k].here;
@@ -231,17 +232,17 @@ int host_files_install(const struct host_files *files, bool replace_config, stru
 	return file_write(&config, files->text, files->len);
 }
 
-/* One more host ------------------------------------------------------------------------------------------ */
+/* The files of an additional host --------------------------------------------------------------------- */
 
-/* The authorized_keys of the new host. whole: it has a member. */
+/* Makes the text of authorized_keys for the new host. `whole` is true if the host has a member and needs the whole list. */
 static int make_authorized(const struct key_list *list, bool whole, char **ret_text, size_t *ret_len)
 {
 	if (whole && !list->in_log)
-		return file_read(list->path, KEYRING_FILE_SIZE_MAX, ret_text, ret_len);
+		return file_read(list->file_path, KEYRING_FILE_SIZE_MAX, ret_text, ret_len);
 	return keyfiles_format(list->ring, whole, ret_text, ret_len);
 }
 
-/* Before anything is changed: files that may not have been copied yet. */
+/* Refuses to overwrite the keys that an earlier run left in the folder, because the operator may not have copied them yet. */
 static int refuse_old(const struct host_files *files, const char *folder)
 {
 	char path[FILES_PATH_MAX];
@@ -280,7 +281,7 @@ static int add_host(const struct host_files *files, struct cluster_keys *keys, s
 	size_t len = 0;
 	struct host_keys *host = &keys->hosts[0];
 	const struct place *place = &keys->places.places[0];
-	uint64_t member = place->members[0];
+	uint64_t member = place->member_ids[0];
 	if (!list->is_member_host)
 		return ctl_fail(CTL_FAILED, "this host has no member. Run the command on the host of a member");
 	int code = member != 0 ? read_cluster_key(list, &keys->cluster) : CTL_OK;
@@ -306,7 +307,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 	if (keys == NULL)
 		return ctl_out_of_memory();
 	struct place *place = &keys->places.places[0];
-	*place = (struct place){.n_members = member != 0 ? 1 : 0, .members = {member}};
+	*place = (struct place){.n_members = member != 0 ? 1 : 0, .member_ids = {member}};
 	(void)snprintf(place->host, sizeof place->host, "%s", host);
 	keys->places.n = 1;
 	keys->hosts[0].has_operator = member != 0;
@@ -316,7 +317,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 	return code;
 }
 
-/* The next steps ----------------------------------------------------------------------------------------- */
+/* Printing the next steps ----------------------------------------------------------------------------- */
 
 bool host_files_print_copy(const char *config_path, const struct places *places, bool in_use, unsigned step)
 {

@@ -1,6 +1,6 @@
 /*
- * raftctl init: writes a raft.conf, for a new cluster or from the members of a running one. The text and its comments come from the
- * sample, or from the file that is there. The new file is checked as raftd would before it gets its name.
+ * raftctl init: writes raft.conf for a new cluster, or updates its members from a running cluster. The text and its comments come from the
+ * sample or from the existing file. The new file is installed only if raftd would accept it.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -21,14 +21,15 @@
 #include <unistd.h>
 
 #define NAME_DEFAULT "example"
-#define PEER_PORT 7401u /* of the first member on a host; each further one there has the next port */
+/* The first member on a host gets these ports. Each further member on that host gets the next higher ports. */
+#define PEER_PORT 7401u
 #define CLIENT_PORT 7501u
 
-/* packaging/raft.conf, from the build. */
+/* The build turns packaging/raft.conf into this string. */
 static const char sample[] =
 #include "raft_conf.inc"
 	;
-/* Where the members of the sample begin and end, and its name. */
+/* These strings locate the members and the cluster's name in the sample. */
 static const char members_begin[] = "\n[member 1]\n";
 static const char members_end[] = "\n# Everything below is optional";
 static const char sample_name[] = "\nname = " NAME_DEFAULT "\n";
@@ -37,7 +38,7 @@ struct layout {
 	const char *name;
 	unsigned n;
 	const char *hosts[RAFT_MEMBERS_MAX];
-	bool here; /* all on this host, on the loopback interface */
+	bool here; /* All members are on this host and use the loopback interface. */
 };
 
 static int parse_layout(const struct ctl *ctl, struct layout *ret)
@@ -62,7 +63,7 @@ static int parse_layout(const struct ctl *ctl, struct layout *ret)
 	return CTL_OK;
 }
 
-/* How many members before this one are on the same host. */
+/* Counts the earlier members of the layout that share this member's host. */
 static unsigned neighbours_before(const struct layout *layout, unsigned member)
 {
 	unsigned n = 0;
@@ -82,7 +83,7 @@ static void write_member(FILE *file, const struct layout *layout, unsigned membe
 		close, PEER_PORT + shift, open, host, close, CLIENT_PORT + shift);
 }
 
-/* The sample, with the name and the members of the layout. */
+/* Writes the sample configuration with the name and the members of the layout. */
 static void write_layout(FILE *file, const struct layout *layout)
 {
 	const char *name = strstr(sample, sample_name);
@@ -98,9 +99,7 @@ static void write_layout(FILE *file, const struct layout *layout)
 	fputs(end, file);
 }
 
-/* Files ------------------------------------------------------------------------------------------------ */
-
-/* What raftd would refuse is not written. */
+/* Rejects a file that raftd would refuse. */
 static int check_config(void *arg, const char *path)
 {
 	struct config *config = arg;
@@ -109,7 +108,7 @@ static int check_config(void *arg, const char *path)
 	return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
 }
 
-/* A new cluster ---------------------------------------------------------------------------------------- */
+/* Creating a new cluster ------------------------------------------------------------------------------ */
 
 static void advise_addresses(const struct layout *layout)
 {
@@ -124,7 +123,7 @@ static void advise_addresses(const struct layout *layout)
 	}
 }
 
-/* All members are on this host. */
+/* Prints the next steps for a cluster whose members are all on this host. */
 static void print_local_steps(const char *path, unsigned n_members)
 {
 	if (places_is_usual(path)) {
@@ -170,7 +169,7 @@ static void print_next_steps(const char *path, const struct layout *layout, cons
 	       step);
 }
 
-/* Reports a file that would have to be replaced. */
+/* Fails if raft.conf or authorized_keys exists, unless --force is given. */
 static int refuse_existing(const struct ctl *ctl)
 {
 	char keys[KEY_PATH_SIZE];
@@ -205,7 +204,7 @@ static int init_new(const struct ctl *ctl)
 		write_layout(file, &layout);
 	code = file_close_text(file);
 	struct host_files files = {.config_path = ctl->options.config_path,
-				   .cluster = layout.name,
+				   .cluster_name = layout.name,
 				   .text = text,
 				   .len = len,
 				   .replace = ctl->options.force};
@@ -217,9 +216,9 @@ static int init_new(const struct ctl *ctl)
 	return code;
 }
 
-/* The members of a running cluster --------------------------------------------------------------------- */
+/* Updating the members from a running cluster --------------------------------------------------------- */
 
-/* Asks the members of the file, or the one at the endpoint that was given. The leader has the last word. */
+/* Gets the list of members from the leader. The search starts at the endpoint on the command line, or else at the members in raft.conf. */
 static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 {
 	struct ctl_links links;
@@ -251,7 +250,8 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 	return code;
 }
 
-/* All ports of the cluster use keys, as they do without a line keyed_ports where there is a file authorized_keys. */
+/* Returns true if authorized_keys exists and all TCP ports of the members use keys. That is the default, so raft.conf then needs no
+ * keyed_ports line. */
 static bool is_all_keyed(const struct ctl *ctl, const struct kv_membership *membership)
 {
 	if (!keyfiles_exists(ctl->options.config_path, "authorized_keys"))
@@ -294,8 +294,8 @@ static int init_from_cluster(struct ctl *ctl)
 			       : "%s is up to date. Programs that run with this file read it after SIGHUP\n",
 		       target);
 	free(conf.text);
-	return code == CTL_OK ? key_list_refresh(ctl)
-			      : code; /* a member with an empty directory starts with that copy */
+	/* authorized_keys is updated too, because a member with an empty directory starts with that file. */
+	return code == CTL_OK ? key_list_refresh(ctl) : code;
 }
 
 int ctl_init(struct ctl *ctl)

@@ -1,5 +1,5 @@
 /*
- * raftctl init for a cluster that exists: keys for its members (--keys), and the files of one more host (--add).
+ * raftctl init for an existing cluster: --keys gives the cluster access keys, and --add writes the files of an additional host.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -23,15 +23,15 @@
 static struct host_files files_of(const struct ctl *ctl, const char *text, size_t len)
 {
 	return (struct host_files){.config_path = ctl->options.config_path,
-				   .cluster = ctl->config.cluster_name,
+				   .cluster_name = ctl->config.cluster_name,
 				   .text = text,
 				   .len = len,
 				   .replace = ctl->options.force};
 }
 
-/* Keys for a cluster without -------------------------------------------------------------------------------- */
+/* Giving access keys to a cluster --------------------------------------------------------------------- */
 
-/* Hosts that no file names. */
+/* raft.conf does not list the hosts without members, so the operator must add each of them. */
 static void print_program_hosts(unsigned step)
 {
 	printf("%u. Make the files of each host that has programs and no member, and follow the steps printed there:\n"
@@ -45,12 +45,12 @@ static void print_start(const struct places *places, unsigned step)
 	for (unsigned k = 0; k < places->n; k++)
 		for (unsigned j = 0; j < places->places[k].n_members; j++)
 			printf("     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n",
-			       places->places[k].members[j]);
+			       places->places[k].member_ids[j]);
 	printf("%u. On each of these hosts, give the bridge its key:\n" PLACES_RESTART_BRIDGE, step + 1);
 	print_program_hosts(step + 2);
 }
 
-/* No member runs: all ports have keys from the next start on, and raft.conf stays as it is. */
+/* Gives keys to a stopped cluster. All ports use keys from the next start on, so raft.conf stays unchanged. */
 static int add_keys(const struct ctl *ctl)
 {
 	static struct places places;
@@ -161,7 +161,7 @@ int ctl_init_keys(struct ctl *ctl)
 	return add_keys(ctl);
 }
 
-/* One more host --------------------------------------------------------------------------------------------- */
+/* Adding a host --------------------------------------------------------------------------------------- */
 
 static void write_ports(FILE *file, const struct config_ports *ports)
 {
@@ -172,13 +172,13 @@ static void write_ports(FILE *file, const struct config_ports *ports)
 	fputc('\n', file);
 }
 
-/* The endpoint with keys, while a member has two. */
-static const char *choose(const char *endpoint, const char *second)
+/* Returns the second endpoint if the member has two, because the second endpoint uses keys. */
+static const char *keyed_endpoint(const char *endpoint, const char *second)
 {
 	return second[0] != '\0' ? second : endpoint;
 }
 
-/* The few lines that a host without a member needs. */
+/* Makes the short raft.conf for a host without a member. */
 static int make_short_config(const struct config *config, char **ret_text, size_t *ret_len)
 {
 	FILE *file = open_memstream(ret_text, ret_len);
@@ -194,7 +194,8 @@ static int make_short_config(const struct config *config, char **ret_text, size_
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct config_member *member = &config->members[k];
 		fprintf(file, "\n[member %" PRIu64 "]\npeer = %s\nclient = %s\n", member->id,
-			choose(member->peer, member->also_peer), choose(member->client, member->also_client));
+			keyed_endpoint(member->peer, member->also_peer),
+			keyed_endpoint(member->client, member->also_client));
 	}
 	return file_close_text(file);
 }
@@ -211,14 +212,14 @@ static bool is_taken(const struct config *config, const char *endpoint)
 	return false;
 }
 
-/* The lowest port with keys that the members have; `client`: for clients, otherwise for each other. */
+/* Returns the lowest client port or peer port that uses keys among all members, or 0 if no such port exists. */
 static unsigned lowest_port(const struct config *config, bool client)
 {
 	unsigned lowest = 0;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct config_member *member = &config->members[k];
-		const char *endpoint =
-			client ? choose(member->client, member->also_client) : choose(member->peer, member->also_peer);
+		const char *endpoint = client ? keyed_endpoint(member->client, member->also_client)
+					      : keyed_endpoint(member->peer, member->also_peer);
 		unsigned port = port_of(endpoint);
 		if (port != 0 && config_is_keyed(config, endpoint) && (lowest == 0 || port < lowest))
 			lowest = port;
@@ -226,7 +227,8 @@ static unsigned lowest_port(const struct config *config, bool client)
 	return lowest;
 }
 
-/* The endpoints of a new member: the ports that the present members use, or the next ones that are free on this host. */
+/* Chooses the endpoints of a new member. The member gets the ports that the present members use, or the next ports that are unused on its
+ * host. */
 static int choose_endpoints(const struct ctl *ctl, const char *host, struct kv_member *ret)
 {
 	const struct config *config = &ctl->config;
@@ -249,7 +251,8 @@ static int choose_endpoints(const struct ctl *ctl, const char *host, struct kv_m
 			ctl->options.config_path);
 }
 
-/* Those of the members that run; member: the new one, or NULL. */
+/* Prints the step that opens the ports in the packet filters. `member` is the new member, or NULL if the new hosts only run client
+ * programs. */
 static void print_filter_step(const struct config *config, const struct kv_member *member, unsigned step)
 {
 	static struct ports ports;
@@ -303,7 +306,7 @@ static bool is_local(const struct config *config)
 	return true;
 }
 
-/* The arguments as places, none of which is this host. */
+/* Fills *ret with the hosts on the command line. Fails if one of them is this host. */
 static int take_hosts(const struct ctl *ctl, struct places *ret)
 {
 	struct kv_member member;

@@ -1,5 +1,5 @@
 /*
- * Prints keys with their values: a line of words as the line protocol writes them, or an element of a JSON document.
+ * Prints keys with their values, either as words of the line protocol or as JSON.
  */
 #ifndef RAFTCTL_ITEMS_H
 #define RAFTCTL_ITEMS_H
@@ -21,14 +21,15 @@ struct ctl_items {
 
 struct ctl_items ctl_items_for(const struct ctl *ctl);
 
-/* Around a list of items. After a failure (`code`, which is returned) the list does not end like a complete one. */
+/* ctl_items_begin and ctl_items_end enclose a list of items. If `code` is a failure, the list ends visibly incomplete. ctl_items_end
+ * returns `code`. */
 void ctl_items_begin(struct ctl_items *items);
 int ctl_items_end(struct ctl_items *items, int code);
 void ctl_items_print(struct ctl_items *items, const struct kv_item *item);
-/* For txn: a key that was read, which may not exist; the key of a check that failed. */
+/* These two functions print the results of txn: a key that a `get` step has read, and the key of a failed check. */
 void ctl_items_print_read(struct ctl_items *items, const struct kv_item *item, bool exists);
 void ctl_items_print_mismatch(struct ctl_items *items, const struct kv_item *item);
-/* A member of the JSON object that was begun. If the bytes are no UTF-8, NAME_base64 has them exactly. */
+/* Adds the bytes as a string to the open JSON object. If the bytes are not valid UTF-8, a second field NAME_base64 holds them exactly. */
 void ctl_items_json(struct ctl_items *items, const char *name, const uint8_t *data, size_t size);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "bridge/raftctl/fail.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -16,9 +17,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define KILL_AGAIN_MS 20 /* a process may start another one between the look at /proc and SIGKILL */
+#define KILL_AGAIN_MS 20 /* SIGKILL is repeated, because a process may fork between the scan of /proc and the signal. */
 
-/* One message from raftctl to the keeper. Members that are 0 change nothing. It can carry a descriptor. */
+/* raftctl sends these messages to the keeper process. A field that is 0 changes nothing. A descriptor may be attached to a message. */
 struct order {
 	struct job_deadlines deadlines;
 	int64_t signal_number;
@@ -29,14 +30,14 @@ union descriptor_space {
 	char bytes[CMSG_SPACE(sizeof(int))];
 };
 
-/* Finding the processes -------------------------------------------------------------------------------- */
+/* Finding the processes of the job -------------------------------------------------------------------- */
 
 struct process {
 	pid_t pid;
 	pid_t parent;
 };
 
-/* 0: the process has ended. */
+/* Returns the pid of the parent, or 0 if the process has ended. */
 static pid_t read_parent(pid_t pid)
 {
 	char text[512];
@@ -45,12 +46,12 @@ static pid_t read_parent(pid_t pid)
 	if (file == NULL)
 		return 0;
 	text[fread(text, 1, sizeof text - 1, file)] = '\0';
-	(void)fclose(file);			   /* only read */
-	const char *name_end = strrchr(text, ')'); /* "PID (NAME) STATE PARENT …" */
+	(void)fclose(file);			   /* Nothing was written, so errors do not matter. */
+	const char *name_end = strrchr(text, ')'); /* The format is "PID (NAME) STATE PARENT …". */
 	return name_end != NULL && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, NULL, 10) : 0;
 }
 
-/* False: /proc belongs to another pid namespace, and signals to its process ids would hit the wrong processes. */
+/* Returns false if /proc belongs to another pid namespace. Signals to its pids would then hit the wrong processes. */
 static bool proc_is_ours(void)
 {
 	char text[32] = "";
@@ -62,7 +63,7 @@ static int by_pid(const void *a, const void *b)
 	return ((const struct process *)a)->pid - ((const struct process *)b)->pid;
 }
 
-/* All processes, sorted by pid. *ret_processes is to be freed. */
+/* Lists all processes, sorted by pid, and returns their number. The caller frees *ret_processes. */
 static size_t list_processes(struct process **ret_processes)
 {
 	struct process *processes = NULL;
@@ -78,7 +79,7 @@ static size_t list_processes(struct process **ret_processes)
 		processes[n++] = (struct process){pid, read_parent(pid)};
 	}
 	if (dir != NULL)
-		(void)closedir(dir); /* only read */
+		(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	if (n > 0)
 		qsort(processes, n, sizeof *processes, by_pid);
 	*ret_processes = processes;
@@ -95,7 +96,8 @@ static bool descends(const struct process *processes, size_t n, const struct pro
 	return false;
 }
 
-/* Signals the command (0: it has ended) and every other descendant of this process. Without /proc it finds only the command. */
+/* Signals the command and every other descendant of this process. `command` is 0 if the command has ended. Without /proc only the command
+ * is signalled. */
 static void signal_all(pid_t command, int signal_number)
 {
 	struct process *processes;
@@ -108,21 +110,22 @@ static void signal_all(pid_t command, int signal_number)
 	free(processes);
 }
 
-/* The keeper ------------------------------------------------------------------------------------------- */
+/* The keeper process ---------------------------------------------------------------------------------- */
 
 struct keeper {
 	struct job_options options;
-	int orders;    /* -1: raftctl was killed */
-	pid_t command; /* 0: it has ended */
+	int orders;    /* Orders arrive at this socket. -1: raftctl was killed. */
+	pid_t command; /* 0: the command has ended */
 	int status;
-	uint64_t grace_end_ms; /* 0: the job has not got SIGTERM */
+	uint64_t grace_end_ms; /* 0: the job has not received SIGTERM yet */
 };
 
 static _Noreturn void run_command(const struct job_options *options, pid_t keeper)
 {
 	(void)sigprocmask(SIG_SETMASK, options->signal_mask, NULL);
 	(void)signal(SIGPIPE, options->on_pipe);
-	(void)prctl(PR_SET_PDEATHSIG, SIGTERM); /* for when raftctl and the keeper are both killed */
+	/* The command gets SIGTERM even if raftctl and the keeper are both killed. */
+	(void)prctl(PR_SET_PDEATHSIG, SIGTERM);
 	if (getppid() != keeper)
 		_exit(CTL_FAILED);
 	(void)execvp(options->command[0], options->command);
@@ -131,7 +134,7 @@ static _Noreturn void run_command(const struct job_options *options, pid_t keepe
 	_exit(error == ENOENT ? 127 : 126);
 }
 
-/* False: the job has no process any more. */
+/* Reaps the children that have ended. Returns false when the job has no process left. */
 static bool reap_children(struct keeper *keeper)
 {
 	int status;
@@ -157,9 +160,10 @@ static int enforce_deadlines(struct keeper *keeper)
 			return (int)(deadlines->term_ms - now_ms);
 		keeper->grace_end_ms = now_ms + keeper->options.grace_ms;
 		signal_all(keeper->command, SIGTERM);
-		signal_all(keeper->command, SIGCONT); /* a stopped process handles no signal */
+		/* A stopped process must continue before it can handle SIGTERM. */
+		signal_all(keeper->command, SIGCONT);
 	}
-	uint64_t kill_ms = keeper->grace_end_ms < deadlines->kill_ms ? keeper->grace_end_ms : deadlines->kill_ms;
+	uint64_t kill_ms = min_u64(keeper->grace_end_ms, deadlines->kill_ms);
 	now_ms = clock_ms(CLOCK_BOOTTIME);
 	if (now_ms < kill_ms)
 		return (int)(kill_ms - now_ms);
@@ -195,7 +199,8 @@ static _Noreturn void keep(const struct job_options *options, int orders, pid_t 
 	sigset_t child_signal, all;
 	pid_t self = getpid();
 	(void)sigfillset(&all);
-	(void)sigprocmask(SIG_BLOCK, &all, NULL); /* what a terminal sends to the group must neither end nor stop it */
+	/* Signals from the terminal to the process group must neither end nor stop the keeper. */
+	(void)sigprocmask(SIG_BLOCK, &all, NULL);
 	(void)sigemptyset(&child_signal);
 	(void)sigaddset(&child_signal, SIGCHLD);
 	int children = signalfd(-1, &child_signal, SFD_CLOEXEC | SFD_NONBLOCK);
@@ -216,13 +221,13 @@ static _Noreturn void keep(const struct job_options *options, int orders, pid_t 
 	_exit(keeper.status);
 }
 
-/* In raftctl ------------------------------------------------------------------------------------------- */
+/* Functions that run in the raftctl process ----------------------------------------------------------- */
 
 bool job_start(struct job *job, const struct job_options *options)
 {
 	int sockets[2];
 	pid_t self = getpid();
-	(void)signal(SIGCHLD, SIG_DFL); /* where it is ignored, nobody learns an exit status */
+	(void)signal(SIGCHLD, SIG_DFL); /* If SIGCHLD were ignored, waitpid could not get the exit status. */
 	if (prctl(PR_SET_CHILD_SUBREAPER, 1) < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) < 0)
 		return false;
 	pid_t keeper = fork();
@@ -235,7 +240,7 @@ bool job_start(struct job *job, const struct job_options *options)
 	return keeper > 0;
 }
 
-/* fd -1: none. An order that cannot be sent leaves the deadlines as they are. */
+/* Sends the order to the keeper, with `fd` attached unless it is -1. If sending fails, the keeper keeps its earlier deadlines. */
 static void send_order(const struct job *job, struct order order, int fd)
 {
 	union descriptor_space space = {
@@ -263,7 +268,7 @@ void job_guard(const struct job *job, int fd)
 	send_order(job, (struct order){0}, fd);
 }
 
-/* The keeper was killed, and this process has inherited the job. */
+/* Kills the processes of the job after the keeper was killed. raftctl has inherited these processes. */
 static void kill_orphans(void)
 {
 	for (pid_t pid = 0; pid >= 0; pid = waitpid(-1, NULL, WNOHANG)) {

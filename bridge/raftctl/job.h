@@ -1,8 +1,8 @@
 /*
- * A job: a command and all processes that descend from it, also those that change their process group or session.
+ * A job is a command and all its descendants, including those that change their process group or session.
  *
- * A keeper process stands between raftctl and the command. It inherits every orphan of the job, and exits when the last process has ended.
- * The keeper ends the job by itself at a deadline, so the job ends in time although raftctl is blocked or was killed.
+ * A keeper process runs between raftctl and the command. The keeper inherits every orphan of the job, and exits when the last process has
+ * ended. The keeper also enforces the deadlines, so the job ends in time even if raftctl is blocked or killed.
  */
 #ifndef RAFTCTL_JOB_H
 #define RAFTCTL_JOB_H
@@ -12,36 +12,37 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* The clock of deadlines. It goes on while the machine sleeps, as the time of other hosts does. */
+/* The deadlines use CLOCK_BOOTTIME. That clock runs on while this host is suspended, as the clocks of the other hosts do. */
 
 struct job_deadlines {
-	uint64_t term_ms; /* all processes get SIGTERM */
-	uint64_t kill_ms; /* all processes get SIGKILL */
+	uint64_t term_ms; /* At this time all processes of the job get SIGTERM. */
+	uint64_t kill_ms; /* At this time all processes of the job get SIGKILL. */
 };
 
 struct job_options {
 	char *const *command;
-	const sigset_t *signal_mask; /* for the command */
-	void (*on_pipe)(int);	     /* the command's handler of SIGPIPE */
-	uint64_t grace_ms;	     /* longest time from SIGTERM to SIGKILL */
+	const sigset_t *signal_mask; /* The command starts with this signal mask. */
+	void (*on_pipe)(int);	     /* The command starts with this SIGPIPE handler. */
+	uint64_t grace_ms;	     /* SIGKILL follows SIGTERM after this time at the latest. */
 	struct job_deadlines deadlines;
-	int guarded_fd; /* stays open until the job has ended, even if raftctl is killed */
+	int guarded_fd; /* The keeper holds this descriptor open until the job has ended, even if raftctl is killed. */
 };
 
 struct job {
 	pid_t keeper; /* 0: there is no job */
-	int orders;   /* socket to the keeper */
+	int orders;   /* This socket leads to the keeper. */
 };
 
-/* SIGCHLD, and the signals that must not end the keeper, are blocked when this is called. False: see errno. */
+/* Starts the job. The caller must already have blocked SIGCHLD and the signals that would end the keeper. Returns false with errno set. */
 bool job_start(struct job *job, const struct job_options *options) __attribute__((warn_unused_result));
 
-/* These three do nothing without a job. */
+/* The next three functions do nothing if no job is running. */
 void job_set_deadlines(const struct job *job, struct job_deadlines deadlines);
 void job_signal_command(const struct job *job, int signal_number);
-void job_guard(const struct job *job, int fd); /* replaces guarded_fd */
+void job_guard(const struct job *job, int fd); /* The keeper closes guarded_fd and holds `fd` instead. */
 
-/* True: all processes have ended. *ret_status is the command's as a shell reports it, and not 0 if a deadline has ended the command. */
+/* Returns true if all processes of the job have ended. *ret_status is then the command's exit status as a shell would report it. The status
+ * is never 0 if a deadline ended the command. */
 bool job_reap(struct job *job, bool wait, int *ret_status);
 
 #endif

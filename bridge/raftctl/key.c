@@ -1,6 +1,6 @@
 /*
- * raftctl key: the access keys of a cluster. A list says who may connect (key_list.h), and private/ has the keys of this host. A command
- * prints the steps that remain after it.
+ * raftctl key: shows and changes the access keys of a cluster. The list of public keys (key_list.h) decides who may connect. The folder
+ * private/ holds this host's private keys. Each command prints the steps that the operator must take next.
  */
 #include "bridge/raftctl/key.h"
 
@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Arguments ---------------------------------------------------------------------------------------------- */
+/* Parsing arguments ----------------------------------------------------------------------------------- */
 
 int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret)
 {
@@ -57,16 +57,16 @@ int key_parse_names(const struct ctl *ctl, int at, struct key_line *line)
 	return code == CTL_OK && at < end ? parse_name(ctl->arguments[at], line->comment) : code;
 }
 
-/* What to do next ---------------------------------------------------------------------------------------- */
+/* Printing the next steps ----------------------------------------------------------------------------- */
 
-/* The file lists operator.key, and so do the lists that the members have read. */
+/* Returns true if this host's operator.key is listed in authorized_keys and in the list of every member that answered. */
 static bool has_operator_key(const struct key_list *list)
 {
 	struct key key;
 	bool found = false;
 	if (keyfiles_read_public(list->ctl->options.config_path, "operator.key", &key, &found) != CTL_OK || !found)
 		return false;
-	/* Members of raft-kv 0.4 show no list; but if they refused the key, this command went on with another one. */
+	/* Members of version 0.4 do not show their list. If they refused operator.key, key_list_open has set key_path to a member's key. */
 	bool has = keyring_has(list->file, &key, KEY_OPERATOR, 0) && !list->members.refused &&
 		   (list->has_key_option || list->ctl->options.key_path == NULL);
 	for (unsigned k = 0; k < list->members.n; k++)
@@ -74,7 +74,8 @@ static bool has_operator_key(const struct key_list *list)
 	return has;
 }
 
-/* Without an operator's key, only a member's own key can make that member read its files. The key is on the host of the member. */
+/* Prints the steps for a host without an operator key. Each member must then be reloaded with its own key, which exists only on that
+ * member's host. */
 static unsigned print_spread_by_host(const struct places *places, const char *config_path, unsigned step)
 {
 	char folder[KEY_PATH_SIZE];
@@ -94,7 +95,7 @@ static unsigned print_spread_by_host(const struct places *places, const char *co
 				printf("ssh root@%s ", place->host);
 			printf("raftctl %s%s%s--key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
 			       usual ? "" : "--config ", usual ? "" : config_path, usual ? "" : " ", folder,
-			       place->members[j], place->members[j]);
+			       place->member_ids[j], place->member_ids[j]);
 		}
 	}
 	return step + 1;
@@ -125,9 +126,10 @@ unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)
 	return step + 1;
 }
 
-/* add ---------------------------------------------------------------------------------------------------- */
+/* key add --------------------------------------------------------------------------------------------- */
 
-/* A name or a host that is a public key stands for the name or the host of that key: hosts without members may not know them. */
+/* The operator may give a listed public key in place of a name or a host. This function replaces it by that key's name or host. Hosts
+ * without members need this, because they may not see the names. */
 static int resolve_names(const struct key_list *list, struct key_line *line)
 {
 	char *texts[] = {line->host, line->comment};
@@ -164,7 +166,7 @@ static int key_add(struct key_list *list)
 	if (!key_parse(word, strlen(word), &line.key) || key_equal(&line.key, &(struct key){0}))
 		return ctl_fail(CTL_USAGE, "'%s' is no public key. 'raftctl key show' prints those of a host", word);
 	if (line.role == KEY_CLUSTER && !list->is_member_host)
-		key_list_use_file(list); /* this host is to trust another cluster key */
+		key_list_use_file(list); /* The operator wants this host to trust another cluster key. */
 	code = key_parse_names(ctl, at, &line);
 	if (code == CTL_OK)
 		code = key_list_check(list);
@@ -172,7 +174,7 @@ static int key_add(struct key_list *list)
 		code = resolve_names(list, &line);
 	if (code != CTL_OK)
 		return code;
-	const char *where = list->in_log ? "the cluster" : list->path;
+	const char *where = list->in_log ? "the cluster" : list->file_path;
 	bool known = keyring_find(list->ring, &line.key) != NULL;
 	if (known && !keyring_has(list->ring, &line.key, line.role, line.member))
 		return ctl_fail(CTL_FAILED, "%s has the key already, with another role. Remove it first", where);
@@ -185,7 +187,7 @@ static int key_add(struct key_list *list)
 	return CTL_OK;
 }
 
-/* adopt, save -------------------------------------------------------------------------------------------- */
+/* key adopt and key save ------------------------------------------------------------------------------ */
 
 static int key_adopt(struct key_list *list)
 {
@@ -206,13 +208,13 @@ static int key_save(struct key_list *list)
 			CTL_UNREACHABLE,
 			"no member tells this host its list. If the members are stopped, add --data DIR. If they "
 			"refuse this host, copy %s from a host where this command works",
-			list->path);
+			list->file_path);
 	if (!list->in_log)
 		return ctl_fail(CTL_NEGATIVE,
 				"the cluster's log has no list of keys: each member goes by its own file");
 	int code = key_list_save(list, &changed);
 	if (code == CTL_OK)
-		printf("%s %s up to date\n", list->path, changed ? "is" : "was");
+		printf("%s %s up to date\n", list->file_path, changed ? "is" : "was");
 	return code;
 }
 
@@ -224,7 +226,7 @@ static int save_from_data(struct ctl *ctl)
 	return id != 0 ? key_list_save_from_data(ctl, ctl->options.data, id) : CTL_USAGE;
 }
 
-/* -------------------------------------------------------------------------------------------------------- */
+/* Choosing the verb ----------------------------------------------------------------------------------- */
 
 int ctl_key(struct ctl *ctl)
 {

@@ -15,8 +15,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PAUSE_US 20000u	   /* between two looks at what the members have */
-#define SETTLE_US 3000000u /* members that answer have a new list by then */
+#define POLL_INTERVAL_US 20000u
+#define SETTLE_US 3000000u /* raftctl waits at most three seconds for the members to get a new list. */
 
 static uint64_t version_of(const struct keyring *ring)
 {
@@ -38,7 +38,7 @@ static bool take_view(void *arg, unsigned link, const struct kv_answer_body *ans
 	if (members->n == RAFT_MEMBERS_MAX || !key_view_decode(answer->data, answer->size, view))
 		return false;
 	members->ids[members->n++] = asking->links->links[link].member->id;
-	return members->one_will_do && view->is_current && version_of(view->list) > 0;
+	return members->stop_at_first_log_list && view->is_current && version_of(view->list) > 0;
 }
 
 static void forget_views(struct key_views *members)
@@ -47,7 +47,8 @@ static void forget_views(struct key_views *members)
 		key_view_fini(&members->views[--members->n]);
 }
 
-/* connect_us: how long to wait for members that are not connected. Members of raft-kv 0.4 give no view. */
+/* Asks all members for their lists of keys. connect_us limits the wait for members that are not connected yet. Members of version 0.4 send
+ * no list. */
 static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_views *members)
 {
 	struct asking asking = {links, members};
@@ -59,7 +60,7 @@ static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_v
 	bool any_up = false, any_refused = false;
 	forget_views(members);
 	if (ctl_call_all(links, &round) != 0)
-		return; /* as if the rest had not answered */
+		return; /* The remaining members count as silent. */
 	for (unsigned k = 0; k < links->n; k++) {
 		any_up = any_up || links->links[k].up;
 		any_refused = any_refused || links->links[k].refused;
@@ -67,7 +68,8 @@ static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_v
 	members->refused = any_refused && !any_up;
 }
 
-/* A member with the data from before a recovery has the list of another cluster, and is not current. */
+/* Chooses the newest list from the log, or authorized_keys if no member has such a list. A member with data from before a recovery has
+ * another cluster identity, and its list loses against a current member's list. */
 static void choose_ring(struct key_list *list)
 {
 	const struct key_view *best = NULL;
@@ -93,8 +95,8 @@ static bool views_differ(const struct key_views *members)
 	return false;
 }
 
-/* The leader is about to put the list into the log. A change of the file would come too late. */
-static bool is_moving(const struct key_list *list)
+/* Returns true if the leader is about to put the list into the log. A change of authorized_keys would then be lost. */
+static bool is_about_to_enter_log(const struct key_list *list)
 {
 	bool any = false;
 	for (unsigned k = 0; k < list->members.n; k++)
@@ -112,8 +114,8 @@ static void survey(struct key_list *list)
 		ask_views(&links, links.connect_us, &list->members);
 	choose_ring(list);
 	for (uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US;
-	     is_moving(list) && clock_us(CLOCK_MONOTONIC) < until_us;) {
-		(void)usleep(PAUSE_US);
+	     is_about_to_enter_log(list) && clock_us(CLOCK_MONOTONIC) < until_us;) {
+		(void)usleep(POLL_INTERVAL_US);
 		ask_views(&links, 0, &list->members);
 		choose_ring(list);
 	}
@@ -128,17 +130,17 @@ enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links)
 	choose_ring(&list);
 	if (views_differ(&list.members))
 		result = KEY_LISTS_DIFFER;
-	else if (list.in_log && key_path(ctl->options.config_path, "authorized_keys", list.path) != NULL &&
-		 keyring_read(list.path, &list.file, ctl_ignore_mistake, NULL) == 0 &&
+	else if (list.in_log && key_path(ctl->options.config_path, "authorized_keys", list.file_path) != NULL &&
+		 keyring_read(list.file_path, &list.file, ctl_ignore_mistake, NULL) == 0 &&
 		 keyfiles_has_members(list.file) && keyring_digest(list.file) != keyring_digest(list.ring))
 		result = KEY_LISTS_COPY_OUTDATED;
 	key_list_close(&list);
 	return result;
 }
 
-/* Which private key is used ------------------------------------------------------------------------------ */
+/* Choosing the private key ---------------------------------------------------------------------------- */
 
-/* Makes connections use the key of this member. False: this host does not have it. */
+/* Makes new connections use this member's private key. Returns false if this host lacks that key, or if --key was given. */
 static bool use_member_key(struct key_list *list, uint64_t id)
 {
 	char name[48];
@@ -169,7 +171,8 @@ static bool key_may_change(const struct key_list *list, const struct key_change 
 	       (line->role == KEY_MEMBER && config_find_member(&list->ctl->config, line->member) != NULL);
 }
 
-/* The key of a member may change the list, too. So no change can lock out the operators of a member's host. */
+/* Falls back to the keys of this host's members, which may also change the list. So no change can lock the operators out of a member's
+ * host. */
 bool key_list_may_change(struct key_list *list, const struct key_change *change)
 {
 	const struct config *config = &list->ctl->config;
@@ -179,22 +182,22 @@ bool key_list_may_change(struct key_list *list, const struct key_change *change)
 	return may;
 }
 
-/* Opening ------------------------------------------------------------------------------------------------ */
+/* Opening the list ------------------------------------------------------------------------------------ */
 
 int key_list_open(struct ctl *ctl, struct key_list *ret)
 {
 	*ret = (struct key_list){.ctl = ctl, .has_key_option = ctl->options.key_path != NULL};
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
-	if (key_path(ctl->options.config_path, "authorized_keys", ret->path) == NULL)
+	if (key_path(ctl->options.config_path, "authorized_keys", ret->file_path) == NULL)
 		return ctl_path_too_long();
-	if (access(ret->path, F_OK) != 0)
+	if (access(ret->file_path, F_OK) != 0)
 		return ctl_fail(
 			CTL_NEGATIVE,
 			"there is no %s: this cluster has no access keys. 'man raft-kv', \"Give access keys to a "
 			"running cluster\", has the steps",
-			ret->path);
-	int code = keyfiles_read_ring(ret->path, &ret->file);
+			ret->file_path);
+	int code = keyfiles_read_ring(ret->file_path, &ret->file);
 	if (code != CTL_OK)
 		return code;
 	ret->is_member_host = keyfiles_has_members(ret->file);
@@ -222,7 +225,7 @@ void key_list_use_file(struct key_list *list)
 	choose_ring(list);
 }
 
-/* A stopped member of this host has a list in its log. */
+/* Returns true if a stopped member on this host has a list of keys in its log. */
 static bool has_list_in_data(const struct ctl *ctl)
 {
 	for (unsigned k = 0; k < ctl->known.n_members; k++) {
@@ -233,7 +236,7 @@ static bool has_list_in_data(const struct ctl *ctl)
 		if (member->data[0] == '\0' || access(lock, R_OK) != 0 ||
 		    ctl_data_read_keys(ctl, member->data, member->id, &ring) != CTL_OK || ring == NULL)
 			continue;
-		(void)keyring_free(ring); /* always NULL */
+		(void)keyring_free(ring);
 		return true;
 	}
 	return false;
@@ -248,7 +251,7 @@ int key_list_check(const struct key_list *list)
 			CTL_UNREACHABLE,
 			"the members refuse the keys of this host, so %s may be outdated. Run the command on the "
 			"host of a member, or add --force",
-			list->path);
+			list->file_path);
 	if (list->ctl->membership.count == 0 && (version_of(list->file) > 0 || has_list_in_data(list->ctl)))
 		return ctl_fail(
 			CTL_UNREACHABLE,
@@ -261,12 +264,12 @@ int key_list_check(const struct key_list *list)
 			return ctl_fail(CTL_FAILED,
 					"%s is outdated: member %" PRIu64 " has a newer one. 'raftctl key show' prints "
 					"what differs. Copy the file from that member's host, or add --force",
-					list->path, list->members.ids[k]);
+					list->file_path, list->members.ids[k]);
 	}
 	return CTL_OK;
 }
 
-/* The copy in authorized_keys ---------------------------------------------------------------------------- */
+/* Saving the list in authorized_keys ------------------------------------------------------------------ */
 
 int key_list_save(struct key_list *list, bool *ret_changed)
 {
@@ -274,7 +277,7 @@ int key_list_save(struct key_list *list, bool *ret_changed)
 	bool changed = false;
 	int code = CTL_OK;
 	if (list->in_log && (saved.identity != stamp.identity || saved.version <= stamp.version))
-		code = keyfiles_save(list->path, list->ring, list->is_member_host, &changed);
+		code = keyfiles_save(list->file_path, list->ring, list->is_member_host, &changed);
 	if (ret_changed != NULL)
 		*ret_changed = changed;
 	return code;
@@ -294,18 +297,20 @@ int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64
 		struct key_stamp saved = keyring_stamp(file), stamp = keyring_stamp(ring);
 		struct key cluster;
 		bool found = false;
-		/* After 'raftctl init --keys --force' the file has the keys of the hosts, and the log has former ones. */
+		/* After 'raftctl init --keys --force', the log lacks this host's new cluster key. authorized_keys is then newer than the
+		 * log, and is kept. */
 		code = keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found);
 		bool is_older = (saved.identity == stamp.identity && saved.version > stamp.version) ||
 				(found && !keyring_has(ring, &cluster, KEY_CLUSTER, 0));
-		keyring_set_stamp(ring, (struct key_stamp){0}); /* the last change may never have been committed */
+		/* The copy gets no version, because the last change in the log may never have been committed. */
+		keyring_set_stamp(ring, (struct key_stamp){0});
 		if (code == CTL_OK && !is_older && keyring_digest(ring) != keyring_digest(file))
 			code = keyfiles_save(path, ring, true, &changed);
 	}
 	if (changed)
 		ctl_note("%s has got the list of keys from %s", path, directory);
-	(void)keyring_free(file); /* always NULL */
-	(void)keyring_free(ring); /* always NULL */
+	(void)keyring_free(file);
+	(void)keyring_free(ring);
 	return code;
 }
 
@@ -321,7 +326,7 @@ int key_list_refresh(struct ctl *ctl)
 	return code;
 }
 
-/* Changes ------------------------------------------------------------------------------------------------ */
+/* Changing the list ----------------------------------------------------------------------------------- */
 
 static int change_file(struct key_list *list, const struct key_change *change)
 {
@@ -330,18 +335,18 @@ static int change_file(struct key_list *list, const struct key_change *change)
 		const struct key_line *line =
 			k < change->n_removed ? keyring_find(list->file, &change->removed[k]) : NULL;
 		if (line != NULL)
-			code = keyfiles_remove_line(list->path, line);
+			code = keyfiles_remove_line(list->file_path, line);
 		else if (k >= change->n_removed)
-			code = keyfiles_add_line(list->path, list->file, &change->added[k - change->n_removed]);
+			code = keyfiles_add_line(list->file_path, list->file, &change->added[k - change->n_removed]);
 		list->ring = list->file = keyring_free(list->file);
 		if (code == CTL_OK)
-			code = keyfiles_read_ring(list->path, &list->file);
+			code = keyfiles_read_ring(list->file_path, &list->file);
 		list->ring = list->file;
 	}
 	return code;
 }
 
-/* The list after the change, with the stamp of the one before. */
+/* Makes a copy of the list with the change applied. The copy keeps the version number of `before`. */
 static int apply_change(const struct keyring *before, const struct key_change *change, struct keyring **ret)
 {
 	struct keyring *ring = *ret = keyring_new(keyring_stamp(before));
@@ -378,7 +383,8 @@ static int ask_leader(struct ctl_call *call, struct key_view *ret)
 				  "the leader sent a list of keys that this version of raftctl cannot read");
 }
 
-/* CTL_OK also when the leader's list is no longer the one that `next` was made from. */
+/* Proposes `next` to the leader. Also returns CTL_OK if the leader rejects it because the list has changed meanwhile; the caller then
+ * retries. */
 static int propose(struct ctl_call *call, const struct keyring *next)
 {
 	struct kv_answer_body answer;
@@ -400,8 +406,8 @@ static int propose(struct ctl_call *call, const struct keyring *next)
 	return code;
 }
 
-/* One look at the leader's committed list, and a proposal if that lacks the change. first: NULL, or the list for a log that has none.
- * *version: the oldest that may be believed; the one with the change when *ret_done is set. */
+/* Reads the leader's committed list, and proposes the change if the list lacks it. If the log has no list yet, `first` is proposed unless
+ * it is NULL. Lists older than *version are ignored. When *ret_done is set, *version is the version that contains the change. */
 static int try_change(struct ctl_call *call, const struct key_change *change, const struct keyring *first,
 		      uint64_t *version, bool *ret_done)
 {
@@ -419,7 +425,7 @@ static int try_change(struct ctl_call *call, const struct key_change *change, co
 		if (code == CTL_OK && !*ret_done)
 			code = propose(call, next);
 	}
-	(void)keyring_free(next); /* always NULL */
+	(void)keyring_free(next);
 	key_view_fini(&view);
 	return code;
 }
@@ -432,7 +438,7 @@ static bool has_version(const struct key_views *members, uint64_t id, uint64_t v
 	return false;
 }
 
-/* Waits for the members that answer, and names those that lack the list afterwards. */
+/* Waits until all reachable members have this version of the list. Then prints a note for each member that still lacks it. */
 static void await_members(struct key_list *list, struct ctl_links *links, uint64_t version)
 {
 	const struct config *config = &list->ctl->config;
@@ -445,7 +451,7 @@ static void await_members(struct key_list *list, struct ctl_links *links, uint64
 		for (unsigned k = 0; k < members->n; k++)
 			waits = waits || !has_version(members, members->ids[k], version);
 		if (waits)
-			(void)usleep(PAUSE_US);
+			(void)usleep(POLL_INTERVAL_US);
 	}
 	choose_ring(list);
 	for (unsigned k = 0; k < config->n_members; k++)
@@ -472,7 +478,7 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 			code = ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be. Run the "
 						     "command again");
 		if (code == CTL_OK && !done)
-			(void)usleep(PAUSE_US);
+			(void)usleep(POLL_INTERVAL_US);
 	}
 	if (code == CTL_OK)
 		await_members(list, &links, version);
@@ -480,7 +486,7 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 	if (code == CTL_OK && !list->in_log)
 		return ctl_fail(CTL_TIMEOUT,
 				"the list is changed, and then no member answered. Run 'raftctl key show'");
-	if (code == CTL_OK && access(list->path, W_OK) == 0 && key_list_save(list, NULL) != CTL_OK)
+	if (code == CTL_OK && access(list->file_path, W_OK) == 0 && key_list_save(list, NULL) != CTL_OK)
 		return ctl_fail(CTL_OK, "the change counts all the same. Later, run 'raftctl key save'");
 	return code;
 }
@@ -508,7 +514,7 @@ int key_list_adopt(struct key_list *list, uint64_t id)
 	return code;
 }
 
-/* The next start of a member ----------------------------------------------------------------------------- */
+/* Checking a member's keys before its next start ------------------------------------------------------ */
 
 static void keep_first_mistake(void *arg, const char *line)
 {
@@ -525,7 +531,8 @@ static bool take_nothing(void *arg, unsigned link, const struct kv_answer_body *
 	return false;
 }
 
-/* Members before 0.5 show no list. A connection with the member's key tells whether they know it, and the file here whose it is. */
+/* Members before version 0.5 do not show their list. So raftctl connects with the member's key to see whether they accept it. This host's
+ * authorized_keys shows whether the key belongs to this member. */
 static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *file,
 			      const struct transport_keys *keys, char why[KEY_WHY_SIZE])
 {
@@ -555,7 +562,7 @@ static void check_old_members(const struct ctl *ctl, uint64_t id, const struct k
 	explicit_bzero(&access, sizeof access);
 }
 
-/* A member that is connected has shown no list, and the others do not know of one in the log. */
+/* Returns true if a connected member has shown no list, and no other member reports that the log can hold the list. */
 static bool has_old_members(const struct ctl_links *links, const struct key_views *members)
 {
 	unsigned n_up = 0;
@@ -572,7 +579,7 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *f
 {
 	const struct key *own = &keys->own_public;
 	struct ctl_links links = {0};
-	struct key_views members = {.one_will_do = true};
+	struct key_views members = {.stop_at_first_log_list = true};
 	struct key cluster;
 	char text[KEY_TEXT_SIZE];
 	bool found = false;
@@ -611,6 +618,6 @@ bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 	    config_is_keyed(&ctl->config, member->peer))
 		check_accepted(ctl, id, file, &keys, why);
 	explicit_bzero(&keys, sizeof keys);
-	(void)keyring_free(file); /* always NULL */
+	(void)keyring_free(file);
 	return why[0] == '\0';
 }

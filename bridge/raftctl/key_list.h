@@ -1,6 +1,6 @@
 /*
- * The list of access keys that counts for a cluster, and changes of it. It stands in the cluster's log, or else in authorized_keys of each
- * member. This file finds out which, so that commands need not. Errors are reported.
+ * Finds and changes the list of access keys that a cluster uses. The list is in the cluster's log, or else in authorized_keys of each
+ * member. This module hides that difference from the commands. All functions print their errors.
  */
 #ifndef RAFTCTL_KEY_LIST_H
 #define RAFTCTL_KEY_LIST_H
@@ -10,28 +10,30 @@
 
 #include <stdbool.h>
 
-/* What the members have answered. */
+/* Each member that answered has one entry here, with its list of keys. */
 struct key_views {
 	unsigned n;
 	uint64_t ids[RAFT_MEMBERS_MAX];
 	struct key_view views[RAFT_MEMBERS_MAX];
-	bool one_will_do; /* set by the caller: the list in the log of one current member is enough */
-	bool refused;	  /* none has answered, and one refuses the keys of this host */
+	/* The caller sets this flag. Only a list from a member that has followed a leader since its start stops the wait. */
+	bool stop_at_first_log_list;
+	bool refused; /* No member is connected, and at least one member refuses this host's keys. */
 };
 
 struct key_list {
 	struct ctl *ctl;
-	char path[KEY_PATH_SIZE]; /* of authorized_keys */
-	struct keyring *file;	  /* what that holds */
-	bool is_member_host; /* the file names members. That of a host with programs only has just the cluster's keys */
+	char file_path[KEY_PATH_SIZE];
+	struct keyring *file; /* `file` holds the list that was read from authorized_keys. */
+	/* This flag is set if authorized_keys lists members. On a host without a member, the file has only cluster keys. */
+	bool is_member_host;
 	struct key_views members;
-	bool in_log;		    /* a member has answered with a list from the log */
-	const struct keyring *ring; /* the newest such list; otherwise the file */
-	bool has_key_option;	    /* the command line names the private key */
+	bool in_log;		    /* A member has answered with a list from the log. */
+	const struct keyring *ring; /* The list in effect is the newest list from the log, or else `file`. */
+	bool has_key_option;	    /* The command line has --key. */
 	char key_path[KEY_PATH_SIZE + 40];
 };
 
-/* Reads raft.conf and authorized_keys, and asks the members. key_list_close is due, whatever the result. */
+/* Reads raft.conf and authorized_keys, and asks the members for their lists. Call key_list_close afterwards, also after an error. */
 int key_list_open(struct ctl *ctl, struct key_list *ret) __attribute__((warn_unused_result));
 void key_list_close(struct key_list *list);
 
@@ -42,34 +44,39 @@ struct key_change {
 	size_t n_removed;
 };
 
-/* Before any file is written: refuses to work on a file that is outdated, or that the members do not read. */
+/* Fails if this host's authorized_keys may be outdated, or if the list is in the log of a stopped cluster. Call this before writing any
+ * file. */
 int key_list_check(const struct key_list *list) __attribute__((warn_unused_result));
-/* With a list in the log: this host has a key that may make the change, and that stays. Connections use it from now on. */
+/* Returns true if this host has a private key that may change the list in the log, and that the change does not remove. Later connections
+ * use that key. */
 bool key_list_may_change(struct key_list *list, const struct key_change *change);
-/* Changes the list in the log and waits for the members, or changes the file. Lines of list->ring are invalid afterwards. */
+/* If the list is in the log, changes it there and waits for the members. Otherwise changes authorized_keys. Pointers into list->ring are
+ * invalid afterwards. */
 int key_list_change(struct key_list *list, const struct key_change *change) __attribute__((warn_unused_result));
-/* Puts the authorized_keys of this member into the log. */
+/* Puts the list from this member's authorized_keys into the log. */
 int key_list_adopt(struct key_list *list, uint64_t id) __attribute__((warn_unused_result));
-/* Goes by the file of this host from now on. */
+/* Ignores the members' lists from now on, and uses this host's authorized_keys. */
 void key_list_use_file(struct key_list *list);
 
-/* Makes authorized_keys a copy of the list in the log, unless it is a newer one. *ret_changed may be NULL. */
+/* Copies the list from the log to authorized_keys, unless the file has a newer version. ret_changed may be NULL. */
 int key_list_save(struct key_list *list, bool *ret_changed) __attribute__((warn_unused_result));
-/* key_list_open and key_list_save, for a cluster with or without keys. */
+/* Opens the list and saves it to authorized_keys. Does nothing if the cluster has no access keys. */
 int key_list_refresh(struct ctl *ctl) __attribute__((warn_unused_result));
 
 enum key_lists {
 	KEY_LISTS_AGREE,
-	KEY_LISTS_DIFFER,	 /* the members go by files, and not all have the same keys */
-	KEY_LISTS_COPY_OUTDATED, /* authorized_keys of this host has other keys than the list in the log */
+	KEY_LISTS_DIFFER,	 /* The members read their lists from files, and those files differ. */
+	KEY_LISTS_COPY_OUTDATED, /* This host's authorized_keys differs from the list in the log. */
 };
-/* Asks the members of these links that are connected. */
+/* Compares the lists of all members that are already connected. */
 enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links);
 
-/* False: member `id` of this host would not start with the keys that are here now, or the others would refuse it; `why` has the reason. */
+/* Returns false if member `id` could not start with the keys on this host, or if other members would refuse its keys. `why` gets the
+ * reason. */
 bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
 
-/* Writes it to authorized_keys, where a restored or recovered cluster finds it. A newer copy there stays. */
+/* Copies the list from a stopped member's directory to authorized_keys, unless the file is newer. A restored or recovered cluster takes its
+ * list from that file. */
 int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id)
 	__attribute__((warn_unused_result));
 

@@ -1,6 +1,6 @@
 /*
- * raftctl key new: a private key for this host. One that exists stays in use until the operator moves the new one into its place: the
- * members must know the new key before.
+ * raftctl key new: makes a private key for this host. The members must learn a new key before it is used. So an existing key stays in use
+ * until the operator moves the new key into its place.
  */
 #include "bridge/raftctl/key.h"
 
@@ -14,17 +14,17 @@
 #include <unistd.h>
 
 struct fresh {
-	struct key_line line; /* how it stands in authorized_keys */
-	char name[64];	      /* of its file: "member-1.key" */
+	struct key_line line; /* The key gets this line in authorized_keys. */
+	char file_name[64];   /* for example "member-1.key" */
 	char path[FILES_PATH_MAX];
-	bool has_old;	   /* a key is in use */
-	bool waits;	   /* in a file that ends in ".new", until the members know the key */
-	bool is_listed;	   /* in the log, or in authorized_keys of this host, which has a member */
-	bool is_encrypted; /* systemd decrypts it for the member */
+	bool has_old_key;  /* This host already has a key for the role. */
+	bool is_pending;   /* The key stays in a ".new" file until the members know it. */
+	bool is_listed;	   /* The key is added to the log, or to authorized_keys on a member's host. */
+	bool is_encrypted; /* The old key is stored encrypted, and systemd decrypts it for the member. */
 	struct key old;
 };
 
-/* "bridge" is the key that this host's programs use, a client to the members. */
+/* On the command line, the key of this host's programs is called "bridge". Its role in the list is "client". */
 static int parse(const struct ctl *ctl, struct fresh *ret)
 {
 	int at = 1, code = CTL_OK;
@@ -40,24 +40,24 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 		return ctl_fail(CTL_USAGE,
 				"clients have their keys on their own hosts. There, run: raftctl key new bridge");
 	if (ret->line.role == KEY_MEMBER)
-		(void)snprintf(ret->name, sizeof ret->name, "member-%" PRIu64 ".key", ret->line.member);
+		(void)snprintf(ret->file_name, sizeof ret->file_name, "member-%" PRIu64 ".key", ret->line.member);
 	else
-		(void)snprintf(ret->name, sizeof ret->name, "%s.key",
+		(void)snprintf(ret->file_name, sizeof ret->file_name, "%s.key",
 			       ret->line.role == KEY_CLIENT ? "bridge" : key_role_name(ret->line.role));
 	return key_parse_names(ctl, at, &ret->line);
 }
 
-/* 'raftctl key remove HOST' must find all keys of a host. So a new key gets the host of the key that it replaces, or of the host's bridge,
- * and without a name of its own that key's name, too. Where this host cannot see the list, that public key stands for both: see
- * 'raftctl key add'. */
+/* Chooses the host and the name of a new key, so that 'raftctl key remove HOST' finds all keys of a host. Both come from the replaced key,
+ * or else from this host's bridge key, unless the operator gave them. If this host cannot see the list, the older public key is used as a
+ * placeholder, which 'raftctl key add' resolves. */
 static int name_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_line *line = &fresh->line;
 	struct key like = fresh->old;
 	char host[KEY_COMMENT_MAX + 1] = "";
 	bool sees_list = list->in_log || list->is_member_host;
-	bool found =
-		fresh->has_old && line->role != KEY_CLUSTER && (!sees_list || keyring_find(list->ring, &like) != NULL);
+	bool found = fresh->has_old_key && line->role != KEY_CLUSTER &&
+		     (!sees_list || keyring_find(list->ring, &like) != NULL);
 	int code = found ? CTL_OK : keyfiles_read_public(list->ctl->options.config_path, "bridge.key", &like, &found);
 	const struct key_line *known = found ? keyring_find(list->ring, &like) : NULL;
 	if (known != NULL)
@@ -76,15 +76,15 @@ static int name_key(const struct key_list *list, struct fresh *fresh)
 	return code;
 }
 
-/* A new key beside an encrypted one would never be used. */
+/* Fails if the old key exists only in encrypted form. The member would go on using the encrypted key and ignore the new key. */
 static int check_encrypted(const struct ctl *ctl, struct fresh *fresh)
 {
 	char folder[KEY_PATH_SIZE], path[FILES_PATH_MAX];
 	places_folder(ctl->options.config_path, folder, sizeof folder);
-	if (snprintf(path, sizeof path, "%sprivate/%s.encrypted", folder, fresh->name) >= (int)sizeof path)
+	if (snprintf(path, sizeof path, "%sprivate/%s.encrypted", folder, fresh->file_name) >= (int)sizeof path)
 		return ctl_path_too_long();
 	fresh->is_encrypted = access(path, F_OK) == 0;
-	if (fresh->is_encrypted && !fresh->has_old)
+	if (fresh->is_encrypted && !fresh->has_old_key)
 		return ctl_fail(CTL_FAILED,
 				"%s is in use. Decrypt it first, as raft-kv(7) says under \"Encrypt private keys\"",
 				path);
@@ -95,8 +95,8 @@ static void print_encrypt(const struct fresh *fresh)
 {
 	int len = (int)(strlen(fresh->path) - strlen(".new"));
 	if (fresh->is_encrypted)
-		printf("     systemd-creds encrypt --name=%s %.*s %.*s.encrypted\n", fresh->name, len, fresh->path, len,
-		       fresh->path);
+		printf("     systemd-creds encrypt --name=%s %.*s %.*s.encrypted\n", fresh->file_name, len, fresh->path,
+		       len, fresh->path);
 }
 
 static int write_key(const struct key_list *list, struct fresh *fresh)
@@ -104,11 +104,13 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	struct key_pair pair;
 	char folder[KEY_PATH_SIZE], file[80], about[320];
 	const struct ctl *ctl = list->ctl;
-	int code = keyfiles_read_public(ctl->options.config_path, fresh->name, &fresh->old, &fresh->has_old);
+	int code = keyfiles_read_public(ctl->options.config_path, fresh->file_name, &fresh->old, &fresh->has_old_key);
 	if (code == CTL_OK)
 		code = check_encrypted(ctl, fresh);
-	/* raftctl would use an operator's key at once, and the members would refuse the reload that lets them know it. */
-	fresh->waits = fresh->has_old || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
+	/* Even a host's first operator key stays pending. Otherwise raftctl would connect with it before the members know it,
+	 * and could not tell them to reload authorized_keys. */
+	fresh->is_pending =
+		fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
 	if (code == CTL_OK)
 		code = name_key(list, fresh);
 	if (code == CTL_OK)
@@ -117,20 +119,20 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 		return code;
 	fresh->line.key = pair.public_key;
 	places_folder(ctl->options.config_path, folder, sizeof folder);
-	(void)snprintf(file, sizeof file, "%s%s", fresh->name, fresh->waits ? ".new" : "");
-	(void)snprintf(about, sizeof about, "%.*s of cluster %s", (int)(strlen(fresh->name) - strlen(".key")),
-		       fresh->name, ctl->config.cluster_name);
+	(void)snprintf(file, sizeof file, "%s%s", fresh->file_name, fresh->is_pending ? ".new" : "");
+	(void)snprintf(about, sizeof about, "%.*s of cluster %s", (int)(strlen(fresh->file_name) - strlen(".key")),
+		       fresh->file_name, ctl->config.cluster_name);
 	if (snprintf(fresh->path, sizeof fresh->path, "%sprivate/%s", folder, file) >= (int)sizeof fresh->path)
 		return ctl_path_too_long();
-	code = keyfiles_write_private(folder, file, about, &pair,
-				      !fresh->waits); /* a file without a key may be there */
+	/* The new key may replace a placeholder file that holds no key. */
+	code = keyfiles_write_private(folder, file, about, &pair, !fresh->is_pending);
 	explicit_bzero(&pair, sizeof pair);
 	return code;
 }
 
-/* What to do next ---------------------------------------------------------------------------------------- */
+/* Printing the next steps ----------------------------------------------------------------------------- */
 
-/* As one word of a shell. */
+/* Prints the text in quotes, as one word for a shell. */
 static void print_quoted(const char *text)
 {
 	(void)putchar('\'');
@@ -165,7 +167,7 @@ static unsigned print_allow(const struct key_list *list, const struct fresh *fre
 static unsigned print_use(const struct fresh *fresh, unsigned step)
 {
 	printf("%u. Use it on this host:\n", step);
-	if (fresh->waits)
+	if (fresh->is_pending)
 		printf("     mv %s %.*s\n", fresh->path, (int)(strlen(fresh->path) - strlen(".new")), fresh->path);
 	print_encrypt(fresh);
 	if (fresh->line.role == KEY_MEMBER)
@@ -177,7 +179,8 @@ static unsigned print_use(const struct fresh *fresh, unsigned step)
 	return step + 1;
 }
 
-/* The cluster's key is on the host of each member, and every bridge must know both while it changes. */
+/* Prints the steps that replace the cluster key. Every member's host needs the new private key. During the change, every bridge must know
+ * the old and the new public key. */
 static unsigned print_use_cluster(const struct key_list *list, const struct fresh *fresh, unsigned step)
 {
 	static struct places places;
@@ -204,12 +207,12 @@ static unsigned print_use_cluster(const struct key_list *list, const struct fres
 	return step;
 }
 
-/* The key of the cluster can only be replaced, and where it is. */
+/* A new cluster key can only be made on a member's host that has the current cluster key. */
 static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key old;
 	bool found = false;
-	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->name, &old, &found);
+	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->file_name, &old, &found);
 	if (code == CTL_OK && !found)
 		code = check_encrypted(list->ctl, fresh);
 	if (code == CTL_OK && (!found || !list->is_member_host || !keyring_has(list->ring, &old, KEY_CLUSTER, 0)))
@@ -219,13 +222,14 @@ static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 	return code;
 }
 
-/* A key that is made on another host than the member's would be a second way in, and of no use to the member. */
+/* Refuses to make a further key for a member on another host. The member could not use that key, but the key would give this host the
+ * member's rights. */
 static int check_member_key(const struct key_list *list, const struct fresh *fresh)
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
 	struct key old;
 	bool found = false;
-	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->name, &old, &found);
+	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->file_name, &old, &found);
 	if (code != CTL_OK || keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
 	    (found && keyring_find(list->ring, &old) != NULL) || (member != NULL && places_is_here(member->client)))
 		return code;
@@ -241,7 +245,7 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 	unsigned step = print_allow(list, fresh);
 	step = fresh->line.role == KEY_CLUSTER ? print_use_cluster(list, fresh, step) : print_use(fresh, step);
 	bool sees_list = list->in_log || list->is_member_host;
-	if (!fresh->has_old || (sees_list && keyring_find(list->ring, &fresh->old) == NULL))
+	if (!fresh->has_old_key || (sees_list && keyring_find(list->ring, &fresh->old) == NULL))
 		return;
 	const char *where = fresh->is_listed ? "" : " on the host of a member";
 	if (fresh->line.role == KEY_CLUSTER)
@@ -250,13 +254,13 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 	printf("%u. Remove the old key%s:\n     raftctl key remove %s\n", step, where, key_format(&fresh->old, text));
 }
 
-/* An earlier command has made a key that waits: its steps are printed again, for an operator who has lost them. */
-static void print_waiting(const struct key_list *list, struct fresh *fresh)
+/* If an earlier command left a pending key, prints its steps again, because the operator may have lost them. */
+static void print_pending(const struct key_list *list, struct fresh *fresh)
 {
 	char name[80];
 	bool found = false;
-	(void)snprintf(name, sizeof name, "%s.new", fresh->name);
-	if (!fresh->waits ||
+	(void)snprintf(name, sizeof name, "%s.new", fresh->file_name);
+	if (!fresh->is_pending ||
 	    keyfiles_read_public(list->ctl->options.config_path, name, &fresh->line.key, &found) != CTL_OK || !found)
 		return;
 	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
@@ -278,7 +282,7 @@ int key_new(struct key_list *list)
 		return code;
 	code = write_key(list, &fresh);
 	if (code != CTL_OK) {
-		print_waiting(list, &fresh);
+		print_pending(list, &fresh);
 		return code;
 	}
 	const struct key_change change = {.added = &fresh.line, .n_added = 1};
@@ -289,7 +293,7 @@ int key_new(struct key_list *list)
 		return ctl_fail(code, "%s has the new key. When the cause is gone, this command prints the next steps",
 				fresh.path);
 	printf("%s: a new key%s\n", fresh.path,
-	       fresh.has_old ? ". The old one stays in use until you replace it as below" : "");
+	       fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
 	print_steps(list, &fresh);
 	return CTL_OK;
 }

@@ -1,4 +1,4 @@
-/* raftctl key remove: takes away one key, all keys of a name or a host, or what a host had because of a member. */
+/* raftctl key remove: removes one key, all keys with a name or a host, or the keys that a host had because of a member. */
 #include "bridge/raftctl/key.h"
 
 #include "bridge/raftctl/places.h"
@@ -8,13 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Which keys go. */
+/* Selects the keys to remove. */
 struct choice {
-	const char *word; /* a public key, a name or a host; NULL: a member */
+	const char *word; /* The word is a public key, a name or a host. NULL: `member` selects the keys. */
 	bool is_key;
 	struct key key;
 	uint64_t member;
-	char host[KEY_COMMENT_MAX + 1]; /* of the member, if it has no other members; then its operators go, too */
+	/* The operator keys of this host are removed with its last member. Empty: the host has other members. */
+	char host[KEY_COMMENT_MAX + 1];
 };
 
 static bool is_chosen(const struct choice *choice, const struct key_line *line)
@@ -66,7 +67,8 @@ static bool is_last(const struct keyring *ring, const struct choice *choice, con
 	return true;
 }
 
-/* Nobody may be cut off by mistake. With a list in the log, the leader looks after the members. */
+/* Refuses to remove the last cluster key, or the last key of a member. If the list is in the log, the leader checks the members' keys
+ * instead. */
 static int check_line(const struct key_list *list, const struct choice *choice, const struct key_line *line)
 {
 	const struct ctl *ctl = list->ctl;
@@ -90,7 +92,7 @@ static bool has_member_on(const struct keyring *ring, const char *host)
 	return false;
 }
 
-/* The cluster cannot reach into a host: this is what an operator still has to delete there. */
+/* Prints the files that the operator must still delete on the hosts, because the cluster cannot delete them. */
 static void print_remains(const struct keyring *rest, const struct key_line *lines, size_t n)
 {
 	bool has_cluster_key = false;
@@ -118,7 +120,7 @@ static void print_remains(const struct keyring *rest, const struct key_line *lin
 		       "cluster\n");
 }
 
-/* lines, keys: room for all of the list. */
+/* `lines` and `keys` are scratch arrays with room for the whole list. */
 static int remove_chosen(struct key_list *list, const struct choice *choice, struct key_line *lines, struct key *keys)
 {
 	struct key_change change = {.removed = keys};
@@ -134,7 +136,7 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 		lines[change.n_removed] = *line;
 		keys[change.n_removed++] = line->key;
 	}
-	const char *where = list->in_log ? "the cluster" : list->path;
+	const char *where = list->in_log ? "the cluster" : list->file_path;
 	if (code == CTL_OK && change.n_removed == 0)
 		return ctl_fail(CTL_NEGATIVE, "%s has no key %s%s", where, choice->word == NULL ? "of member " : "",
 				list->ctl->arguments[list->ctl->n_arguments - 1]);
@@ -159,7 +161,7 @@ int key_remove(struct key_list *list)
 	if (code != CTL_OK)
 		return code;
 	if (!list->is_member_host && choice.is_key && keyring_find(list->file, &choice.key) != NULL)
-		key_list_use_file(list); /* this host is to stop trusting a cluster key */
+		key_list_use_file(list); /* The operator wants this host to stop trusting a cluster key. */
 	if (choice.word == NULL)
 		find_host(list->ring, &choice);
 	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);

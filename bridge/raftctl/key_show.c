@@ -1,7 +1,8 @@
-/* raftctl key show: who may connect, and the keys of this host. */
+/* raftctl key show: prints the list of keys that may connect, and the keys of this host. */
 #include "bridge/raftctl/key.h"
 
 #include "bridge/raftctl/keyfiles.h"
+#include "daemon/base/minmax.h"
 #include "daemon/metrics/json.h"
 
 #include <dirent.h>
@@ -15,7 +16,7 @@
 #define NAME_MAX_SHOWN 40u
 #define TIME_TEXT_SIZE 40u
 
-/* "member-1.key", "bridge.key.new". */
+/* Accepts file names such as "member-1.key" and "bridge.key.new". */
 static int is_key_file(const struct dirent *entry)
 {
 	const char *suffix = strstr(entry->d_name, ".key");
@@ -23,24 +24,24 @@ static int is_key_file(const struct dirent *entry)
 	       (strcmp(suffix, ".key") == 0 || strcmp(suffix, ".key.new") == 0);
 }
 
-/* What the members know about the use of a key. */
+/* Sums up when the members last saw a key in use. */
 struct use {
-	bool known;	  /* a member has answered */
-	uint64_t last_s;  /* 0: none has seen the key … */
-	uint64_t since_s; /* … and all have run since this time */
+	bool any_member_answered;
+	uint64_t last_used_s;	   /* 0: no running member has seen the key */
+	uint64_t observed_since_s; /* All members that answered have been running since this time. */
 };
 
 static struct use find_use(const struct key_list *list, const struct key_line *line)
 {
-	struct use use = {.known = list->members.n > 0};
+	struct use use = {.any_member_answered = list->members.n > 0};
 	for (unsigned k = 0; k < list->members.n; k++) {
 		const struct key_view *view = &list->members.views[k];
 		const struct key_line *there = keyring_find(view->list, &line->key);
 		uint64_t used_s = there != NULL ? view->used_s[there - keyring_at(view->list, 0)] : 0;
 		if (key_equal(&view->member_key, &line->key) || key_equal(&view->cluster_key, &line->key))
 			used_s = (uint64_t)time(NULL);
-		use.last_s = used_s > use.last_s ? used_s : use.last_s;
-		use.since_s = view->started_s > use.since_s ? view->started_s : use.since_s;
+		use.last_used_s = max_u64(used_s, use.last_used_s);
+		use.observed_since_s = max_u64(view->started_s, use.observed_since_s);
 	}
 	return use;
 }
@@ -65,7 +66,8 @@ static const char *format_time(uint64_t time_s, char ret[TIME_TEXT_SIZE])
 	return ret;
 }
 
-/* The name of a cluster's key is that of the cluster. */
+/* Returns the host of a key. key_host would fall back to the key's name, but a cluster key is named after the cluster and not after a
+ * host. */
 static const char *find_host(const struct key_line *line)
 {
 	return line->role == KEY_CLUSTER ? line->host : key_host(line);
@@ -81,9 +83,9 @@ static void print_line(const struct key_list *list, const struct key_line *line)
 		printf("; host %s", find_host(line));
 	if (line->added_s != 0)
 		printf("; added %s", format_time(line->added_s, text));
-	if (use.known)
-		printf(use.last_s != 0 ? "; last used %s" : "; not used since %s",
-		       format_time(use.last_s != 0 ? use.last_s : use.since_s, text));
+	if (use.any_member_answered)
+		printf(use.last_used_s != 0 ? "; last used %s" : "; not used since %s",
+		       format_time(use.last_used_s != 0 ? use.last_used_s : use.observed_since_s, text));
 	(void)putchar('\n');
 }
 
@@ -112,11 +114,11 @@ static void write_line(const struct key_list *list, struct json *json, const str
 	json_string(json, "may", describe_rights(list, line));
 	json_string(json, "host", find_host(line));
 	write_time(json, "added", line->added_s);
-	write_time(json, "last_used", find_use(list, line).last_s);
+	write_time(json, "last_used", find_use(list, line).last_used_s);
 	json_end_object(json);
 }
 
-/* The lines of `ring` that `other` lacks. */
+/* Prints the keys that are in `ring` but not in `other`. */
 static void show_extra(struct json *json, uint64_t id, const char *where, const struct keyring *ring,
 		       const struct keyring *other)
 {
@@ -136,7 +138,7 @@ static void show_extra(struct json *json, uint64_t id, const char *where, const 
 	}
 }
 
-/* Members that go by their files: how each differs from the file of this host. */
+/* While the list is not in the log, prints how each member's list differs from this host's authorized_keys. */
 static void show_differences(const struct key_list *list, struct json *json)
 {
 	bool can_adopt = false;
@@ -146,7 +148,7 @@ static void show_differences(const struct key_list *list, struct json *json)
 			continue;
 		if (json == NULL)
 			printf("\nMember %" PRIu64 " accepts other keys than %s has:\n", list->members.ids[k],
-			       list->path);
+			       list->file_path);
 		show_extra(json, list->members.ids[k], "there", view->list, list->file);
 		show_extra(json, list->members.ids[k], "here", list->file, view->list);
 		can_adopt = view->can_use_log;
@@ -155,7 +157,8 @@ static void show_differences(const struct key_list *list, struct json *json)
 		puts("\nTo make the list of member N count for all members: raftctl key adopt N");
 }
 
-/* A host without a member may not see the list. Then the keys of members are left from the cluster that the package has made. */
+/* Returns the remark to print after a private key of this host. On a host without a member, cluster and member keys are left over from the
+ * package's default cluster. */
 static const char *find_mark(const struct key_list *list, const char *name, bool allowed)
 {
 	if (allowed)
@@ -218,7 +221,7 @@ int key_show(struct key_list *list)
 	struct json *used = list->ctl->options.json ? &json : NULL;
 	if (list->members.n == 0 && list->is_member_host)
 		ctl_note("no member has told its list. This is what %s has; the members may accept other keys",
-			 list->path);
+			 list->file_path);
 	if (used != NULL) {
 		json_begin_object(used, NULL);
 		json_bool(used, "in_log", list->in_log);

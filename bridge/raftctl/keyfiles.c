@@ -95,15 +95,15 @@ void keyfiles_remove_members(const char *folder)
 {
 	char path[FILES_PATH_MAX];
 	if (snprintf(path, sizeof path, "%sprivate", folder) >= (int)sizeof path)
-		return; /* writing a key there reports it */
+		return; /* Writing a key to the folder reports this error later. */
 	DIR *directory = opendir(path);
 	const struct dirent *entry = directory != NULL ? readdir(directory) : NULL;
 	for (; entry != NULL; entry = readdir(directory))
 		if (strncmp(entry->d_name, "member-", strlen("member-")) == 0)
-			(void)unlinkat(dirfd(directory), entry->d_name,
-				       0); /* one that stays is allowed nothing any more */
+			/* A key file that cannot be deleted is harmless, because the new list does not accept its key. */
+			(void)unlinkat(dirfd(directory), entry->d_name, 0);
 	if (directory != NULL)
-		(void)closedir(directory); /* only read */
+		(void)closedir(directory); /* Nothing was written, so errors do not matter. */
 }
 
 int keyfiles_put_cluster_key_aside(const char *folder)
@@ -208,7 +208,7 @@ static int check_authorized(void *arg, const char *path)
 	struct keyring *ring = NULL;
 	if (keyring_read(path, &ring, ctl_print_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "members would refuse this file: nothing was changed");
-	(void)keyring_free(ring); /* always NULL */
+	(void)keyring_free(ring);
 	return CTL_OK;
 }
 
@@ -218,14 +218,14 @@ int keyfiles_write_authorized(const char *path, const char *text, size_t len, bo
 	return file_write(&file, text, len);
 }
 
-/* What is done to the lines of a file. */
+/* Describes a change to the lines of authorized_keys. */
 struct edit {
-	unsigned first_removed, last_removed; /* numbers of lines; 0: none */
-	unsigned after;			      /* `added` follows this line; 0: it comes last */
-	const struct key_line *added;	      /* NULL: none */
+	unsigned first_removed, last_removed; /* Line numbers start at 1. 0: no line is removed. */
+	unsigned after; /* The new line follows the line with this number. 0: it is appended to the file. */
+	const struct key_line *added; /* NULL: no line is added */
 };
 
-/* Writes the changed text. The caller looks for errors of the file. */
+/* Writes the text with the edit applied. The caller checks the file for write errors. */
 static void write_edited(FILE *file, const char *text, size_t len, struct edit edit)
 {
 	const char *end = text + len;

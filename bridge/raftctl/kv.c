@@ -1,7 +1,7 @@
 /*
- * raftctl get, scan, range, count, put, expire, ttl, delete and txn. The words of the command line become a line of the line protocol, and its
- * answer is printed. An engine in this process answers it. For users who cannot read an access key of this host, the bridge does,
- * also for status.
+ * raftctl get, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line protocol, and
+ * the answer is printed. Normally an engine in this process executes the request. If the user cannot read an access key, the bridge
+ * executes it instead. Such a user's `status` also goes to the bridge.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -21,27 +21,27 @@
 
 struct value {
 	int argument_index;
-	uint8_t *data; /* allocated; NULL: no value was read */
+	uint8_t *data; /* The buffer comes from malloc. NULL: no value was read. */
 	uint32_t size;
 };
 
 struct client {
 	const struct ctl *ctl;
-	struct ctl_links *links;    /* NULL: the bridge is asked */
-	struct buffer lines;	    /* of the engine's answer, not read yet */
-	uint64_t revision, deleted; /* of that answer */
+	struct ctl_links *links; /* NULL: requests go to the bridge */
+	struct buffer unread_lines;
+	uint64_t revision, deleted; /* The engine's last answer had these values. */
 	struct line_protocol protocol;
 	struct speaker speaker;
 	const char *command;
-	struct value value;	       /* in place of its argument */
-	uint8_t last[KV_KEY_SIZE_MAX]; /* scan, range: continue after this key */
-	size_t last_size;	       /* 0: from the beginning */
-	struct connection connection;  /* has the request, too */
+	struct value value;		   /* This value is sent in place of its argument. */
+	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
+	size_t last_key_size;		   /* 0: the scan starts at the beginning */
+	struct connection connection;	   /* Requests are built in its buffer, also when the engine executes them. */
 	struct ctl_items items;
-	int code; /* the exit status, once there is no next line */
+	int exit_code; /* ask and read_next set this when they return NULL. */
 };
 
-/* Arguments and results ----------------------------------------------------------------------------------- */
+/* Checking arguments and printing results ------------------------------------------------------------- */
 
 int ctl_check_key(const char *key)
 {
@@ -82,8 +82,8 @@ static int read_value(const struct ctl *ctl, int argument, struct value *ret_val
 	return CTL_OK;
 }
 
-/* The number of the argument with the value of the step that begins at *at, which moves to the next step. 0: the step has none, or is not one:
- * reading the steps reports that. */
+/* Returns the argument index of the value in the txn step at *at, and advances *at to the next step. Returns 0 if the step has no value or
+ * is malformed. The parser of the line protocol reports malformed steps later. */
 static int next_value(const struct ctl *ctl, int *at)
 {
 	const char *step = ctl->arguments[*at];
@@ -130,10 +130,11 @@ static int check_delete(const struct ctl *ctl)
 	return CTL_OK;
 }
 
-/* The bytes have a control character other than a line's end or a tab; of C0, or of C1 alone or in UTF-8. */
+/* Returns true if the bytes contain a control character other than a line end or a tab. C1 controls count too, both as single bytes and in
+ * UTF-8. */
 static bool controls_terminal(const uint8_t *data, size_t size)
 {
-	unsigned n_following = 0; /* bytes that belong to the character of UTF-8 before them */
+	unsigned n_following = 0; /* This counts the missing bytes of the current UTF-8 character. */
 	for (size_t k = 0; k < size; k++) {
 		uint8_t byte = data[k];
 		bool follows = n_following > 0 && (byte & 0xc0) == 0x80;
@@ -150,11 +151,13 @@ static int print_value(const struct ctl *ctl, struct ctl_items *items, const str
 {
 	if (ctl->options.json)
 		ctl_items_print(items, item);
+	/* The value is quoted, as in the output of scan. */
 	else if (isatty(STDOUT_FILENO) == 1 && controls_terminal(item->value, item->value_size))
-		ctl_print_word(stdout, item->value, item->value_size); /* as scan shows it */
+		ctl_print_word(stdout, item->value, item->value_size);
 	else
-		(void)fwrite(item->value, 1, item->value_size, stdout); /* main checks stdout once, at the end */
-	/* On a terminal the prompt starts on a new line; a script gets the exact bytes. */
+		/* check_output reports write errors at the end. */
+		(void)fwrite(item->value, 1, item->value_size, stdout);
+	/* A terminal gets a line feed, so that the prompt starts on a new line. A script gets the exact bytes. */
 	if (ctl->options.json || isatty(STDOUT_FILENO) == 1)
 		(void)putchar('\n');
 	return CTL_OK;
@@ -187,7 +190,7 @@ static int print_ttl(const struct ctl *ctl, uint64_t revision, const uint64_t *l
 	} else if (left_ms == NULL) {
 		puts("never");
 	} else {
-		printf("%llums\n", (unsigned long long)*left_ms); /* as expire takes it */
+		printf("%llums\n", (unsigned long long)*left_ms); /* `expire` accepts this format. */
 	}
 	return CTL_OK;
 }
@@ -209,7 +212,7 @@ static int refuse_steps(const struct ctl *ctl, const char *problem)
 	return ctl_fail(CTL_USAGE, "%s", problem);
 }
 
-/* Who needs the bridge ------------------------------------------------------------------------------------- */
+/* Choosing between bridge and engine ------------------------------------------------------------------ */
 
 bool ctl_needs_bridge(struct ctl *ctl)
 {
@@ -224,7 +227,7 @@ bool ctl_needs_bridge(struct ctl *ctl)
 	return false;
 }
 
-/* Asking ---------------------------------------------------------------------------------------------------- */
+/* Sending the request --------------------------------------------------------------------------------- */
 
 static bool add_option(struct connection *connection, bool given, const char *option, const char *argument)
 {
@@ -242,9 +245,9 @@ static bool add_request(struct client *client)
 		    add_option(connection, options->keys, "-k", NULL) &&
 		    add_option(connection, options->ttl != NULL, "-t", options->ttl) &&
 		    add_option(connection, options->prefix, "-p", NULL);
-	if (client->last_size > 0)
+	if (client->last_key_size > 0)
 		done = done && connection_add(connection, "-a") &&
-		       connection_add_bytes(connection, client->last, client->last_size);
+		       connection_add_bytes(connection, client->last_key, client->last_key_size);
 	for (size_t k = 0; k < sizeof take_dashes / sizeof take_dashes[0]; k++)
 		if (strcmp(client->command, take_dashes[k]) == 0)
 			done = done && connection_add(connection, "--");
@@ -264,7 +267,7 @@ static bool may_write(const char *command)
 	return false;
 }
 
-/* The answer is an error, or there is none. */
+/* Prints the error and returns its exit status. `error` is the answer line, or NULL if the bridge did not answer. */
 static int report(const struct client *client, const char *error)
 {
 	static const struct {
@@ -283,7 +286,7 @@ static int report(const struct client *client, const char *error)
 				"the request failed. %" PRIu64
 				" keys were deleted before that. Run the command again for the others",
 				client->deleted);
-	/* The engine's words for a time that has run out are those of the bridge. */
+	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
 	if (client->links != NULL && error != NULL && begins(error, "ERR unknown no answer"))
 		return ctl_fail(CTL_TIMEOUT,
 				"no answer in time. The change may or may not have taken effect: check before "
@@ -298,7 +301,7 @@ static int report(const struct client *client, const char *error)
 			return ctl_fail(rows[k].code, "%s", strchr(error + strlen("ERR "), ' ') + 1);
 	if (error != NULL)
 		return ctl_fail(CTL_FAILED, "the bridge sent an answer that this version of raftctl cannot read");
-	return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.why,
+	return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
 			may_write(client->command)
 				? ". A change may or may not have taken effect: check before you repeat it"
 				: "");
@@ -306,39 +309,42 @@ static int report(const struct client *client, const char *error)
 
 static char *give_up(struct client *client, int code)
 {
-	client->code = code;
+	client->exit_code = code;
 	return NULL;
 }
 
 static char *read_next(struct client *client)
 {
-	struct buffer *lines = &client->lines;
+	struct buffer *unread_lines = &client->unread_lines;
 	char *line;
 	if (client->links == NULL)
 		return connection_read(&client->connection, &line) ? line : give_up(client, report(client, NULL));
-	char *end = lines->len > 0 ? memchr(lines->bytes + lines->at, '\n', lines->len) : NULL;
+	char *end =
+		unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
 	if (end == NULL)
 		return give_up(client, ctl_out_of_memory());
-	line = (char *)lines->bytes + lines->at;
+	line = (char *)unread_lines->bytes + unread_lines->at;
 	*end = '\0';
-	lines->at += (uint32_t)(end + 1 - line);
-	lines->len -= (uint32_t)(end + 1 - line);
+	unread_lines->at += (uint32_t)(end + 1 - line);
+	unread_lines->len -= (uint32_t)(end + 1 - line);
 	return line;
 }
 
-/* A request that the bridge has not read, because it stops, is sent again to the next one. */
+/* Sends the request to the bridge. If the bridge stops before it has read the request, the request is sent again to the restarted
+ * bridge. */
 static char *ask_bridge(struct client *client)
 {
 	const struct ctl_options *options = &client->ctl->options;
 	uint64_t end_us = ctl_deadline_us(client->ctl);
-	/* Of status, CTL_UNREACHABLE says that no member answers. Here nobody could ask them. */
+	/* For status, CTL_UNREACHABLE means that no member answers. Without a bridge no member was asked, so status fails with CTL_FAILED. */
 	enum ctl_exit without_bridge = strcmp(client->command, "status") == 0 ? CTL_FAILED : CTL_UNREACHABLE;
 	char *line;
 	do {
 		connection_close(&client->connection);
 		if (!connection_open(&client->connection, options->config_path))
-			return give_up(client, ctl_fail(without_bridge, "%s", client->connection.why));
-		/* Without --timeout the bridge decides how long a request may take. Its answer says whether something was written. */
+			return give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
+		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's answer can say whether a
+		 * write took effect. */
 		connection_limit(&client->connection,
 				 options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
 		if (!add_request(client))
@@ -352,7 +358,7 @@ static char *ask_bridge(struct client *client)
 static void take_answer(void *arg, const struct answer *answer)
 {
 	struct client *client = arg;
-	struct output output = {.pool = &client->links->pool, .buffer = &client->lines};
+	struct output output = {.pool = &client->links->pool, .buffer = &client->unread_lines};
 	client->revision = answer->number;
 	client->deleted = answer->total;
 	client->protocol.codec.write(&client->speaker, answer, &output);
@@ -375,7 +381,7 @@ static char *ask_engine(struct client *client)
 	return code == CTL_OK ? read_next(client) : give_up(client, code);
 }
 
-/* The first line of the answer. NULL: there is none, or it is an error, and client->code is set. */
+/* Sends the request and returns the first line of the answer. After an error it sets client->exit_code and returns NULL. */
 static char *ask(struct client *client)
 {
 	char *line = client->links != NULL ? ask_engine(client) : ask_bridge(client);
@@ -384,9 +390,9 @@ static char *ask(struct client *client)
 	return line;
 }
 
-/* Answers -------------------------------------------------------------------------------------------------- */
+/* Printing the answer --------------------------------------------------------------------------------- */
 
-/* The words of a line, decoded in place. words[0] is not empty. */
+/* Splits the text into words and decodes them in place. Returns false if the text is malformed or empty. */
 static bool split(char *text, struct line *ret_line)
 {
 	return line_split((uint8_t *)text, strlen(text), ret_line) == LINE_OK && ret_line->n_words > 0;
@@ -398,7 +404,7 @@ static uint64_t number_of(const struct line *line, unsigned k)
 	return k < line->n_words && line_read_u64(&line->words[k], &number) ? number : 0;
 }
 
-/* Of "KEY REVISION KEY VALUE", or without a value. */
+/* Converts a line "KEY REVISION KEY [VALUE]" to an item. */
 static struct kv_item item_of(const struct line *line)
 {
 	struct kv_item item = {.revision = number_of(line, 1)};
@@ -434,11 +440,12 @@ static int print_single(struct client *client, char *text)
 	if (is_count)
 		return print_count(ctl, number);
 	if (is_ttl)
-		return print_ttl(ctl, revision, line.words[2].data[0] == 'n' ? NULL : &number); /* never */
+		/* A TTL that begins with 'n' is "never". */
+		return print_ttl(ctl, revision, line.words[2].data[0] == 'n' ? NULL : &number);
 	return print_revision(ctl, revision);
 }
 
-/* The lines of one answer. *ret_more: there are more keys after client->last. */
+/* Prints the keys of one answer. Sets *ret_more if more keys follow after client->last_key. */
 static int print_page(struct client *client, char *text, bool *ret_more)
 {
 	struct line line;
@@ -449,15 +456,15 @@ static int print_page(struct client *client, char *text, bool *ret_more)
 		ctl_items_print(&client->items, &item);
 		text = read_next(client);
 		if (text == NULL)
-			return client->code;
+			return client->exit_code;
 	}
 	*ret_more = begins(text, "MORE ");
 	if (!*ret_more)
 		return begins(text, "OK ") ? CTL_OK : report(client, text);
-	if (!split(text, &line) || line.n_words != 3 || line.words[2].size > sizeof client->last)
+	if (!split(text, &line) || line.n_words != 3 || line.words[2].size > sizeof client->last_key)
 		return report(client, "");
-	memcpy(client->last, line.words[2].data, line.words[2].size);
-	client->last_size = line.words[2].size;
+	memcpy(client->last_key, line.words[2].data, line.words[2].size);
+	client->last_key_size = line.words[2].size;
 	return CTL_OK;
 }
 
@@ -466,17 +473,17 @@ static int print_range(struct client *client)
 	bool more = false;
 	char *text = ask(client);
 	if (client->links != NULL && client->links->engine == NULL)
-		return client->code; /* nobody was asked */
+		return client->exit_code; /* The request failed before any member was asked. */
 	ctl_items_begin(&client->items);
-	int code = text != NULL ? print_page(client, text, &more) : client->code;
+	int code = text != NULL ? print_page(client, text, &more) : client->exit_code;
 	while (code == CTL_OK && more) {
 		text = ask(client);
-		code = text != NULL ? print_page(client, text, &more) : client->code;
+		code = text != NULL ? print_page(client, text, &more) : client->exit_code;
 	}
 	return ctl_items_end(&client->items, code);
 }
 
-/* A line for each member, as the bridge writes it. */
+/* Prints the bridge's status line for each member unchanged. */
 static int print_status(struct client *client)
 {
 	bool has_leader = false, has_answer = false;
@@ -487,13 +494,13 @@ static int print_status(struct client *client)
 		puts(text);
 	}
 	if (text == NULL)
-		return client->code;
+		return client->exit_code;
 	return has_leader ? CTL_OK : has_answer ? CTL_NEGATIVE : CTL_UNREACHABLE;
 }
 
 /* txn ------------------------------------------------------------------------------------------------------- */
 
-/* "ERR partial step 65, 66: not executed …" */
+/* Reports the steps that were not executed. The text looks like "ERR partial step 65, 66: not executed …". */
 static int print_left_out(struct client *client, const char *text)
 {
 	const char *at = text + strcspn(text, "0123456789");
@@ -509,7 +516,7 @@ static int print_left_out(struct client *client, const char *text)
 	return ctl_fail(CTL_FAILED, "%s", text + strlen("ERR partial "));
 }
 
-/* The last line. keys: the elements of the JSON array before it. */
+/* Prints the last line of a transaction's answer. `keys` holds the JSON array elements for the keys that were read. */
 static int print_end(struct client *client, char *text, const char *keys, size_t keys_size)
 {
 	struct ctl_items *items = &client->items;
@@ -523,7 +530,8 @@ static int print_end(struct client *client, char *text, const char *keys, size_t
 		json_begin_object(&items->json, NULL);
 		json_bool(&items->json, "done", done);
 	}
-	if (items->as_json && !refused && (done || client->links != NULL)) /* "ERR partial" has no revision */
+	/* The bridge's "ERR partial" line contains no revision. */
+	if (items->as_json && !refused && (done || client->links != NULL))
 		json_u64(&items->json, "revision", revision);
 	if (items->as_json && !refused) {
 		json_begin_array(&items->json, "keys");
@@ -548,7 +556,7 @@ static int print_end(struct client *client, char *text, const char *keys, size_t
 	return code;
 }
 
-/* In the JSON document the keys come after the revision, which is in the last line: they are written to memory first. */
+/* The JSON document has the revision before the keys, but the answer has the revision last. So the keys are collected in memory first. */
 static int print_transaction(struct client *client)
 {
 	struct ctl_items *items = &client->items;
@@ -562,7 +570,7 @@ static int print_transaction(struct client *client)
 	while (text != NULL && begins(text, "KEY ")) {
 		struct line line;
 		if (!split(text, &line))
-			break; /* print_end reports it */
+			break; /* print_end reports the malformed line. */
 		const struct kv_item item = item_of(&line);
 		ctl_items_print_read(items, &item, line.n_words > 3);
 		text = read_next(client);
@@ -570,12 +578,12 @@ static int print_transaction(struct client *client)
 	if (fclose(memory) != 0 && text != NULL)
 		text = give_up(client, ctl_out_of_memory());
 	items->json = (struct json){.file = stdout};
-	int code = text != NULL ? print_end(client, text, keys, keys_size) : client->code;
+	int code = text != NULL ? print_end(client, text, keys, keys_size) : client->exit_code;
 	free(keys);
 	return code;
 }
 
-/* ----------------------------------------------------------------------------------------------------------- */
+/* Running the command --------------------------------------------------------------------------------- */
 
 static int run(struct client *client)
 {
@@ -586,7 +594,7 @@ static int run(struct client *client)
 	if (strcmp(client->command, "scan") == 0 || strcmp(client->command, "range") == 0)
 		return print_range(client);
 	char *text = ask(client);
-	return text != NULL ? print_single(client, text) : client->code;
+	return text != NULL ? print_single(client, text) : client->exit_code;
 }
 
 static int check_id(const struct ctl *ctl)
@@ -619,7 +627,7 @@ int ctl_kv(struct ctl *ctl)
 		code = read_step_value(ctl, &client.value);
 	if (code == CTL_OK)
 		code = run(&client);
-	buffer_release(&links.pool, &client.lines);
+	buffer_release(&links.pool, &client.unread_lines);
 	ctl_links_close(&links);
 	line_protocol_fini(&client.protocol);
 	connection_close(&client.connection);

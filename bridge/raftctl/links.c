@@ -13,12 +13,13 @@
 #include <sys/random.h>
 #include <time.h>
 
-/* Connecting takes three round trips, and an answer one more. */
+/* These timeouts must cover four round trips: three to connect, and one for the answer. */
 #define CONNECT_LOCAL_US 500000u
 #define CONNECT_REMOTE_US 2000000u
-#define SILENCE_MS 1000u /* after this long without an answer the member may be stopped, and another one may lead */
+/* A leader that is silent for this time may be stopped, so the engine looks for another leader. */
+#define SILENCE_MS 1000u
 
-/* Whether connections to this endpoint never leave the host. */
+/* Returns true if connections to this endpoint never leave the host. */
 static bool is_local(const char *endpoint)
 {
 	static const char *const prefixes[] = {"ipc://", "tcp://127.", "tcp://localhost:", "tcp://[::1]:"};
@@ -28,7 +29,7 @@ static bool is_local(const char *endpoint)
 	return false;
 }
 
-/* What the engine tells -------------------------------------------------------------------------------- */
+/* Callbacks of the engine ----------------------------------------------------------------------------- */
 
 static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
@@ -36,12 +37,12 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 	struct ctl_link *from = &links->links[member];
 	struct output output = {.pool = &links->pool, .buffer = &from->data};
 	if (id != from->asked_id)
-		return; /* to a question that was forgotten */
+		return; /* The answer belongs to an earlier question. */
 	from->data.len = 0;
 	output_add(&output, answer->data, answer->size);
 	from->answer = *answer;
 	from->answer.data = answer->size > 0 ? from->data.bytes : (const uint8_t *)"";
-	from->answered = !output.failed; /* else as if it was lost */
+	from->answered = !output.failed; /* If memory is short, the answer counts as lost. */
 	from->asked_id = 0;
 }
 
@@ -65,7 +66,7 @@ static size_t get_room(const void *owner)
 	return SIZE_MAX;
 }
 
-/* Life ------------------------------------------------------------------------------------------------- */
+/* Opening and closing --------------------------------------------------------------------------------- */
 
 static int start_engine(struct ctl_links *links, const struct config *config, const struct kv_membership *members)
 {
@@ -75,7 +76,7 @@ static int start_engine(struct ctl_links *links, const struct config *config, co
 					 .cluster = kv_cluster_id(config->cluster_name),
 					 .configured = members,
 					 .only_configured = true,
-					 .timeout_ms = UINT32_MAX, /* each request has its own */
+					 .timeout_ms = UINT32_MAX, /* Each request brings its own timeout. */
 					 .silence_ms = SILENCE_MS};
 	if (getrandom(&options.nonce, sizeof options.nonce, 0) != (ssize_t)sizeof options.nonce)
 		return -errno;
@@ -147,7 +148,8 @@ bool ctl_links_ask(struct ctl_links *links, unsigned k, uint8_t type, const uint
 	return sent;
 }
 
-/* An answer counts even if the member has died since, so it comes before the end of the connection. */
+/* Returns the next event of link k. An answer is reported before the end of the connection, because it counts even if the member has died
+ * since. */
 static enum ctl_news look(struct ctl_links *links, unsigned k, uint64_t now_ms)
 {
 	struct ctl_link *link = &links->links[k];
@@ -174,7 +176,7 @@ static enum ctl_news look(struct ctl_links *links, unsigned k, uint64_t now_ms)
 	return CTL_NEWS_REFUSED;
 }
 
-/* Until something has arrived, the engine is due, or the deadline passes. 0 or negative errno. */
+/* Sleeps until a frame arrives, the engine has work to do, or the deadline passes. Returns 0 or a negative errno. */
 static int sleep_until(struct ctl_links *links, uint64_t deadline_us)
 {
 	struct pollfd fd = {.fd = wires_fd(links->wires), .events = POLLIN};

@@ -1,11 +1,13 @@
 /*
- * raftctl lock: runs a job (job.h) while it holds a key, or holds the key until it is told to end.
+ * raftctl lock: runs a job (job.h) while holding a key. Without a command, raftctl holds the key until it gets a signal.
  *
- * It is a client of the bridge on this host, which removes the key when the connection ends (bridge/engine/holds.h). After a restart of the
- * bridge, raftctl asks for the key with the same value, and gets it with a new token. A job knows only its first token, so it ends then.
+ * raftctl is a client of the bridge on this host. The bridge removes the key when the connection ends (bridge/engine/holds.h). After a
+ * restart of the bridge, raftctl takes the key again with the same value and gets a new token. The job knows only its first token, so the
+ * job is ended then, unless --keep-running is given.
  *
- * The key lasts ten seconds and is renewed every three. So after a read that finds the key, no other host gets it for seven seconds, whatever
- * happens to the bridge or the network. raftctl reads the key all the time, and each answer moves the deadlines of the job.
+ * The key lasts ten seconds, and the bridge renews it every three seconds. So after a read has found the key, no other host can get it for
+ * seven seconds, even if the bridge or the network fails. raftctl reads the key twice a second, and each successful read extends the job's
+ * deadlines.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -13,6 +15,7 @@
 #include "bridge/raftctl/connection.h"
 #include "bridge/raftctl/job.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -22,10 +25,10 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#define WAIT_LONG "1h" /* of one request for the key */
+#define WAIT_LONG "1h" /* Without --wait, raftctl repeats requests that each wait an hour for the key. */
 #define READ_EVERY_MS 500u
-#define TERM_AFTER_MS 5000u /* from the last read that found the key to the job's SIGTERM */
-#define KILL_AFTER_MS 6500u /* from that read to SIGKILL */
+#define TERM_AFTER_MS 5000u /* The job gets SIGTERM five seconds after the last read that found the key. */
+#define KILL_AFTER_MS 6500u /* The job gets SIGKILL 6.5 seconds after the last read that found the key. */
 #define VALUE_SIZE 320u
 
 struct lock {
@@ -34,18 +37,18 @@ struct lock {
 	const char *value;
 	struct connection connection;
 	uint64_t token;
-	uint64_t confirmed_ms; /* when the last read that found the key was sent */
-	uint64_t read_ms;      /* when the last read was sent */
+	uint64_t confirmed_ms; /* The last read that found the key was sent at this time. */
+	uint64_t last_read_sent_ms;
 	bool read_in_flight;
-	bool token_ended; /* the bridge has restarted, and the job was told to end */
+	bool token_ended; /* The bridge has restarted, and the job was told to end. */
 	struct job job;
-	int signals; /* signalfd */
+	int signal_fd;
 	char own_value[VALUE_SIZE];
 };
 
 /* Taking the key --------------------------------------------------------------------------------------- */
 
-/* Sends a request with words that are written as they must be, and reads the answer. False: the connection is broken. */
+/* Sends the request with the key and the optional value, and reads the answer. Returns false if the connection is broken. */
 static bool ask(struct lock *lock, const char *request, const char *value, char **ret_answer)
 {
 	return connection_begin(&lock->connection, request) && connection_add(&lock->connection, lock->key) &&
@@ -53,8 +56,9 @@ static bool ask(struct lock *lock, const char *request, const char *value, char 
 	       connection_ask(&lock->connection, ret_answer);
 }
 
-/* One attempt. CTL_OK; CTL_HELD: another client has the key; CTL_UNREACHABLE: another attempt makes sense; CTL_FAILED. */
-static int try(struct lock *lock, const char *wait, char **ret_answer)
+/* Tries once to take the key. Returns CTL_OK, CTL_HELD if another client has the key, CTL_UNREACHABLE if a retry may help, or
+ * CTL_FAILED. */
+static int try_hold(struct lock *lock, const char *wait, char **ret_answer)
 {
 	char request[64];
 	if (!connection_open(&lock->connection, lock->ctl->options.config_path))
@@ -87,16 +91,17 @@ static int take(struct lock *lock)
 		wait = NULL;
 	else if (wait != NULL && (mistake = line_read_ttl(&word, &deadline, &time)) != NULL)
 		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, mistake);
-	while ((code = try(lock, waits ? WAIT_LONG : wait, &answer)) != CTL_OK) {
+	while ((code = try_hold(lock, waits ? WAIT_LONG : wait, &answer)) != CTL_OK) {
 		if (code == CTL_FAILED)
 			return ctl_fail(CTL_FAILED, "cannot hold %s: %s", lock->key, connection_explain(answer));
 		if (code == CTL_HELD && !waits)
 			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, answer + 5);
 		if (code == CTL_UNREACHABLE && !waits)
 			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot hold %s: %s",
-					lock->key, lock->connection.fd < 0 ? lock->connection.why : answer);
+					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : answer);
 		if (code == CTL_UNREACHABLE && !told)
-			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.why : answer);
+			ctl_note("waiting for the bridge: %s",
+				 lock->connection.fd < 0 ? lock->connection.error_text : answer);
 		told = true;
 		if (code == CTL_UNREACHABLE)
 			(void)usleep(CONNECTION_RETRY_US);
@@ -129,29 +134,29 @@ static bool shows_token(const struct lock *lock, const char *answer)
 	return begins(answer, "VALUE ") && strtoull(answer + 6, NULL, 10) == lock->token;
 }
 
-/* The answer to `hold` may be old, because the bridge or this process was paused. So a read comes before the job. */
+/* Reads the key before the job starts. The answer to `hold` may be outdated, because the bridge or raftctl may have been paused. */
 static int confirm_first(struct lock *lock)
 {
 	char *answer = NULL;
-	lock->confirmed_ms = lock->read_ms = clock_ms(CLOCK_BOOTTIME);
+	lock->confirmed_ms = lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
 	connection_limit(&lock->connection, TERM_AFTER_MS);
 	bool answered = ask(lock, "get", NULL, &answer);
 	connection_limit(&lock->connection, 0);
 	if (answered && shows_token(lock, answer))
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED, "lost %s at once: %s", lock->key, answered ? answer : lock->connection.why);
+	return ctl_fail(CTL_FAILED, "lost %s at once: %s", lock->key, answered ? answer : lock->connection.error_text);
 }
 
 static void send_read(struct lock *lock)
 {
 	lock->read_in_flight = true;
-	lock->read_ms = clock_ms(CLOCK_BOOTTIME);
+	lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
 	if (connection_begin(&lock->connection, "get") && connection_add(&lock->connection, lock->key))
-		(void)connection_send(&lock->connection); /* reading reports a closed connection */
+		(void)connection_send(&lock->connection); /* The next read notices a closed connection. */
 }
 
-/* The bridge has closed the connection without a word: it ends or restarts. The key stays for a while, and its revision says whether somebody
- * else had it meanwhile. */
+/* Takes the key again after the bridge has ended or restarted. The key outlives the bridge for a few seconds. A changed revision shows that
+ * another client has held the key meanwhile. Returns false if the key is lost. */
 static bool take_again(struct lock *lock, uint64_t end_ms)
 {
 	char *answer = NULL;
@@ -160,14 +165,14 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 		connection_close(&lock->connection);
 		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 			continue;
-		/* Without a majority the bridge answers late. */
+		/* A bridge that reaches no majority answers late, so the wait needs a limit. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
 		uint64_t sent_ms = clock_ms(CLOCK_BOOTTIME);
 		if (!ask(lock, "get", NULL, &answer))
 			continue;
 		if (begins(answer, "NOT_FOUND") || (begins(answer, "VALUE ") && !shows_token(lock, answer)))
 			return false;
-		if (begins(answer, "VALUE ") && try(lock, NULL, &answer) == CTL_OK) {
+		if (begins(answer, "VALUE ") && try_hold(lock, NULL, &answer) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
 			job_guard(&lock->job, lock->connection.fd);
 			confirm(lock, sent_ms);
@@ -177,46 +182,49 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 	return false;
 }
 
-/* Waits for the answer: others can have the key before this process ends. */
+/* Releases the key and waits for the answer, so that the key is free when raftctl exits. */
 static void release(struct lock *lock)
 {
 	char *line;
-	connection_limit(&lock->connection, lock->ctl->options.timeout_ms); /* the bridge may hang */
+	connection_limit(&lock->connection, lock->ctl->options.timeout_ms); /* The bridge may hang. */
 	if (ask(lock, "release --", NULL, &line) && lock->read_in_flight)
-		(void)connection_read(&lock->connection, &line); /* the first answer was that of the read */
+		/* The first answer belonged to the read that was in flight. */
+		(void)connection_read(&lock->connection, &line);
 }
 
-/* Ends the job. The connection stays open meanwhile: a bridge that goes on would release the key when it is closed. */
+/* Ends the job after the key was lost. The connection stays open until the job has ended, because closing it would make the bridge release
+ * the key. */
 static int give_up(struct lock *lock, const char *why)
 {
 	uint64_t kill_ms = clock_ms(CLOCK_BOOTTIME) + KILL_AFTER_MS - TERM_AFTER_MS,
 		 latest_ms = deadlines_of(lock).kill_ms;
 	int code = CTL_FAILED;
-	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = kill_ms < latest_ms ? kill_ms : latest_ms});
+	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = min_u64(kill_ms, latest_ms)});
 	ctl_note("lost %s: %s", lock->key, why);
 	(void)job_reap(&lock->job, true, &code);
 	return code != CTL_OK ? code : CTL_FAILED;
 }
 
-/* A signal for this process or its job. True: it is over, with this exit status. */
+/* Handles one signal: reaps the job on SIGCHLD, and forwards other signals to the command. Returns true if raftctl should exit with
+ * *ret_code. */
 static bool take_signal(struct lock *lock, int *ret_code)
 {
 	struct signalfd_siginfo info;
-	if (read(lock->signals, &info, sizeof info) != (ssize_t)sizeof info)
+	if (read(lock->signal_fd, &info, sizeof info) != (ssize_t)sizeof info)
 		return false;
 	if (info.ssi_signo == SIGCHLD)
 		return job_reap(&lock->job, false, ret_code);
 	*ret_code = CTL_OK;
-	if (info.ssi_code != SI_KERNEL) /* a terminal has sent it to the command, too */
+	if (info.ssi_code != SI_KERNEL) /* A signal from the terminal (SI_KERNEL) has already reached the command. */
 		job_signal_command(&lock->job, (int)info.ssi_signo);
 	return lock->job.keeper == 0;
 }
 
-/* The bridge restarts. The job's token is valid until the key is taken again, so the job gets some time to write while it ends.
- * True: it has ended, with this exit status. */
+/* Ends the job because the bridge restarts. The job's token stays valid until the key is taken again, so the job can still write while it
+ * ends. Returns true if the job has ended, with its exit status in *ret_code. */
 static bool end_with_token(struct lock *lock, int *ret_code)
 {
-	struct pollfd signals = {.fd = lock->signals, .events = POLLIN};
+	struct pollfd signals = {.fd = lock->signal_fd, .events = POLLIN};
 	lock->token_ended = true;
 	job_set_deadlines(&lock->job, deadlines_of(lock));
 	ctl_note("the token of %s ends, because the bridge of this host has stopped: ending the command", lock->key);
@@ -232,7 +240,8 @@ static void print_token(const struct lock *lock)
 	(void)fflush(stdout);
 }
 
-/* True: the key is held again. False: it is over, with this exit status. */
+/* Handles the loss of the connection to the bridge. Returns true if the key is held again, and false if raftctl should exit with
+ * *ret_code. */
 static bool outlive_bridge(struct lock *lock, int *ret_code)
 {
 	bool has_job = lock->job.keeper != 0;
@@ -248,18 +257,19 @@ static bool outlive_bridge(struct lock *lock, int *ret_code)
 	return held && !job_ended;
 }
 
-/* Until the job has ended, this process is to end, or the key is lost. */
-static int stay(struct lock *lock)
+/* Holds the key until the job has ended, a signal ends raftctl, or the key is lost. Returns the exit status. */
+static int keep_key(struct lock *lock)
 {
 	for (;;) {
-		struct pollfd polls[] = {{.fd = lock->signals, .events = POLLIN},
+		struct pollfd polls[] = {{.fd = lock->signal_fd, .events = POLLIN},
 					 {.fd = lock->connection.fd, .events = POLLIN}};
 		uint64_t lost_ms = lock->confirmed_ms + TERM_AFTER_MS;
 		char *line = NULL;
 		int code = CTL_FAILED;
-		if (!lock->read_in_flight && ms_until(lock->read_ms + READ_EVERY_MS) == 0)
+		if (!lock->read_in_flight && ms_until(lock->last_read_sent_ms + READ_EVERY_MS) == 0)
 			send_read(lock);
-		(void)poll(polls, 2, ms_until(lock->read_in_flight ? lost_ms : lock->read_ms + READ_EVERY_MS));
+		(void)poll(polls, 2,
+			   ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
 		if (ms_until(lost_ms) == 0)
 			return give_up(lock, "the bridge of this host does not answer, or reaches no majority");
 		if (polls[0].revents != 0 && take_signal(lock, &code)) {
@@ -276,7 +286,7 @@ static int stay(struct lock *lock)
 		if (begins(line, "ERR lost "))
 			return give_up(lock, line);
 		if (shows_token(lock, line))
-			confirm(lock, lock->read_ms);
+			confirm(lock, lock->last_read_sent_ms);
 		lock->read_in_flight = false;
 	}
 }
@@ -295,7 +305,7 @@ static bool start_job(struct lock *lock, const sigset_t *signal_mask, void (*on_
 	       setenv("RAFT_LOCK_TOKEN", token, 1) == 0 && job_start(&lock->job, &options);
 }
 
-/* "host:pid" */
+/* The default value of the key is "host:pid". */
 static const char *default_value(struct lock *lock)
 {
 	char host[256] = "";
@@ -323,13 +333,13 @@ int ctl_lock(struct ctl *ctl)
 		(void)sigaddset(&signals, SIGINT);
 		(void)sigaddset(&signals, SIGHUP);
 		(void)sigprocmask(SIG_BLOCK, &signals, &before);
-		lock.signals = signalfd(-1, &signals, SFD_CLOEXEC);
+		lock.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
 		if (ctl->n_arguments == 1)
 			print_token(&lock);
-		if (lock.signals < 0 || (ctl->n_arguments > 1 && !start_job(&lock, &before, on_pipe)))
+		if (lock.signal_fd < 0 || (ctl->n_arguments > 1 && !start_job(&lock, &before, on_pipe)))
 			code = ctl_fail(CTL_FAILED, "cannot run a command: %s", strerror(errno));
 		else
-			code = stay(&lock);
+			code = keep_key(&lock);
 	}
 	connection_close(&lock.connection);
 	return code;

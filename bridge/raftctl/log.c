@@ -1,17 +1,18 @@
 /*
- * raftctl log: prints a member's log, one entry a line. It asks the running member, or reads the data directory of a stopped one:
+ * raftctl log: prints a member's log, one entry a line. The command asks a running member, or reads the data directory of a stopped member.
  *
  *     INDEX TERM TIME SESSION:SEQUENCE put KEY SIZE
  *
- * with "-" where an entry has no session, and the value instead of its size when --values is given. The steps of a transaction follow one
- * another, as in a txn of the line protocol. A lease has its number, 0 if it is opened, and how long it lasts. Entries are printed as they
- * are read; those that are not committed yet may be replaced later.
+ * An entry without a session shows "-". With --values, the value replaces its size. The steps of a transaction are printed as in a txn of
+ * the line protocol. A lease entry shows the lease's number and duration; the number is 0 when the entry opens a new lease. Uncommitted
+ * entries are printed too, although a leader may replace them later.
  */
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/raftctl/call.h"
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/items.h"
+#include "daemon/base/minmax.h"
 #include "daemon/storage/storage.h"
 #include "kv/store/transaction.h"
 
@@ -21,17 +22,17 @@
 #include <string.h>
 #include <time.h>
 
-/* Of one page. */
+/* The log is read in pages, which have these limits. */
 #define PAGE_ENTRIES_MAX 4096u
 #define PAGE_BYTES_MAX (1024u * 1024u)
 
 struct log_view {
 	bool values;
 	bool has_printed;
-	uint64_t next, last; /* what is still to be printed */
+	uint64_t next, last; /* The entries from `next` to `last` remain to be printed. */
 };
 
-/* One entry ------------------------------------------------------------------------------------------- */
+/* Printing an entry ----------------------------------------------------------------------------------- */
 
 static void print_time(uint64_t time_ms)
 {
@@ -39,7 +40,7 @@ static void print_time(uint64_t time_ms)
 	struct tm tm;
 	char text[64];
 	if (gmtime_r(&seconds, &tm) == NULL || strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
-		printf("%" PRIu64 "ms", time_ms); /* beyond the calendar */
+		printf("%" PRIu64 "ms", time_ms); /* The time is too large for a date. */
 	else
 		printf("%s.%03uZ", text, (unsigned)(time_ms % 1000u));
 }
@@ -52,7 +53,7 @@ static void print_value(struct log_view *view, const struct kv_command *command)
 		printf("%" PRIu32, command->value_size);
 }
 
-/* As the line protocol takes it, or what it has no word for. */
+/* Prints a deadline as the line protocol writes it. That protocol has no form for "kept" and "ms-later". */
 static void print_deadline(const struct kv_step *step)
 {
 	switch ((enum kv_deadline)step->deadline) {
@@ -168,12 +169,12 @@ static void print_entry(struct log_view *view, uint64_t index, const struct raft
 	view->next = index + 1;
 }
 
-/* The entries of a log, and the term of the one before them; 0: not known. */
+/* A log has the entries from `first` to `last`. term_before is the term of the entry before `first`, or 0 if that term is unknown. */
 struct extent {
 	uint64_t first, last, term_before;
 };
 
-/* Says why wanted entries are missing. */
+/* Prints a note if the log lacks entries that the user asked for. */
 static void report_missing(const struct ctl_options *options, const struct extent *log)
 {
 	char term[40] = "";
@@ -191,18 +192,18 @@ static void report_missing(const struct ctl_options *options, const struct exten
 		ctl_note("the log ends with entry %" PRIu64, log->last);
 }
 
-/* Limits --from and --to to the entries in the log. False: none is left. */
+/* Limits --from and --to to the entries in the log. Returns false if no entry is left. */
 static bool choose_range(struct log_view *view, const struct ctl_options *options, const struct extent *log)
 {
-	view->next = options->from > log->first ? options->from : log->first;
+	view->next = max_u64(options->from, log->first);
 	view->last = options->to != 0 && options->to < log->last ? options->to : log->last;
 	report_missing(options, log);
 	return view->next <= view->last;
 }
 
-/* Of a running member --------------------------------------------------------------------------------- */
+/* The log of a running member ------------------------------------------------------------------------- */
 
-/* Prints one page from a member. False: the page is malformed. */
+/* Prints one page of entries. Returns false if the page is malformed. */
 static bool print_page(struct log_view *view, struct kv_log_page *page)
 {
 	struct kv_log_item item;
@@ -247,7 +248,7 @@ static int log_of_member(struct ctl *ctl, struct ctl_call *call, struct log_view
 		struct kv_log_page page;
 		bool good = kv_log_page_decode(answer.data, answer.size, &page);
 		if (good && page.count == 0 && page.last < view->next)
-			break; /* the end was replaced meanwhile by a shorter one */
+			break; /* The log was truncated meanwhile. */
 		if (!good || !print_page(view, &page))
 			return ctl_unreadable_answer();
 	}
@@ -265,7 +266,7 @@ static int log_by_id(struct ctl *ctl, struct log_view *view)
 	return code;
 }
 
-/* Of a stopped member --------------------------------------------------------------------------------- */
+/* The log of a stopped member ------------------------------------------------------------------------- */
 
 static int print_stored(struct log_view *view, struct storage *storage)
 {

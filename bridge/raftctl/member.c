@@ -1,6 +1,7 @@
 /*
- * raftctl member, bootstrap, snapshot, reload. The leader is asked for a change of the members. The change is done when the leader
- * shows it as committed.
+ * raftctl member, bootstrap, snapshot, reload and transfer.
+ *
+ * A change of the members is sent to the leader. The change is done when the leader shows it as committed.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -17,8 +18,9 @@
 #include <unistd.h>
 
 #define PAUSE_US 50000u
-#define LAST_LOOK_US 500000u /* with less time than this left an answer may not come any more */
-#define GONE_US 10000000u    /* a member that is silent for less may be paused, or restart */
+#define ANSWER_MARGIN_US 500000u /* With less time left before the deadline, another answer might not arrive. */
+/* A member counts as gone after this silence. A shorter silence may be a pause or a restart. */
+#define GONE_US 10000000u
 
 static const char *role_name(uint8_t role)
 {
@@ -33,7 +35,7 @@ static const char *role_name(uint8_t role)
 	return "unknown";
 }
 
-/* list ------------------------------------------------------------------------------------------------- */
+/* member list ----------------------------------------------------------------------------------------- */
 
 static void print_json(const struct kv_membership *membership)
 {
@@ -82,9 +84,9 @@ static int list(struct ctl *ctl, struct ctl_call *call)
 	return CTL_OK;
 }
 
-/* changes ---------------------------------------------------------------------------------------------- */
+/* member add, remove, promote and move ---------------------------------------------------------------- */
 
-/* Whether the membership already has the change. */
+/* Returns true if the membership already contains the change. */
 static bool is_made(const struct kv_change *change, const struct kv_membership *membership)
 {
 	const struct kv_member *member = kv_membership_find(membership, change->id);
@@ -101,8 +103,8 @@ static bool is_made(const struct kv_change *change, const struct kv_membership *
 	return false;
 }
 
-/* Waits until the membership of entry `index`, or of a later one, is committed. A new leader may have replaced the entry by another
- * one, so the membership must show the change. */
+/* Waits until the membership in entry `index`, or a later membership, is committed. A new leader may have overwritten the entry, so the
+ * committed membership must also contain the change. */
 static int await_change(struct ctl_call *call, const struct kv_change *change, uint64_t index)
 {
 	for (;;) {
@@ -112,7 +114,7 @@ static int await_change(struct ctl_call *call, const struct kv_change *change, u
 			return code;
 		if (membership.committed && membership.index >= index && is_made(change, &membership)) {
 			printf("OK %" PRIu64 "\n", index);
-			(void)fflush(stdout); /* the next step may take long */
+			(void)fflush(stdout); /* The next step may take long, so the user should see this line now. */
 			call->wrote = true;
 			return CTL_OK;
 		}
@@ -145,7 +147,7 @@ static int check_address(const struct kv_membership *membership, uint64_t id, co
 	return CTL_OK;
 }
 
-/* Reports why these members do not allow the change. CTL_OK: they show no reason. */
+/* Prints an error if the membership does not allow the change. Returns CTL_OK if raftctl sees no obstacle. */
 static int check_change(const struct kv_membership *membership, const struct kv_change *change)
 {
 	const struct kv_member *member = kv_membership_find(membership, change->id);
@@ -169,13 +171,13 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 	return code == CTL_OK ? check_address(membership, change->id, change->client) : code;
 }
 
-/* The first copy of the request may have been executed and its answer lost, above all when the leader removed itself. Then the second
- * copy is refused, although the change is made. */
+/* Handles a change that the leader refused. A repeated request is refused if its first copy was executed and only the answer was lost. That
+ * counts as success. It happens mostly when the leader removes itself. */
 static int take_refusal(struct ctl_call *call, const struct kv_change *change, const struct kv_answer_body *answer)
 {
 	struct kv_membership membership;
 	bool repeated = call->repeated;
-	char why[256]; /* the answer lives until the next question */
+	char why[256]; /* The text is copied, because the next question overwrites the answer. */
 	(void)snprintf(why, sizeof why, "%.*s", (int)answer->size, (const char *)answer->data);
 	if (ctl_call_membership(call, &membership) == CTL_OK) {
 		if (repeated && is_made(change, &membership))
@@ -216,7 +218,7 @@ static int set_endpoint(char *target, const char *text)
 	return CTL_OK;
 }
 
-/* replace ---------------------------------------------------------------------------------------------- */
+/* member replace -------------------------------------------------------------------------------------- */
 
 static bool take_id(void *arg, unsigned link, const struct kv_answer_body *answer)
 {
@@ -228,8 +230,8 @@ static bool take_id(void *arg, unsigned link, const struct kv_answer_body *answe
 	return true;
 }
 
-/* The id of the member that answers at this address, within the time that any member may take. 0: none. Without an address, the one
- * that the configuration has for member `id` is used. */
+/* Returns the id of the member that answers at the address `client`, or 0 if no member answers in time. If `client` is empty, the
+ * configured address of member `id` is used. */
 static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *client)
 {
 	static struct config alone;
@@ -248,7 +250,8 @@ static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *clie
 	return answered;
 }
 
-/* Two spellings of an address can mean the same member. False: no other member answers there. */
+/* Warns and returns true if a different member answers at the new address. Comparing texts cannot find this, because an address can have
+ * several spellings. */
 static bool report_other(const struct kv_change *change, uint64_t answered)
 {
 	if (answered == 0 || answered == change->id)
@@ -259,7 +262,7 @@ static bool report_other(const struct kv_change *change, uint64_t answered)
 	return true;
 }
 
-/* The member may be started later, so this is no error. */
+/* Warns if the new member does not answer. This is no error, because the operator may start the member later. */
 static void check_new_member(const struct ctl *ctl, const struct kv_change *add)
 {
 	uint64_t answered = who_answers(ctl, add->id, add->client);
@@ -269,13 +272,14 @@ static void check_new_member(const struct ctl *ctl, const struct kv_change *add)
 			 add->client, add->id);
 }
 
-/* Says what is left to do after a move. Nothing, if the member answers at its new address already. */
+/* Prints the steps that remain after a move. Prints nothing if the member already answers at its new address. */
 static void check_moved_member(const struct ctl *ctl, const struct kv_change *move)
 {
 	const struct config_member *before = config_find_member(&ctl->config, move->id);
 	uint64_t answered = 0;
-	bool only_peer = before != NULL && strcmp(before->client, move->client) == 0 &&
-			 strcmp(before->peer, move->peer) != 0; /* then an answer says nothing about the new address */
+	/* If only the peer address changed, an answer at the client address proves nothing. */
+	bool only_peer =
+		before != NULL && strcmp(before->client, move->client) == 0 && strcmp(before->peer, move->peer) != 0;
 	if (only_peer)
 		printf("The member itself listens at the addresses in raft.conf on its host. Run 'raftctl init "
 		       "--from-cluster' there, then restart it\n");
@@ -304,7 +308,7 @@ static int await_voter(struct ctl_call *call, uint64_t id)
 			return ctl_fail(CTL_FAILED,
 					"member %" PRIu64 " is a learner. Give it a vote with 'raftctl member promote'",
 					id);
-		if (clock_us(CLOCK_MONOTONIC) + LAST_LOOK_US >= call->deadline_us)
+		if (clock_us(CLOCK_MONOTONIC) + ANSWER_MARGIN_US >= call->deadline_us)
 			return ctl_fail(
 				CTL_TIMEOUT,
 				"member %" PRIu64
@@ -315,7 +319,7 @@ static int await_voter(struct ctl_call *call, uint64_t id)
 	}
 }
 
-/* Connects to the new member, too: it may lead as soon as the old one is gone. */
+/* Reopens the links so that they include the new member, which may become leader as soon as the old member is removed. */
 static int reach_new_member(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add)
 {
 	struct config *config = &ctl->config;
@@ -330,7 +334,7 @@ static int reach_new_member(struct ctl *ctl, struct ctl_call *call, const struct
 	return ctl_links_open(&ctl->access, config, 0, call->links) == 0 ? CTL_OK : CTL_FAILED;
 }
 
-/* Before the old member is removed: the new one must be possible afterwards. It may have the address of the old one. */
+/* Checks that the new member can be added once the old member is removed. The new member may reuse the old member's addresses. */
 static int check_change_without(const struct kv_membership *membership, const struct kv_change *add, uint64_t old)
 {
 	struct kv_membership left = *membership;
@@ -341,8 +345,8 @@ static int check_change_without(const struct kv_membership *membership, const st
 	return check_change(&left, add);
 }
 
-/* Waits until the leader hears the member, or has not heard it for GONE_US. If the leader does not tell, as before 0.5, the member's answers
- * to this command count. The wait is not taken from the time for the change. */
+/* Waits until the leader hears from the member, or has not heard from it for GONE_US. A leader before version 0.5 does not report this, so
+ * raftctl then asks the member itself. The wait does not count against --timeout. */
 static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const struct kv_member *member,
 			    bool *ret_gone)
 {
@@ -368,8 +372,9 @@ static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const 
 	}
 }
 
-/* An old member that works is kept until the new one votes, so that no copy is missing. One that is gone is removed first, because it
- * counts for every majority and helps none (dissertation, section 4.1). Steps of an earlier attempt are not repeated. */
+/* A working old member is removed after the new member has a vote, so that the data never has fewer copies. An old member that is gone is
+ * removed first, because it raises the size of a majority and never votes (Raft dissertation, section 4.1). Steps that an earlier attempt
+ * has completed are skipped. */
 static int replace_member(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add, uint64_t old)
 {
 	const struct kv_change remove = {.type = KV_CHANGE_REMOVE, .id = old};
@@ -407,7 +412,7 @@ static int replace_member(struct ctl *ctl, struct ctl_call *call, const struct k
 	return code == CTL_OK && old_is_there ? ask_change(call, &remove) : code;
 }
 
-/* OLD-ID ID PEER CLIENT: the last three as in member add. */
+/* The arguments are OLD-ID ID PEER CLIENT. The caller has already parsed the last three into `add`. */
 static int replace(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add)
 {
 	uint64_t old;
@@ -425,8 +430,8 @@ static int replace(struct ctl *ctl, struct ctl_call *call, const struct kv_chang
 struct member_command {
 	const char *name;
 	enum kv_change_type type;
-	int arguments; /* after the name */
-	int first;     /* of them: where the id stands */
+	int n_arguments;
+	int id_position;
 };
 
 static const struct member_command member_commands[] = {
@@ -434,7 +439,7 @@ static const struct member_command member_commands[] = {
 	{"replace", KV_CHANGE_ADD, 4, 2}, {"move", KV_CHANGE_MOVE, 3, 1},
 };
 
-/* Reads the command's words. CTL_OK or CTL_USAGE. */
+/* Parses the arguments into *ret. Returns CTL_OK or CTL_USAGE. */
 static int parse_change(const struct ctl *ctl, struct kv_change *ret)
 {
 	const struct member_command *command = NULL;
@@ -445,25 +450,26 @@ static int parse_change(const struct ctl *ctl, struct kv_change *ret)
 		return ctl_fail(CTL_USAGE,
 				"member must be followed by list, add, remove, replace, promote or move, not %s",
 				ctl->arguments[0]);
-	if (ctl->n_arguments != 1 + command->arguments)
+	if (ctl->n_arguments != 1 + command->n_arguments)
 		return ctl_fail(CTL_USAGE, "member %s needs these arguments: %s", command->name,
-				command->arguments == 1	  ? "ID"
-				: command->arguments == 3 ? "ID PEER-ENDPOINT CLIENT-ENDPOINT"
-							  : "OLD-ID ID PEER-ENDPOINT CLIENT-ENDPOINT");
+				command->n_arguments == 1   ? "ID"
+				: command->n_arguments == 3 ? "ID PEER-ENDPOINT CLIENT-ENDPOINT"
+							    : "OLD-ID ID PEER-ENDPOINT CLIENT-ENDPOINT");
 	*ret = (struct kv_change){.type = (uint8_t)command->type,
 				  .flags = ctl->options.learner ? KV_CHANGE_STAY_LEARNER : 0};
-	if (!config_parse_u64(ctl->arguments[command->first], 1, INT64_MAX, &ret->id))
+	if (!config_parse_u64(ctl->arguments[command->id_position], 1, INT64_MAX, &ret->id))
 		return ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s",
-				ctl->arguments[command->first]);
+				ctl->arguments[command->id_position]);
 	if (ctl->options.learner && strcmp(command->name, "add") != 0)
 		return ctl_fail(CTL_USAGE, "--learner can only be used with member add");
-	if (command->arguments == 1)
+	if (command->n_arguments == 1)
 		return CTL_OK;
-	int code = set_endpoint(ret->peer, ctl->arguments[command->first + 1]);
-	return code == CTL_OK ? set_endpoint(ret->client, ctl->arguments[command->first + 2]) : code;
+	int code = set_endpoint(ret->peer, ctl->arguments[command->id_position + 1]);
+	return code == CTL_OK ? set_endpoint(ret->client, ctl->arguments[command->id_position + 2]) : code;
 }
 
-/* The keys stay until the operator removes them: the member needs its key to hear of its removal, and may be added again. */
+/* Reminds the operator to remove the access keys of a removed member. The keys are not removed automatically: the member needs its key to
+ * learn of its removal, and may be added again. */
 static void remind_of_keys(const struct ctl *ctl, const struct kv_change *change)
 {
 	bool removes = change->type == KV_CHANGE_REMOVE || strcmp(ctl->arguments[0], "replace") == 0;
@@ -503,7 +509,7 @@ int ctl_member(struct ctl *ctl)
 
 /* bootstrap, snapshot, reload ---------------------------------------------------------------------------------- */
 
-/* Asks the member of --id for something that it does alone. */
+/* Sends a request to the member of --id, and prints `done` if the request succeeds. */
 static int ask_one(struct ctl *ctl, uint8_t type, const char *done)
 {
 	struct ctl_question question = {.type = type, .write = true};
@@ -552,7 +558,7 @@ int ctl_snapshot(struct ctl *ctl)
 
 /* transfer -------------------------------------------------------------------------------------------- */
 
-/* Waits until another member leads. target 0: any member. */
+/* Waits until a member other than `old` leads. If `target` is 0, any new leader is a success. */
 static int await_successor(struct ctl_call *call, uint64_t old, uint64_t target)
 {
 	uint64_t leader;

@@ -11,14 +11,15 @@
 #include <string.h>
 #include <unistd.h>
 
-static struct config file; /* as read_section has read it last */
+static struct config file; /* read_section stores the parsed raft.conf here. */
 
 static void keep_mistake(void *arg, const char *line)
 {
 	(void)snprintf(arg, KEY_WHY_SIZE, "%s", line);
 }
 
-/* From the file, which the next start reads: ctl->config has the cluster's members. NULL: `why` has the reason. */
+/* Returns the member's section in raft.conf, or NULL with the reason in `why`. The file is read again, because ctl->config holds the
+ * cluster's current members, whereas a starting member uses the file. */
 static const struct config_member *read_section(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
 	if (config_read(ctl->options.config_path, &file, keep_mistake, why) != 0)
@@ -27,7 +28,8 @@ static const struct config_member *read_section(const struct ctl *ctl, uint64_t 
 	return config_find_member(&file, id);
 }
 
-/* 0, or why this host cannot listen there. The member that runs has the port. */
+/* Returns 0 if this host could listen on the endpoint, or a negative errno. A port in use is no error, because the running member holds
+ * it. */
 static int check_endpoint(const char *endpoint)
 {
 	struct endpoint_addresses addresses;
@@ -43,7 +45,7 @@ bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
 	       check_endpoint(member->peer) == 0;
 }
 
-/* Only systemd can read such a key: raft-kv(7), "Encrypt private keys". */
+/* raftctl cannot check an encrypted key, because only systemd can decrypt it. See "Encrypt private keys" in raft-kv(7). */
 static bool has_encrypted_key(const struct ctl *ctl, uint64_t id)
 {
 	char own[64];
@@ -52,7 +54,8 @@ static bool has_encrypted_key(const struct ctl *ctl, uint64_t id)
 	       keyfiles_exists(ctl->options.config_path, own);
 }
 
-/* A host with the cluster's private key needs authorized_keys, unless raft.conf says that no port uses keys: raftd has the same rule. */
+/* A host with the private cluster key needs authorized_keys, unless raft.conf says that no port uses keys. raftd refuses to start by the
+ * same rule. */
 static bool lacks_key_file(const struct ctl *ctl)
 {
 	char why[KEY_WHY_SIZE];
@@ -64,7 +67,7 @@ static bool lacks_key_file(const struct ctl *ctl)
 	return has_key || keyfiles_exists(ctl->options.config_path, "private/cluster.key.encrypted");
 }
 
-/* Needs no private key, so it counts for encrypted ones, too. */
+/* Checks that authorized_keys is present and valid. The check reads no member's private key, so it also works with encrypted keys. */
 static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 {
 	char path[KEY_PATH_SIZE];
@@ -76,7 +79,7 @@ static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 		return false;
 	}
 	bool is_well = file.keyed_ports.n_ranges == 0 || keyring_read(path, &ring, keep_mistake, why) == 0;
-	(void)keyring_free(ring); /* always NULL */
+	(void)keyring_free(ring);
 	return is_well;
 }
 

@@ -27,7 +27,7 @@ static struct place *find_place(struct places *places, const char *endpoint)
 	bool here = places_is_here(endpoint);
 	for (unsigned k = 0; here && k < places->n; k++)
 		if (places->places[k].here)
-			return &places->places[k]; /* by another of its names */
+			return &places->places[k]; /* This host is already listed under another name. */
 	raft_assert(places->n < RAFT_MEMBERS_MAX);
 	struct place *place = &places->places[places->n++];
 	*place = (struct place){.here = here};
@@ -40,7 +40,7 @@ void places_find(const struct config *config, struct places *ret)
 	ret->n = 0;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		struct place *place = find_place(ret, config->members[k].client);
-		place->members[place->n_members++] = config->members[k].id;
+		place->member_ids[place->n_members++] = config->members[k].id;
 	}
 }
 
@@ -98,7 +98,7 @@ unsigned places_print_spread(const struct places *places, const char *config_pat
 	printf("%u. Make the members read it:\n     for id in", step++);
 	for (unsigned k = 0; k < places->n; k++)
 		for (unsigned j = 0; j < places->places[k].n_members; j++)
-			printf(" %" PRIu64, places->places[k].members[j]);
+			printf(" %" PRIu64, places->places[k].member_ids[j]);
 	bool usual = places_is_usual(config_path);
 	printf("; do raftctl %s%s%sreload --id $id; done\n", usual ? "" : "--config ", usual ? "" : config_path,
 	       usual ? "" : " ");
@@ -131,7 +131,7 @@ void ports_add(struct ports *ports, const char *endpoint)
 		ports->has[port] = true;
 }
 
-/* The last port of the range that begins here. */
+/* Returns the last port of the consecutive range that begins at `port`. */
 static unsigned end_of(const struct ports *ports, unsigned port)
 {
 	while (ports->has[port + 1])
@@ -139,7 +139,7 @@ static unsigned end_of(const struct ports *ports, unsigned port)
 	return port;
 }
 
-/* The first port from here on; 0: there is none. */
+/* Returns the first port in the set at or above `port`, or 0 if there is no such port. */
 static unsigned next_of(const struct ports *ports, unsigned port)
 {
 	while (port <= PORT_MAX && !ports->has[port])

@@ -1,5 +1,6 @@
 /*
- * The hosts that the members are on, and the commands that bring files to them.
+ * Groups the members by host, prints the commands that copy files to these hosts, and handles sets of TCP ports. A "place" is a host with
+ * its members.
  */
 #ifndef RAFTCTL_PLACES_H
 #define RAFTCTL_PLACES_H
@@ -12,60 +13,61 @@
 #include <stdio.h>
 
 struct place {
-	char host[ENDPOINT_TEXT_SIZE]; /* as the members' endpoints name it; "": only sockets of this host */
-	bool here;		       /* it is this host */
+	char host[ENDPOINT_TEXT_SIZE]; /* The name comes from the members' endpoints. It is "" for Unix sockets. */
+	bool here;		       /* raftctl is running on this host. */
 	unsigned n_members;
-	uint64_t members[RAFT_MEMBERS_MAX]; /* their ids */
+	uint64_t member_ids[RAFT_MEMBERS_MAX];
 };
 
 struct places {
 	unsigned n;
-	struct place places[RAFT_MEMBERS_MAX + 1]; /* one more than members can be on, for a host without any */
+	struct place places[RAFT_MEMBERS_MAX + 1]; /* The extra slot is for this host if it has no member. */
 };
 
-/* The hosts of these members, in their order. Names are looked up, to see which host is this one. */
+/* Groups the members by host, in the order of the configuration. Host names are resolved to find out which host is the local one. */
 void places_find(const struct config *config, struct places *ret);
 
-/* The command, as a line of a step, after which a bridge that runs has a new private key. It does nothing where no bridge runs. */
+/* This line of the printed steps makes a running bridge load a new private key. The command does nothing if no bridge is running. */
 #define PLACES_RESTART_BRIDGE "     systemctl try-restart raft-bridge\n"
 
-/* The file is that of the systemd units. */
+/* Returns true if the path is the default raft.conf, which the systemd units use. */
 bool places_is_usual(const char *config_path);
 
-/* Before steps with commands for the usual file: says what is different here with another one. */
+/* The printed steps assume the default raft.conf. For any other path, this function prints how the commands differ. */
 void places_print_unusual(const char *config_path);
 
-/* The endpoint is one of this host. */
+/* Returns true if the endpoint's address belongs to this host. */
 bool places_is_here(const char *endpoint);
 
-/* The folder of a file, with its '/'; "" for a file in the working directory. */
+/* Copies the folder part of the path, including its final '/'. The result is "" if the path has no '/'. */
 void places_folder(const char *path, char *ret, size_t ret_size);
 
-/* How a file of this cluster's hosts is called in commands: root@HOST, with brackets for IPv6. */
+/* Prints root@HOST for an scp command, with brackets around an IPv6 address. */
 void places_print_target(const char *host);
 
-/* The steps after a change of authorized_keys: copy it, then make the members read it. Returns the number of the next step. */
+/* Prints the steps that copy a changed authorized_keys to the members and make them read it. Returns the number of the next step. */
 unsigned places_print_spread(const struct places *places, const char *config_path, unsigned step);
 
 #define PORT_MAX 65535u
 
 struct ports {
-	bool has[PORT_MAX + 2]; /* the last one is never set */
+	bool has[PORT_MAX + 2]; /* The last element is always false, and ends every range. */
 };
 
-/* The port of a checked endpoint; 0: it has none. */
+/* Returns the TCP port of a valid endpoint, or 0 if the endpoint has no port. */
 unsigned port_of(const char *endpoint);
 
-/* The first client port of the members, for an example. */
+/* Returns a client port of the members, to show in an example command. */
 unsigned port_of_clients(const struct config *config);
 
-/* Adds the port of the endpoint, if it has one. */
+/* Adds the endpoint's TCP port to the set. An endpoint without a port is ignored. */
 void ports_add(struct ports *ports, const char *endpoint);
 
-/* Neighbours are written as a range. `between` separates the ranges, `before_last` the last two. */
+/* Writes consecutive ports as a range, such as 7401-7403. `between` separates the ranges, except that `before_last` precedes the last
+ * range. */
 void ports_write(const struct ports *ports, const char *between, const char *before_last, FILE *file);
 
-/* "TCP port 7501", "TCP ports 7401 and 7501". */
+/* Prints the set as "TCP port 7501" or "TCP ports 7401 and 7501". */
 void ports_print(const struct ports *ports);
 
 #endif

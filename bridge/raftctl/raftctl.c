@@ -15,13 +15,14 @@
 enum option_type { OPTION_FLAG, OPTION_NUMBER, OPTION_TEXT };
 
 struct option_row {
-	const char *name;	/* without "--"; NULL: the option has only a letter */
-	const char *everywhere; /* set if all commands accept the option: the name of its value in the help, or "" */
-	const char *preset;	/* the value if the option is not given */
-	const char *must_be;	/* describes the valid numbers in an error message */
-	const char *help;	/* NULL: the descriptions of the commands explain the option */
+	const char *name; /* The name has no leading "--". NULL: the option has only a letter. */
+	/* Not NULL: all commands accept the option. The text names its value in the help, and is "" for a flag. */
+	const char *everywhere;
+	const char *preset;  /* This value applies if the option is not given. */
+	const char *must_be; /* An error message describes the valid numbers with this text. */
+	const char *help;    /* NULL: the descriptions of the commands explain the option */
 	uint64_t max;
-	size_t offset; /* of the option's member in struct ctl_options */
+	size_t offset; /* The value is stored at this offset in struct ctl_options. */
 	enum option_type type;
 	char letter;
 };
@@ -42,18 +43,18 @@ static const struct option_row option_rows[N_OPTIONS] = {
 #undef OPTION
 };
 
-/* Flags of a command. */
-#define TAKES_KEY 1u	   /* the first argument is a key, which may begin with a dash */
-#define NEEDS_NO_CONFIG 2u /* the command writes the configuration */
-#define HAS_VERB 4u	   /* the first argument says what to do, and options may follow it */
-#define OPTIONS_LATER 8u   /* options may also follow the first argument */
-#define ASKS_BRIDGE 16u	   /* the socket has a usual place, for users who cannot read the configuration */
-#define OR_BRIDGE 32u	   /* for a user without an access key, the bridge can do it */
-#define MAY_READ_FILE 64u  /* with arguments it reads a file, and needs neither a member nor the configuration */
+#define TAKES_KEY 1u	  /* The first argument is a key, which may begin with a dash. */
+#define HANDLES_CONFIG 2u /* The command reads or creates raft.conf itself. */
+#define HAS_VERB 4u	  /* The first argument is a subcommand, and options may follow it. */
+#define OPTIONS_LATER 8u  /* Options may also follow the first argument. */
+/* The command is a client of the bridge. If raft.conf is unreadable, it uses the default socket. */
+#define ASKS_BRIDGE 16u
+#define MAY_ASK_BRIDGE 32u /* The command uses the bridge if the user has no access key. */
+#define MAY_READ_FILE 64u  /* With arguments, the command reads a backup and needs neither a member nor raft.conf. */
 
 struct ctl_command {
 	const char *name;
-	const char *synopsis; /* follows the name in the help, and decides which options the command accepts */
+	const char *synopsis; /* The help prints this text. The command accepts the options that the text names. */
 	const char *about;
 	int arguments_min, arguments_max;
 	unsigned flags;
@@ -70,7 +71,7 @@ static const struct ctl_command commands[] = {
 	{"watch-cluster", "[--json] [--count N]",
 	 "follow the leader's heartbeats: which members answered each one, and how fast; and changes\n"
 	 "of the leader. Ends after N heartbeats, or with Ctrl-C",
-	 0, 0, 0, ctl_watch},
+	 0, 0, 0, ctl_watch_cluster},
 	{"verify", "", "compare the copies of all members while clients write", 0, 0, 0, ctl_verify},
 	{"log", "(--id N | --data DIR) [--from I] [--to I] [--values]",
 	 "print a member's log, one entry a line: index, term, time, session:sequence, operation, key,\n"
@@ -83,34 +84,35 @@ static const struct ctl_command commands[] = {
 	{"get", "[-s] [--json] KEY",
 	 "print the value of a key. -s: from the copy of one member (--id, or the first that answers);\n"
 	 "the value may be old",
-	 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"scan", "[-k] [-s] [--revisions] [--json] PREFIX",
 	 "print the keys that begin with the prefix, with their values. '' means all keys. -k: without\n"
 	 "values. -s: from the copy of one member; the values may be old",
-	 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"range", "[-k] [-s] [--revisions] [--json] FROM TO",
-	 "the same for FROM <= key < TO. '' as TO: up to the last key", 2, 2, TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 "the same for FROM <= key < TO. '' as TO: up to the last key", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"count", "[-s] [--json] PREFIX", "print how many keys begin with the prefix. -s: as for scan", 1, 1,
-	 TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"watch", "[-i] [--count N] [--json] PREFIX [AFTER]",
 	 "print changes of the keys that begin with the prefix, from now on or after a revision. -i: print\n"
 	 "the present keys first. Ends after N changes, or with Ctrl-C",
-	 1, 2, TAKES_KEY | ASKS_BRIDGE, ctl_changes},
+	 1, 2, TAKES_KEY | ASKS_BRIDGE, ctl_watch_keys},
 	{"put", "[-t TTL] [--json] KEY VALUE",
 	 "store a value. If VALUE is '-', it is read from stdin. -t: the key is deleted after this time:\n"
 	 "30 (seconds), 500ms, 10m, 2h, 7d",
-	 2, 2, TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 2, 2, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"expire", "[--json] KEY TTL", "delete the key after this time. 'never': remove its deadline", 2, 2,
-	 TAKES_KEY | OR_BRIDGE, ctl_kv},
-	{"ttl", "[--json] KEY", "print how much time a key has left, or 'never'", 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
+	{"ttl", "[--json] KEY", "print how much time a key has left, or 'never'", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE,
+	 ctl_kv},
 	{"delete", "[--json] KEY | -p [--yes] [--json] PREFIX",
 	 "remove a key. -p: remove all keys that begin with the prefix, and print how many. An empty\n"
 	 "prefix needs --yes",
-	 1, 1, TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"txn", "[--json] STEP…",
 	 "execute all steps at one moment, or none. First checks: if KEY REVISION, equal KEY VALUE. Then\n"
 	 "get KEY, put [-t TTL] KEY VALUE, delete KEY. One VALUE can be '-', as for put",
-	 1, INT_MAX, TAKES_KEY | OR_BRIDGE, ctl_kv},
+	 1, INT_MAX, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"lock", "[--value V] [--wait TIME] [--keep-running] KEY [-- COMMAND…]",
 	 "run the command while this host holds the key, and end with its exit status. Without a command:\n"
 	 "hold the key until a signal comes. --wait: give up after this time, 0: at once. --value:\n"
@@ -142,7 +144,7 @@ static const struct ctl_command commands[] = {
 	 "file; ENDPOINT: ask the member there. --add: make the files of a further host, for\n"
 	 "programs or for new member N. --keys: make access keys for an existing raft.conf;\n"
 	 "--rolling: while the cluster runs",
-	 0, RAFT_MEMBERS_MAX, NEEDS_NO_CONFIG, ctl_init},
+	 0, RAFT_MEMBERS_MAX, HANDLES_CONFIG, ctl_init},
 	{"key",
 	 "new ROLE [NAME] | show [--json] | add ROLE KEY [NAME] [on HOST] | "
 	 "remove [--force] WHAT | adopt N | save [--data DIR]",
@@ -150,7 +152,7 @@ static const struct ctl_command commands[] = {
 	 "member N, bridge or operator. add: accept a public key; ROLE is cluster, member N,\n"
 	 "client or operator. remove: WHAT is a key, a name, a host or member N. adopt: where\n"
 	 "lists differ, take that of member N. save: bring authorized_keys up to date",
-	 1, 7, HAS_VERB | NEEDS_NO_CONFIG, ctl_key},
+	 1, 7, HAS_VERB | HANDLES_CONFIG, ctl_key},
 	{"bootstrap", "--id N",
 	 "create the cluster on member N although other members are missing. Only for the first\n"
 	 "start, and on one member only",
@@ -179,7 +181,7 @@ static const struct ctl_command commands[] = {
 };
 #define N_COMMANDS (sizeof commands / sizeof commands[0])
 
-/* Headings of the help, each before the command that begins its group. */
+/* The help prints each title before the command that begins its group. */
 static const struct {
 	const char *command;
 	const char *title;
@@ -192,7 +194,7 @@ static const struct {
 	{"backup", "Back up and repair. Before restore and recover, read the steps in raft-kv(7)"},
 };
 
-/* Whether the command's synopsis has this option, as "--name" or as "-letter". */
+/* Returns true if the command's synopsis names this option, as "--name" or as "-letter". */
 static bool synopsis_names(const struct ctl_command *command, const struct option_row *row)
 {
 	for (const char *word = command->synopsis; *word != '\0';) {
@@ -209,7 +211,7 @@ static bool synopsis_names(const struct ctl_command *command, const struct optio
 
 /* Help ------------------------------------------------------------------------------------------------ */
 
-/* Prints the label, and then each line of the text from this column on. */
+/* Prints each line of the text indented to `column`. The label stands in front of the first line. */
 static void print_indented(const char *label, int column, const char *text)
 {
 	for (const char *end = text; *end != '\0'; text = end + 1, label = "") {
@@ -252,7 +254,7 @@ static void print_help(void)
 	       "in time: a change may or may not have taken effect. 75 lock: another client has the key.\n");
 }
 
-/* Prints the command's own long options. With NULL it prints the options that all commands accept. */
+/* Prints the command's own long options. If `command` is NULL, prints the options that all commands accept. */
 static void print_options(const struct ctl_command *command)
 {
 	const char *separator = "";
@@ -266,7 +268,7 @@ static void print_options(const struct ctl_command *command)
 	}
 }
 
-/* The verbs of a command: the first word of each alternative of its usage. */
+/* Prints the subcommands. Each is the first word of an alternative in the command's synopsis. */
 static void print_verbs(const struct ctl_command *command)
 {
 	const char *separator = "";
@@ -279,8 +281,8 @@ static void print_verbs(const struct ctl_command *command)
 	}
 }
 
-/* For shell completion and for tests of the manual page: name, options, verbs and description, with tabs between. The first line has
- * no name and lists the options of all commands. */
+/* Prints the table for shell completion and for the tests of the manual page. Each line has a command's name, options, subcommands and
+ * description, separated by tabs. The first line has no name, and lists the options that all commands accept. */
 static void print_commands(void)
 {
 	printf("\t");
@@ -310,7 +312,7 @@ static int usage(const struct ctl_command *command, const char *what, const char
 	return CTL_USAGE;
 }
 
-/* Stores the option in its member of *options. False: the text is not a valid number. */
+/* Stores the option's value in *options. Returns false if a number is invalid. */
 static bool set_option(struct ctl_options *options, const struct option_row *row, const char *text)
 {
 	void *member = (char *)options + row->offset;
@@ -323,7 +325,8 @@ static bool set_option(struct ctl_options *options, const struct option_row *row
 	return true;
 }
 
-/* Returns the next option's index in option_rows. Otherwise -1 at the end, '?' for an unknown option, or ':' for a missing value. */
+/* Returns the next option's index in option_rows. Returns -1 after the last option, '?' for an unknown option, and ':' for a missing
+ * value. */
 static int next_option(int argc, char **argv)
 {
 	_Static_assert(N_OPTIONS < ':', "an index must differ from the errors and letters that getopt returns");
@@ -355,14 +358,15 @@ static int refuse_option(const struct ctl_command *command, const char *word)
 	return CTL_USAGE;
 }
 
-/* Reads the options from argv[1] on, sets optind to the first word after them, and adds to *given. command: NULL before it is known.
- * Returns CTL_OK or CTL_USAGE. */
+/* Parses options from argv[1] on and marks them in `given`. Afterwards optind points to the first other word. `command` is NULL for the
+ * options before the command's name. Returns CTL_OK or CTL_USAGE. */
 static int parse_options(int argc, char **argv, const struct ctl_command *command, struct ctl_options *options,
 			 bool given[N_OPTIONS])
 {
-	optind = 0; /* start again: this runs before and after the command */
+	optind = 0; /* This resets getopt, which is used several times. */
 	for (;;) {
-		const char *word = argv[optind > 0 ? optind : 1]; /* getopt may stay at a word with several letters */
+		/* The word is saved for error messages, because getopt does not always advance optind, as in "-xs". */
+		const char *word = argv[optind > 0 ? optind : 1];
 		int k = next_option(argc, argv);
 		if (k == -1)
 			return CTL_OK;
@@ -420,7 +424,7 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 		return usage(command, "an argument is missing after ", command->name);
 	if (ctl->n_arguments > command->arguments_max)
 		return usage(command, "unexpected argument ", ctl->arguments[command->arguments_max]);
-	if ((command->flags & NEEDS_NO_CONFIG) != 0 || ((command->flags & ASKS_BRIDGE) != 0 && !given[ROW_config_path]))
+	if ((command->flags & HANDLES_CONFIG) != 0 || ((command->flags & ASKS_BRIDGE) != 0 && !given[ROW_config_path]))
 		return command->run(ctl);
 	if ((command->flags & MAY_READ_FILE) != 0 && ctl->n_arguments > 0)
 		return check_output(command->run(ctl));
@@ -429,13 +433,13 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 	if ((command->flags & ASKS_BRIDGE) != 0)
 		return command->run(ctl);
 	ctl->command = command->name;
-	ctl->asks_bridge = (command->flags & OR_BRIDGE) != 0 && ctl_needs_bridge(ctl);
+	ctl->asks_bridge = (command->flags & MAY_ASK_BRIDGE) != 0 && ctl_needs_bridge(ctl);
 	if (ctl->asks_bridge)
 		return check_output(command->run(ctl));
 	ctl->known = ctl->config;
 	if (ctl->options.data != NULL)
-		(void)ctl_read_access(ctl); /* for those commands that look whether a member runs */
-	else if (ctl->options.id != 0 || (command->flags & OR_BRIDGE) != 0)
+		(void)ctl_read_access(ctl); /* restore and recover need the keys to look for running members. */
+	else if (ctl->options.id != 0 || (command->flags & MAY_ASK_BRIDGE) != 0)
 		ctl_discover_any(ctl);
 	else
 		ctl_discover(ctl);
@@ -445,7 +449,8 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 	return check_output(command->run(ctl));
 }
 
-/* Reads options that follow the arguments, as in `get KEY --json`. Words that could be a key or a value stay arguments. */
+/* Parses options that follow the arguments, as in `get KEY --json`. A word in the position of a key or a value is never taken for an
+ * option. */
 static int parse_last_options(const struct ctl_command *command, struct ctl *ctl, bool given[N_OPTIONS])
 {
 	int n = (command->flags & TAKES_KEY) != 0 ? command->arguments_min : command->arguments_max;
@@ -462,7 +467,7 @@ static int parse_last_options(const struct ctl_command *command, struct ctl *ctl
 	return code;
 }
 
-/* Names that users of Redis and etcd try. */
+/* Reports an unknown command. For command names from Redis and etcd, it suggests the raftctl equivalent. */
 static int refuse_command(const char *name)
 {
 	static const struct {
@@ -475,7 +480,7 @@ static int refuse_command(const char *name)
 	return usage(NULL, *name == '\0' ? "a command is missing" : "unknown command ", name);
 }
 
-/* Reads the words after the command, argv[0]: options; for some commands a verb and more options; arguments. */
+/* Parses the options and arguments that follow the command's name, which is argv[0]. */
 static int parse_arguments(int argc, char **argv, const struct ctl_command *command, struct ctl *ctl,
 			   bool given[N_OPTIONS])
 {
@@ -491,7 +496,7 @@ static int parse_arguments(int argc, char **argv, const struct ctl_command *comm
 		argv += optind - 1;
 		if ((command->flags & OPTIONS_LATER) != 0 && argc == 1 && argv[0] != verb && strcmp(argv[0], "--") == 0)
 			return usage(command, "a command is missing after ", "--");
-		argv[0] = verb; /* in front of the other arguments */
+		argv[0] = verb; /* The subcommand or key moves next to the other arguments. */
 	}
 	ctl->n_arguments = argc;
 	ctl->arguments = argv;

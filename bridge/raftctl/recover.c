@@ -1,15 +1,16 @@
 /*
- * raftctl recover: makes a new cluster of one member from the data of a stopped one, when a majority is lost for good.
+ * raftctl recover: makes a new cluster of one member from a stopped member's data, after a majority is lost for good.
  *
- * The old files are read and kept. The new ones have a new incarnation and the state after the last entry of the log.
- * Acknowledged writes may be missing, because other members may have had more. Entries that were never committed may be
- * included. Nobody can know which: hence --yes.
+ * The old files are read and kept. The new files have a new incarnation, and the state after the last entry of the old log. Acknowledged
+ * writes may be missing, because other members may have had more entries. Entries that were never committed may be included. raftctl cannot
+ * detect either case, so the operator must confirm with --yes.
  */
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/key_list.h"
 #include "bridge/raftctl/replace.h"
+#include "daemon/base/minmax.h"
 #include "daemon/base/untagged.h"
 #include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
@@ -28,11 +29,12 @@
 struct recovered {
 	struct kv_store *store;
 	struct ctl_new_data data;
-	uint64_t committed; /* known to be */
-	bool clock_set;	    /* the cluster has set its clock anew: from there on the last entry has the time */
+	uint64_t commit_index; /* The entries up to this index are known to be committed. */
+	/* The cluster has reset its clock. From then on, the time of the last entry counts and not the highest time. */
+	bool clock_was_reset;
 };
 
-/* Reading ---------------------------------------------------------------------------------------------- */
+/* Reading the old directory --------------------------------------------------------------------------- */
 
 static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader *loader, struct kv_store **ret_store)
 {
@@ -51,17 +53,18 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 	}
 }
 
-/* level: of a configuration that came with it, or 0. The first one of that level sets the clock (daemon/replicator/entries/clock.c). */
+/* Tracks the cluster's time over the snapshot and the entries. `level` is the feature level of a configuration, and 0 for other entries.
+ * The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/clock.c). */
 static void note_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
 {
-	recovered->clock_set |= level >= RAFT_LEVEL_CLOCK;
-	if (recovered->clock_set || time_ms > recovered->data.time_ms)
+	recovered->clock_was_reset |= level >= RAFT_LEVEL_CLOCK;
+	if (recovered->clock_was_reset || time_ms > recovered->data.time_ms)
 		recovered->data.time_ms = time_ms;
 }
 
 static int load_snapshot(struct storage *storage, uint64_t index, struct recovered *recovered)
 {
-	struct raft_config config; /* of a cluster that is no more */
+	struct raft_config config; /* Only the feature level of the old configuration is used. */
 	uint64_t time_ms;
 	struct snapshot_reader *reader = NULL;
 	struct storage_snapshot_info info;
@@ -72,7 +75,8 @@ static int load_snapshot(struct storage *storage, uint64_t index, struct recover
 		r = STORAGE_E_CORRUPT;
 	if (r == 0) {
 		note_time(recovered, time_ms, config.level);
-		kv_store_load_between(loader, 0, index); /* the log goes on behind it */
+		/* The log continues after `index`, so the snapshot must not reach further. */
+		kv_store_load_between(loader, 0, index);
 	}
 	int code = r == 0 ? feed_snapshot(reader, loader, &recovered->store)
 			  : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
@@ -98,15 +102,16 @@ static int apply_log(struct storage *storage, uint64_t last, struct recovered *r
 				  is_config ? raft_config_level(entries[k].data, entries[k].size) : 0);
 			struct raft_entry entry = raft_entry_untagged(entries[k]);
 			if (entry.type == RAFT_ENTRY_COMMAND)
+				/* No client waits for the result. */
 				(void)kv_store_apply(recovered->store, recovered->data.index, entry.time_ms, entry.data,
-						     entry.size); /* nobody waits for a reply */
+						     entry.size);
 		}
 	}
 	return CTL_OK;
 }
 
-/* A term that no elections led to came from a program with a bug. Members refuse it (daemon/base/entry.h), and those of raft-kv 0.2.0
- * and older may be unable to campaign in it: the cluster goes on from the last entry's. */
+/* Resets an implausibly high term to just above the last entry's term. Such a term comes from a bug and not from elections. Members refuse
+ * it (daemon/base/entry.h), and members of version 0.2.0 and older may be unable to campaign in it. */
 static void lower_term(struct ctl_new_data *data)
 {
 	if (data->term - data->entry_term > RAFT_TERMS_AHEAD_MAX)
@@ -120,8 +125,8 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 	recovered->data.index = state->snapshot_index;
 	recovered->data.entry_term = state->snapshot_term;
 	recovered->data.level = state->level;
-	recovered->data.term = state->term > state->snapshot_term ? state->term : state->snapshot_term;
-	recovered->committed = state->commit > state->snapshot_index ? state->commit : state->snapshot_index;
+	recovered->data.term = max_u64(state->term, state->snapshot_term);
+	recovered->commit_index = max_u64(state->commit, state->snapshot_index);
 	if (state->snapshot_index > 0)
 		code = load_snapshot(storage, state->snapshot_index, recovered);
 	else if ((recovered->store = kv_store_new()) == NULL)
@@ -136,7 +141,7 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 	return code;
 }
 
-/* Writing ---------------------------------------------------------------------------------------------- */
+/* Writing the new directory --------------------------------------------------------------------------- */
 
 static void warn(const struct recovered *recovered, const char *directory)
 {
@@ -148,17 +153,18 @@ static void warn(const struct recovered *recovered, const char *directory)
 		"  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
 		"  - The other members cannot go on with their data: the new cluster ignores them. Put their data\n"
 		"    directories away. Then add them with 'raftctl member add'.\n",
-		directory, recovered->data.id, recovered->data.index, recovered->committed);
+		directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
 
-/* A running member may belong to a cluster that goes on without this directory. Nobody is told to delete its data. */
+/* Refuses to recover while another member is running, because its cluster may work without this directory. No message advises deleting that
+ * member's data. */
 static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *data)
 {
 	struct ctl_neighbour neighbour;
 	int code = ctl_find_neighbour(ctl, data->id, &neighbour);
 	if (code != CTL_OK || neighbour.id == 0)
 		return code;
-	if (neighbour.last > data->index && neighbour.last - data->index >= RAFT_RECOVERY_GAP / 2)
+	if (neighbour.last_index > data->index && neighbour.last_index - data->index >= RAFT_RECOVERY_GAP / 2)
 		return ctl_refuse_neighbour(
 			ctl, &neighbour,
 			"The cluster was recovered or restored without this data directory, and goes on. Put this "
@@ -182,14 +188,15 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	warn(recovered, directory);
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
-	code = key_list_save_from_data(ctl, directory,
-				       recovered->data.id); /* the new cluster takes its list of keys from the file */
+	/* The new cluster takes its list of keys from authorized_keys. */
+	code = key_list_save_from_data(ctl, directory, recovered->data.id);
 	if (code == CTL_OK)
 		code = replace_begin(directory, &replacement);
 	if (code != CTL_OK)
 		return code;
 	struct ctl_new_data data = recovered->data;
-	data.index += RAFT_RECOVERY_GAP; /* so former members recognise the recovered cluster, and it them */
+	/* The gap lets former members and the recovered cluster recognise each other. */
+	data.index += RAFT_RECOVERY_GAP;
 	code = ctl_data_create(ctl, replacement.fresh, &data, recovered->store);
 	if (code == CTL_OK)
 		code = replace_finish(&replacement);
@@ -200,7 +207,7 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	return code;
 }
 
-/* Finishes a recovery that was interrupted while it moved files: the new ones are complete. */
+/* Finishes a recovery that was interrupted while it moved files. The new files are already complete at that stage. */
 static int resume(const struct ctl *ctl, const char *directory)
 {
 	if (!ctl->options.yes)
@@ -237,13 +244,13 @@ int ctl_recover(struct ctl *ctl)
 	char *directory = realpath(ctl->options.data, NULL);
 	if (directory == NULL)
 		return ctl_fail(CTL_FAILED, "cannot find %s: %s", ctl->options.data, strerror(errno));
-	/* A member that started meanwhile would go on with the old files. */
+	/* The directory is locked, because a member that started during the recovery would continue with the old files. */
 	int code = ctl->options.yes ? ctl_data_hold(directory, &lock) : CTL_OK;
 	if (code == CTL_OK)
 		code = recover(ctl, directory, &recovered);
 	kv_store_free(recovered.store);
 	free(directory);
 	if (lock >= 0)
-		(void)close(lock); /* only read */
+		(void)close(lock); /* Nothing was written, so errors do not matter. */
 	return code;
 }

@@ -14,10 +14,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Directories in a mount point. */
-#define WRITING_NAME "recovering"    /* the new files, while they are written and until the old ones have gone */
-#define INSTALLING_NAME "recovered"  /* the new files, while they are moved to their place */
-#define ASIDE_NAME "before-recovery" /* the old files */
+/* If the data directory is a mount point, these subdirectories are created in it. */
+#define WRITING_NAME "recovering"    /* The new files stay here until the old files have been moved away. */
+#define INSTALLING_NAME "recovered"  /* The new files are moved from here to their final place. */
+#define ASIDE_NAME "before-recovery" /* The old files end up here. */
 
 /* Preparing -------------------------------------------------------------------------------------------- */
 
@@ -28,11 +28,12 @@ static bool is_mount_point(const char *directory)
 	char parent[REPLACE_PATH_SIZE];
 	if (statx(AT_FDCWD, directory, 0, 0, &info) == 0 && (info.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0)
 		return (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
-	(void)snprintf(parent, sizeof parent, "%s/..", directory); /* Linux before 5.8 does not tell bind mounts */
+	/* Linux before 5.8 needs this fallback, which does not detect bind mounts. */
+	(void)snprintf(parent, sizeof parent, "%s/..", directory);
 	return stat(directory, &here) == 0 && stat(parent, &above) == 0 && here.st_dev != above.st_dev;
 }
 
-/* A directory with the owner and mode of another one. 0 or negative errno. */
+/* Creates the directory with the owner and mode of `like`. Returns 0 or a negative errno. */
 static int make_directory(const char *directory, const char *like)
 {
 	struct stat model;
@@ -42,7 +43,7 @@ static int make_directory(const char *directory, const char *like)
 	return 0;
 }
 
-/* A directory that holds only files. 0 or negative errno. */
+/* Removes a directory and its files. Subdirectories make it fail. Returns 0 or a negative errno. */
 static int remove_directory(const char *directory)
 {
 	const struct dirent *entry;
@@ -50,8 +51,8 @@ static int remove_directory(const char *directory)
 	if (dir == NULL)
 		return errno == ENOENT ? 0 : -errno;
 	while ((entry = readdir(dir)) != NULL)
-		(void)unlinkat(dirfd(dir), entry->d_name, 0); /* if a file stays, rmdir fails */
-	(void)closedir(dir);				      /* only read */
+		(void)unlinkat(dirfd(dir), entry->d_name, 0); /* If this fails, rmdir reports the error. */
+	(void)closedir(dir);				      /* Nothing was written, so errors do not matter. */
 	return rmdir(directory) < 0 ? -errno : 0;
 }
 
@@ -77,24 +78,26 @@ int replace_begin(const char *directory, struct replacement *ret)
 
 void replace_cancel(const struct replacement *replacement)
 {
-	(void)remove_directory(replacement->fresh); /* if it stays, the next attempt removes it */
+	(void)remove_directory(replacement->fresh); /* If this fails, the next recovery removes the directory. */
 }
 
-/* Exchanging ------------------------------------------------------------------------------------------- */
+/* Exchanging directories ------------------------------------------------------------------------------ */
 
-/* One step: a member that found no directory would start without data. The new directory gets the later name of the old one first,
- * so that the exchange gives both their final names. False: the file system cannot exchange; nothing has changed. */
+/* Swaps the old and the new directory atomically, because a member that found no directory would start without data. The new directory is
+ * first renamed to `aside`, so that the swap gives both directories their final names. Returns false and changes nothing if the file system
+ * cannot swap. */
 static bool exchange(const struct replacement *replacement)
 {
 	if (rename(replacement->fresh, replacement->aside) < 0)
 		return false;
 	if (renameat2(AT_FDCWD, replacement->aside, AT_FDCWD, replacement->directory, RENAME_EXCHANGE) == 0)
 		return true;
-	(void)rename(replacement->aside, replacement->fresh); /* if it fails, the caller's next step fails, too */
+	/* If this fails, the caller's next rename fails and is reported. */
+	(void)rename(replacement->aside, replacement->fresh);
 	return false;
 }
 
-/* 0 or negative errno. */
+/* Returns 0 or a negative errno. */
 static int replace_by_name(const struct replacement *replacement)
 {
 	char *copy = strdup(replacement->directory);
@@ -104,7 +107,8 @@ static int replace_by_name(const struct replacement *replacement)
 		r = -errno;
 	if (r == 0 && !exchanged && rename(replacement->fresh, replacement->directory) < 0) {
 		r = -errno;
-		(void)rename(replacement->aside, replacement->directory); /* if it fails, the error names both places */
+		/* If this rollback fails, the error message still names both directories. */
+		(void)rename(replacement->aside, replacement->directory);
 	}
 	if (r == 0)
 		r = ctl_sync_directory(dirname(copy));
@@ -112,9 +116,9 @@ static int replace_by_name(const struct replacement *replacement)
 	return r;
 }
 
-/* Moving files ----------------------------------------------------------------------------------------- */
+/* Moving files within a mount point ------------------------------------------------------------------- */
 
-/* `lock` stays: it keeps members from starting while we hold it. */
+/* Returns true for names that are not moved. The file `lock` stays, because raftctl holds it to keep members from starting. */
 static bool stays(const char *name)
 {
 	static const char *const names[] = {"lock",	  "lost+found",	   STORAGE_CLOSED_NAME,
@@ -131,7 +135,7 @@ static int open_directory(int parent, const char *name)
 	return fd < 0 ? -errno : fd;
 }
 
-/* Moves the files of one directory into another one, and syncs both. 0 or negative errno. */
+/* Moves the files of directory `from` into directory `to`, and syncs both. Returns 0 or a negative errno. */
 static int move_files(int from, int to)
 {
 	const struct dirent *entry;
@@ -144,9 +148,9 @@ static int move_files(int from, int to)
 		if (stays(entry->d_name))
 			continue;
 		r = renameat(from, entry->d_name, to, entry->d_name) < 0 ? -errno : 0;
-		rewinddir(dir); /* what readdir returns after a change is not defined */
+		rewinddir(dir); /* The result of readdir is undefined after the directory has changed. */
 	}
-	(void)closedir(dir); /* only read */
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	return r == 0 && (fsync(to) < 0 || fsync(from) < 0) ? -errno : r;
 }
 
@@ -155,7 +159,8 @@ static int rename_synced(int directory, const char *from, const char *to)
 	return renameat(directory, from, directory, to) < 0 || fsync(directory) < 0 ? -errno : 0;
 }
 
-/* The old files go to STORAGE_CLOSED_NAME, the new ones to their place. Each step may have been done before an interruption. */
+/* Moves the old files to STORAGE_CLOSED_NAME, and then the new files to their place. Steps that an interrupted run has completed are
+ * skipped. */
 static int move_all(int directory)
 {
 	int old = open_directory(directory, STORAGE_CLOSED_NAME);
@@ -170,14 +175,14 @@ static int move_all(int directory)
 	}
 	if (r == 0 && new >= 0) {
 		r = move_files(new, directory);
-		(void)unlinkat(new, "lock", 0); /* if it stays, the next line fails */
+		(void)unlinkat(new, "lock", 0); /* If this fails, removing the directory reports the error. */
 		if (r == 0 && unlinkat(directory, INSTALLING_NAME, AT_REMOVEDIR) < 0)
 			r = -errno;
 	}
 	if (new >= 0)
-		(void)close(new); /* synced */
+		(void)close(new);
 	if (old >= 0)
-		(void)close(old); /* synced */
+		(void)close(old);
 	return r == 0 ? rename_synced(directory, STORAGE_CLOSED_NAME, ASIDE_NAME) : r;
 }
 
@@ -188,13 +193,13 @@ static int replace_files(const char *path)
 	int directory = open_directory(AT_FDCWD, path);
 	int r = directory < 0 ? directory : make_directory(closed, path);
 	if (r == -EEXIST)
-		r = 0; /* goes on after an interruption */
+		r = 0; /* An interrupted run has already created the directory. */
 	if (r == 0 && fsync(directory) < 0)
 		r = -errno;
 	if (r == 0)
 		r = move_all(directory);
 	if (directory >= 0)
-		(void)close(directory); /* synced */
+		(void)close(directory);
 	return r;
 }
 

@@ -1,11 +1,9 @@
 /*
- * Replaces a data directory by a new one. Whenever raftctl or the host dies, the member starts with the old files, or with the
- * new ones, or not at all; it never starts with no files or with some of them.
+ * Replaces a data directory by a new directory. If raftctl or the host dies at any step, the member starts with the old files, with the new
+ * files, or not at all. The member never starts with an empty or incomplete directory.
  *
- * A directory is exchanged with the new one, in one step. A mount point cannot be exchanged: its files are moved, and
- * STORAGE_CLOSED_NAME keeps members from starting meanwhile.
- *
- * Knows nothing of what the files contain.
+ * An ordinary directory is swapped with the new directory atomically. A mount point cannot be swapped, so its files are moved. During the
+ * move, a subdirectory named STORAGE_CLOSED_NAME keeps members from starting.
  */
 #ifndef RAFTCTL_REPLACE_H
 #define RAFTCTL_REPLACE_H
@@ -19,20 +17,20 @@
 struct replacement {
 	const char *directory;
 	bool in_place;
-	char fresh[REPLACE_PATH_SIZE]; /* an empty directory for the new files */
-	char aside[REPLACE_PATH_SIZE]; /* where the old files will be */
+	char fresh[REPLACE_PATH_SIZE]; /* The caller writes the new files into this empty directory. */
+	char aside[REPLACE_PATH_SIZE]; /* The old files are moved to this directory. */
 };
 
-/* Makes the directory for the new files, on the same file system. Removes what an interrupted attempt has left there. Reports
- * errors; returns an exit code. */
+/* Creates the directory for the new files on the same file system, after removing the remains of an interrupted attempt. Prints any error
+ * and returns an exit status. */
 int replace_begin(const char *directory, struct replacement *ret) __attribute__((warn_unused_result));
 int replace_finish(const struct replacement *replacement) __attribute__((warn_unused_result));
-/* Instead of replace_finish: removes the new files. */
+/* Removes the new files. Call this instead of replace_finish after a failure. */
 void replace_cancel(const struct replacement *replacement);
 
-/* Whether replace_finish was interrupted while it moved files. No member starts in the directory then. */
+/* Returns true if replace_finish was interrupted while it moved files. No member can start in such a directory. */
 bool replace_is_interrupted(const char *directory);
-/* Moves the rest. */
+/* Moves the remaining files after an interruption. */
 int replace_resume(const char *directory) __attribute__((warn_unused_result));
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * raftctl restart --rolling: restarts the members that systemd runs on this host, one after another. A member is restarted when the
- * cluster keeps a majority without it (rolling.h decides). The next one follows when it is up to date again. A leader hands over
- * when it stops. The first problem ends the command; members that were not restarted keep running.
+ * raftctl restart --rolling: restarts the members that systemd runs on this host, one after another. A member is restarted only while the
+ * cluster has a majority without it (see rolling.h). raftctl then waits until that member has caught up. A leader hands over its leadership
+ * when it stops. The first problem ends the command, and the remaining members keep running.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -31,11 +31,11 @@
 #define UNITS_MAX 64u
 #define LISTING_SIZE 16384u
 #define SYSTEMCTL_US 10000000u
-/* For each member, from the order to restart until it has caught up, unless --timeout says otherwise. */
-#define MEMBER_US 120000000u
-/* A healthy cluster shows it at once; one in the middle of an election needs a moment. */
-#define FIRST_LOOK_US 10000000u
-/* One round of questions to all members. */
+/* By default, a member has two minutes to restart and catch up. --timeout overrides this. */
+#define MEMBER_TIMEOUT_US 120000000u
+/* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
+#define FIRST_WAIT_US 10000000u
+/* Each round of status requests waits half a second for the answers. */
 #define ANSWER_US 500000u
 #define PAUSE_US 50000u
 
@@ -43,10 +43,11 @@ struct restart {
 	struct ctl *ctl;
 	struct ctl_links links;
 	struct rolling_view view;
-	uint64_t target; /* the leader's commit index when the current wait began; 0: no leader since then */
+	/* Members must reach this index, which the leader had committed when the wait began. 0: no leader was seen. */
+	uint64_t target;
 	uint64_t target_term;
-	uint64_t began_us;	 /* of the current wait */
-	uint64_t ids[UNITS_MAX]; /* still to be restarted */
+	uint64_t wait_began_us;
+	uint64_t remaining_ids[UNITS_MAX];
 	unsigned n;
 	unsigned n_done;
 };
@@ -55,7 +56,7 @@ struct restart {
 
 #define ARGUMENTS_MAX 16u
 
-/* Starts it; 0 and *ret_fd, the end of its stdout, or an error number. */
+/* Starts systemctl with its stdout in a pipe, whose read end is *ret_fd. Returns 0 or a positive errno. */
 static int spawn_systemctl(const char *const *arguments, pid_t *ret_pid, int *ret_fd)
 {
 	char *argv[ARGUMENTS_MAX + 2] = {(char[]){"systemctl"}};
@@ -63,7 +64,7 @@ static int spawn_systemctl(const char *const *arguments, pid_t *ret_pid, int *re
 	int ends[2];
 	for (size_t k = 0; arguments[k] != NULL; k++) {
 		raft_assert(k < ARGUMENTS_MAX);
-		argv[k + 1] = (char *)(uintptr_t)arguments[k]; /* execve does not change them */
+		argv[k + 1] = (char *)(uintptr_t)arguments[k]; /* posix_spawnp does not change the arguments. */
 	}
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return errno;
@@ -84,7 +85,7 @@ static int spawn_systemctl(const char *const *arguments, pid_t *ret_pid, int *re
 	return r;
 }
 
-/* Reads to the end of the pipe; what does not fit is dropped. False: the deadline came first. */
+/* Reads the pipe to its end, and drops the bytes that do not fit into `output`. Returns false if the deadline passes first. */
 static bool read_all(int fd, uint64_t deadline_us, char *output, size_t size)
 {
 	size_t len = 0;
@@ -98,7 +99,7 @@ static bool read_all(int fd, uint64_t deadline_us, char *output, size_t size)
 		uint64_t wait_ms = (deadline_us - now) / 1000u + 1;
 		int r = poll(&polled, 1, wait_ms > 60000 ? 60000 : (int)wait_ms);
 		if (r <= 0)
-			continue; /* the deadline, or a signal */
+			continue; /* poll timed out or was interrupted. */
 		bool full = len + 1 >= size;
 		ssize_t n = full ? read(fd, rest, sizeof rest) : read(fd, output + len, size - 1 - len);
 		if (n < 0 && errno == EINTR)
@@ -122,7 +123,7 @@ static int systemctl(const char *const *arguments, uint64_t deadline_us, char *r
 		return ctl_fail(CTL_FAILED, "cannot run systemctl: %s", strerror(r));
 	bool ended = read_all(fd, deadline_us, ret_output, size);
 	if (!ended)
-		(void)kill(pid, SIGTERM); /* only the one that waits: the job is systemd's */
+		(void)kill(pid, SIGTERM); /* This ends only systemctl. systemd continues the job. */
 	close(fd);
 	while (waitpid(pid, &status, 0) < 0)
 		if (errno != EINTR)
@@ -150,7 +151,7 @@ static bool parse_unit(const char *unit, uint64_t *ret_id)
 	return config_parse_u64(id, 1, INT64_MAX, ret_id);
 }
 
-/* One line of the listing: unit, whether loaded, whether active, … */
+/* Handles one line of `systemctl list-units`. Its first three columns are the unit, the load state and the active state. */
 static int take_unit(struct restart *restart, char *line)
 {
 	uint64_t id;
@@ -170,7 +171,7 @@ static int take_unit(struct restart *restart, char *line)
 		return ctl_fail(CTL_NEGATIVE, "%s is %s. Wait until it runs, or stop it; then try again", unit, active);
 	if (restart->n == UNITS_MAX)
 		return ctl_fail(CTL_FAILED, "more than %u members run on this host", UNITS_MAX);
-	restart->ids[restart->n++] = id;
+	restart->remaining_ids[restart->n++] = id;
 	return CTL_OK;
 }
 
@@ -182,7 +183,7 @@ static int find_units(struct restart *restart)
 					   "--full",
 					   "--no-legend",
 					   "--no-pager",
-					   UNIT_PREFIX "*" UNIT_SUFFIX,
+					   (UNIT_PREFIX "*" UNIT_SUFFIX),
 					   NULL};
 	static char listing[LISTING_SIZE];
 	char *rest = NULL;
@@ -199,13 +200,13 @@ static int find_units(struct restart *restart)
 	return CTL_OK;
 }
 
-/* Looking at the cluster ------------------------------------------------------------------------------- */
+/* Asking for the state of the cluster ----------------------------------------------------------------- */
 
-/* When raftctl started: since then it may have got its vote, or lost it with its disk, and says so itself. */
+/* Returns the role that the member had when raftctl started. The member may have gained or lost its vote since, which its status shows. */
 static unsigned member_role(const struct ctl *ctl, uint64_t id)
 {
 	const struct kv_member *member = kv_membership_find(&ctl->membership, id);
-	/* Without an answer from any member, the members are those of the configuration file. */
+	/* If no member answered at the start, all members in raft.conf count as voters. */
 	return member != NULL ? member->role : KV_MEMBER_VOTER;
 }
 
@@ -243,26 +244,27 @@ static bool take_status(void *arg, unsigned link, const struct kv_answer_body *a
 	return false;
 }
 
-/* A leader before 0.5 cannot tell whom it hears. Then the members' own word must do, or no cluster could be upgraded. */
+/* Marks the members that the leader does not hear. A leader before version 0.5 does not report this. The members' own status must then
+ * suffice, or such a cluster could never be upgraded. */
 static void ask_leader(struct restart *restart, uint64_t leader)
 {
 	struct ctl_replication replication;
 	ctl_ask_replication(restart->ctl, leader, &replication);
 	for (unsigned k = 0; k < restart->view.n && !replication.leader_is_old; k++) {
 		struct rolling_member *member = &restart->view.members[k];
-		const struct kv_follower *heard = ctl_heard_since(&replication, member->id, restart->began_us);
+		const struct kv_follower *heard = ctl_heard_since(&replication, member->id, restart->wait_began_us);
 		member->unheard = member->id != leader && (heard == NULL || heard->match < restart->target);
 	}
 }
 
-/* Asks all members again. Earlier answers do not count. */
-static int look(struct restart *restart)
+/* Asks all members for their status again, and discards their earlier answers. */
+static int refresh_view(struct restart *restart)
 {
 	for (unsigned k = 0; k < restart->view.n; k++)
 		restart->view.members[k].answered = false;
 	int r = ctl_ask_all(&restart->links, KV_REQUEST_STATUS, ANSWER_US, take_status, restart);
 	if (r < 0)
-		return ctl_fail(CTL_FAILED, "cannot use the connections to the members: %s", strerror(-r));
+		return ctl_sockets_failed(r);
 	for (unsigned k = 0; k < restart->view.n; k++)
 		restart->view.members[k].voter = is_voter(restart->ctl, &restart->view.members[k]);
 	const struct rolling_member *leader = rolling_find_leader(&restart->view);
@@ -279,10 +281,10 @@ static void begin_wait(struct restart *restart)
 {
 	restart->target = 0;
 	restart->target_term = 0;
-	restart->began_us = clock_us(CLOCK_MONOTONIC);
+	restart->wait_began_us = clock_us(CLOCK_MONOTONIC);
 }
 
-/* One member's turn ------------------------------------------------------------------------------------ */
+/* Restarting the members ------------------------------------------------------------------------------ */
 
 static int refuse(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
 {
@@ -306,13 +308,13 @@ static int refuse(const struct restart *restart, uint64_t id, const struct rolli
 		id, verdict->needed, restart->target, verdict->well, verdict->silent, verdict->unheard);
 }
 
-/* Waits until the cluster can spare the member. */
+/* Waits until the cluster can work without this member. */
 static int await_turn(struct restart *restart, uint64_t id, uint64_t deadline_us)
 {
 	struct rolling_verdict verdict;
 	begin_wait(restart);
 	for (;;) {
-		int code = look(restart);
+		int code = refresh_view(restart);
 		if (code != CTL_OK)
 			return code;
 		rolling_judge(&restart->view, id, restart->target, &verdict);
@@ -329,7 +331,7 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 {
 	begin_wait(restart);
 	for (;;) {
-		int code = look(restart);
+		int code = refresh_view(restart);
 		if (code != CTL_OK)
 			return code;
 		const struct rolling_member *member = rolling_find_member(&restart->view, id);
@@ -355,8 +357,8 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 	}
 }
 
-/* Whether a unit that did not start at once runs after all: systemd tries again by itself for a while. One that has been active since
- * before the order was not restarted: we may not, or the job was cancelled. */
+/* Waits for a unit whose first start failed, because systemd retries by itself. Returns true if the unit became active after ordered_us. A
+ * unit that has been active for longer was never restarted: permission was denied, or the job was cancelled. */
 static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadline_us)
 {
 	const char *const show[] = {"show", "--property=ActiveState", "--property=ActiveEnterTimestampMonotonic", unit,
@@ -400,7 +402,7 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 
 static uint64_t member_us(const struct ctl *ctl)
 {
-	return ctl->options.timeout_given ? ctl->options.timeout_ms * 1000u : MEMBER_US;
+	return ctl->options.timeout_given ? ctl->options.timeout_ms * 1000u : MEMBER_TIMEOUT_US;
 }
 
 static int restart_member(struct restart *restart, uint64_t id)
@@ -411,7 +413,7 @@ static int restart_member(struct restart *restart, uint64_t id)
 	bool leads = leader != NULL && leader->id == id;
 	printf("member %" PRIu64 ": %s%s\n", id, restart->ctl->options.dry_run ? "would restart" : "restarting",
 	       leads ? ", the leader; it hands over first" : "");
-	(void)fflush(stdout); /* an operator watches; a failure shows at the end */
+	(void)fflush(stdout); /* The operator should see this line before the wait. */
 	if (restart->ctl->options.dry_run)
 		return CTL_OK;
 	uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl);
@@ -421,13 +423,13 @@ static int restart_member(struct restart *restart, uint64_t id)
 
 static int restart_members(struct restart *restart)
 {
-	uint64_t first_us = member_us(restart->ctl) < FIRST_LOOK_US ? member_us(restart->ctl) : FIRST_LOOK_US;
+	uint64_t first_us = member_us(restart->ctl) < FIRST_WAIT_US ? member_us(restart->ctl) : FIRST_WAIT_US;
 	while (restart->n > 0) {
-		int code = look(restart);
+		int code = refresh_view(restart);
 		if (code != CTL_OK)
 			return code;
-		unsigned next = rolling_choose(&restart->view, restart->ids, restart->n);
-		uint64_t id = restart->ids[next];
+		unsigned next = rolling_choose(&restart->view, restart->remaining_ids, restart->n);
+		uint64_t id = restart->remaining_ids[next];
 		code = await_turn(restart, id,
 				  clock_us(CLOCK_MONOTONIC) +
 					  (restart->n_done == 0 ? first_us : member_us(restart->ctl)));
@@ -435,13 +437,13 @@ static int restart_members(struct restart *restart)
 			code = restart_member(restart, id);
 		if (code != CTL_OK)
 			return code;
-		restart->ids[next] = restart->ids[--restart->n];
+		restart->remaining_ids[next] = restart->remaining_ids[--restart->n];
 		restart->n_done++;
 	}
 	return CTL_OK;
 }
 
-/* systemd refuses to restart a masked unit, and an operator who has no use for a bridge may have masked it. */
+/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd refuses to restart a masked unit. */
 static bool bridge_is_stopped(void)
 {
 	static const char *const show[] = {"show", "--property=ActiveState", "raft-bridge" UNIT_SUFFIX, NULL};
@@ -450,7 +452,7 @@ static bool bridge_is_stopped(void)
 	       (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0);
 }
 
-/* The bridge's socket stays, so that clients that come meanwhile wait, and the others are answered before it stops. */
+/* systemd keeps the bridge's socket open during the restart, so new clients wait. The bridge answers pending requests before it stops. */
 static int restart_bridge(const struct restart *restart)
 {
 	if (restart->ctl->options.dry_run) {
@@ -468,16 +470,16 @@ static int restart_bridge(const struct restart *restart)
 	return code;
 }
 
-/* For all members before the first one stops. */
+/* Checks that every member could start again, before the first member is stopped. */
 static int check_next_starts(const struct restart *restart)
 {
 	char why[KEY_WHY_SIZE];
 	for (unsigned k = 0; k < restart->n && !restart->ctl->options.force; k++)
-		if (!ctl_check_next_start(restart->ctl, restart->ids[k], why))
+		if (!ctl_check_next_start(restart->ctl, restart->remaining_ids[k], why))
 			return ctl_fail(CTL_NEGATIVE,
 					"nothing was restarted, because member %" PRIu64
 					" could not start again: %s. --force restarts it anyway",
-					restart->ids[k], why);
+					restart->remaining_ids[k], why);
 	return CTL_OK;
 }
 

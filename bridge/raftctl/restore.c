@@ -1,8 +1,8 @@
 /*
- * raftctl restore: makes the data directory of the first member of a new cluster from a backup. The other members of the
- * configuration join with empty directories.
+ * raftctl restore: creates the data directory for the first member of a new cluster from a backup. The other members in raft.conf join with
+ * empty directories.
  *
- * The whole file is read and checked before anything is written.
+ * The whole backup is read and checked before anything is written.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -19,10 +19,11 @@
 #include <string.h>
 
 #define PIECE_BYTES (256u * 1024u)
-#define YEAR_2001_MS UINT64_C(1000000000000) /* PLAUSIBLE_MS of daemon/replicator/entries/clock.c */
+/* This must equal PLAUSIBLE_MS in daemon/replicator/entries/clock.c. */
+#define YEAR_2001_MS UINT64_C(1000000000000)
 
-/* The log goes on so many entries later, so that no revision from after the backup is given out again: watchers and tokens of locks rest on
- * that. A cluster that writes 100,000 entries a second needs 115 days for as many. */
+/* The restored log skips 10^12 indexes, so that no revision from after the backup is used again. Watchers and lock tokens rely on
+ * unique revisions. At 100,000 entries a second, a cluster needs 115 days to use up the gap. */
 #define RESTORE_GAP UINT64_C(1000000000000)
 _Static_assert(RESTORE_GAP >= RAFT_RECOVERY_GAP, "members with the data from before recognise the restored cluster");
 
@@ -31,7 +32,7 @@ static int refuse(const char *path, const char *why)
 	return ctl_fail(CTL_FAILED, "%s is %s", path, why);
 }
 
-/* Reads the bytes after the header into the loader (NULL: into nothing). *ret_size and *ret_checksum are those of all bytes. */
+/* Reads the rest of the file, and computes its size and checksum. The bytes go to the loader unless it is NULL. */
 static int feed(const char *path, FILE *file, struct kv_store_loader *loader, uint64_t *ret_size,
 		uint64_t *ret_checksum)
 {
@@ -41,9 +42,9 @@ static int feed(const char *path, FILE *file, struct kv_store_loader *loader, ui
 	size_t size;
 	*ret_size = 0;
 	if (code == CTL_OK)
-		(void)XXH3_64bits_reset(hash); /* cannot fail with a state */
+		(void)XXH3_64bits_reset(hash);
 	while (code == CTL_OK && (size = fread(buf, 1, PIECE_BYTES, file)) > 0) {
-		hash_add(hash, buf, size); /* the same */
+		hash_add(hash, buf, size);
 		*ret_size += size;
 		int r = loader != NULL ? kv_store_load_feed(loader, buf, size) : KV_LOAD_OK;
 		if (r != KV_LOAD_OK)
@@ -54,12 +55,12 @@ static int feed(const char *path, FILE *file, struct kv_store_loader *loader, ui
 		code = ctl_fail(CTL_FAILED, "cannot read %s: %s", path, strerror(errno));
 	if (code == CTL_OK)
 		*ret_checksum = XXH3_64bits_digest(hash);
-	(void)XXH3_freeState(hash); /* always succeeds */
+	(void)XXH3_freeState(hash);
 	free(buf);
 	return code;
 }
 
-/* ret_store NULL: only compares the checksum. */
+/* If ret_store is NULL, only the size and the checksum are verified. */
 static int load_store(const char *path, FILE *file, const struct kv_backup_header *header, struct kv_store **ret_store)
 {
 	uint64_t size = 0;
@@ -85,20 +86,19 @@ int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struc
 	FILE *file = fopen(path, "re");
 	if (file == NULL)
 		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path, strerror(errno));
-	(void)posix_fadvise(fileno(file), 0, 0, POSIX_FADV_DONTNEED); /* read the disk, not the cache */
+	/* Dropping the cached pages makes the check read from the disk. */
+	(void)posix_fadvise(fileno(file), 0, 0, POSIX_FADV_DONTNEED);
 	size_t size = fread(buf, 1, sizeof buf, file);
 	int r = kv_backup_header_decode(buf, size, ret_header);
 	int code = ferror(file) != 0   ? ctl_fail(CTL_FAILED, "cannot read %s: %s", path, strerror(errno))
 		   : r == KV_BACKUP_OK ? load_store(path, file, ret_header, ret_store)
 				       : refuse(path, kv_backup_result_name(r));
-	(void)fclose(file); /* only read */
+	(void)fclose(file); /* Nothing was written, so errors do not matter. */
 	return code;
 }
 
-/*
- * The new cluster begins at the level of this program, so that clients can use all requests before the last member runs. Members with an
- * older program say that they need a newer one.
- */
+/* The new cluster starts at this program's feature level, unless feature_level_max limits it. So clients can use all requests before the
+ * last member runs. Members with an older program report that they need an upgrade. */
 static unsigned choose_level(const struct ctl *ctl, const struct kv_store *store)
 {
 	unsigned limit = ctl->config.feature_level_max;
@@ -108,8 +108,9 @@ static unsigned choose_level(const struct ctl *ctl, const struct kv_store *store
 	return limit > needed ? limit : needed;
 }
 
-/* Never the host's: its clock may be wrong. A backup below feature level 5 has no time. If its deadlines are after 2001, the time begins there:
- * a restarted member would take an earlier one for that of clocks that were never set, and not step forward. */
+/* Returns the time at which the restored cluster starts. This host's clock is never used, because it may be wrong.
+ * A backup below feature level 5 has no time. If its deadlines lie after 2001, the time starts in 2001. A restarted member would take an
+ * earlier time as a sign of clocks that were never set, and would not step the time forward. */
 static uint64_t choose_time_ms(const struct kv_backup_header *header, const struct kv_store *store)
 {
 	uint64_t first_ms = kv_store_next_deadline(store, 0);

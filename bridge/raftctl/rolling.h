@@ -1,12 +1,15 @@
 /*
- * The decisions of raftctl restart --rolling: which member is next, whether the cluster can spare it now, and whether it is back. Pure:
- * the input is the members' status. Knows nothing of connections or of systemd.
+ * The decisions of raftctl restart --rolling: which member is next, whether the cluster can spare it now, and whether it is back. The only
+ * input is the members' status. This module does no I/O.
  *
- * A member can be spared when a majority of the voters is well without it. They answer, follow the leader in its term, and have
- * applied the entries that were committed when the wait began. The leader has heard them confirm these entries since then.
- * The member itself need not be well: restarting one that hangs is no
- * loss. A cluster of one or two voters has no majority without one of them. There all others must be well, and clients wait until the
- * member is back. No member is restarted while another one joins, as after the loss of a disk: soon it has a vote again.
+ * A voter is "well" if it answers, follows the leader in its term, and has applied the entries that were committed when the wait began. The
+ * leader must also have heard the voter confirm these entries since then.
+ *
+ * A member can be spared if a majority of the voters is well without it. The member itself need not be well, because restarting a hanging
+ * member loses nothing.
+ *
+ * A cluster of one or two voters has no majority during a restart. There, all other voters must be well, and clients wait until the member
+ * is back. Such a cluster also restarts no member while another member is joining, because that member will soon have a vote.
  */
 #ifndef RAFTCTL_ROLLING_H
 #define RAFTCTL_ROLLING_H
@@ -19,11 +22,11 @@
 struct rolling_member {
 	uint64_t id;
 	bool voter;
-	bool answered;	 /* the rest is meaningful only then */
-	bool leads;	 /* by its own account */
-	bool joins;	 /* by its own account it has no vote yet; it gets one when it has caught up */
-	bool unheard;	 /* by the leader's account it has not answered since the wait began, or lacks the target */
-	uint64_t leader; /* 0: none known */
+	bool answered;	 /* The following fields are valid only if the member answered. */
+	bool leads;	 /* The member itself says that it leads. */
+	bool joins;	 /* The member says that it has no vote yet. It gets a vote when it has caught up. */
+	bool unheard;	 /* The leader has not heard the member confirm the target index since the wait began. */
+	uint64_t leader; /* 0: the member knows no leader */
 	uint64_t term;
 	uint64_t commit;
 	uint64_t applied;
@@ -35,26 +38,27 @@ struct rolling_view {
 };
 
 struct rolling_verdict {
-	bool led;	  /* there is a leader */
-	unsigned well;	  /* voters besides the one in question that are well */
-	unsigned needed;  /* of them */
-	unsigned silent;  /* voters that did not answer, without the one in question */
-	unsigned unheard; /* voters that answered, but not to the leader, without the one in question */
-	bool joining;	  /* another member joins, and is needed */
+	bool led;	  /* The cluster has a leader. */
+	unsigned well;	  /* These voters are up to date. No count here includes the member to be restarted. */
+	unsigned needed;  /* A restart requires well >= needed. */
+	unsigned silent;  /* These voters did not answer raftctl. */
+	unsigned unheard; /* These voters answered raftctl, but the leader does not hear them. */
+	bool joining;	  /* Another member is joining, and the cluster needs its vote. */
 	bool can_be_spared;
 };
 
-/* The leader in the highest known term. NULL: there is none. */
+/* Returns the leader of the highest known term, or NULL if that term has no leader. */
 const struct rolling_member *rolling_find_leader(const struct rolling_view *view);
-/* NULL: the cluster has no such member. */
+/* Returns NULL if the cluster has no such member. */
 const struct rolling_member *rolling_find_member(const struct rolling_view *view, uint64_t id);
 
-/* It follows the leader and is heard by it, or is the leader, and has applied `target`. */
+/* Returns true if the member has applied entry `target`, and either leads or is a follower that the leader hears. */
 bool rolling_is_well(const struct rolling_view *view, uint64_t id, uint64_t target);
-/* Whether `id` can be spared. `target`: the leader's commit index at an earlier look. */
+/* Decides whether the cluster can spare member `id`. `target` is the leader's commit index at the start of the wait. */
 void rolling_judge(const struct rolling_view *view, uint64_t id, uint64_t target, struct rolling_verdict *ret_verdict);
 
-/* The index of the next member among `ids`. The leader is last, so that the leadership moves once at most. n > 0. */
+/* Returns the index in `ids` of the member to restart next. The leader comes last, so that the leadership moves at most once. n must be
+ * positive. */
 unsigned rolling_choose(const struct rolling_view *view, const uint64_t *ids, unsigned n);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * raftctl status: asks every member for itself and puts the answers side by side, as a table or as one JSON object.
+ * raftctl status: asks every member for its status, and prints the answers as a table or as one JSON object.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -15,9 +15,9 @@
 
 #define TEXT_SIZE 32u
 
-/* Versions -------------------------------------------------------------------------------------------- */
+/* The feature level ----------------------------------------------------------------------------------- */
 
-/* Ends the line about the feature level with the members that hold it back. */
+/* Prints the members whose feature_level_max keeps the level from rising. */
 static void print_holders(const struct survey *survey, uint64_t level)
 {
 	const char *separator = "; held by feature_level_max in raft.conf of member";
@@ -30,7 +30,8 @@ static void print_holders(const struct survey *survey, uint64_t level)
 	}
 }
 
-/* Names the members that keep the level from rising: those that answered, or those that did not. */
+/* Prints members that keep the level from rising. If `told` is true, these are members with an old version. Otherwise they are members that
+ * did not answer. */
 static void print_too_low(const struct survey *survey, uint64_t level, bool told, const char *separator)
 {
 	for (unsigned k = 0; k < survey->n_members; k++) {
@@ -60,7 +61,7 @@ static void print_level(const struct survey *survey, const struct kv_member_stat
 	printf("\n");
 }
 
-/* Newer members may have checks and alarms that this program does not know: they are shown, too. */
+/* Callers walk through all set bits, so that checks and alarms of newer members are shown, too. */
 static uint64_t lowest_bit(uint64_t bits)
 {
 	return bits & -bits;
@@ -81,7 +82,8 @@ static bool take_applications(void *arg, unsigned link, const struct kv_answer_b
 	       kv_applications_decode(answer->data, answer->size, question->list);
 }
 
-/* The leader is asked, because its quotas count. The list stays empty without a leader, and with one before 0.5. */
+/* Asks the leader for the applications, because the leader's quotas apply. The list stays empty if there is no leader, or if the leader is
+ * older than version 0.5. */
 static void ask_applications(const struct ctl *ctl, struct survey *survey, struct kv_applications *ret_list)
 {
 	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
@@ -97,7 +99,7 @@ static void ask_applications(const struct ctl *ctl, struct survey *survey, struc
 		ret_list->n = 0;
 }
 
-/* As JSON --------------------------------------------------------------------------------------------- */
+/* Output as JSON -------------------------------------------------------------------------------------- */
 
 static void print_json(const struct survey *survey, const struct kv_applications *applications)
 {
@@ -109,7 +111,7 @@ static void print_json(const struct survey *survey, const struct kv_applications
 	(void)putchar('\n');
 }
 
-/* As a table ------------------------------------------------------------------------------------------ */
+/* Output as a table ----------------------------------------------------------------------------------- */
 
 static void format_bytes(char text[TEXT_SIZE], uint64_t bytes)
 {
@@ -123,7 +125,7 @@ static void format_bytes(char text[TEXT_SIZE], uint64_t bytes)
 	(void)snprintf(text, TEXT_SIZE, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
 }
 
-/* Of the columns with indexes. They have 13 digits after a restore. */
+/* Returns the width of the columns that show log indexes. After a restore, an index has 13 digits. */
 static int index_width(const struct survey *survey)
 {
 	int width = 10;
@@ -153,7 +155,7 @@ static void print_member(const struct kv_member_status *status, const struct kv_
 	       ctl_span(status->uptime_ms).text, status->pid, status->state_hash);
 }
 
-/* Members that answer this command, but not the leader. */
+/* Prints the members that answer raftctl but that the leader does not hear. */
 static void print_unheard(const struct survey *survey)
 {
 	const char *separator = ", but the leader does not hear member";
@@ -189,12 +191,12 @@ static void print_replication(const struct survey *survey, int width)
 /* Prints the problems of all members. */
 static void print_warnings(const struct survey *survey)
 {
-	const char *before = "\n"; /* the first */
+	const char *before = "\n"; /* An empty line precedes the first warning. */
 	for (unsigned k = 0; k < survey->links.n; k++) {
 		const struct kv_member_status *status = &survey->members[k].status;
 		uint64_t failed = survey->members[k].told ? page_failed_checks(&survey->members[k]) : 0;
 		uint64_t alarms = survey->members[k].told ? status->alarms : 0;
-		/* It was removed, is not added yet, or has the data from before a recovery. */
+		/* Such a member was removed, was not added yet, or has data from before a recovery. */
 		if (k >= survey->n_members && survey_shows(survey, k)) {
 			printf("%smember %" PRIu64 " runs, but does not belong to the cluster\n", before, status->id);
 			before = "";
@@ -212,7 +214,7 @@ static void print_warnings(const struct survey *survey)
 	}
 }
 
-/* Whether reads need a round now, where leases are configured. */
+/* If read_mode is lease, prints whether the leader has a valid lease now. */
 static void print_lease(const struct kv_member_status *leader)
 {
 	if (leader->lease == 0)
@@ -225,7 +227,7 @@ static void print_lease(const struct kv_member_status *leader)
 		       "have promised one, or a hand-over was tried in this term\n");
 }
 
-/* Only when a clock differs from the cluster's time by a second or more. */
+/* Prints the members whose clocks differ from the cluster's time by a second or more. */
 static void print_clocks(const struct survey *survey)
 {
 	bool any = false;
@@ -294,8 +296,9 @@ static void print_table(const struct survey *survey, const struct kv_application
 		print_lease(leader);
 	unsigned n = survey_reachable(survey);
 	switch (page_compare_copies(survey->members, survey->n_members)) {
+	/* Without a leader there may be no data, and a single copy cannot be compared. */
 	case PAGE_COPIES_AGREE:
-		if (leader == NULL || n < 2) /* there may be no cluster, and no data */
+		if (leader == NULL || n < 2)
 			break;
 		if (n == survey->n_members)
 			printf("\nall copies agree\n");
@@ -339,7 +342,7 @@ int ctl_status(struct ctl *ctl)
 		       port_of_clients(&ctl->config));
 	int code = CTL_OK;
 	if (r < 0)
-		code = CTL_FAILED; /* and survey_take has said why */
+		code = CTL_FAILED; /* survey_take has printed the error. */
 	else if (survey_reachable(&survey) == 0)
 		code = CTL_UNREACHABLE;
 	else if ((ctl->options.id == 0 && page_leader(survey.members, survey.n_members) == NULL) ||

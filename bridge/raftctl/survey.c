@@ -3,12 +3,15 @@
 
 #include "bridge/raftctl/call.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 
-/* A member that is connected may take this much longer to answer: its host may be busy. */
+#include <string.h>
+
+/* A connected member gets this extra time to answer, because its host may be busy. */
 #define ANSWER_US 500000u
 
-/* After all members of the cluster have answered, those that only the file names may take as long again, and at least this long. Most of
- * them were removed and do not run. */
+/* Members that only raft.conf names were usually removed and do not run, so raftctl waits only briefly for them. After the cluster's
+ * members have answered, the wait lasts as long as those answers took, but at least 200 ms. */
 #define OTHERS_US_MIN 200000u
 
 struct questions {
@@ -28,13 +31,13 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 		return false;
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 	uint64_t taken_us = now_us - questions->start_us;
-	uint64_t end_us = now_us + (taken_us > OTHERS_US_MIN ? taken_us : OTHERS_US_MIN);
+	uint64_t end_us = now_us + max_u64(taken_us, OTHERS_US_MIN);
 	if (end_us < questions->round.connect_us)
 		questions->round.connect_us = end_us;
 	return false;
 }
 
-/* Asks all members. 0 or negative errno. */
+/* Asks all members for their status. Returns 0 or a negative errno. */
 static int ask_all(struct survey *survey, uint64_t timeout_ms)
 {
 	uint64_t start = clock_us(CLOCK_MONOTONIC);
@@ -43,12 +46,15 @@ static int ask_all(struct survey *survey, uint64_t timeout_ms)
 	struct questions questions = {.survey = survey, .start_us = start};
 	questions.round = (struct ctl_round){
 		.type = KV_REQUEST_STATUS,
-		.connect_us = start + (timeout_us < patience_us ? timeout_us : patience_us),
+		.connect_us = start + min_u64(timeout_us, patience_us),
 		.answer_us = start + (timeout_us < patience_us + ANSWER_US ? timeout_us : patience_us + ANSWER_US),
 		.take = take_answer,
 		.arg = &questions,
 	};
-	return ctl_call_all(&survey->links, &questions.round);
+	int r = ctl_call_all(&survey->links, &questions.round);
+	if (r < 0)
+		(void)ctl_sockets_failed(r);
+	return r;
 }
 
 static bool take_status(void *arg, unsigned link, const struct kv_answer_body *answer)
@@ -63,7 +69,7 @@ static bool take_table(void *arg, unsigned link, const struct kv_answer_body *an
 	return kv_replication_decode(answer->data, answer->size, arg);
 }
 
-/* The status comes first, because an older member would report the unknown request in its journal. */
+/* The leader's status is read first to learn its version, because an older leader would log the unknown request in its journal. */
 void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret)
 {
 	struct ctl_links links;
@@ -82,7 +88,8 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 	ctl_links_close(&links);
 }
 
-/* A new leader counts silence from its election, so the member must also have confirmed an entry to it. */
+/* A new leader measures silence from its election, so a short silence alone proves nothing. The member must also have confirmed an entry,
+ * or be receiving a snapshot. */
 const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us)
 {
 	const struct kv_follower *row = kv_replication_find(&replication->table, id);
@@ -119,7 +126,7 @@ int survey_take(const struct ctl *ctl, struct survey *ret_survey)
 	return r;
 }
 
-/* What follows from it -------------------------------------------------------------------------------- */
+/* Evaluating the answers ------------------------------------------------------------------------------ */
 
 unsigned survey_reachable(const struct survey *survey)
 {

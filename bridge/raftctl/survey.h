@@ -1,5 +1,6 @@
 /*
- * Asks every member for its status, and the leader what it sees of them, for `raftctl status` and `raftctl health`. Knows nothing of what is printed.
+ * Asks every member for its status, and asks the leader how replication to each member is going. Both views are needed, because a member
+ * that answers raftctl may be unable to reach the leader.
  */
 #ifndef RAFTCTL_SURVEY_H
 #define RAFTCTL_SURVEY_H
@@ -11,34 +12,36 @@
 #include "kv/protocol/replication.h"
 
 struct ctl_replication {
-	struct kv_replication table; /* empty: the leader has not told */
-	bool leader_is_old;	     /* it runs a version before 0.5, which cannot tell */
+	struct kv_replication table; /* The table is empty if the leader did not send it. */
+	bool leader_is_old;	     /* A leader before version 0.5 cannot send the table. */
 	uint64_t asked_us;
 };
 
-/* leader: the id of the member that is thought to lead; 0: none. */
+/* Asks the member with the id `leader` for its table of followers. If `leader` is 0, *ret stays empty. */
 void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret);
 
-/* The member's row, if it has answered the leader after since_us, a time of CLOCK_MONOTONIC. Otherwise NULL. */
+/* Returns the member's row if the leader has heard from the member after since_us (CLOCK_MONOTONIC). Otherwise returns NULL. */
 const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us);
 
 struct survey {
 	const struct config *config;
-	struct ctl_links links; /* n_members to the cluster, then those to members that only the file names */
+	/* The first n_members links go to the cluster's members. Further links go to members that only raft.conf names. */
+	struct ctl_links links;
 	unsigned n_members;
-	bool refused; /* a member does not accept the keys of this host; this was reported */
+	bool refused; /* A member refuses this host's keys, and the error was printed. */
 	struct page_member members[RAFT_MEMBERS_MAX];
-	struct ctl_replication replication; /* members[].replication point into it */
+	struct ctl_replication replication; /* members[k].replication points into this table. */
 };
 
-/* Asks the members of the cluster, and those that only the file names. With --id, it asks that member alone.
- * Returns 0 or a negative errno, and prints what went wrong. Call survey_close in both cases. */
+/* Asks the cluster's members, and the members that only raft.conf names. With --id, only that member is asked. Returns 0, or prints an
+ * error and returns a negative errno. The caller closes ret_survey->links in both cases. */
 int survey_take(const struct ctl *ctl, struct survey *ret_survey) __attribute__((warn_unused_result));
 
-unsigned survey_reachable(const struct survey *survey); /* of the cluster */
-/* Why a member has not told its status, to be followed by " at ADDRESS". */
+unsigned survey_reachable(const struct survey *survey); /* Counts the cluster's members that answered. */
+/* Returns the reason why a member's status is missing. The caller appends " at ADDRESS". */
 const char *survey_explain_absence(const struct survey *survey, unsigned link);
-/* Members of the cluster are always shown. One that only the file names may have been removed: it is shown if it answers. */
+/* Returns true if the member belongs in the output. A member that only raft.conf names may have been removed, so it is shown only if it
+ * answers. */
 bool survey_shows(const struct survey *survey, unsigned link);
 
 #endif

@@ -23,7 +23,7 @@ unsigned terminal_columns(void)
 	return size.ws_col < COLUMNS_MIN ? COLUMNS_MIN : size.ws_col;
 }
 
-/* Every byte but the later ones of a UTF-8 sequence begins a character. */
+/* Every byte begins a character, except for the continuation bytes of UTF-8. */
 static bool begins_character(char c)
 {
 	return ((unsigned char)c & 0xc0) != 0x80;
@@ -51,27 +51,27 @@ static unsigned count_characters(const char *text, size_t size)
 
 void terminal_wrap(FILE *file, const char *text, unsigned indent, unsigned columns)
 {
-	unsigned at = 0; /* column, 0: nothing is in this line */
+	unsigned column = 0; /* 0: the line is still empty */
 	while (*text != '\0') {
 		if (text[0] == '\n' && text[1] == '\n') {
 			(void)fputs("\n\n", file);
-			at = 0;
+			column = 0;
 		}
 		text += strspn(text, " \n");
 		size_t size = strcspn(text, " \n");
 		unsigned width = count_characters(text, size);
 		if (size == 0)
 			break;
-		if (at > 0 && at + 1 + width > columns) {
+		if (column > 0 && column + 1 + width > columns) {
 			(void)fputc('\n', file);
-			at = 0;
+			column = 0;
 		}
-		if (at == 0)
+		if (column == 0)
 			(void)fprintf(file, "%*s", (int)indent, "");
 		else
 			(void)fputc(' ', file);
 		(void)fwrite(text, 1, size, file);
-		at = (at == 0 ? indent : at + 1) + width;
+		column = (column == 0 ? indent : column + 1) + width;
 		text += size;
 	}
 	(void)fputc('\n', file);

@@ -1,5 +1,5 @@
 /*
- * Text that fits the terminal.
+ * Formats text for people: fits lines to the terminal, and writes durations.
  */
 #ifndef RAFTCTL_TERMINAL_H
 #define RAFTCTL_TERMINAL_H
@@ -8,23 +8,24 @@
 #include <stdint.h>
 #include <stdio.h>
 
-/* Columns of the terminal that stdout is. 0: it is none, or one that cannot rewrite a line. Lines are not to be fitted then. */
+/* Returns the width of the terminal on stdout. Returns 0 if stdout is no terminal or cannot rewrite a line; callers then do not fit their
+ * lines. */
 unsigned terminal_columns(void);
 
-/* Cuts the text so that it takes no more than this many columns. */
+/* Truncates the text to at most `columns` characters. */
 void terminal_cut(char *text, unsigned columns);
 
-/* Prints a text in lines of at most `columns` characters, each after `indent` spaces. Breaks lines at spaces only. An empty line of the text
- * stays one, other line breaks become spaces. */
+/* Prints the text wrapped at spaces to `columns` characters, with `indent` spaces before each line. Empty lines are kept. Other line breaks
+ * in the text become spaces. */
 void terminal_wrap(FILE *file, const char *text, unsigned indent, unsigned columns);
 
-/* A duration as text, in at most two units: 45s, 3m20s, 8h00m, 2d05h. */
+/* Holds a duration as text, in at most two units: 45s, 3m20s, 8h00m, 2d05h. */
 struct ctl_span {
 	char text[32];
 };
 
 struct ctl_span ctl_span(uint64_t ms);
-/* With its sign, rounded to seconds: +8h00m, -3s, 0s. */
+/* Formats a duration with its sign, rounded to seconds: +8h00m, -3s, 0s. */
 struct ctl_span ctl_signed_span(int64_t ms);
 
 #endif

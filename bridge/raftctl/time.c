@@ -1,7 +1,8 @@
 /*
- * raftctl time: compares the cluster's time with the clocks of the hosts, and sets it to that of a majority.
+ * raftctl time: compares the cluster's time with the clocks of the hosts, and sets it to the time of a majority.
  *
- * No program can tell whether time has passed unnoticed or the date was wrong, and deadlines need opposite treatment. So the operator says it.
+ * A difference has two possible causes: time passed unnoticed, or the date was wrong. The deadlines of keys need opposite treatment in
+ * these cases. No program can tell the causes apart, so the operator names the cause.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -26,11 +27,11 @@ static void print_date(uint64_t time_ms)
 	struct tm date;
 	char text[40] = "beyond the calendar";
 	if (gmtime_r(&seconds, &date) != NULL)
-		(void)strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &date); /* it fits */
+		(void)strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &date);
 	printf("the cluster's time: %s\n", text);
 }
 
-/* Returns whether every clock that is known is right. */
+/* Prints each member's clock. Returns false if any clock is known to be wrong. */
 static bool print_clocks(const struct survey *survey)
 {
 	bool are_right = true;
@@ -66,7 +67,7 @@ static void print_effect(const struct kv_member_status *leader, bool moves_deadl
 		       size_of(step_ms).text);
 }
 
-/* NULL: the leader knows the majority's time. */
+/* Returns the reason why the leader does not know the majority's time, or NULL if the leader knows it. */
 static const char *find_obstacle(const struct kv_member_status *leader)
 {
 	if (page_level(leader) < RAFT_LEVEL_MAJORITY_TIME)
@@ -79,7 +80,7 @@ static const char *find_obstacle(const struct kv_member_status *leader)
 	return NULL;
 }
 
-/* Returns whether the cluster's time needs no operator. */
+/* Prints how the cluster's time compares with the majority's clocks. Returns false if the operator should correct it. */
 static bool print_advice(const struct kv_member_status *leader)
 {
 	int64_t ahead_ms = (int64_t)leader->majority_ahead_ms;
@@ -145,7 +146,7 @@ static int correct(struct ctl *ctl, const struct kv_member_status *leader, bool 
 				"'raftctl time was-wrong'",
 				size_of(step.step_ms).text);
 	print_effect(leader, moves_deadlines);
-	(void)fflush(stdout); /* before what goes to stderr; main reports a failure */
+	(void)fflush(stdout); /* The explanation must appear before any message on stderr. */
 	return ctl->options.yes ? ask_step(ctl, &step) : ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
 }
 

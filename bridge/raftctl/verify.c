@@ -1,6 +1,6 @@
 /*
- * raftctl verify: compares the copies of all members while clients write. Each member is asked repeatedly for the hash of its
- * state and of its state at the last mark, until every copy could be compared.
+ * raftctl verify: compares the members' copies of the data while clients write. Each member is asked repeatedly for two hashes: of its
+ * current state, and of its state at the last mark in the log. The command ends when all copies could be compared.
  */
 #include "bridge/raftctl/raftctl.h"
 
@@ -28,14 +28,15 @@ static void take_event(struct verification *verification, const struct ctl_event
 		return;
 	verification->answered[event->link] = true;
 	compare_add(&verification->compare, event->link, status->applied, status->state_hash);
-	if (status->mark_index > 0) /* before that entry is after the one before it */
+	if (status->mark_index > 0) /* mark_hash is the hash of the state just before the entry at mark_index. */
 		compare_add(&verification->compare, event->link, status->mark_index - 1, status->mark_hash);
 }
 
 static void ask(struct verification *verification)
 {
 	for (unsigned k = 0; k < verification->links.n; k++)
-		if (verification->links.links[k].asked_id == 0) /* else its answer is under way */
+		/* A member with a question in flight is not asked again. */
+		if (verification->links.links[k].asked_id == 0)
 			(void)ctl_links_ask(&verification->links, k, KV_REQUEST_STATUS, NULL, 0);
 }
 
@@ -67,7 +68,7 @@ static int report_difference(const struct verification *verification, const unsi
 			"put its data directory away, and start it again");
 }
 
-/* Some members did not answer; n did. */
+/* Reports the members that did not answer. n is the number of members that answered. */
 static int report_missing(const struct verification *verification, enum compare_verdict verdict, unsigned n)
 {
 	char missing[RAFT_MEMBERS_MAX * 24];
@@ -123,8 +124,9 @@ static int verify(struct verification *verification, uint64_t timeout_ms)
 		struct ctl_event event;
 		ask(verification);
 		do {
-			if (ctl_links_wait(&verification->links, round_end, &event) < 0)
-				return ctl_fail(CTL_FAILED, "cannot use the connections to the members");
+			int r = ctl_links_wait(&verification->links, round_end, &event);
+			if (r < 0)
+				return ctl_sockets_failed(r);
 			take_event(verification, &event);
 		} while (event.news != CTL_NEWS_NONE);
 		unsigned n = list_answered(verification, members);
@@ -141,7 +143,7 @@ static int verify(struct verification *verification, uint64_t timeout_ms)
 
 int ctl_verify(struct ctl *ctl)
 {
-	static struct verification verification; /* large */
+	static struct verification verification; /* The struct is too large for the stack. */
 	int code = CTL_FAILED;
 	if (ctl_open(ctl, 0, &verification.links) == 0)
 		code = verify(&verification, ctl->options.timeout_ms);

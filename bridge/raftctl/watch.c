@@ -1,16 +1,17 @@
 /*
- * raftctl watch-cluster: the leader's heartbeats, which members answered each one and how fast, and what happens to the cluster. Begins with
- * what has happened lately.
+ * raftctl watch-cluster: shows the leader's heartbeats, which members answered each heartbeat and how fast, and the events of the cluster.
+ * The output begins with the recent events.
  *
- * Every member is asked a few times a second for its role and for its heartbeats since the last question. A leader keeps some
- * seconds of them. In place of that it is asked once a second for the events that it has seen. Polling costs each member a small request,
- * and nothing while nobody watches.
+ * A leader keeps its recent heartbeats. Several times a second, raftctl asks every member for its role and for the new heartbeats. Once a
+ * second it asks for the member's events instead. Each poll costs a member one small request, and members do nothing extra while nobody
+ * watches.
  */
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/raftctl/terminal.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 #include "daemon/base/role.h"
 #include "daemon/metrics/json.h"
 #include "daemon/page/catalogue.h"
@@ -22,24 +23,24 @@
 #include <string.h>
 #include <time.h>
 
-#define POLL_US_MIN 20000u /* otherwise once per heartbeat */
+#define POLL_US_MIN 20000u /* raftctl polls once per heartbeat interval, within these two limits. */
 #define POLL_US_MAX 500000u
-/* After this many heartbeat intervals without one, the heartbeats have stopped. A busy member may be late by one or two. */
+/* raftctl reports silence after four intervals without a heartbeat, because a busy leader may be one or two intervals late. */
 #define SILENT_BEATS 4u
 #define SILENT_US_MIN 500000u
 #define STORY_US 1000000u
-#define HISTORY_US 500000u /* the wait for the events from before, at most: they are shown first */
+#define HISTORY_US 500000u /* Past events are shown first, and raftctl waits at most half a second for them. */
 
 struct watched {
-	bool known; /* it has answered since its connection is up */
-	bool told;  /* its events from before the start of this command */
+	bool has_answered; /* The member has answered on its current connection. */
+	bool sent_history;
 	uint64_t role, term;
-	uint64_t seen;	   /* number of its newest beat that was looked at */
-	bool asked_story;  /* the question without an answer is for its events */
-	bool no_story;	   /* it is older than 0.3 */
-	bool no_beats;	   /* it is older than 0.2, and that was printed */
-	uint64_t story_us; /* when it was asked for them last */
-	uint64_t newest;   /* event that is known */
+	uint64_t last_beat_number;
+	bool asked_for_events; /* The question in flight asks for events and not for heartbeats. */
+	bool lacks_events;     /* Members before version 0.3 keep no events. */
+	bool lacks_beats;      /* Members before version 0.2 keep no heartbeats. A note was printed. */
+	uint64_t events_asked_us;
+	uint64_t last_event_number;
 };
 
 struct watch_show {
@@ -53,20 +54,20 @@ struct watch {
 	struct ctl *ctl;
 	struct ctl_links links;
 	struct watched members[RAFT_MEMBERS_MAX];
-	bool began; /* shows the present, too */
+	bool history_shown;
 	uint64_t heartbeat_us;
 	uint64_t last_beat_us;
-	bool stopped;	/* and it was printed */
-	uint64_t shown; /* beats */
+	bool silence_reported;
+	uint64_t n_beats_shown;
 	struct watch_show show;
 	struct kv_story story;
 };
 
 #define TEXT_SIZE 512u
-#define WARNING 4u /* syslog number: from here on something may have to be done */
-#define INDENT 10u /* of what stands below a title: the width of the time */
+#define WARNING 4u /* Events at this syslog level or a more severe level may need an operator. */
+#define INDENT 10u /* Text below a title is indented by the width of the time column. */
 
-/* Lines ----------------------------------------------------------------------------------------------- */
+/* Printing lines -------------------------------------------------------------------------------------- */
 
 static void format_time(char text[32], uint64_t ms, bool with_ms)
 {
@@ -79,7 +80,7 @@ static void format_time(char text[32], uint64_t ms, bool with_ms)
 		(void)snprintf(text + strlen(text), 16, ".%03u", (unsigned)(ms % 1000u));
 }
 
-/* The line of the heartbeat makes room. */
+/* Erases the heartbeat line, so that other output can take its place. */
 static void clear_line(struct watch_show *show)
 {
 	if (show->cursor_in_beat_line)
@@ -98,7 +99,7 @@ static void end_json(struct json *json)
 {
 	json_end_object(json);
 	(void)putchar('\n');
-	(void)fflush(stdout); /* an error shows at the end */
+	(void)fflush(stdout);
 }
 
 static void __attribute__((format(printf, 2, 3))) show_line(struct watch_show *show, const char *format, ...)
@@ -107,14 +108,14 @@ static void __attribute__((format(printf, 2, 3))) show_line(struct watch_show *s
 	va_list args;
 	format_time(time, clock_ms(CLOCK_REALTIME), true);
 	va_start(args, format);
-	(void)vsnprintf(text, sizeof text, format, args); /* cut when too long */
+	(void)vsnprintf(text, sizeof text, format, args); /* A longer text is truncated. */
 	va_end(args);
 	clear_line(show);
 	printf("%s  %s\n", time, text);
-	(void)fflush(stdout); /* an error shows at the end */
+	(void)fflush(stdout);
 }
 
-/* Heartbeats ------------------------------------------------------------------------------------------- */
+/* Printing heartbeats --------------------------------------------------------------------------------- */
 
 static void show_beat_json(const struct kv_beats *beats, const struct kv_beat *beat)
 {
@@ -173,7 +174,7 @@ static void add_answers(const struct watch_show *show, struct line *line, const 
 	}
 }
 
-/* What matters most comes first: a narrow terminal cuts the rest. */
+/* Rewrites the heartbeat line on the terminal. The most important fields come first, because a narrow terminal cuts off the end. */
 static void show_beat_in_place(struct watch_show *show, const struct kv_beats *beats, const struct kv_beat *beat,
 			       unsigned columns)
 {
@@ -182,10 +183,10 @@ static void show_beat_in_place(struct watch_show *show, const struct kv_beats *b
 	    beat->term);
 	add_answers(show, &line, beats, beat);
 	add(&line, "  beat %" PRIu64, beat->number);
-	terminal_cut(line.text, columns - 1); /* some terminals begin a new line after the last column */
+	terminal_cut(line.text, columns - 1); /* Some terminals start a new line when the last column is written. */
 	clear_line(show);
 	(void)fputs(line.text, stdout);
-	(void)fflush(stdout); /* an error shows at the end */
+	(void)fflush(stdout);
 	show->cursor_in_beat_line = true;
 }
 
@@ -208,7 +209,7 @@ static void watch_show_beat(struct watch_show *show, const struct kv_beats *beat
 		  beat->term, line.text, beat->quorum == 0 ? "   NO MAJORITY" : "");
 }
 
-/* Changes ---------------------------------------------------------------------------------------------- */
+/* Printing roles and events --------------------------------------------------------------------------- */
 
 static void watch_show_role(struct watch_show *show, uint64_t id, const char *role, uint64_t term)
 {
@@ -220,7 +221,7 @@ static void watch_show_role(struct watch_show *show, uint64_t id, const char *ro
 		json_u64(&json, "term", term);
 		end_json(&json);
 	} else if (term != 0 && terminal_columns() != 0) {
-		return; /* the events and the line of the heartbeat say it */
+		return; /* On a terminal, the events and the heartbeat line already show the roles. */
 	} else if (term != 0) {
 		show_line(show, "member %" PRIu64 ": %s in term %" PRIu64, id, role, term);
 	} else {
@@ -257,13 +258,13 @@ static void show_event_json(const struct kv_story_event *event, const struct cat
 	end_json(&json);
 }
 
-/* The journal's line says more than the title: what is wrong, or which member the event is about. */
+/* Returns true if the event's journal text adds to its title. It does for warnings, and for titles that contain no member id. */
 static bool wants_text(const struct kv_story_event *event, const struct catalogue_entry *entry)
 {
 	return event->text[0] != '\0' && (event->level <= WARNING || strpbrk(entry->title, "0123456789") == NULL);
 }
 
-/* A warning stands with what it means and what to do, the first time. */
+/* Prints an event wrapped to the terminal. If `explain` is set, a warning is followed by its meaning and by advice. */
 static void show_event_fitted(const struct kv_story_event *event, const struct catalogue_entry *entry, const char *time,
 			      bool explain)
 {
@@ -308,7 +309,7 @@ static void watch_show_story(struct watch_show *show, struct kv_story *story, ui
 		show_event(show, event, time_ms - (now_ms - event->at_ms), !explained);
 		event->told = true;
 	}
-	(void)fflush(stdout); /* an error shows at the end */
+	(void)fflush(stdout);
 }
 
 static void watch_show_end(struct watch_show *show)
@@ -322,38 +323,38 @@ static void watch_show_end(struct watch_show *show)
 
 static bool is_done(const struct watch *watch)
 {
-	return watch->ctl->options.count != 0 && watch->shown >= watch->ctl->options.count;
+	return watch->ctl->options.count != 0 && watch->n_beats_shown >= watch->ctl->options.count;
 }
 
-/* Prints finished heartbeats: a member that has not answered one by now answers the next. */
+/* Prints the new heartbeats. The newest heartbeat is held back for one interval, because answers to it may still arrive. */
 static void show_beats(struct watch *watch, struct watched *member, const struct kv_beats *beats)
 {
-	if (beats->newest < member->seen)
-		member->seen = 0; /* it was restarted */
+	if (beats->newest < member->last_beat_number)
+		member->last_beat_number = 0; /* The member was restarted. */
 	if (beats->voters <= 1)
-		watch->last_beat_us = clock_us(CLOCK_MONOTONIC); /* the only voter needs no answers */
+		/* A single voter needs no heartbeats, so their absence is not reported. */
+		watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
 	for (uint64_t k = 0; k < beats->count && !is_done(watch); k++) {
 		const struct kv_beat *beat = &beats->beats[k];
-		if (beat->number <= member->seen ||
+		if (beat->number <= member->last_beat_number ||
 		    (beat->age_us < beats->heartbeat_us && beat->number == beats->newest))
 			continue;
-		/* Skips heartbeats from before the start of this command, and of an earlier term. */
+		/* Skips heartbeats that are old or belong to an earlier term. */
 		bool news = beat->age_us < SILENT_US_MIN && beat->term == beats->term;
-		member->seen = beat->number;
+		member->last_beat_number = beat->number;
 		if (!news)
 			continue;
-		watch->stopped = false;
+		watch->silence_reported = false;
 		watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
-		watch->shown++;
+		watch->n_beats_shown++;
 		watch_show_beat(&watch->show, beats, beat);
 	}
 }
 
-/* One member at least has answered. */
-static bool has_met_anybody(const struct watch *watch)
+static bool any_member_answered(const struct watch *watch)
 {
 	for (unsigned k = 0; k < watch->links.n; k++)
-		if (watch->members[k].known)
+		if (watch->members[k].has_answered)
 			return true;
 	return false;
 }
@@ -362,64 +363,66 @@ static unsigned count_too_old(const struct watch *watch)
 {
 	unsigned n = 0;
 	for (unsigned k = 0; k < watch->links.n; k++)
-		n += watch->members[k].no_beats ? 1 : 0;
+		n += watch->members[k].lacks_beats ? 1 : 0;
 	return n;
 }
 
-/* Asking ---------------------------------------------------------------------------------------------- */
+/* Asking the members ---------------------------------------------------------------------------------- */
 
 static void take_story(struct watch *watch, const struct ctl_event *event)
 {
 	struct watched *member = &watch->members[event->link];
 	uint64_t id = watch->links.links[event->link].member->id;
-	member->asked_story = false;
-	member->told = true;
-	member->no_story = event->answer.answer == KV_ANSWER_BAD_REQUEST;
+	member->asked_for_events = false;
+	member->sent_history = true;
+	member->lacks_events = event->answer.answer == KV_ANSWER_BAD_REQUEST;
 	if (event->answer.answer == KV_ANSWER_OK)
+		/* A malformed answer adds no events. */
 		(void)kv_story_merge(&watch->story, id, event->answer.data, event->answer.size,
-				     clock_ms(CLOCK_MONOTONIC), &member->newest); /* a malformed one adds nothing */
+				     clock_ms(CLOCK_MONOTONIC), &member->last_event_number);
 }
 
-/* The events from before the start of this command are complete, or as many as came in time. */
+/* Returns true when all members have sent their past events, or the wait for them is over. */
 static bool has_history(const struct watch *watch, uint64_t started_us)
 {
 	unsigned n = 0;
 	for (unsigned k = 0; k < watch->links.n; k++)
-		n += watch->members[k].told ? 1 : 0;
+		n += watch->members[k].sent_history ? 1 : 0;
 	return n == watch->links.n || clock_us(CLOCK_MONOTONIC) >= started_us + HISTORY_US;
 }
 
-/* When all have told, so that the events come in their order. */
+/* Prints the new events once no request for events is in flight, so that the events of all members appear in order. */
 static void show_story(struct watch *watch)
 {
 	for (unsigned k = 0; k < watch->links.n; k++)
-		if (watch->members[k].asked_story)
+		if (watch->members[k].asked_for_events)
 			return;
 	watch_show_story(&watch->show, &watch->story, clock_ms(CLOCK_MONOTONIC));
 }
 
 static void take_answer(struct watch *watch, const struct ctl_event *event)
 {
-	static struct kv_beats beats; /* some ten KiB */
+	static struct kv_beats beats; /* The struct is too large for the stack. */
 	struct watched *member = &watch->members[event->link];
-	if (member->asked_story) {
+	if (member->asked_for_events) {
 		take_story(watch, event);
 		return;
 	}
-	if (event->answer.answer == KV_ANSWER_BAD_REQUEST && !member->no_beats) {
-		member->no_beats = true;
+	if (event->answer.answer == KV_ANSWER_BAD_REQUEST && !member->lacks_beats) {
+		member->lacks_beats = true;
 		ctl_note("member %llu is too old to be watched: it runs version 0.1, and 0.2 is needed",
 			 (unsigned long long)watch->links.links[event->link].member->id);
 	}
 	if (event->answer.answer != KV_ANSWER_OK || !kv_beats_decode(event->answer.data, event->answer.size, &beats))
 		return;
-	if (watch->shown == 0 && !member->known)
-		member->seen = beats.newest; /* skips heartbeats from before the start of this command */
-	if (!member->known || member->role != beats.role || member->term != beats.term) {
+	if (watch->n_beats_shown == 0 && !member->has_answered)
+		member->last_beat_number =
+			beats.newest; /* This skips the heartbeats from before the command started. */
+	if (!member->has_answered || member->role != beats.role || member->term != beats.term) {
 		watch_show_role(&watch->show, beats.id, raft_role_name(beats.role), beats.term);
-		member->story_us = 0; /* an event tells why */
+		member->events_asked_us = 0; /* The events are fetched at once, because they explain the new role. */
 	}
-	member->known = true;
+	member->has_answered = true;
 	member->role = beats.role;
 	member->term = beats.term;
 	watch->heartbeat_us = beats.heartbeat_us;
@@ -435,9 +438,10 @@ static void take_event(struct watch *watch, const struct ctl_event *event)
 		take_answer(watch, event);
 		break;
 	case CTL_NEWS_DOWN:
-		if (member->known)
+		if (member->has_answered)
 			watch_show_role(&watch->show, watch->links.links[event->link].member->id, "unreachable", 0);
-		*member = (struct watched){.seen = member->seen, .newest = member->newest};
+		*member = (struct watched){.last_beat_number = member->last_beat_number,
+					   .last_event_number = member->last_event_number};
 		break;
 	case CTL_NEWS_LEADER:
 	case CTL_NEWS_UP:
@@ -447,7 +451,7 @@ static void take_event(struct watch *watch, const struct ctl_event *event)
 	}
 }
 
-/* Only the answer to the newest question counts; one that comes late is asked for again. */
+/* Sends each connected member its next question. A late answer to the previous question is dropped, and its content is requested again. */
 static void ask_all(struct watch *watch)
 {
 	_Static_assert(KV_BEATS_BODY_SIZE == KV_STORY_BODY_SIZE, "one buffer for both");
@@ -457,16 +461,16 @@ static void ask_all(struct watch *watch)
 		struct watched *member = &watch->members[k];
 		if (!watch->links.links[k].up)
 			continue;
-		if (!watch->began && (member->told || member->asked_story))
+		if (!watch->history_shown && (member->sent_history || member->asked_for_events))
 			continue;
-		member->asked_story =
-			!watch->began || (member->known && !member->no_story && now_us >= member->story_us + STORY_US);
-		if (member->asked_story) {
-			member->story_us = now_us;
-			kv_story_request_encode(body, member->newest);
+		member->asked_for_events = !watch->history_shown || (member->has_answered && !member->lacks_events &&
+								     now_us >= member->events_asked_us + STORY_US);
+		if (member->asked_for_events) {
+			member->events_asked_us = now_us;
+			kv_story_request_encode(body, member->last_event_number);
 			(void)ctl_links_ask(&watch->links, k, KV_REQUEST_STORY, body, sizeof body);
 		} else {
-			kv_beats_request_encode(body, member->seen);
+			kv_beats_request_encode(body, member->last_beat_number);
 			(void)ctl_links_ask(&watch->links, k, KV_REQUEST_BEATS, body, sizeof body);
 		}
 	}
@@ -482,21 +486,21 @@ static void tell_silence(struct watch *watch)
 {
 	uint64_t limit_us = watch->heartbeat_us * SILENT_BEATS;
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-	if (watch->stopped || now_us - watch->last_beat_us < (limit_us > SILENT_US_MIN ? limit_us : SILENT_US_MIN))
+	if (watch->silence_reported || now_us - watch->last_beat_us < max_u64(limit_us, SILENT_US_MIN))
 		return;
-	watch->stopped = true;
+	watch->silence_reported = true;
 	watch_show_silence(&watch->show);
 }
 
-/* Until --count beats were shown, or for ever. An exit code. */
+/* Runs until --count heartbeats were shown, or forever without --count. Returns an exit status. */
 static int run(struct watch *watch)
 {
 	uint64_t give_up_us = ctl_deadline_us(watch->ctl);
 	uint64_t next_us = 0, started_us = clock_us(CLOCK_MONOTONIC);
 	while (!is_done(watch)) {
 		struct ctl_event event;
-		if (!watch->began && has_history(watch, started_us)) {
-			watch->began = true;
+		if (!watch->history_shown && has_history(watch, started_us)) {
+			watch->history_shown = true;
 			watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
 			watch_show_story(&watch->show, &watch->story, clock_ms(CLOCK_MONOTONIC));
 			next_us = 0;
@@ -505,35 +509,37 @@ static int run(struct watch *watch)
 			ask_all(watch);
 			next_us = clock_us(CLOCK_MONOTONIC) + poll_us(watch);
 		}
-		if (ctl_links_wait(&watch->links, next_us, &event) < 0)
-			return ctl_fail(CTL_FAILED, "cannot use the connections to the members");
+		int r = ctl_links_wait(&watch->links, next_us, &event);
+		if (r < 0)
+			return ctl_sockets_failed(r);
 		take_event(watch, &event);
-		if (!watch->began)
+		if (!watch->history_shown)
 			continue;
 		show_story(watch);
 		unsigned too_old = count_too_old(watch);
-		bool gives_up = !has_met_anybody(watch) &&
+		bool gives_up = !any_member_answered(watch) &&
 				(clock_us(CLOCK_MONOTONIC) >= give_up_us || too_old == watch->links.n);
 		if (gives_up && too_old > 0)
-			return CTL_FAILED; /* take_answer has said why */
+			return CTL_FAILED; /* take_answer has printed the error. */
 		if (gives_up)
 			return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
-		if (has_met_anybody(watch) && too_old == 0) /* a member that is too old may lead */
+		/* If an old member leads, raftctl cannot see its heartbeats. */
+		if (any_member_answered(watch) && too_old == 0)
 			tell_silence(watch);
 		if (ferror(stdout) != 0)
-			return CTL_FAILED; /* the reader has gone */
+			return CTL_FAILED; /* The program that reads stdout has exited. */
 	}
 	return CTL_OK;
 }
 
-int ctl_watch(struct ctl *ctl)
+int ctl_watch_cluster(struct ctl *ctl)
 {
 	static struct watch watch;
 	watch = (struct watch){.ctl = ctl, .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
 	int r = ctl_open(ctl, ctl->options.id, &watch.links);
 	watch.show = (struct watch_show){
 		.json = ctl->options.json, .counts_beats = ctl->options.count != 0, .links = &watch.links};
-	int code = r < 0 ? CTL_FAILED /* and it was said why */ : run(&watch);
+	int code = r < 0 ? CTL_FAILED : run(&watch);
 	watch_show_end(&watch.show);
 	ctl_links_close(&watch.links);
 	return code;

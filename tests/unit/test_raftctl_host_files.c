@@ -30,7 +30,7 @@ static void setup(struct fixture *f)
 	snprintf(f->cluster_key, sizeof f->cluster_key, "%s/private/cluster.key", f->dir);
 	snprintf(f->old_key, sizeof f->old_key, "%s/private/cluster.key.old", f->dir);
 	f->files = (struct host_files){
-		.config_path = f->config, .cluster = "test", .text = "text", .len = 4, .replace = true};
+		.config_path = f->config, .cluster_name = "test", .text = "text", .len = 4, .replace = true};
 }
 
 static void teardown(struct fixture *f)
@@ -44,7 +44,7 @@ static void teardown(struct fixture *f)
 static int write_new(struct fixture *f, bool here)
 {
 	struct places places = {.n = 1,
-				.places = {{.host = "127.0.0.2", .here = here, .n_members = 1, .members = {1}}}};
+				.places = {{.host = "127.0.0.2", .here = here, .n_members = 1, .member_ids = {1}}}};
 	return host_files_write_cluster(&f->files, &places);
 }
 
@@ -52,7 +52,7 @@ static int write_new(struct fixture *f, bool here)
 int key_list_change(struct key_list *list, const struct key_change *change)
 {
 	for (size_t k = 0; k < change->n_added; k++)
-		assert_int_equal(keyfiles_add_line(list->path, list->file, &change->added[k]), CTL_OK);
+		assert_int_equal(keyfiles_add_line(list->file_path, list->file, &change->added[k]), CTL_OK);
 	return CTL_OK;
 }
 
@@ -61,7 +61,7 @@ static int add_member_host(struct fixture *f)
 	static struct ctl ctl;
 	struct key_list list = {.ctl = &ctl, .is_member_host = true};
 	ctl.options.config_path = f->config;
-	assert_int_equal(keyfiles_read_ring(key_path(f->config, "authorized_keys", list.path), &list.file), CTL_OK);
+	assert_int_equal(keyfiles_read_ring(key_path(f->config, "authorized_keys", list.file_path), &list.file), CTL_OK);
 	list.ring = list.file;
 	int code = host_files_write_host(&f->files, &list, "127.0.0.3", 2);
 	keyring_free(list.file);
