@@ -67,7 +67,7 @@ RAFTD      := $(wildcard daemon/*.c)
 ENGINE     := $(wildcard bridge/engine/*.c bridge/base/*.c)
 BRIDGE     := $(wildcard bridge/*.c bridge/front/*.c bridge/line/*.c bridge/resp/*.c)
 # The simulator has its own sockets.
-FRONT_SYSTEM := $(addprefix bridge/front/,client_socket.c client_accept.c sockets.c redis_listen.c lease_file.c)
+FRONT_SYSTEM := $(addprefix bridge/front/,socket.c listen.c)
 RAFTCTL    := $(wildcard bridge/raftctl/*.c)
 CLIENTS    := $(wildcard bridge/common/*.c)
 SIM        := $(wildcard tests/sim/*.c)

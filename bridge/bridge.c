@@ -6,16 +6,13 @@
  * members go to their requests), then let those go on that waited, then send to the members, then write to the clients.
  */
 #include "bridge/front/client.h"
-#include "bridge/clock.h"
 #include "bridge/common/membership.h"
 #include "bridge/common/wires.h"
 #include "bridge/monitor.h"
-#include "bridge/reload.h"
 #include "bridge/remember.h"
 #include "bridge/usage.h"
-#include "bridge/front/lease_file.h"
 #include "bridge/front/sockets.h"
-#include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/config/config.h"
 #include "daemon/config/watch.h"
 #include "daemon/service/service.h"
@@ -38,6 +35,7 @@
 
 #define DESCRIPTORS_RESERVED 128u /* for ZeroMQ, the loop, the journal */
 #define STOP_MS_MAX 10000u
+#define NAMES_MAX 1024u
 
 struct bridge {
 	struct config config;
@@ -184,7 +182,7 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 static void on_leased(void *arg, uint64_t lease)
 {
 	const struct bridge *bridge = arg;
-	lease_file_write(bridge->config.cluster_name, lease);
+	remember_lease_write(bridge->config.cluster_name, lease);
 }
 
 /* The cluster's log says which keys its members serve with. False: that changes nothing. */
@@ -252,6 +250,66 @@ static void on_stop(evutil_socket_t signal_number, short what, void *arg)
 	service_notify_extend_us((bound + 1000) * 1000);
 	monitor_note_stopping(bridge->monitor);
 	clients_stop(bridge->clients);
+}
+
+/* Reloading ------------------------------------------------------------------------------------------- */
+
+static bool starts_with(const char *name, const char *start)
+{
+	return strncmp(name, start, strlen(start)) == 0;
+}
+
+struct changes {
+	char now[NAMES_MAX], later[NAMES_MAX]; /* names of keys that take effect, and of those that need a restart */
+};
+
+static void add_name(char text[NAMES_MAX], const char *name)
+{
+	size_t used = strlen(text);
+	(void)snprintf(text + used, NAMES_MAX - used, "%s%s", used > 0 ? ", " : "", name); /* cut when too long */
+}
+
+/* Of the sections of members, only the endpoints for clients concern the bridge. */
+static void note_difference(void *arg, const char *name)
+{
+	struct changes *changes = arg;
+	if (strcmp(name, "[raft] log_level") == 0 || strcmp(name, "[cluster] keyed_ports") == 0 ||
+	    (starts_with(name, "[member ") && (strstr(name, "] client") != NULL || name[strlen(name) - 1] == ']')))
+		add_name(changes->now, name);
+	else if (starts_with(name, "[bridge]") || starts_with(name, "[socket ") || starts_with(name, "[cluster]"))
+		add_name(changes->later, name);
+}
+
+static void take_over(const char *path, struct config *config, const struct config *fresh)
+{
+	struct changes changes = {0};
+	config_compare(config, fresh, note_difference, &changes);
+	config->log_level = fresh->log_level;
+	config->keyed_ports = fresh->keyed_ports;
+	config->n_members = fresh->n_members;
+	memcpy(config->members, fresh->members, sizeof config->members);
+	service_set_level((int)config->log_level);
+	if (changes.now[0] != '\0')
+		service_log(5, "reloaded", "%s: reloaded %s", path, changes.now);
+	else if (changes.later[0] == '\0')
+		service_log(5, "reloaded", "%s: nothing has changed%s", path,
+			    fresh->redis_listen.port != 0 ? "; a new password for Redis clients needs a restart" : "");
+	if (changes.later[0] != '\0')
+		service_log(4, "restart-needed", "%s: restart the bridge for these changes to take effect: %s", path,
+			    changes.later);
+}
+
+/* Takes over what a running bridge can change, and names every other key that differs. A file with mistakes changes nothing. */
+static void bridge_reload(const char *path, struct config *config)
+{
+	struct config *fresh = calloc(1, sizeof *fresh);
+	service_notify_reloading();
+	if (fresh != NULL && config_read(path, fresh, report_mistake, NULL) == 0)
+		take_over(path, config, fresh);
+	else
+		service_log(3, "reload-failed", "%s has mistakes; the bridge keeps its configuration", path);
+	service_notify_ready();
+	free(fresh);
 }
 
 /* Reads the keys for the members. Without them the bridge waits for a reload, and tells its clients. Keys that it has are kept when
@@ -341,7 +399,7 @@ static int start_engine(struct bridge *bridge, uint64_t nonce)
 					.configured = &configured,
 					.remembered =
 						remember_read(config->cluster_name, &remembered) ? &remembered : NULL,
-					.former_lease = lease_file_read(config->cluster_name),
+					.former_lease = remember_lease_read(config->cluster_name),
 					.nonce = nonce,
 					.timeout_ms = config->request_timeout_ms,
 					.silence_ms = config->election_timeout_max_ms};
@@ -418,15 +476,10 @@ static void bridge_fini(struct bridge *bridge)
 
 static void set_timer(struct bridge *bridge, uint64_t due)
 {
-	if (bridge->stop_ms != 0 && bridge->stop_ms < due)
-		due = bridge->stop_ms;
-	if (bridge->hurry_ms != 0 && bridge->hurry_ms < due)
-		due = bridge->hurry_ms;
-	if (monitor_due_ms(bridge->monitor) < due)
-		due = monitor_due_ms(bridge->monitor);
-	if (bridge->usage.due_ms < due)
-		due = bridge->usage.due_ms;
-	/* One that fires early does no harm, and most deadlines only move away. */
+	if (bridge->stop_ms != 0)
+		due = min_u64(due, bridge->hurry_ms != 0 ? min_u64(bridge->hurry_ms, bridge->stop_ms) : bridge->stop_ms);
+	due = min_u64(due, min_u64(monitor_due_ms(bridge->monitor), bridge->usage.due_ms));
+	/* A timer that fires early does no harm, and most deadlines only move away. */
 	if (due >= bridge->timer_ms)
 		return;
 	uint64_t wait_ms = due > bridge->now_ms ? due - bridge->now_ms : 0;

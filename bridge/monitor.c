@@ -1,13 +1,12 @@
 /* See monitor.h. daemon/metrics/README.md lists the names; a test compares the two. */
 #include "bridge/monitor.h"
 
-#include "bridge/clock.h"
 #include "bridge/engine/stats.h"
-#include "bridge/overview.h"
 #include "daemon/base/clock.h"
 #include "daemon/config/config.h"
 #include "daemon/metrics/endpoint.h"
 #include "daemon/metrics/process.h"
+#include "daemon/page/page.h"
 #include "daemon/service/service.h"
 
 #include <errno.h>
@@ -20,6 +19,25 @@
 
 /* Without requests the bridge does not hear that the leader has lost its majority, and readiness checks would not show it. */
 #define ASK_MS 2000u
+
+#define OVERVIEW_WAIT_MS 500u /* for the answers of one round */
+
+/* For the page in a browser, every member is asked for its status and its recent events. Nothing runs while nobody looks at the page. */
+struct overview {
+	struct engine *engine;
+	const char *cluster;
+	uint64_t round;
+	uint64_t deadline_ms; /* of the round that is under way; 0: none is */
+	struct overview_member {
+		uint64_t id; /* 0: none */
+		bool owes_status, owes_story, owes_applications;
+		bool told;
+		struct kv_member_status status;
+		uint64_t newest; /* the newest event of the member that is known */
+	} all[RAFT_MEMBERS_MAX];
+	struct kv_applications applications; /* as the leader knows them */
+	struct kv_story story;		     /* of all members, and what this bridge has seen itself */
+};
 
 struct monitor {
 	struct monitor_sources sources;
@@ -34,133 +52,9 @@ struct monitor {
 	struct overview overview;
 };
 
-enum family {
-	BUILD_INFO,
-	HAS_LEADER,
-	LEADER,
-	MEMBER_UP,
-	MEMBER_SILENT,
-	CONNECTIONS,
-	CONNECTIONS_MAX,
-	SOCKET_CONNECTIONS,
-	SOCKET_REQUESTS,
-	PROTOCOL_CONNECTIONS,
-	ACCEPTED,
-	SHED,
-	REDIS_COMMANDS,
-	REDIS_ERRORS,
-	HOLDS,
-	HOLDS_LIMIT,
-	HOLDS_LOST,
-	REQUESTS,
-	FAILURES,
-	FRAMES,
-	RESTARTS,
-	REGISTERED,
-	QUEUE_ITEMS,
-	QUEUE_ITEMS_MAX,
-	QUEUE_BYTES,
-	QUEUE_BYTES_MAX,
-	WATCHES,
-	WATCHES_LIMIT,
-	WATCHES_BEHIND,
-	WATCHES_COMPACTED,
-	CHANGES,
-	REACH_ENTRIES,
-	REACH_SECONDS,
-	POOL_BYTES,
-	TURN_SECONDS,
-	TURN_MAX,
-	JOURNAL_LINES,
-	JOURNAL_SUPPRESSED,
-	JOURNAL_DROPPED,
-	JOURNAL_MAX,
-	N_FAMILIES
-};
+/* Metrics --------------------------------------------------------------------------------------------- */
 
-static const struct metrics_family families[N_FAMILIES] = {
-	[BUILD_INFO] = {"raftkv_bridge_build_info", METRICS_GAUGE,
-			"Always 1. The label is the version of the program."},
-	[HAS_LEADER] = {"raftkv_bridge_has_leader", METRICS_GAUGE,
-			"1 while the bridge knows a leader that it can send to."},
-	[LEADER] = {"raftkv_bridge_leader", METRICS_GAUGE, "Id of the last known leader; 0: none."},
-	[MEMBER_UP] = {"raftkv_bridge_member_connected", METRICS_GAUGE,
-		       "1 while the bridge is connected to the member."},
-	[MEMBER_SILENT] = {"raftkv_bridge_member_silent", METRICS_GAUGE,
-			   "1 while the member has not answered a request for an election timeout."},
-	[CONNECTIONS] = {"raftkv_bridge_connections", METRICS_GAUGE, "Connections of clients."},
-	[CONNECTIONS_MAX] = {"raftkv_bridge_connections_limit", METRICS_GAUGE,
-			     "Limit of raftkv_bridge_connections. Further connections are refused."},
-	[SOCKET_CONNECTIONS] = {"raftkv_bridge_socket_connections", METRICS_GAUGE,
-				"Connections of clients to each socket that raft.conf has a section for."},
-	[SOCKET_REQUESTS] = {"raftkv_bridge_socket_requests_total", METRICS_COUNTER,
-			     "Requests for the cluster at each socket that raft.conf has a section for."},
-	[ACCEPTED] = {"raftkv_bridge_accepted_connections_total", METRICS_COUNTER, "Connections accepted."},
-	[PROTOCOL_CONNECTIONS] = {"raftkv_bridge_protocol_connections", METRICS_GAUGE,
-				  "Connections that speak Redis's protocol, and all others."},
-	[SHED] = {"raftkv_bridge_closed_slow_connections_total", METRICS_COUNTER,
-		  "Connections closed because too much waited for clients that did not read."},
-	[REDIS_COMMANDS] = {"raftkv_bridge_redis_commands_total", METRICS_COUNTER,
-			    "Commands of Redis clients: on values, on channels, and others."},
-	[REDIS_ERRORS] = {"raftkv_bridge_redis_errors_total", METRICS_COUNTER,
-			  "Replies to Redis clients that are errors."},
-	[HOLDS] = {"raftkv_bridge_holds", METRICS_GAUGE, "Keys that clients hold, and requests that wait for a key."},
-	[HOLDS_LIMIT] = {"raftkv_bridge_holds_limit", METRICS_GAUGE,
-			 "Limit of both raftkv_bridge_holds together. Further requests are refused."},
-	[HOLDS_LOST] = {"raftkv_bridge_lost_holds_total", METRICS_COUNTER,
-			"Keys that clients lost while they held them."},
-	[REQUESTS] = {"raftkv_bridge_requests_total", METRICS_COUNTER,
-		      "Requests received from clients: writes, linearizable reads, stale reads."},
-	[FAILURES] =
-		{"raftkv_bridge_failed_requests_total", METRICS_COUNTER,
-		 "Requests answered with an error at their deadline: certainly failed, or with an unknown outcome."},
-	[FRAMES] = {"raftkv_bridge_sent_frames_total", METRICS_COUNTER, "Frames of requests sent to members."},
-	[RESTARTS] = {"raftkv_bridge_window_restarts_total", METRICS_COUNTER,
-		      "Times that all unanswered writes were sent again, for example after a change of the leader."},
-	[REGISTERED] = {"raftkv_bridge_registered_sessions_total", METRICS_COUNTER,
-			"Sessions registered with the store."},
-	[QUEUE_ITEMS] = {"raftkv_bridge_queue_items", METRICS_GAUGE,
-			 "Items that wait: writes to be sent, writes to be answered, reads."},
-	[QUEUE_ITEMS_MAX] =
-		{"raftkv_bridge_queue_limit_items", METRICS_GAUGE,
-		 "Limit of raftkv_bridge_queue_items. When a queue is full, the input of connections waits."},
-	[QUEUE_BYTES] = {"raftkv_bridge_queue_bytes", METRICS_GAUGE,
-			 "Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
-			 "clients that do not read, unread answers with subscriptions."},
-	[QUEUE_BYTES_MAX] = {"raftkv_bridge_queue_limit_bytes", METRICS_GAUGE, "Limit of raftkv_bridge_queue_bytes."},
-	[WATCHES] = {"raftkv_bridge_watches", METRICS_GAUGE,
-		     "Watches of clients, and of the bridge itself for keys that are held."},
-	[WATCHES_LIMIT] = {"raftkv_bridge_watches_limit", METRICS_GAUGE,
-			   "Limit of raftkv_bridge_watches. Further watches are refused."},
-	[WATCHES_BEHIND] = {"raftkv_bridge_watches_behind", METRICS_GAUGE,
-			    "Watches that are behind and read changes from the logs of the members."},
-	[WATCHES_COMPACTED] = {"raftkv_bridge_compacted_watches_total", METRICS_COUNTER,
-			       "Watches that ended because changes were gone from the logs."},
-	[CHANGES] = {"raftkv_bridge_told_changes_total", METRICS_COUNTER, "Changes told to watches."},
-	[REACH_ENTRIES] = {"raftkv_bridge_changes_reach_entries", METRICS_GAUGE,
-			   "How far back the leader can tell changes, in entries of its log. 0 while nobody watches."},
-	[REACH_SECONDS] =
-		{"raftkv_bridge_changes_reach_seconds", METRICS_GAUGE,
-		 "The same in seconds at the rate of the last minute. 0: unknown, or no entries were written."},
-	[POOL_BYTES] = {"raftkv_bridge_pool_bytes", METRICS_GAUGE, "Memory in use for requests and buffers."},
-	[TURN_SECONDS] = {"raftkv_bridge_loop_turn_duration_seconds", METRICS_HISTOGRAM,
-			  "Duration of each turn of the event loop, after its events."},
-	[TURN_MAX] = {"raftkv_bridge_loop_stall_seconds", METRICS_GAUGE,
-		      "Longest turn of the event loop since the start."},
-	[JOURNAL_LINES] = {"raftkv_bridge_journal_lines_total", METRICS_COUNTER,
-			   "Lines written to the journal or stderr."},
-	[JOURNAL_SUPPRESSED] = {"raftkv_bridge_journal_suppressed_lines_total", METRICS_COUNTER,
-				"Repeated lines that were left out."},
-	[JOURNAL_DROPPED] = {"raftkv_bridge_journal_dropped_lines_total", METRICS_COUNTER,
-			     "Lines that were lost because nobody read the log."},
-	[JOURNAL_MAX] = {"raftkv_bridge_journal_longest_write_seconds", METRICS_GAUGE,
-			 "Longest time that the process waited for one line to be written."},
-};
-
-static void single(struct metrics_text *text, enum family family, uint64_t value)
-{
-	metrics_single(text, &families[family], value);
-}
+#define FAMILY(type, name, help) (&(const struct metrics_family){"raftkv_bridge_" name, METRICS_##type, help})
 
 static void labelled(struct metrics_text *text, const char *name, const char *value, uint64_t number)
 {
@@ -184,10 +78,16 @@ static void render_members(const struct monitor *monitor, struct metrics_text *t
 	uint64_t now_ms = clock_now_ms();
 	char id[24];
 
-	single(text, HAS_LEADER, has_leader(monitor));
-	single(text, LEADER, engine_leader_id(engine));
+	metrics_single(text, FAMILY(GAUGE, "has_leader", "1 while the bridge knows a leader that it can send to."),
+		       has_leader(monitor));
+	metrics_single(text, FAMILY(GAUGE, "leader", "Id of the last known leader; 0: none."),
+		       engine_leader_id(engine));
 	for (unsigned pass = 0; pass < 2; pass++) {
-		metrics_family(text, &families[pass == 0 ? MEMBER_UP : MEMBER_SILENT]);
+		metrics_family(
+			text,
+			pass == 0 ? FAMILY(GAUGE, "member_connected", "1 while the bridge is connected to the member.")
+				  : FAMILY(GAUGE, "member_silent",
+					   "1 while the member has not answered a request for an election timeout."));
 		for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 			struct engine_member member = engine_get_member(engine, k, now_ms);
 			(void)snprintf(id, sizeof id, "%" PRIu64, member.id);
@@ -202,10 +102,12 @@ static void render_sockets(const struct clients *clients, struct metrics_text *t
 	struct kv_applications applications;
 	uint64_t requests[KV_APPLICATIONS_MAX];
 	clients_list_applications(clients, &applications, requests);
-	metrics_family(text, &families[SOCKET_CONNECTIONS]);
+	metrics_family(text, FAMILY(GAUGE, "socket_connections",
+				    "Connections of clients to each socket that raft.conf has a section for."));
 	for (unsigned k = 0; k < applications.n; k++)
 		labelled(text, "socket", applications.rows[k].name, applications.rows[k].connections);
-	metrics_family(text, &families[SOCKET_REQUESTS]);
+	metrics_family(text, FAMILY(COUNTER, "socket_requests_total",
+				    "Requests for the cluster at each socket that raft.conf has a section for."));
 	for (unsigned k = 0; k < applications.n; k++)
 		labelled(text, "socket", applications.rows[k].name, requests[k]);
 }
@@ -216,13 +118,16 @@ static void render_redis(const struct clients_stats *clients, struct metrics_tex
 						      [RESP_KIND_WRITE] = "write",
 						      [RESP_KIND_PUBSUB] = "channel",
 						      [RESP_KIND_OTHER] = "other"};
-	metrics_family(text, &families[PROTOCOL_CONNECTIONS]);
+	metrics_family(text, FAMILY(GAUGE, "protocol_connections",
+				    "Connections that speak Redis's protocol, and all others."));
 	labelled(text, "protocol", "redis", clients->redis.connections);
 	labelled(text, "protocol", "line", clients->connections - clients->redis.connections);
-	metrics_family(text, &families[REDIS_COMMANDS]);
+	metrics_family(text, FAMILY(COUNTER, "redis_commands_total",
+				    "Commands of Redis clients: on values, on channels, and others."));
 	for (unsigned kind = 0; kind < RESP_KINDS; kind++)
 		labelled(text, "kind", kinds[kind], clients->redis.commands[kind]);
-	single(text, REDIS_ERRORS, clients->redis.errors);
+	metrics_single(text, FAMILY(COUNTER, "redis_errors_total", "Replies to Redis clients that are errors."),
+		       clients->redis.errors);
 }
 
 static void render_requests(const struct monitor *monitor, struct metrics_text *text)
@@ -231,27 +136,46 @@ static void render_requests(const struct monitor *monitor, struct metrics_text *
 	const struct session_counters *counters = &engine.counters;
 	struct clients_stats clients = clients_get_stats(monitor->sources.clients);
 
-	single(text, CONNECTIONS, clients.connections);
-	single(text, CONNECTIONS_MAX, clients.connections_max);
+	metrics_single(text, FAMILY(GAUGE, "connections", "Connections of clients."), clients.connections);
+	metrics_single(text,
+		       FAMILY(GAUGE, "connections_limit",
+			      "Limit of raftkv_bridge_connections. Further connections are refused."),
+		       clients.connections_max);
 	render_sockets(monitor->sources.clients, text);
-	single(text, ACCEPTED, clients.accepted);
-	single(text, SHED, clients.shed);
+	metrics_single(text, FAMILY(COUNTER, "accepted_connections_total", "Connections accepted."), clients.accepted);
+	metrics_single(text,
+		       FAMILY(COUNTER, "closed_slow_connections_total",
+			      "Connections closed because too much waited for clients that did not read."),
+		       clients.shed);
 	render_redis(&clients, text);
-	metrics_family(text, &families[HOLDS]);
+	metrics_family(text, FAMILY(GAUGE, "holds", "Keys that clients hold, and requests that wait for a key."));
 	labelled(text, "state", "held", engine.holds.held);
 	labelled(text, "state", "waiting", engine.holds.waiting);
-	single(text, HOLDS_LIMIT, HOLDS_MAX);
-	single(text, HOLDS_LOST, engine.holds.lost);
-	metrics_family(text, &families[REQUESTS]);
+	metrics_single(text,
+		       FAMILY(GAUGE, "holds_limit",
+			      "Limit of both raftkv_bridge_holds together. Further requests are refused."),
+		       HOLDS_MAX);
+	metrics_single(text, FAMILY(COUNTER, "lost_holds_total", "Keys that clients lost while they held them."),
+		       engine.holds.lost);
+	metrics_family(text, FAMILY(COUNTER, "requests_total",
+				    "Requests received from clients: writes, linearizable reads, stale reads."));
 	labelled(text, "kind", "write", counters->writes);
 	labelled(text, "kind", "read", counters->reads);
 	labelled(text, "kind", "stale_read", counters->stale_reads);
-	metrics_family(text, &families[FAILURES]);
+	metrics_family(text, FAMILY(COUNTER, "failed_requests_total",
+				    "Requests answered with an error at their deadline: certainly failed, or with an "
+				    "unknown outcome."));
 	labelled(text, "outcome", "failed", counters->failed);
 	labelled(text, "outcome", "unknown", counters->unknown);
-	single(text, FRAMES, counters->frames);
-	single(text, RESTARTS, counters->restarts);
-	single(text, REGISTERED, counters->sessions);
+	metrics_single(text, FAMILY(COUNTER, "sent_frames_total", "Frames of requests sent to members."),
+		       counters->frames);
+	metrics_single(
+		text,
+		FAMILY(COUNTER, "window_restarts_total",
+		       "Times that all unanswered writes were sent again, for example after a change of the leader."),
+		counters->restarts);
+	metrics_single(text, FAMILY(COUNTER, "registered_sessions_total", "Sessions registered with the store."),
+		       counters->sessions);
 }
 
 static void render_queues(const struct monitor *monitor, struct metrics_text *text)
@@ -261,32 +185,59 @@ static void render_queues(const struct monitor *monitor, struct metrics_text *te
 	struct session_queues queues = engine.queues;
 	struct watches_stats watches = engine.watches;
 
-	metrics_family(text, &families[QUEUE_ITEMS]);
+	metrics_family(text, FAMILY(GAUGE, "queue_items",
+				    "Items that wait: writes to be sent, writes to be answered, reads."));
 	labelled(text, "queue", "writes_waiting", queues.writes_waiting);
 	labelled(text, "queue", "writes_sent", queues.writes_sent);
 	labelled(text, "queue", "reads", queues.reads);
-	metrics_family(text, &families[QUEUE_ITEMS_MAX]);
+	metrics_family(
+		text,
+		FAMILY(GAUGE, "queue_limit_items",
+		       "Limit of raftkv_bridge_queue_items. When a queue is full, the input of connections waits."));
 	labelled(text, "queue", "writes_waiting", queues.writes_waiting_max);
 	labelled(text, "queue", "writes_sent", queues.writes_sent_max);
 	labelled(text, "queue", "reads", queues.reads_max);
-	metrics_family(text, &families[QUEUE_BYTES]);
+	metrics_family(
+		text,
+		FAMILY(GAUGE, "queue_bytes",
+		       "Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
+		       "clients that do not read, unread answers with subscriptions."));
 	labelled(text, "queue", "writes_waiting", queues.waiting_bytes);
 	labelled(text, "queue", "writes_sent", queues.sent_bytes);
 	labelled(text, "queue", "input", clients.input_bytes);
 	labelled(text, "queue", "output", clients.output_bytes);
-	metrics_family(text, &families[QUEUE_BYTES_MAX]);
+	metrics_family(text, FAMILY(GAUGE, "queue_limit_bytes", "Limit of raftkv_bridge_queue_bytes."));
 	labelled(text, "queue", "writes_waiting", queues.waiting_bytes_max);
 	labelled(text, "queue", "writes_sent", queues.sent_bytes_max);
 	labelled(text, "queue", "input", clients.input_bytes_max);
 	labelled(text, "queue", "output", clients.output_bytes_max);
-	single(text, WATCHES, watches.watches);
-	single(text, WATCHES_LIMIT, watches.watches_max);
-	single(text, WATCHES_BEHIND, watches.behind);
-	single(text, WATCHES_COMPACTED, watches.compacted);
-	single(text, CHANGES, watches.told);
-	single(text, REACH_ENTRIES, watches.reach_entries);
-	single(text, REACH_SECONDS, watches.reach_seconds);
-	single(text, POOL_BYTES, monitor->sources.pool->used_bytes);
+	metrics_single(text,
+		       FAMILY(GAUGE, "watches", "Watches of clients, and of the bridge itself for keys that are held."),
+		       watches.watches);
+	metrics_single(text,
+		       FAMILY(GAUGE, "watches_limit", "Limit of raftkv_bridge_watches. Further watches are refused."),
+		       watches.watches_max);
+	metrics_single(text,
+		       FAMILY(GAUGE, "watches_behind",
+			      "Watches that are behind and read changes from the logs of the members."),
+		       watches.behind);
+	metrics_single(text,
+		       FAMILY(COUNTER, "compacted_watches_total",
+			      "Watches that ended because changes were gone from the logs."),
+		       watches.compacted);
+	metrics_single(text, FAMILY(COUNTER, "told_changes_total", "Changes told to watches."), watches.told);
+	metrics_single(
+		text,
+		FAMILY(GAUGE, "changes_reach_entries",
+		       "How far back the leader can tell changes, in entries of its log. 0 while nobody watches."),
+		watches.reach_entries);
+	metrics_single(
+		text,
+		FAMILY(GAUGE, "changes_reach_seconds",
+		       "The same in seconds at the rate of the last minute. 0: unknown, or no entries were written."),
+		watches.reach_seconds);
+	metrics_single(text, FAMILY(GAUGE, "pool_bytes", "Memory in use for requests and buffers."),
+		       monitor->sources.pool->used_bytes);
 }
 
 static void render(void *arg, struct metrics_text *text)
@@ -294,23 +245,130 @@ static void render(void *arg, struct metrics_text *text)
 	const struct monitor *monitor = arg;
 	struct service_stats journal;
 
-	metrics_family(text, &families[BUILD_INFO]);
+	metrics_family(text, FAMILY(GAUGE, "build_info", "Always 1. The label is the version of the program."));
 	labelled(text, "version", RAFT_KV_VERSION, 1);
 	render_members(monitor, text);
 	render_requests(monitor, text);
 	render_queues(monitor, text);
-	metrics_family(text, &families[TURN_SECONDS]);
+	metrics_family(text, FAMILY(HISTOGRAM, "loop_turn_duration_seconds",
+				    "Duration of each turn of the event loop, after its events."));
 	metrics_histogram(text, &monitor->turns);
-	metrics_single_seconds(text, &families[TURN_MAX], monitor->turn_us_max);
+	metrics_single_seconds(text,
+			       FAMILY(GAUGE, "loop_stall_seconds", "Longest turn of the event loop since the start."),
+			       monitor->turn_us_max);
 	service_get_stats(&journal);
-	single(text, JOURNAL_LINES, journal.lines);
-	single(text, JOURNAL_SUPPRESSED, journal.suppressed);
-	single(text, JOURNAL_DROPPED, journal.dropped);
-	metrics_single_seconds(text, &families[JOURNAL_MAX], journal.longest_us);
+	metrics_single(text, FAMILY(COUNTER, "journal_lines_total", "Lines written to the journal or stderr."),
+		       journal.lines);
+	metrics_single(text, FAMILY(COUNTER, "journal_suppressed_lines_total", "Repeated lines that were left out."),
+		       journal.suppressed);
+	metrics_single(
+		text,
+		FAMILY(COUNTER, "journal_dropped_lines_total", "Lines that were lost because nobody read the log."),
+		journal.dropped);
+	metrics_single_seconds(text,
+			       FAMILY(GAUGE, "journal_longest_write_seconds",
+				      "Longest time that the process waited for one line to be written."),
+			       journal.longest_us);
 	metrics_process(text, monitor->started_us);
 }
 
 /* The page ------------------------------------------------------------------------------------------------ */
+
+/* The id of a question is the number of its round, from 1 on, with its kind in the lowest bits. */
+enum question { ASK_STATUS, ASK_STORY, ASK_APPLICATIONS };
+#define KIND_BITS 2u
+
+/* A member with access keys writes a warning about a request that it does not know. */
+static bool may_know_applications(const struct overview_member *member)
+{
+	return member->status.told == 0 || kv_status_tells(&member->status, KV_FACT_identity);
+}
+
+static void overview_begin(struct overview *overview, uint64_t now_ms)
+{
+	uint8_t story[KV_STORY_BODY_SIZE];
+	uint64_t id = ++overview->round << KIND_BITS;
+	overview->applications.n = 0;
+	overview->deadline_ms = now_ms + OVERVIEW_WAIT_MS;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		struct overview_member *member = &overview->all[k];
+		struct engine_member known = engine_get_member(overview->engine, k, now_ms);
+		if (member->id != known.id)
+			*member = (struct overview_member){.id = known.id};
+		kv_story_request_encode(story, member->newest);
+		member->told = false;
+		member->owes_status = known.up && engine_ask(overview->engine, k, id | ASK_STATUS, KV_REQUEST_STATUS,
+							     NULL, 0, now_ms);
+		member->owes_story = known.up && engine_ask(overview->engine, k, id | ASK_STORY, KV_REQUEST_STORY,
+							    story, sizeof story, now_ms);
+		member->owes_applications = known.up && known.leads && may_know_applications(member) &&
+					    engine_ask(overview->engine, k, id | ASK_APPLICATIONS,
+						       KV_REQUEST_APPLICATIONS, NULL, 0, now_ms);
+	}
+}
+
+static void overview_take(struct overview *overview, unsigned k, uint64_t question, const struct kv_answer_body *answer,
+			  uint64_t now_ms)
+{
+	raft_assert(k < RAFT_MEMBERS_MAX);
+	struct overview_member *member = &overview->all[k];
+	uint64_t kind = question & ((1u << KIND_BITS) - 1);
+	if (question >> KIND_BITS != overview->round)
+		return;
+	bool good = answer->answer == KV_ANSWER_OK; /* members before 0.3 have no story */
+	if (kind == ASK_APPLICATIONS) {
+		member->owes_applications = false;
+		if (good)
+			(void)kv_applications_decode(answer->data, answer->size, &overview->applications);
+		return;
+	}
+	if (kind == ASK_STATUS) {
+		member->owes_status = false;
+		member->told = good && kv_status_decode(answer->data, answer->size, &member->status);
+		return;
+	}
+	member->owes_story = false;
+	if (good)
+		(void)kv_story_merge(&overview->story, member->id, answer->data, answer->size, now_ms,
+				     &member->newest); /* a malformed one adds nothing */
+}
+
+/* Whether a round is under way, and every connected member has answered or the time is over. */
+static bool overview_is_complete(const struct overview *overview, uint64_t now_ms)
+{
+	if (overview->deadline_ms == 0 || now_ms >= overview->deadline_ms)
+		return overview->deadline_ms != 0;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		if ((overview->all[k].owes_status || overview->all[k].owes_story ||
+		     overview->all[k].owes_applications) &&
+		    engine_get_member(overview->engine, k, now_ms).up)
+			return false;
+	return true;
+}
+
+/* Ends the round. */
+static void overview_write(struct overview *overview, struct metrics_text *text, uint64_t now_ms)
+{
+	struct page_member members[RAFT_MEMBERS_MAX];
+	struct page_state state = {.cluster = overview->cluster,
+				   .members = members,
+				   .applications = &overview->applications,
+				   .story = &overview->story,
+				   .now_ms = now_ms};
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct overview_member *member = &overview->all[k];
+		struct engine_member known = engine_get_member(overview->engine, k, now_ms);
+		if (member->id == 0 || member->id != known.id)
+			continue;
+		members[state.n_members++] = (struct page_member){.id = member->id,
+								  .client = known.endpoint,
+								  .reachable = member->told,
+								  .told = member->told,
+								  .status = member->status};
+	}
+	overview->deadline_ms = 0;
+	page_write(&state, text);
+}
 
 /* False: the members are being asked. */
 static bool write_state(void *arg, struct metrics_text *text)
@@ -357,10 +415,10 @@ static void observe(void *arg, int level, const char *event, const struct servic
 {
 	struct monitor *monitor = arg;
 	const struct kv_story_event about = {.at_ms = clock_now_ms(),
-				       .term = fields->term,
-				       .leader = fields->leader,
-				       .peer = fields->peer,
-				       .level = (uint8_t)level};
+					     .term = fields->term,
+					     .leader = fields->leader,
+					     .peer = fields->peer,
+					     .level = (uint8_t)level};
 	kv_story_note_line(&monitor->overview.story, event, text, &about);
 }
 

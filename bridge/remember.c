@@ -1,30 +1,30 @@
-/*
- * See remember.h. The file holds what a member would answer when asked for the membership: one frame of kv/protocol/request.h, whose
- * checksum and cluster tell whether it can be used.
- */
+/* See remember.h. */
 #include "bridge/remember.h"
 
 #include "daemon/service/service.h"
 #include "kv/protocol/request.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-#define FILE_NAME "members"
 #define FILE_SIZE_MAX 16384u /* 15 members with the longest endpoints take half of it */
 #define PATH_SIZE 4096u
 
 /* False: there is no directory for it. */
-static bool find_path(const char *suffix, char path[PATH_SIZE])
+static bool find_path(const char *name, char path[PATH_SIZE])
 {
 	const char *directory = getenv("STATE_DIRECTORY");
 	if (directory == NULL || directory[0] != '/' || strchr(directory, ':') != NULL)
 		return false;
-	return (size_t)snprintf(path, PATH_SIZE, "%s/" FILE_NAME "%s", directory, suffix) < PATH_SIZE;
+	return (size_t)snprintf(path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE;
 }
+
+/* The members: one frame of replies, whose checksum and cluster tell whether it can be used ----------- */
 
 static bool decode(const char *cluster_name, const uint8_t *data, size_t size, struct kv_membership *ret)
 {
@@ -38,7 +38,7 @@ bool remember_read(const char *cluster_name, struct kv_membership *ret_membershi
 {
 	uint64_t data[FILE_SIZE_MAX / sizeof(uint64_t)];
 	char path[PATH_SIZE];
-	if (!find_path("", path))
+	if (!find_path("members", path))
 		return false;
 	FILE *file = fopen(path, "rb");
 	if (file == NULL)
@@ -56,7 +56,7 @@ bool remember_is_newer(const char *file)
 {
 	char path[PATH_SIZE];
 	struct stat own, other;
-	if (!find_path("", path) || stat(path, &own) != 0 || stat(file, &other) != 0)
+	if (!find_path("members", path) || stat(path, &own) != 0 || stat(file, &other) != 0)
 		return false;
 	return own.st_mtim.tv_sec != other.st_ctim.tv_sec ? own.st_mtim.tv_sec > other.st_ctim.tv_sec
 							  : own.st_mtim.tv_nsec > other.st_ctim.tv_nsec;
@@ -76,7 +76,7 @@ void remember_write(const char *cluster_name, const struct kv_membership *member
 {
 	struct kv_frame frame = {0};
 	char path[PATH_SIZE], fresh[PATH_SIZE];
-	if (!find_path("", path) || !find_path(".new", fresh))
+	if (!find_path("members", path) || !find_path("members.new", fresh))
 		return;
 	kv_frame_begin(&frame);
 	uint8_t *body = kv_frame_add(&frame, 0, KV_REQUEST_MEMBERS, (uint32_t)kv_membership_size(membership));
@@ -90,4 +90,38 @@ void remember_write(const char *cluster_name, const struct kv_membership *member
 					    path, strerror(errno));
 	}
 	kv_frame_free(&frame);
+}
+
+/* The lease: one line with the id of the cluster and the number of the lease -------------------------- */
+
+uint64_t remember_lease_read(const char *cluster_name)
+{
+	char path[PATH_SIZE];
+	uint64_t cluster = 0, lease = 0;
+	FILE *file = find_path("lease", path) ? fopen(path, "re") : NULL;
+	if (file == NULL)
+		return 0;
+	int n = fscanf(file, "%" SCNu64 " %" SCNu64, &cluster, &lease);
+	(void)fclose(file);
+	return n == 2 && cluster == kv_cluster_id(cluster_name) ? lease : 0;
+}
+
+/* Not synced: a lease does not outlive the start of a machine. */
+void remember_lease_write(const char *cluster_name, uint64_t lease)
+{
+	char path[PATH_SIZE];
+	if (!find_path("lease", path))
+		return;
+	if (lease == 0) {
+		(void)unlink(path); /* a file that stays does no harm */
+		return;
+	}
+	FILE *file = fopen(path, "we");
+	bool written =
+		file != NULL && fprintf(file, "%" PRIu64 " %" PRIu64 "\n", kv_cluster_id(cluster_name), lease) > 0;
+	if (file == NULL || fclose(file) != 0 || !written)
+		service_log_lasting(4, "memory-failed", NULL,
+				    "cannot write %s: %s; after a restart of the bridge its clients wait for the keys "
+				    "that they held",
+				    path, strerror(errno));
 }

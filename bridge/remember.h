@@ -1,7 +1,8 @@
 /*
- * Remembers who the members are from one start of the bridge to the next, in the directory that the service manager gives
- * for that ($STATE_DIRECTORY): the configuration file of a host without members may be out of date by years. Without such
- * a directory nothing is remembered.
+ * What one start of the bridge leaves for the next in $STATE_DIRECTORY. Without that directory nothing is remembered.
+ *
+ * - The members: the configuration file of a host without members may be out of date by years.
+ * - The lease on which the held keys hang: a client that comes back gets the key that it had.
  */
 #ifndef RAFT_KV_BRIDGE_REMEMBER_H
 #define RAFT_KV_BRIDGE_REMEMBER_H
@@ -12,8 +13,11 @@
 
 /* False: nothing was remembered, it is damaged, or of another cluster. */
 bool remember_read(const char *cluster_name, struct kv_membership *ret_membership);
-/* The memory was written after this file last changed or was copied here. */
+/* The members were remembered after this file last changed or was copied here. */
 bool remember_is_newer(const char *file);
 void remember_write(const char *cluster_name, const struct kv_membership *membership);
+
+uint64_t remember_lease_read(const char *cluster_name); /* 0: none */
+void remember_lease_write(const char *cluster_name, uint64_t lease);
 
 #endif

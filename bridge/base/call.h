@@ -13,6 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define CALL_NO_MEMORY_TEXT "the bridge is short of memory; the request was not executed, try again"
+
 enum request_kind {
 	REQUEST_WRITE,	/* put, delete, cas: through the session's window */
 	REQUEST_READ,	/* get: from the leader */
@@ -20,7 +22,7 @@ enum request_kind {
 	REQUEST_STATUS, /* from every member */
 	REQUEST_WATCH,	/* changes, until the next request of the connection */
 	REQUEST_LOCAL,	/* answered by the bridge: help, ping, quit, errors */
-	REQUEST_HOLD,	/* of the connection: KV_PUT takes a key, KV_DELETE gives it back (holds.h) */
+	REQUEST_HOLD,	/* of the connection: KV_PUT takes a key, KV_DELETE gives it back (engine/holds.c) */
 };
 
 /*

@@ -237,7 +237,8 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 		digits.size++;
 	for (size_t k = 0; digits.size > 0 && k < sizeof units / sizeof units[0]; k++) {
 		uint64_t number;
-		if (!line_word_is(&(struct line_word){word->data + digits.size, word->size - digits.size}, units[k].name))
+		if (!line_word_is(&(struct line_word){word->data + digits.size, word->size - digits.size},
+				  units[k].name))
 			continue;
 		if (!line_read_u64(&digits, &number) || number > TTL_DAYS_MAX * 86400000 / units[k].ms)
 			return "the time is longer than 36500d, which is the limit";
@@ -293,7 +294,8 @@ bool line_is_plain(const uint8_t *data, size_t size)
 {
 	size_t at = 0;
 	for (const uint8_t *p = data; size - at >= 32; p += 32, at += 32) /* most values are plain */
-		if ((find_unprintable(p) | find_unprintable(p + 8) | find_unprintable(p + 16) | find_unprintable(p + 24)) != 0)
+		if ((find_unprintable(p) | find_unprintable(p + 8) | find_unprintable(p + 16) |
+		     find_unprintable(p + 24)) != 0)
 			break;
 	while (at < size) {
 		if (size - at >= 8 && find_unprintable(data + at) == 0) {

@@ -1,25 +1,595 @@
-/* See engine.h: the parts of the engine, and the order in which they have their turn. */
+/*
+ * See engine.h. This file has the streams and the turn; session.c takes a request from here to the members and back.
+ *
+ * A read sees the writes before it on its connection, and none after it. Four rules do that:
+ *
+ * 1. Requests are sent in the order in which they came, and none overtakes a request that waits.
+ * 2. The answer to a read counts only if every request before it is answered.
+ * 3. Otherwise, or if the owner has no room, the read and all reads after it are asked again.
+ * 4. A write waits until the earlier reads of its keys are answered.
+ *
+ * A member sends its answers in the order in which it executed the requests, so rule 2 puts the read after everything before it. A read that
+ * follows a write asks the leader to wait for that write (KV_GET_ORDERED). That saves a repetition, and nothing rests on it.
+ */
 #include "bridge/engine/internal.h"
 
-#include "bridge/base/memory.h"
+#include "bridge/base/key_space.h"
+#include "daemon/base/hash.h"
+#include "daemon/base/minmax.h"
 
 #include <errno.h>
-#include <string.h>
 
-static void on_answered(void *arg, struct request *request, const uint8_t *data, uint32_t size)
+#define REQUESTS_MAX 1024u		     /* unanswered, of one stream */
+#define VALUES_EXPECTED (2u * 1024u * 1024u) /* reads under way, times the size of recent values */
+#define READS_MIN 4u			     /* may be under way whatever size is expected */
+#define READS_AFTER_WRITES_MAX 200u	     /* the writes may have made the values much larger than expected */
+#define MANY_KEYS 1u			     /* stands for the hash of one key; real hashes are larger */
+
+/* Requests -------------------------------------------------------------------------------------------- */
+
+/* The bytes after the key: a value, steps or a range. */
+static size_t body_size(const struct request_call *call, const struct key_space *space)
 {
-	if (request->own != NULL)
-		stream_holds_written(arg, request, data, size);
-	else if (request->stream != NULL)
-		stream_take_answer(request, data, size);
+	struct key_space_whole whole;
+	if (call->range == NULL)
+		return call->value.size + key_space_steps_size(space, call->steps, call->n_steps);
+	const struct kv_range *range = key_space_range(space, call->range, &whole);
+	return KV_RANGE_BODY_SIZE(range->from_size, range->end_size);
 }
 
-static void on_replaced(void *arg)
+static void write_body(const struct request_call *call, const struct key_space *space, uint8_t *bytes)
 {
-	const struct engine *engine = arg;
-	if (engine->holds != NULL)
-		holds_forget(engine->holds, engine->now_ms);
+	struct key_space_whole whole;
+	if (call->value.size > 0)
+		memcpy(bytes, call->value.data, call->value.size);
+	for (size_t k = 0; k < call->n_steps; k++) {
+		const struct kv_step *step = key_space_step(space, &call->steps[k], &whole);
+		kv_step_encode(step, bytes);
+		bytes += kv_step_size(step);
+	}
+	if (call->range != NULL)
+		kv_range_encode(bytes, key_space_range(space, call->range, &whole));
 }
+
+/* Whether the answer to a write has stored values. Numbers do not count. */
+static bool returns_values(const struct request_call *call)
+{
+	if (call->kind != REQUEST_WRITE)
+		return false;
+	for (size_t k = 0; k < call->n_steps; k++)
+		if ((call->steps[k].flags & KV_STEP_VALUE) != 0 || call->steps[k].operation == KV_STEP_PART)
+			return true;
+	return false;
+}
+
+struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space)
+{
+	size_t capacity;
+	size_t size = body_size(call, space);
+	size_t key_size = call->key.size > 0 ? space->prefix_size + call->key.size : 0;
+	raft_assert(key_size <= KV_KEY_SIZE_MAX && size <= KV_STEPS_SIZE_MAX);
+	struct request *request =
+		pool_get(pool, sizeof(struct request) + key_size + size + call->notes_size, &capacity);
+	if (request == NULL)
+		return NULL;
+	raft_assert(capacity <= UINT32_MAX);
+	*request = (struct request){
+		.kind = (uint8_t)call->kind,
+		.operation = call->operation,
+		.type = call->type,
+		.form = call->form,
+		.repeats = call->repeats,
+		.returns = returns_values(call),
+		.expected = call->expected,
+		.key_size = (uint16_t)key_size,
+		.value_size = (uint32_t)size,
+		.asked_size = (uint32_t)size,
+		.notes_size = call->notes_size,
+		.timeout_ms = call->timeout_ms,
+		.capacity = (uint32_t)capacity,
+	};
+	if (key_size > 0)
+		(void)key_space_add(space, call->key.data, call->key.size, request->bytes);
+	write_body(call, space, request->bytes + key_size);
+	if (call->notes_size > 0)
+		memcpy(request->bytes + key_size + size, call->notes, call->notes_size);
+	return request;
+}
+
+static bool is_read(const struct request *request)
+{
+	return request->kind == REQUEST_READ || request->kind == REQUEST_STALE;
+}
+
+static size_t owner_room(const struct stream *stream)
+{
+	return stream->engine->options.streams.room(stream->owner);
+}
+
+/* Moves the stream to the list. With NULL it is in no list. */
+static void enlist(struct stream *stream, struct stream_list *list)
+{
+	if (stream->list == list)
+		return;
+	if (stream->list != NULL)
+		TAILQ_REMOVE(stream->list, stream, entry);
+	stream->list = list;
+	if (list != NULL)
+		TAILQ_INSERT_TAIL(list, stream, entry);
+}
+
+/* The queue -------------------------------------------------------------------------------------------- */
+
+/* change: 1 for a request that is added, -1 for one that is answered. */
+static void count_unanswered(struct stream *stream, const struct request *request, int change)
+{
+	if (request->kind == REQUEST_WRITE)
+		stream->n_writes = (uint16_t)(stream->n_writes + change);
+	else if (is_read(request))
+		stream->n_reads = (uint16_t)(stream->n_reads + change);
+	if (request->kind == REQUEST_STALE)
+		stream->n_stale = (uint16_t)(stream->n_stale + change);
+}
+
+static void append(struct stream *stream, struct request *request)
+{
+	request->stream = stream;
+	*(stream->tail != NULL ? &stream->tail->next : &stream->head) = request;
+	stream->tail = request;
+	stream->n_requests++;
+}
+
+static struct request *take_head(struct stream *stream)
+{
+	struct request *request = stream->head;
+	stream->head = request->next;
+	if (stream->head == NULL)
+		stream->tail = NULL;
+	stream->n_requests--;
+	stream->kept_bytes -= request->kept_capacity;
+	stream->engine->kept_bytes -= request->kept_capacity;
+	request->next = NULL;
+	request->stream = NULL;
+	return request;
+}
+
+/* Keeps the data of an answer until its turn. False: no memory. */
+static bool keep(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
+{
+	size_t capacity;
+	if (size == 0)
+		return true;
+	request->kept = pool_get(stream->engine->options.pool, size, &capacity);
+	if (request->kept == NULL)
+		return false;
+	memcpy(request->kept, data, size);
+	request->kept_size = size;
+	request->kept_capacity = (uint32_t)capacity;
+	stream->kept_bytes += capacity;
+	stream->engine->kept_bytes += capacity;
+	return true;
+}
+
+/* Answers ---------------------------------------------------------------------------------------------- */
+
+static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t size)
+{
+	const struct engine_options *options = &stream->engine->options;
+	const struct answer answer = request_answer(stream->head, data, size);
+	options->streams.answered(stream->owner, &answer);
+	request_release(options->pool, take_head(stream));
+}
+
+/* Rule 3. The session has just let go of `first`. */
+static void rewind_to(struct stream *stream, struct request *first)
+{
+	first->answer = ANSWER_NONE;
+	first->again = true;
+	for (struct request *request = first->next; request != NULL; request = request->next) {
+		if (!is_read(request) || !request->in_session)
+			continue;
+		session_withdraw(stream->engine->session, request);
+		stream->n_reads_sent--;
+		request->again = true;
+	}
+	stream->next = first;
+	stream->rewound = true;
+}
+
+/* Rule 2. */
+static bool takes_value(struct stream *stream, const struct request *request, uint32_t size)
+{
+	expect(&stream->estimate, size, 8);
+	expect(&stream->engine->estimate, size, 64);
+	return request == stream->head && owner_room(stream) > 0;
+}
+
+static void finish(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
+{
+	count_unanswered(stream, request, -1);
+	if (request->kind == REQUEST_HOLD || request->repeats)
+		stream->exclusive = false;
+	if (request == stream->head) {
+		hand_out_head(stream, data, size);
+		while (stream->head != NULL && stream->head->answer != ANSWER_NONE)
+			hand_out_head(stream, stream->head->kept, stream->head->kept_size);
+	} else if (!keep(stream, request, data, size)) {
+		request->answer = ANSWER_PROBLEM;
+		request->problem = (struct line_problem){
+			.error = LINE_E_UNKNOWN,
+			.text = "the transaction was executed, but there is no memory for its results; read its keys"};
+	}
+}
+
+void stream_take_answer(struct request *request, const uint8_t *data, uint32_t size)
+{
+	struct stream *stream = request->stream;
+	raft_assert(request->answer != ANSWER_NONE);
+	if (is_read(request))
+		stream->n_reads_sent--;
+	if (is_read(request) && request->answer != ANSWER_PROBLEM && !takes_value(stream, request, size))
+		rewind_to(stream, request);
+	else
+		finish(stream, request, data, size);
+	if (stream->next != NULL && stream->list != &stream->engine->starved)
+		enlist(stream, &stream->engine->resumed);
+}
+
+static void stream_fail(struct request *request, enum line_error error, const char *text)
+{
+	request->answer = ANSWER_PROBLEM;
+	request->problem = (struct line_problem){.error = error, .text = text};
+	stream_take_answer(request, NULL, 0);
+}
+
+bool stream_add_answer(struct stream *stream, const struct answer *answer)
+{
+	const struct engine_options *options = &stream->engine->options;
+	if (stream->head == NULL) {
+		options->streams.answered(stream->owner, answer);
+		return true;
+	}
+	struct request *request =
+		request_new(options->pool, &(struct request_call){.kind = REQUEST_LOCAL}, &key_space_all);
+	if (request == NULL)
+		return false;
+	if (!keep(stream, request, answer->data, answer->size)) {
+		request_release(options->pool, request);
+		return false;
+	}
+	request->answer = (uint8_t)answer->kind;
+	request->form = answer->form;
+	if (answer->problem != NULL)
+		request->problem = *answer->problem;
+	append(stream, request);
+	return true;
+}
+
+/* A watch stays at the head of the queue until it ends ------------------------------------------------- */
+
+static void on_change(void *arg, const struct kv_event *event)
+{
+	const struct stream *stream = arg;
+	stream->engine->options.streams.changed(stream->owner, stream->head->form, event, 0);
+}
+
+static void on_position(void *arg, uint64_t index)
+{
+	const struct stream *stream = arg;
+	stream->engine->options.streams.changed(stream->owner, stream->head->form, NULL, index);
+}
+
+static void on_watch_ended(void *arg, const struct line_problem *why)
+{
+	struct stream *stream = arg;
+	stream->watch = NULL;
+	stream_fail(stream->head, why->error, why->text);
+}
+
+static bool watch_has_room(void *arg)
+{
+	return owner_room(arg) > 0;
+}
+
+static void begin_watch(struct stream *stream, struct request *request)
+{
+	static const struct watch_events events = {
+		.event = on_change, .at = on_position, .ended = on_watch_ended, .has_room = watch_has_room};
+	const struct engine *engine = stream->engine;
+	struct kv_range range;
+	bool valid = kv_range_decode(request->bytes, request->asked_size, &range);
+	raft_assert(valid && stream->head == request);
+	const struct watch_wish wish = {.events = &events,
+					.arg = stream,
+					.prefix = range.from,
+					.prefix_size = range.from_size,
+					.list = (request->type & WATCH_CALL_LIST) != 0,
+					.has_after = (request->type & WATCH_CALL_AFTER) != 0,
+					.after = request->expected};
+	stream->watch = engine->stopping ? NULL : watch_open(engine->watches, &wish, engine->now_ms);
+	if (stream->watch == NULL)
+		stream_fail(request, LINE_E_BUSY,
+			    engine->stopping ? "the bridge is stopping; connect again"
+					     : "the bridge has no room for another watch; try again later");
+}
+
+void stream_end_watch(struct stream *stream)
+{
+	stream->head->number = watch_close(stream->engine->watches, stream->watch);
+	stream->head->answer = ANSWER_OK;
+	stream->watch = NULL;
+	stream_take_answer(stream->head, NULL, 0);
+}
+
+/* Sending ---------------------------------------------------------------------------------------------- */
+
+static uint32_t hash_key(const uint8_t *key, size_t size)
+{
+	return (uint32_t)hash_bytes(key, size) | 2u;
+}
+
+static uint32_t hash_keys(const struct request *request)
+{
+	struct kv_steps steps = {.cursor = request->bytes, .size = request->asked_size};
+	struct kv_step step;
+	uint32_t hash = 0;
+	if (request->key_size > 0)
+		return hash_key(request->bytes, request->key_size);
+	if (request->kind != REQUEST_WRITE && request->type == KV_REQUEST_RANGE)
+		return MANY_KEYS;
+	while (kv_steps_next(&steps, &step)) {
+		uint32_t before = hash;
+		hash = hash_key(step.key, step.key_size);
+		if ((before != 0 && before != hash) ||
+		    step.operation >= KV_STEP_COPY) /* from COPY on, steps reach further keys */
+			return MANY_KEYS;
+	}
+	return hash != 0 ? hash : MANY_KEYS;
+}
+
+/* False only if each of the two requests concerns one key, and the keys differ. */
+static bool requests_may_share_key(struct request *a, struct request *b)
+{
+	if (a->key_hash == 0)
+		a->key_hash = hash_keys(a);
+	if (b->key_hash == 0)
+		b->key_hash = hash_keys(b);
+	return a->key_hash == b->key_hash || a->key_hash == MANY_KEYS || b->key_hash == MANY_KEYS;
+}
+
+/* Rule 4. */
+static bool follows_read_of_its_key(const struct stream *stream, struct request *write)
+{
+	unsigned left = stream->n_reads;
+	for (struct request *request = stream->head; left > 0 && request != write; request = request->next) {
+		if (!is_read(request) || request->answer != ANSWER_NONE)
+			continue;
+		if (requests_may_share_key(request, write))
+			return true;
+		left--;
+	}
+	return false;
+}
+
+/* Values for which the owner has no room are read in vain. Before the first value nothing is known, and all values may be large. */
+static bool expects_enough(const struct stream *stream, const struct request *read)
+{
+	uint64_t n = stream->n_reads_sent;
+	if (read->again)
+		return n > 0 && (n + 1) * stream->estimate > owner_room(stream);
+	if (read->follows_write && n >= READS_AFTER_WRITES_MAX)
+		return true;
+	return n >= READS_MIN && (stream->estimate == 0 || n * stream->estimate >= VALUES_EXPECTED);
+}
+
+/* Whether the answer to the read would probably come before those to earlier requests. */
+static bool would_be_early(const struct stream *stream, const struct request *read)
+{
+	if (read->kind == REQUEST_STALE)
+		return read->follows_write || stream->n_reads > stream->n_stale;
+	return read->follows_write && !members_orders_reads(stream->engine->members);
+}
+
+static bool waits_for_earlier(const struct stream *stream, struct request *request)
+{
+	if (request == stream->head)
+		return false;
+	if (stream->exclusive || stream->rewound)
+		return true;
+	if (request->kind == REQUEST_WRITE)
+		return follows_read_of_its_key(stream, request);
+	return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
+}
+
+/* A stream that waits for room in the session joins the list for that. */
+static bool may_send(struct stream *stream, struct request *request)
+{
+	struct engine *engine = stream->engine;
+	if (waits_for_earlier(stream, request))
+		return false;
+	if (request->again && owner_room(stream) == 0)
+		stream->lacked_room = true;
+	else if (!session_has_room(engine->session))
+		enlist(stream, &engine->starved);
+	else if (request->returns && !session_has_room_for_values(engine->session))
+		enlist(stream, &engine->returning);
+	else
+		return true;
+	return false;
+}
+
+static void begin_hold(struct engine *engine, struct request *request, uint64_t since_ms)
+{
+	if (engine->holds == NULL)
+		engine->holds = holds_new(engine);
+	if (engine->holds == NULL || !holds_submit(engine->holds, request, since_ms))
+		stream_fail(request, LINE_E_BUSY,
+			    "the clients of this host hold or wait for too many keys; the key is not held, try again "
+			    "later");
+}
+
+static void send_request(struct stream *stream, struct request *request)
+{
+	struct engine *engine = stream->engine;
+	if (stream->lacked_room)
+		stream->room_since_ms = engine->now_ms;
+	uint64_t read_ms = request->since_ms > stream->room_since_ms ? request->since_ms : stream->room_since_ms;
+	stream->rewound = stream->lacked_room = false;
+	stream->exclusive = request->kind == REQUEST_HOLD || request->repeats;
+	if (is_read(request)) {
+		stream->n_reads_sent++;
+		request->expected_size = stream->estimate != 0 ? stream->estimate : engine->estimate;
+	}
+	if (request->kind == REQUEST_HOLD)
+		begin_hold(engine, request, session_write_begins_ms(engine->session, read_ms, engine->now_ms));
+	else if (request->kind == REQUEST_WATCH)
+		begin_watch(stream, request);
+	else if (!session_submit(engine->session, request, read_ms, engine->now_ms))
+		stream_fail(request, LINE_E_BUSY, CALL_NO_MEMORY_TEXT);
+}
+
+/* Rule 1. */
+static void send_next(struct stream *stream)
+{
+	struct request *request;
+	while ((request = stream->next) != NULL && may_send(stream, request)) {
+		do
+			stream->next = stream->next->next;
+		while (stream->next != NULL && (stream->next->in_session || stream->next->answer != ANSWER_NONE));
+		send_request(stream, request);
+	}
+}
+
+bool stream_takes(struct stream *stream)
+{
+	if (stream->next != NULL || stream->n_requests >= REQUESTS_MAX || stream->kept_bytes >= owner_room(stream))
+		return false;
+	if (session_has_room(stream->engine->session))
+		return true;
+	enlist(stream, &stream->engine->starved);
+	return false;
+}
+
+bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space,
+		   uint64_t read_ms, uint64_t now_ms)
+{
+	struct request *request = request_new(stream->engine->options.pool, call, space);
+	raft_assert(stream->next == NULL && stream->watch == NULL && call->kind != REQUEST_LOCAL);
+	if (request == NULL)
+		return false;
+	stream->engine->now_ms = now_ms;
+	request->since_ms = read_ms;
+	request->follows_write = stream->n_writes > 0;
+	append(stream, request);
+	count_unanswered(stream, request, 1);
+	stream->next = request;
+	send_next(stream);
+	return true;
+}
+
+void stream_resume(struct stream *stream)
+{
+	if (stream->watch != NULL && owner_room(stream) > 0)
+		watch_resume(stream->engine->watches, stream->watch);
+	if (stream->lacked_room && stream->list == NULL && owner_room(stream) > 0)
+		enlist(stream, &stream->engine->resumed);
+}
+
+static void go_on(struct stream *stream)
+{
+	enlist(stream, NULL);
+	send_next(stream);
+	if (stream->engine->options.streams.ready != NULL)
+		stream->engine->options.streams.ready(stream->owner);
+}
+
+static void streams_turn(struct engine *engine)
+{
+	while (!TAILQ_EMPTY(&engine->starved) && session_has_room(engine->session))
+		go_on(TAILQ_FIRST(&engine->starved));
+	while (!TAILQ_EMPTY(&engine->returning) && session_has_room_for_values(engine->session))
+		go_on(TAILQ_FIRST(&engine->returning));
+	while (!TAILQ_EMPTY(&engine->resumed))
+		go_on(TAILQ_FIRST(&engine->resumed));
+}
+
+static bool streams_are_due(const struct engine *engine)
+{
+	return !TAILQ_EMPTY(&engine->resumed) ||
+	       (!TAILQ_EMPTY(&engine->starved) && session_has_room(engine->session)) ||
+	       (!TAILQ_EMPTY(&engine->returning) && session_has_room_for_values(engine->session));
+}
+
+/* The life of a stream -------------------------------------------------------------------------------- */
+
+struct stream *stream_new(struct engine *engine, void *owner)
+{
+	size_t capacity;
+	struct stream *stream = pool_get(engine->options.pool, sizeof *stream, &capacity);
+	if (stream != NULL)
+		*stream = (struct stream){.engine = engine, .owner = owner};
+	return stream;
+}
+
+void stream_give_up(struct stream *stream)
+{
+	if (stream->watch != NULL)
+		(void)watch_close(stream->engine->watches, stream->watch);
+	while (stream->head != NULL) {
+		struct request *request = take_head(stream);
+		if (request->in_session && is_read(request)) /* a write goes on */
+			session_withdraw(stream->engine->session, request);
+		request_release(stream->engine->options.pool, request);
+	}
+	enlist(stream, NULL);
+	*stream = (struct stream){.engine = stream->engine, .owner = stream->owner, .holds = stream->holds};
+}
+
+struct stream *stream_free(struct stream *stream)
+{
+	_Static_assert(sizeof *stream <= POOL_SIZE_MIN, "the pool gave it this size");
+	if (stream == NULL)
+		return NULL;
+	holds_leave(stream->engine->holds, stream);
+	stream_give_up(stream);
+	pool_put(stream->engine->options.pool, stream, POOL_SIZE_MIN);
+	return NULL;
+}
+
+bool stream_is_idle(const struct stream *stream)
+{
+	return stream->head == NULL;
+}
+
+bool stream_watches(const struct stream *stream)
+{
+	return stream->watch != NULL;
+}
+
+bool stream_holds(const struct stream *stream)
+{
+	return !LIST_EMPTY(&stream->holds) || (stream->next != NULL && stream->next->kind == REQUEST_HOLD);
+}
+
+bool stream_awaits_key(const struct stream *stream)
+{
+	return stream->head != NULL && stream->head->kind == REQUEST_HOLD;
+}
+
+size_t stream_request_bytes(const struct stream *stream)
+{
+	size_t bytes = 0;
+	for (const struct request *request = stream->head; request != NULL; request = request->next)
+		bytes += request->capacity;
+	return bytes;
+}
+
+size_t stream_kept_bytes(const struct stream *stream)
+{
+	return stream->kept_bytes;
+}
+
+/* The life of the engine ------------------------------------------------------------------------------ */
 
 int engine_new(const struct engine_options *options, struct engine **ret_engine)
 {
@@ -31,18 +601,13 @@ int engine_new(const struct engine_options *options, struct engine **ret_engine)
 	TAILQ_INIT(&engine->resumed);
 	TAILQ_INIT(&engine->starved);
 	TAILQ_INIT(&engine->returning);
-	TAILQ_INIT(&engine->broken_watches);
 	int r = members_new(&engine->options, &engine->members);
 	if (r == 0) {
-		engine->session = session_new(&(struct session_options){.members = engine->members,
-									.pool = options->pool,
-									.timeout_ms = options->timeout_ms,
-									.nonce = options->nonce,
-									.answered = on_answered,
-									.replaced = on_replaced,
-									.arg = engine});
+		engine->session = session_new(engine);
 		engine->watches = watches_new(engine->members, options->timeout_ms);
-		if (engine->session == NULL || engine->watches == NULL || !stream_holds_start(engine))
+		engine->holds = options->former_lease != 0 ? holds_new(engine) : NULL;
+		if (engine->session == NULL || engine->watches == NULL ||
+		    (options->former_lease != 0 && engine->holds == NULL))
 			r = -ENOMEM;
 	}
 	*ret_engine = r == 0 ? engine : engine_free(engine);
@@ -93,7 +658,7 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 		members_reply(engine->members, member, item->id, &answer, engine->now_ms);
 		break;
 	case ID_WATCH:
-		watches_reply(engine->watches, member, item, engine->now_ms);
+		watches_reply(engine->watches, member, item->id, &answer, engine->now_ms);
 		break;
 	case ID_OWNER:
 		if (answer.answer == KV_ANSWER_NOT_LEADER || answer.answer == KV_ANSWER_UNKNOWN ||
@@ -113,8 +678,8 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 	struct kv_frame_item item;
 	engine->now_ms = now_ms;
 	/* After a pause of the process, a client hears that its key is lost before it gets any other answer. */
-	if (stream_holds_due_ms(engine) <= now_ms)
-		stream_holds_turn(engine);
+	if (engine->holds != NULL && holds_due_ms(engine->holds) <= now_ms)
+		holds_turn(engine->holds, now_ms);
 	if (!members_read_frame(engine->members, member, frame, size, &replies, now_ms))
 		return;
 	while (kv_frame_next(&replies, &item))
@@ -128,9 +693,9 @@ void engine_turn(struct engine *engine, uint64_t now_ms)
 	engine->now_ms = now_ms;
 	members_follow(engine->members, now_ms);
 	streams_turn(engine);
-	stream_holds_turn(engine);
+	if (engine->holds != NULL)
+		holds_turn(engine->holds, now_ms);
 	watches_turn(engine->watches, now_ms);
-	session_want_leader(engine->session, engine->wants_leader || watches_want_leader(engine->watches));
 	session_turn(engine->session, now_ms);
 }
 
@@ -138,10 +703,8 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 {
 	if (streams_are_due(engine))
 		return now_ms;
-	uint64_t due = session_due_ms(engine->session, now_ms);
-	uint64_t holds = stream_holds_due_ms(engine), watches = watches_due_ms(engine->watches, now_ms);
-	due = holds < due ? holds : due;
-	return watches < due ? watches : due;
+	uint64_t due_ms = min_u64(session_due_ms(engine->session, now_ms), watches_due_ms(engine->watches, now_ms));
+	return engine->holds != NULL ? min_u64(due_ms, holds_due_ms(engine->holds)) : due_ms;
 }
 
 /* Single members, and numbers -------------------------------------------------------------------------- */
@@ -164,10 +727,7 @@ uint64_t engine_leader_id(const struct engine *engine)
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
 		uint64_t now_ms)
 {
-	uint8_t *room = members_add(engine->members, member, request_id(ID_OWNER, id), type, size);
-	if (room != NULL && size > 0)
-		memcpy(room, body, size);
-	return room != NULL && members_send(engine->members, member, now_ms) == 0;
+	return members_ask(engine->members, member, request_id(ID_OWNER, id), type, body, size, now_ms);
 }
 
 void engine_probe(struct engine *engine, uint64_t now_ms)
@@ -184,12 +744,11 @@ struct watches *engine_watches(const struct engine *engine)
 
 struct engine_stats engine_get_stats(const struct engine *engine)
 {
-	return (struct engine_stats){
-		.counters = *session_get_counters(engine->session),
-		.queues = session_get_queues(engine->session),
-		.holds = engine->holds != NULL ? holds_get_stats(engine->holds) : (struct holds_stats){0},
-		.watches = watches_get_stats(engine->watches),
-	};
+	struct engine_stats stats = {.watches = watches_get_stats(engine->watches)};
+	session_get_stats(engine->session, &stats);
+	if (engine->holds != NULL)
+		stats.holds = holds_get_stats(engine->holds);
+	return stats;
 }
 
 size_t engine_kept_bytes(const struct engine *engine)

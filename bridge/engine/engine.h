@@ -98,7 +98,7 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 void engine_turn(struct engine *engine, uint64_t now_ms);
 uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms);
 
-/* Streams: the requests of one connection. stream.c has the rules of their order --------------------------- */
+/* Streams: the requests of one connection. engine.c has the rules of their order --------------------------- */
 
 struct stream *stream_new(struct engine *engine, void *owner); /* NULL: no memory */
 /* Its writes go on, its reads and its watch end, and its keys are released. NULL is fine; returns NULL. */

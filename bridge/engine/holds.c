@@ -1,21 +1,34 @@
-/* See holds.h: keys, the clients that hold them or wait for them, and their lease. */
-#include "bridge/engine/holds.h"
+/*
+ * Keys that streams hold: locks and registrations. A key is in the store as long as its client is connected, and one client holds it at a time.
+ * Its revision is the token: a write on the condition that the key still has this revision is safe, whatever happened to the client meanwhile.
+ *
+ * All holds of a bridge hang on one lease of the store (kv/store/lease.h), which the bridge renews while a client holds a key or waits for one.
+ * The bridge tells its clients that their keys are lost before the lease can end, unless it was paused itself. Its own writes have no deadline,
+ * so the outcome of each is always found out. A watch for each key tells when another request changes it, and when it becomes free.
+ *
+ * Clients of one bridge get a key in the order in which they asked. A client that comes back after a restart of the bridge, and asks for the
+ * same key with the same value, gets it: the new bridge knows the lease of the one before, and renews it once.
+ *
+ * Reading order: proceed() decides what a key needs next, holds_written() what an answer means, holds_lease_turn() renews the lease.
+ */
+#include "bridge/engine/internal.h"
 
-#include "bridge/base/memory.h"
-#include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
+#include "bridge/base/key_space.h"
 #include "daemon/base/bytes.h"
-#include "kv/store/command.h"
+#include "daemon/base/hash.h"
+#include "daemon/base/minmax.h"
 
+#define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* keys and values of all holds */
 #define HOLDS_LEASE_MS 10000u
 #define HOLDS_RENEW_MS 3000u /* from one renewal to the next */
-/* After the last renewal that was acknowledged was handed over. The two seconds up to the end of the lease are for clocks that run
- * differently, and for an outage, which counts as one second however short it was. */
+/* Keys count as lost this long after the last confirmed renewal was handed over. The two seconds up to the end of the lease are for clocks
+ * that run differently, and for an outage, which counts as one second however short it was. */
 #define HOLDS_LOST_MS 8000u
 #define HOLDS_FORMER_MAX 4u
 #define HOLDS_LEASE_WRITES_MAX 8u
 #define HOLDS_BUCKETS 4096u
-#define HOLDS_AGAIN_MS 5u /* after a write for which there was no room */
+#define HOLDS_AGAIN_MS 5u   /* the pause after a write for which there was no room */
+#define HOLDS_MEND_MS 1000u /* from one attempt to open missing watches to the next */
 
 enum holds_write_kind {
 	WRITE_OPEN,
@@ -27,49 +40,88 @@ enum holds_write_kind {
 	WRITE_LOOK,   /* changes nothing: whose is the key? */
 };
 
+/* A stream's wish for a key, and then its hold on the key. */
+struct hold {
+	LIST_ENTRY(hold) owned; /* in its stream */
+	TAILQ_ENTRY(hold) waiting;
+	struct stream *owner;
+	struct held_key *key;
+	struct deadline deadline;
+	uint64_t token;	 /* once the key is held: its revision */
+	bool expired;	 /* the time to wait is over, and the next outcome is the answer */
+	bool only_looks; /* the stream releases a key that it does not hold, and is told who holds it */
+	uint32_t value_size;
+	uint8_t value[];
+};
+
+/* These writes take effect in the order in which they are handed over, each of them once or never. */
+struct holds_write {
+	struct held_key *key; /* NULL: the write concerns a lease */
+	uint64_t lease;
+	uint64_t handed_ms;
+	uint64_t
+		began; /* the entry at which the key's watch began meanwhile. An older outcome misses the changes up to there */
+	uint8_t kind;
+	bool busy;
+};
+
+struct holds_outcome {
+	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN /* the write has taken effect, or never will */ } fate;
+	uint64_t number; /* KV_LEASE: the lease, 0: there is no such one. KV_TRANSACTION: the index of its entry */
+	struct kv_result result;
+	struct line_problem problem;
+};
+
 struct held_key {
 	TAILQ_ENTRY(held_key) bucket;
 	TAILQ_ENTRY(held_key) all;
 	TAILQ_ENTRY(held_key) dirty; /* if is_dirty */
-	bool is_dirty;
+	struct holds *holds;
 	TAILQ_HEAD(, hold) waiting; /* in the order of their requests */
 	TAILQ_HEAD(, hold) lookers;
 	struct hold *holder;
-	void *watch;
-	struct hold *taker;    /* whose put is under way, among those that wait; NULL: it has left */
-	struct hold *releaser; /* waits for the end of a WRITE_DROP */
+	struct hold *taker;    /* the waiting hold whose put is in flight; NULL: none, or its stream has left */
+	struct hold *releaser; /* waits for the outcome of a WRITE_DROP */
+	struct watch *watch;   /* NULL: the watch has ended, or could not be opened */
 	struct holds_write write;
 	uint64_t
-		retake; /* this host had the key at this revision, and the first that waits wants it with the same value; 0: no */
-	uint64_t changed; /* index of the newest change by somebody else … */
-	bool gone;	  /* … which removed it */
-	bool foreign;	  /* it is somebody else's as far as is known */
-	bool drop;	  /* it may be there without a holder */
-	uint64_t lease;	  /* that it is on, if `drop` */
-	bool look;	  /* whether it is still the one that is held */
+		retake; /* this host had the key at this revision, with the value that the first waiting hold wants; 0: no */
+	uint64_t changed; /* the entry of the newest change by another request */
+	uint64_t lease;	  /* on which the key is, if `drop` is set */
+	bool gone;	  /* the change at `changed` removed the key */
+	bool foreign;	  /* the key belongs to another host or request, as far as is known */
+	bool drop;	  /* the key may be in the store, although no client holds it */
+	bool look;	  /* a change may have been missed: the holder's token must be compared with the store */
+	bool watch_begun;
+	bool is_dirty;
 	uint16_t size;
 	uint8_t bytes[];
 };
 
 struct holds {
-	struct holds_options options;
+	struct engine *engine;
 	TAILQ_HEAD(, held_key) buckets[HOLDS_BUCKETS];
 	TAILQ_HEAD(, held_key) keys;
-	TAILQ_HEAD(, held_key) dirty; /* to be looked at in the next turn */
+	TAILQ_HEAD(, held_key) dirty; /* the keys that the next turn looks at */
 	struct deadlines deadlines;
 	struct holds_stats stats;
 	size_t bytes;
-	bool stopping;
-	uint64_t now_ms; /* of the last turn */
+	uint64_t now_ms;  /* of the last turn */
+	bool lacks_watch; /* a key has no watch */
+	uint64_t mend_ms; /* missing watches are not opened before this time */
 
 	uint64_t lease;	     /* 0: none */
-	uint64_t renewed_ms; /* its last renewal that was acknowledged was handed over then */
-	uint64_t next_ms;    /* when to renew it, or to open one */
+	uint64_t renewed_ms; /* when the last renewal that was confirmed was handed over */
+	uint64_t next_ms;    /* when to renew the lease, or to open one */
 	bool opening;
 	uint64_t former[HOLDS_FORMER_MAX]; /* leases that this host had, the newest first; 0: none */
 	bool renews_former;
 	struct holds_write writes[HOLDS_LEASE_WRITES_MAX]; /* of leases */
 };
+
+static const struct line_problem lease_ended = {
+	.error = LINE_E_LOST,
+	.text = "the members have not heard of this host for 10 s; another client may have the key"};
 
 /* NOLINTBEGIN(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 
@@ -86,15 +138,14 @@ static struct held_key *find_key(struct holds *holds, const uint8_t *bytes, size
 	return NULL;
 }
 
+static void open_watch(struct held_key *key);
+
 static struct held_key *make_key(struct holds *holds, const uint8_t *bytes, size_t size)
 {
 	struct held_key *key = memory_zero(1, sizeof *key + size);
-	if (key != NULL)
-		key->watch = holds->options.events.watch(holds->options.events.arg, bytes, size);
-	if (key == NULL || key->watch == NULL) {
-		memory_free(key);
+	if (key == NULL)
 		return NULL;
-	}
+	key->holds = holds;
 	TAILQ_INIT(&key->waiting);
 	TAILQ_INIT(&key->lookers);
 	key->size = (uint16_t)size;
@@ -102,6 +153,7 @@ static struct held_key *make_key(struct holds *holds, const uint8_t *bytes, size
 	TAILQ_INSERT_TAIL(&holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], key, bucket);
 	TAILQ_INSERT_TAIL(&holds->keys, key, all);
 	holds->bytes += size;
+	open_watch(key);
 	return key;
 }
 
@@ -116,8 +168,9 @@ static void mark(struct holds *holds, struct held_key *key)
 
 static void free_key(struct holds *holds, struct held_key *key)
 {
-	raft_assert(!key->is_dirty && !key->write.busy && key->holder == NULL && key->releaser == NULL);
-	holds->options.events.unwatch(holds->options.events.arg, key->watch);
+	raft_assert(key->holder == NULL && key->releaser == NULL && TAILQ_EMPTY(&key->waiting));
+	if (key->watch != NULL)
+		(void)watch_close(holds->engine->watches, key->watch);
 	TAILQ_REMOVE(&holds->buckets[hash_bytes(key->bytes, key->size) % HOLDS_BUCKETS], key, bucket);
 	TAILQ_REMOVE(&holds->keys, key, all);
 	holds->bytes -= key->size;
@@ -128,6 +181,7 @@ static void free_key(struct holds *holds, struct held_key *key)
 
 static void free_hold(struct holds *holds, struct hold *hold)
 {
+	LIST_REMOVE(hold, owned);
 	deadlines_clear(&holds->deadlines, &hold->deadline);
 	holds->bytes -= hold->value_size;
 	memory_free(hold);
@@ -147,59 +201,73 @@ static void stop_waiting(struct holds *holds, struct hold *hold)
 	key->retake = 0; /* the next one may want another value */
 }
 
-/* Any verdict but HOLD_TAKEN. */
-static void answer(struct holds *holds, struct hold *hold, const struct hold_answer *answer)
+/* A hold or release is sent when it is the head of its stream, and stays there until it is answered or given up. */
+static void answer_stream(const struct stream *stream, enum answer_kind kind, uint64_t number, const uint8_t *value,
+			  uint32_t value_size)
 {
+	if (!stream_awaits_key(stream))
+		return; /* the stream has lost another key, and its requests were given up */
+	stream->head->answer = (uint8_t)kind;
+	stream->head->number = number;
+	stream_take_answer(stream->head, value, value_size);
+}
+
+/* Answers a hold that does not get the key, and ends it. ANSWER_VALUE: another client has the key. */
+static void answer(struct holds *holds, struct hold *hold, enum answer_kind kind, uint64_t number, const uint8_t *value,
+		   uint32_t value_size)
+{
+	const struct stream *stream = hold->owner;
 	if (hold->key->releaser == hold)
 		hold->key->releaser = NULL;
 	else
 		stop_waiting(holds, hold);
-	holds->options.events.answered(holds->options.events.arg, hold, answer);
 	free_hold(holds, hold);
+	answer_stream(stream, kind, number, value, value_size);
 }
 
 static void answer_problem(struct holds *holds, struct hold *hold, const struct line_problem *problem)
 {
-	answer(holds, hold, &(struct hold_answer){.verdict = HOLD_PROBLEM, .problem = *problem});
+	if (stream_awaits_key(hold->owner))
+		hold->owner->head->problem = *problem;
+	answer(holds, hold, ANSWER_PROBLEM, 0, NULL, 0);
 }
 
-/* Who waits no longer is told whose the key is. */
+/* Tells the holds whose time is over who has the key. */
 static void answer_expired(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value,
 			   uint32_t value_size)
 {
-	const struct hold_answer held = {
-		.verdict = HOLD_HELD, .number = revision, .value = value, .value_size = value_size};
 	struct hold *next;
 	for (struct hold *hold = TAILQ_FIRST(&key->waiting); hold != NULL; hold = next) {
 		next = TAILQ_NEXT(hold, waiting);
 		if (hold->expired && (key->holder == NULL || hold->owner != key->holder->owner))
-			answer(holds, hold, &held);
+			answer(holds, hold, ANSWER_VALUE, revision, value, value_size);
 	}
 }
 
-/* The same for who only looks. revision 0: there is no such key. */
+/* Answers the requests that only ask who holds the key. revision 0: there is no such key. */
 static void answer_lookers(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value,
 			   uint32_t value_size)
 {
-	const struct hold_answer found = {.verdict = revision != 0 ? HOLD_HELD : HOLD_NOT_FOUND,
-					  .number = revision,
-					  .value = value,
-					  .value_size = value_size};
 	while (!TAILQ_EMPTY(&key->lookers))
-		answer(holds, TAILQ_FIRST(&key->lookers), &found);
+		answer(holds, TAILQ_FIRST(&key->lookers), revision != 0 ? ANSWER_VALUE : ANSWER_NOT_FOUND, revision,
+		       value, value_size);
 }
 
+/* The holder has lost the key. Without `why` its stream has asked for the key again, and another hold takes the place of this one. */
 static void end_hold(struct holds *holds, struct held_key *key, const struct line_problem *why)
 {
-	struct hold *hold = key->holder;
+	struct stream *stream = key->holder->owner;
+	free_hold(holds, key->holder);
 	key->holder = NULL;
 	holds->stats.held--;
-	holds->stats.lost += why != NULL;
-	holds->options.events.ended(holds->options.events.arg, hold, why);
-	free_hold(holds, hold);
+	if (why == NULL)
+		return;
+	holds->stats.lost++;
+	holds->engine->options.streams.lost(stream->owner, why);
+	stream_give_up(stream);
 }
 
-/* Whether another request has changed the key since its client got it. */
+/* Ends the hold if another request has changed the key since its client got it. */
 static void judge(struct holds *holds, struct held_key *key)
 {
 	static const struct line_problem changed = {.error = LINE_E_LOST,
@@ -213,7 +281,7 @@ static void judge(struct holds *holds, struct held_key *key)
 	key->drop = !key->gone; /* what changes a value leaves the key on the lease */
 }
 
-/* Everybody who holds a key has lost it; what waits needs another lease. */
+/* All holders have lost their keys. The holds that wait need another lease. */
 static void holds_lose_all(struct holds *holds, const struct line_problem *why)
 {
 	struct held_key *key;
@@ -226,7 +294,7 @@ static void holds_lose_all(struct holds *holds, const struct line_problem *why)
 	}
 }
 
-/* The same problem for everybody who waits. */
+/* Answers all holds that wait. */
 static void holds_refuse_all(struct holds *holds, const struct line_problem *problem)
 {
 	struct held_key *key;
@@ -249,32 +317,45 @@ static void holds_try_all(struct holds *holds)
 
 /* The lease -------------------------------------------------------------------------------------------- */
 
-/* Writes of leases ------------------------------------------------------------------------------------- */
+/* False: there is no room for the write. */
+static bool submit(struct holds *holds, struct holds_write *write, const struct request_call *call, bool urgent)
+{
+	struct engine *engine = holds->engine;
+	struct request *request = urgent || session_has_room(engine->session)
+					  ? request_new(engine->options.pool, call, &key_space_all)
+					  : NULL;
+	if (request == NULL)
+		return false;
+	request->own = write;
+	request->urgent = urgent;
+	write->busy = session_submit(engine->session, request, engine->now_ms, engine->now_ms);
+	return write->busy;
+}
 
-/* False: there is no room for it. */
+/* Renewals are urgent, so that no key is lost when clients write more than the members take. False: there is no room for the write. */
 static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uint64_t lease, uint32_t lasts_ms,
 			    uint64_t now_ms)
 {
 	struct holds_write *write = holds->writes;
+	uint8_t lasts[KV_LEASE_VALUE_SIZE];
 	while (write < holds->writes + HOLDS_LEASE_WRITES_MAX && write->busy)
 		write++;
 	if (write == holds->writes + HOLDS_LEASE_WRITES_MAX)
 		return false;
-	*write = (struct holds_write){.operation = KV_LEASE,
-				      .lease = lease,
-				      .lasts_ms = lasts_ms,
-				      .handed_ms = now_ms,
-				      .kind = (uint8_t)kind};
-	write->busy = holds->options.events.write(holds->options.events.arg, write);
-	return write->busy;
+	*write = (struct holds_write){.lease = lease, .handed_ms = now_ms, .kind = (uint8_t)kind};
+	put_le32(lasts, lasts_ms);
+	const struct request_call call = {
+		.kind = REQUEST_WRITE, .operation = KV_LEASE, .expected = lease, .value = {lasts, sizeof lasts}};
+	return submit(holds, write, &call, lease != 0 && lasts_ms > 0);
 }
 
-static void remember(struct holds *holds, uint64_t lease)
+/* The next bridge of this host must know this lease; 0: there is none. */
+static void remember(const struct holds *holds, uint64_t lease)
 {
-	holds->options.events.remember(holds->options.events.arg, lease);
+	const struct engine_events *events = &holds->engine->options.events;
+	if (events->leased != NULL)
+		events->leased(events->arg, lease);
 }
-
-/* The lease: Life -------------------------------------------------------------------------------------- */
 
 static bool holds_lease_is_former(const struct holds *holds, uint64_t lease)
 {
@@ -296,7 +377,7 @@ static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
 	holds->next_ms = now_ms;
 }
 
-/* It ends, or has ended: the store has forgotten it, or it was not renewed in time. */
+/* The lease is lost: the store has forgotten it, or it was not renewed in time. */
 static void holds_lease_lose(struct holds *holds, const struct line_problem *why, uint64_t now_ms)
 {
 	raft_assert(holds->lease != 0);
@@ -335,7 +416,7 @@ static void holds_lease_turn(struct holds *holds, uint64_t now_ms)
 		return;
 	if (holds->lease != 0)
 		renew(holds, now_ms);
-	else if (!TAILQ_EMPTY(&holds->keys) && !holds->opening && !holds->stopping)
+	else if (!TAILQ_EMPTY(&holds->keys) && !holds->opening && !holds->engine->stopping)
 		holds->opening = hand_over_lease(holds, WRITE_OPEN, 0, HOLDS_LEASE_MS, now_ms);
 }
 
@@ -343,12 +424,11 @@ static uint64_t holds_lease_due_ms(const struct holds *holds)
 {
 	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
 	if (holds->lease == 0) /* there was no room to open one, if one is necessary */
-		return holds->opening || holds->stopping || TAILQ_EMPTY(&holds->keys) ? UINT64_MAX
-										      : holds->now_ms + HOLDS_AGAIN_MS;
+		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys)
+			       ? UINT64_MAX
+			       : holds->now_ms + HOLDS_AGAIN_MS;
 	return lost_ms < holds->next_ms ? lost_ms : holds->next_ms;
 }
-
-/* The lease: Outcomes ---------------------------------------------------------------------------------- */
 
 static void take_opened(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome,
 			uint64_t now_ms)
@@ -374,26 +454,12 @@ static void take_opened(struct holds *holds, const struct holds_write *write, co
 static void take_renewed(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome,
 			 uint64_t now_ms)
 {
-	static const struct line_problem ended = {
-		.error = LINE_E_LOST,
-		.text = "the members have not heard of this host for 10 s; another client may have the key"};
 	if (write->lease != holds->lease || outcome->fate != HOLDS_DONE)
 		return;
 	if (outcome->number == 0)
-		holds_lease_lose(holds, &ended, now_ms);
+		holds_lease_lose(holds, &lease_ended, now_ms);
 	else if (write->handed_ms > holds->renewed_ms)
 		holds->renewed_ms = write->handed_ms;
-}
-
-static void holds_lease_written(struct holds *holds, struct holds_write *write, const struct holds_outcome *outcome,
-				uint64_t now_ms)
-{
-	raft_assert(write->busy);
-	write->busy = false;
-	if (write->kind == WRITE_OPEN)
-		take_opened(holds, write, outcome, now_ms);
-	else if (write->kind == WRITE_RENEW)
-		take_renewed(holds, write, outcome, now_ms);
 }
 
 /* Writes ----------------------------------------------------------------------------------------------- */
@@ -404,18 +470,14 @@ static void hand_over(struct holds *holds, struct held_key *key, enum holds_writ
 	step.key = key->bytes;
 	step.key_size = key->size;
 	step.flags |= KV_STEP_VALUE;
-	key->write = (struct holds_write){.operation = KV_TRANSACTION,
-					  .lease = step.lease,
-					  .step = step,
-					  .key = key,
-					  .handed_ms = now_ms,
-					  .kind = (uint8_t)kind};
-	key->write.busy = holds->options.events.write(holds->options.events.arg, &key->write);
-	if (!key->write.busy)
+	key->write = (struct holds_write){.key = key, .lease = step.lease, .handed_ms = now_ms, .kind = (uint8_t)kind};
+	const struct request_call call = {
+		.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
+	if (!submit(holds, &key->write, &call, false))
 		mark(holds, key);
 }
 
-/* Puts the key for the first that waits. revision: that this host has it at; 0: nobody has it. */
+/* Puts the key for the first waiting hold, if the key has this revision. */
 static void put_key(struct holds *holds, struct held_key *key, uint64_t revision, uint64_t now_ms)
 {
 	struct hold *first = TAILQ_FIRST(&key->waiting);
@@ -440,14 +502,14 @@ static void drop_key(struct holds *holds, struct held_key *key, uint64_t now_ms)
 		  now_ms);
 }
 
-/* Deletes the key if it is absent. */
+/* "Delete the key if it is absent" changes nothing, and returns the key in order with the other writes. */
 static void look_at_key(struct holds *holds, struct held_key *key, uint64_t now_ms)
 {
 	hand_over(holds, key, WRITE_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT},
 		  now_ms);
 }
 
-/* What the key needs next. */
+/* Hands over the write that the key needs next, or frees the key. */
 static void proceed(struct holds *holds, struct held_key *key, uint64_t now_ms)
 {
 	if (key->write.busy)
@@ -491,11 +553,10 @@ static void take_key(struct holds *holds, struct held_key *key, uint64_t token)
 	key->holder = taker;
 	key->look = token < key->write.began; /* else no change since then can have been missed */
 	holds->stats.held++;
-	holds->options.events.answered(holds->options.events.arg, taker,
-				       &(struct hold_answer){.verdict = HOLD_TAKEN, .number = token});
+	answer_stream(taker->owner, ANSWER_OK, token, NULL, 0);
 }
 
-/* The first that waits and wants this very value. */
+/* Returns the first waiting hold that wants this very value. */
 static struct hold *find_value(const struct held_key *key, const struct kv_result *result)
 {
 	struct hold *hold;
@@ -538,9 +599,6 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 {
 	static const struct line_problem unsure = {.error = LINE_E_LOST,
 						   .text = "the members have forgotten what this host wrote last"};
-	static const struct line_problem ended = {
-		.error = LINE_E_LOST,
-		.text = "the members have not heard of this host for 10 s; another client may have the key"};
 	const struct kv_result *result = &outcome->result;
 	bool valid = key->taker != NULL && key->write.lease == holds->lease;
 	key->lease = key->write.lease;
@@ -553,13 +611,13 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 			answer_problem(holds, key->taker, &outcome->problem);
 	} else if (result->status == KV_STEP_OK && valid) {
 		take_key(holds, key, result->revision);
-	} else if (result->status == KV_STEP_OK && !holds->stopping) {
+	} else if (result->status == KV_STEP_OK && !holds->engine->stopping) {
 		if (key->holder != NULL) /* its connection asked for the key again, and left */
 			end_hold(holds, key, &unsure);
 		key->drop = true;
 	} else if (result->status == KV_STEP_NOT_FOUND) {
 		if (key->write.lease == holds->lease)
-			holds_lease_lose(holds, &ended, now_ms);
+			holds_lease_lose(holds, &lease_ended, now_ms);
 	} else if (result->status != KV_STEP_OK) {
 		if (key->holder != NULL) {
 			key->changed = outcome->number;
@@ -574,24 +632,19 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 static void take_drop(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
 {
 	const struct kv_result *result = &outcome->result;
-	struct hold_answer released = {.verdict = HOLD_RELEASED, .number = outcome->number};
-	key->drop = outcome->fate == HOLDS_UNKNOWN; /* once more: then it is sure */
-	if (key->releaser == NULL)
+	struct hold *hold = key->releaser;
+	key->drop = outcome->fate == HOLDS_UNKNOWN; /* after a second drop the key is surely gone */
+	if (hold == NULL)
 		return;
-	if (key->drop) {
-		key->releaser->expired = true;
-		return;
-	}
-	if (outcome->fate == HOLDS_REFUSED)
-		released = (struct hold_answer){.verdict = HOLD_PROBLEM, .problem = outcome->problem};
+	if (key->drop)
+		hold->expired = true;
+	else if (outcome->fate == HOLDS_REFUSED)
+		answer_problem(holds, hold, &outcome->problem);
 	else if (result->status == KV_STEP_MISMATCH)
-		released = (struct hold_answer){.verdict = HOLD_HELD,
-						.number = result->revision,
-						.value = result->value,
-						.value_size = result->value_size};
-	else if (result->status != KV_STEP_OK && !key->releaser->expired)
-		released.verdict = HOLD_NOT_FOUND;
-	answer(holds, key->releaser, &released);
+		answer(holds, hold, ANSWER_VALUE, result->revision, result->value, result->value_size);
+	else
+		answer(holds, hold, result->status == KV_STEP_OK || hold->expired ? ANSWER_OK : ANSWER_NOT_FOUND,
+		       outcome->number, NULL, 0);
 }
 
 static void take_look(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
@@ -609,15 +662,33 @@ static void take_look(struct holds *holds, struct held_key *key, const struct ho
 	key->gone = outcome->result.revision == 0;
 }
 
-void holds_written(struct holds *holds, struct holds_write *write, const struct holds_outcome *outcome, uint64_t now_ms)
+static struct holds_outcome outcome_of(const struct request *request, const uint8_t *data, uint32_t size)
 {
+	struct holds_outcome outcome = {.number = request->answer == ANSWER_NOT_FOUND ? 0 : request->number,
+					.problem = request->problem};
+	struct kv_results results;
+	if (request->answer == ANSWER_PROBLEM)
+		outcome.fate = request->problem.error == LINE_E_UNKNOWN ? HOLDS_UNKNOWN : HOLDS_REFUSED;
+	else if (request->answer == ANSWER_RESULTS &&
+		 (!kv_results_decode(data, size, &results) || !kv_results_next(&results, &outcome.result)))
+		outcome.fate = HOLDS_UNKNOWN;
+	return outcome;
+}
+
+void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size)
+{
+	const struct holds_outcome taken = outcome_of(request, data, size), *outcome = &taken;
+	struct holds_write *write = request->own;
 	struct held_key *key = write->key;
-	if (key == NULL) {
-		holds_lease_written(holds, write, outcome, now_ms);
-		return;
-	}
+	uint64_t now_ms = holds->engine->now_ms;
 	raft_assert(write->busy);
 	write->busy = false;
+	if (write->kind == WRITE_OPEN)
+		take_opened(holds, write, outcome, now_ms);
+	else if (write->kind == WRITE_RENEW)
+		take_renewed(holds, write, outcome, now_ms);
+	if (key == NULL)
+		return;
 	if (write->kind == WRITE_DROP)
 		take_drop(holds, key, outcome);
 	else if (write->kind == WRITE_LOOK)
@@ -630,67 +701,72 @@ void holds_written(struct holds *holds, struct holds_write *write, const struct 
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-struct hold *hold_new(struct holds *holds, const struct hold_wish *wish, uint64_t now_ms)
+/* False: no memory, or too many holds. */
+static bool add_hold(struct holds *holds, struct stream *stream, const struct request *request, uint64_t since_ms)
 {
-	struct held_key *key = find_key(holds, wish->key, wish->key_size);
-	size_t bytes = wish->value_size + (key == NULL ? wish->key_size : 0);
-	raft_assert(wish->key_size > 0 && wish->key_size <= KV_KEY_SIZE_MAX);
+	struct held_key *key = find_key(holds, request->bytes, request->key_size);
+	size_t bytes = request->value_size + (key == NULL ? request->key_size : 0u);
 	if (holds->stats.held + holds->stats.waiting >= HOLDS_MAX || holds->bytes + bytes > HOLDS_BYTES_MAX)
-		return NULL;
-	struct hold *hold = memory_zero(1, sizeof *hold + wish->value_size);
+		return false;
+	struct hold *hold = memory_zero(1, sizeof *hold + request->value_size);
 	if (hold != NULL && key == NULL)
-		key = make_key(holds, wish->key, wish->key_size);
+		key = make_key(holds, request->bytes, request->key_size);
 	if (hold == NULL || key == NULL) {
 		memory_free(hold);
-		return NULL;
+		return false;
 	}
-	hold->owner = wish->owner;
-	hold->request = wish->request;
+	LIST_INSERT_HEAD(&stream->holds, hold, owned);
+	hold->owner = stream;
 	hold->key = key;
-	hold->value_size = wish->value_size;
-	put_bytes(hold->value, wish->value, wish->value_size);
-	holds->bytes += wish->value_size;
+	hold->value_size = request->value_size;
+	put_bytes(hold->value, request->bytes + request->key_size, request->value_size);
+	holds->bytes += request->value_size;
 	holds->stats.waiting++;
-	hold->only_looks = wish->only_looks;
+	hold->only_looks = request->operation == KV_DELETE;
 	if (hold->only_looks)
 		TAILQ_INSERT_TAIL(&key->lookers, hold, waiting);
 	else if (key->holder != NULL && key->holder->owner == hold->owner)
 		TAILQ_INSERT_HEAD(&key->waiting, hold, waiting);
 	else
 		TAILQ_INSERT_TAIL(&key->waiting, hold, waiting);
-	hold->expired = wish->wait_ms == 0;
+	hold->expired = request->expected == 0;
 	deadlines_set(&holds->deadlines, &hold->deadline,
-		      now_ms + (hold->expired ? holds->options.timeout_ms : wish->wait_ms));
-	key->foreign = false; /* who comes back to a key that it had must try */
+		      since_ms + (hold->expired ? holds->engine->options.timeout_ms : request->expected));
+	key->foreign = false; /* the client may come back for a key that it had, so the put is tried */
 	mark(holds, key);
-	return hold;
+	return true;
 }
 
-bool hold_has_key(const struct hold *hold, const uint8_t *key, size_t key_size)
+static void release(struct holds *holds, struct held_key *key, uint64_t since_ms)
 {
-	return hold->key->size == key_size && memcmp(hold->key->bytes, key, key_size) == 0;
-}
-
-void hold_release(struct holds *holds, struct hold *hold, void *request, uint64_t now_ms)
-{
-	struct held_key *key = hold->key;
-	raft_assert(key->holder == hold && key->releaser == NULL);
+	struct hold *hold = key->holder;
+	raft_assert(key->releaser == NULL);
 	key->holder = NULL;
 	key->releaser = hold;
 	key->drop = true;
 	holds->stats.held--;
-	hold->request = request;
 	hold->expired = false;
-	deadlines_set(&holds->deadlines, &hold->deadline, now_ms + holds->options.timeout_ms);
+	deadlines_set(&holds->deadlines, &hold->deadline, since_ms + holds->engine->options.timeout_ms);
 	mark(holds, key);
 }
 
-void hold_leave(struct holds *holds, struct hold *hold)
+bool holds_submit(struct holds *holds, struct request *request, uint64_t since_ms)
+{
+	struct held_key *key = find_key(holds, request->bytes, request->key_size);
+	if (request->operation != KV_DELETE || key == NULL || key->holder == NULL ||
+	    key->holder->owner != request->stream)
+		return add_hold(holds, request->stream, request, since_ms);
+	release(holds, key, since_ms);
+	return true;
+}
+
+/* The key is removed as soon as it is known to be in the store. */
+static void leave_hold(struct holds *holds, struct hold *hold)
 {
 	struct held_key *key = hold->key;
 	if (key->holder == hold) {
 		key->holder = NULL;
-		key->drop = !holds->stopping;
+		key->drop = !holds->engine->stopping;
 		holds->stats.held--;
 	} else if (key->releaser == hold) {
 		key->releaser = NULL;
@@ -701,38 +777,69 @@ void hold_leave(struct holds *holds, struct hold *hold)
 	mark(holds, key);
 }
 
+void holds_leave(struct holds *holds, struct stream *stream)
+{
+	while (!LIST_EMPTY(&stream->holds))
+		leave_hold(holds, LIST_FIRST(&stream->holds));
+}
+
 /* Changes ---------------------------------------------------------------------------------------------- */
 
-void holds_changed(struct holds *holds, const uint8_t *bytes, size_t size, enum kv_event_kind kind, uint64_t index)
+static void on_change(void *arg, const struct kv_event *event)
 {
-	struct held_key *key = find_key(holds, bytes, size);
-	if (key == NULL || kind == KV_EVENT_TIME || kind == KV_EVENT_TIMELESS || index < key->changed)
+	struct held_key *key = arg;
+	if (event->key_size != key->size || event->kind > KV_EVENT_EXPIRE || event->index < key->changed)
 		return; /* a transaction may change the key more than once: the last change counts */
-	key->changed = index;
-	key->gone = kind != KV_EVENT_PUT;
+	key->changed = event->index;
+	key->gone = event->kind != KV_EVENT_PUT;
 	if (key->gone)
 		key->foreign = false;
-	if (!key->write.busy) /* or its outcome says first whose change this was */
-		judge(holds, key);
-	mark(holds, key);
+	if (!key->write.busy) /* else the outcome of the write says first whose change this was */
+		judge(key->holds, key);
+	mark(key->holds, key);
 }
 
-void holds_began(struct holds *holds, const uint8_t *bytes, size_t size, uint64_t index)
+/* The watch tells every change after the entry `index`. An earlier change may have been missed, so the key is looked at once. */
+static void on_position(void *arg, uint64_t index)
 {
-	struct held_key *key = find_key(holds, bytes, size);
-	if (key == NULL)
+	struct held_key *key = arg;
+	if (key->watch_begun)
 		return;
+	key->watch_begun = true;
 	key->look = key->holder != NULL && key->holder->token < index;
 	key->write.began = index;
-	key->foreign = false; /* it may be free by now */
-	mark(holds, key);
+	key->foreign = false; /* the key may be free by now */
+	mark(key->holds, key);
 }
 
-void holds_unsure(struct holds *holds)
+static void on_watch_ended(void *arg, const struct line_problem *why)
+{
+	struct held_key *key = arg;
+	(void)why;
+	key->watch = NULL;
+	key->holds->lacks_watch = true;
+}
+
+static void open_watch(struct held_key *key)
+{
+	static const struct watch_events events = {.event = on_change, .at = on_position, .ended = on_watch_ended};
+	const struct watch_wish wish = {.events = &events, .arg = key, .prefix = key->bytes, .prefix_size = key->size};
+	key->watch_begun = false;
+	key->watch = watch_open(key->holds->engine->watches, &wish, key->holds->engine->now_ms);
+	key->holds->lacks_watch |= key->watch == NULL;
+}
+
+/* The changes that were missed without a watch are found by looking at the keys. */
+static void mend_watches(struct holds *holds, uint64_t now_ms)
 {
 	struct held_key *key;
+	holds->lacks_watch = false;
+	holds->mend_ms = now_ms + HOLDS_MEND_MS;
 	TAILQ_FOREACH(key, &holds->keys, all)
 	{
+		if (key->watch != NULL)
+			continue;
+		open_watch(key);
 		key->look = key->holder != NULL;
 		key->foreign = false;
 		mark(holds, key);
@@ -758,7 +865,7 @@ static struct hold *hold_of_deadline(struct deadline *deadline)
 	return (struct hold *)(void *)((uint8_t *)deadline - offsetof(struct hold, deadline));
 }
 
-static void expire(struct holds *holds, struct hold *hold)
+static void expire_hold(struct holds *holds, struct hold *hold)
 {
 	static const struct line_problem unknown = {
 		.error = LINE_E_UNKNOWN,
@@ -770,7 +877,8 @@ static void expire(struct holds *holds, struct hold *hold)
 	if (key->releaser != hold && !hold->expired) {
 		hold->expired = true;
 		key->foreign = false;
-		deadlines_set(&holds->deadlines, &hold->deadline, hold->deadline.ms + holds->options.timeout_ms);
+		deadlines_set(&holds->deadlines, &hold->deadline,
+			      hold->deadline.ms + holds->engine->options.timeout_ms);
 	} else {
 		bool unsure = key->releaser == hold || key->taker == hold;
 		answer_problem(holds, hold, unsure ? &unknown : &no_quorum);
@@ -790,10 +898,12 @@ void holds_turn(struct holds *holds, uint64_t now_ms)
 	struct held_key *key;
 	if (is_idle(holds))
 		return;
+	if (holds->lacks_watch && now_ms >= holds->mend_ms)
+		mend_watches(holds, now_ms);
 	while ((deadline = deadlines_take(&holds->deadlines, now_ms)) != NULL)
-		expire(holds, hold_of_deadline(deadline));
+		expire_hold(holds, hold_of_deadline(deadline));
 	holds_lease_turn(holds, now_ms);
-	/* Those for which there is no room are left for the next turn. */
+	/* Keys whose write finds no room are left for the next turn. */
 	TAILQ_CONCAT(&dirty, &holds->dirty, dirty);
 	while ((key = TAILQ_FIRST(&dirty)) != NULL) {
 		TAILQ_REMOVE(&dirty, key, dirty);
@@ -805,26 +915,24 @@ void holds_turn(struct holds *holds, uint64_t now_ms)
 
 uint64_t holds_due_ms(const struct holds *holds)
 {
-	uint64_t due_ms = deadlines_due_ms(&holds->deadlines), lease_ms = holds_lease_due_ms(holds);
 	if (is_idle(holds))
 		return UINT64_MAX;
-	if (lease_ms < due_ms)
-		due_ms = lease_ms;
-	if ((!TAILQ_EMPTY(&holds->dirty) || holds->renews_former) && holds->now_ms + HOLDS_AGAIN_MS < due_ms)
-		due_ms = holds->now_ms + HOLDS_AGAIN_MS;
-	return due_ms;
+	uint64_t due_ms = min_u64(deadlines_due_ms(&holds->deadlines), holds_lease_due_ms(holds));
+	if (!TAILQ_EMPTY(&holds->dirty) || holds->renews_former)
+		due_ms = min_u64(due_ms, holds->now_ms + HOLDS_AGAIN_MS);
+	return holds->lacks_watch ? min_u64(due_ms, holds->mend_ms) : due_ms;
 }
 
-/* Life ------------------------------------------------------------------------------------------------- */
+/* Life ------------------------------------------------------------------------------------------------ */
 
-struct holds *holds_new(const struct holds_options *options)
+struct holds *holds_new(struct engine *engine)
 {
 	struct holds *holds = memory_zero(1, sizeof *holds);
 	if (holds == NULL)
 		return NULL;
-	holds->options = *options;
-	holds->former[0] = options->former;
-	holds->renews_former = options->former != 0;
+	holds->engine = engine;
+	holds->former[0] = engine->options.former_lease;
+	holds->renews_former = holds->former[0] != 0;
 	for (unsigned k = 0; k < HOLDS_BUCKETS; k++)
 		TAILQ_INIT(&holds->buckets[k]);
 	TAILQ_INIT(&holds->keys);
@@ -833,28 +941,17 @@ struct holds *holds_new(const struct holds_options *options)
 	return holds;
 }
 
-struct holds *holds_free(struct holds *holds)
+void holds_free(struct holds *holds)
 {
-	if (holds == NULL)
-		return NULL;
-	struct held_key *key;
-	while ((key = TAILQ_FIRST(&holds->keys)) != NULL) {
-		/* Their clients are gone already. */
-		raft_assert(key->holder == NULL && key->releaser == NULL && TAILQ_EMPTY(&key->waiting) &&
-			    TAILQ_EMPTY(&key->lookers));
-		holds->options.events.unwatch(holds->options.events.arg, key->watch);
-		TAILQ_REMOVE(&holds->keys, key, all);
-		memory_free(key);
-	}
+	while (holds != NULL && !TAILQ_EMPTY(&holds->keys))
+		free_key(holds, TAILQ_FIRST(&holds->keys));
 	memory_free(holds);
-	return NULL;
 }
 
 void holds_stop(struct holds *holds, uint64_t now_ms)
 {
 	static const struct line_problem stopping = {.error = LINE_E_BUSY,
 						     .text = "the bridge stops; the key is not held, ask the next one"};
-	holds->stopping = true;
 	holds_refuse_all(holds, &stopping);
 	if (holds->lease != 0)
 		holds->next_ms = now_ms; /* a whole lease for the clients to come back in */

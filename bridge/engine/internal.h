@@ -2,10 +2,9 @@
 #ifndef RAFT_KV_BRIDGE_ENGINE_INTERNAL_H
 #define RAFT_KV_BRIDGE_ENGINE_INTERNAL_H
 
-#include "bridge/engine/engine.h"
-#include "bridge/engine/holds.h"
-#include "bridge/engine/session.h"
-#include "bridge/engine/watch.h"
+#include "bridge/engine/members.h"
+#include "bridge/engine/request.h"
+#include "bridge/engine/stats.h"
 
 #include <sys/queue.h>
 
@@ -16,14 +15,14 @@ struct stream {
 	struct engine *engine;
 	void *owner;
 	struct request *head, *tail; /* unanswered, or answered and waiting for their turn */
-	struct request *next;	     /* the first one that has to be sent, or sent again; NULL: none */
-	struct stream_list *list;    /* of the engine; NULL: it is in none */
+	struct request *next;	     /* the first request that has to be sent, or sent again; NULL: none */
+	struct stream_list *list;    /* the engine's list in which the stream waits; NULL: none */
 	TAILQ_ENTRY(stream) entry;
 	LIST_HEAD(, hold) holds;
 	struct watch *watch; /* of the request at the head */
 	size_t kept_bytes;
 	uint64_t room_since_ms; /* when the owner last had room again: the time of no request begins earlier */
-	uint32_t estimate;	/* bytes of a value, as the large ones of late; 0: none was read yet */
+	uint32_t estimate;	/* the expected size of a value; 0: no value was read yet */
 	uint16_t n_requests;
 	uint16_t n_writes, n_reads, n_stale; /* unanswered; stale reads count in n_reads, too */
 	uint16_t n_reads_sent;
@@ -42,30 +41,58 @@ struct engine {
 	bool stopping;
 	bool wants_leader;
 
-	struct stream_list resumed;   /* an answer has come, and their next request may be free to go */
-	struct stream_list starved;   /* they wait for room in the session … */
-	struct stream_list returning; /* … or for room for a write that returns values */
+	struct stream_list resumed;   /* streams that got an answer, so that their next request may be free to go */
+	struct stream_list starved;   /* streams that wait for room in the session */
+	struct stream_list returning; /* streams that wait for room for a write that returns values */
 	size_t kept_bytes;
 	uint32_t estimate; /* as in struct stream, of all streams */
-
-	TAILQ_HEAD(key_watch_list, key_watch) broken_watches; /* stream_holds.c */
-	uint64_t mend_ms;
 };
 
-/* stream.c */
+/* Follows the sizes of values: the estimate grows at once, and fades slowly. It never returns to 0, which means "not known". */
+static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
+{
+	uint32_t faded = *estimate - *estimate / fading;
+	*estimate = size >= faded ? size + 1 : faded;
+}
+
+/* engine.c -------------------------------------------------------------------------------------------- */
+
 /* request->answer is set. A read is asked again if its answer cannot be handed out now. */
 void stream_take_answer(struct request *request, const uint8_t *data, uint32_t size);
-void stream_fail(struct request *request, enum line_error error, const char *text);
-void stream_give_up(struct stream *stream); /* all its requests */
-void streams_turn(struct engine *engine);
-bool streams_are_due(const struct engine *engine);
+void stream_give_up(struct stream *stream); /* ends all its requests without an answer */
 
-/* stream_holds.c */
-bool stream_holds_start(struct engine *engine); /* False: no memory */
-void stream_hold(struct stream *stream, struct request *request, uint64_t since_ms);
-void stream_leave_holds(struct stream *stream);
-void stream_holds_written(struct engine *engine, struct request *request, const uint8_t *data, uint32_t size);
-void stream_holds_turn(struct engine *engine);
-uint64_t stream_holds_due_ms(const struct engine *engine);
+/* session.c ------------------------------------------------------------------------------------------- */
+
+struct session *session_new(struct engine *engine); /* NULL: no memory */
+void session_free(struct session *session);	    /* NULL is fine */
+bool session_has_room(const struct session *session);
+bool session_has_room_for_values(const struct session *session); /* for a write that returns stored values */
+/* Takes a write, a read or a status request that was read at read_ms. stream_take_answer or holds_written follows. False: no memory. */
+bool session_submit(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
+	__attribute__((warn_unused_result));
+/* When the time of a write would begin that was read at read_ms, and submitted now. */
+uint64_t session_write_begins_ms(const struct session *session, uint64_t read_ms, uint64_t now_ms);
+/* Forgets an unanswered read, as if it had not been submitted. */
+void session_withdraw(struct session *session, struct request *request);
+void session_reply(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms);
+void session_turn(struct session *session, uint64_t now_ms);
+uint64_t session_due_ms(struct session *session, uint64_t now_ms);
+void session_get_stats(const struct session *session, struct engine_stats *stats);
+
+/* holds.c --------------------------------------------------------------------------------------------- */
+
+struct holds *holds_new(struct engine *engine); /* NULL: no memory */
+void holds_free(struct holds *holds);		/* NULL is fine */
+/* Takes the hold or release at the head of its stream. The answer comes in a later call. False: no memory, or too many holds. */
+bool holds_submit(struct holds *holds, struct request *request, uint64_t since_ms);
+void holds_leave(struct holds *holds, struct stream *stream); /* the stream's keys are released */
+/* The answer to a write with `own`. LINE_E_UNKNOWN means that the write was applied, or never will be. */
+void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
+void holds_forget(struct holds *holds, uint64_t now_ms); /* the cluster was restored or founded anew */
+void holds_turn(struct holds *holds, uint64_t now_ms);
+uint64_t holds_due_ms(const struct holds *holds);
+void holds_stop(struct holds *holds, uint64_t now_ms); /* as engine_stop */
+struct holds_stats holds_get_stats(const struct holds *holds);
 
 #endif

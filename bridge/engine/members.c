@@ -1,8 +1,6 @@
 /* See members.h. */
 #include "bridge/engine/members.h"
 
-#include "bridge/base/memory.h"
-#include "bridge/engine/leader.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
@@ -10,18 +8,36 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PACE_MS_MAX 50u	       /* between two rounds of questions, when somebody waits for a leader */
-#define PACE_IDLE_MS_MAX 1000u /* when nobody does */
+#define PACE_MS_MIN 5u
+#define PACE_MS_MAX 50u	       /* between two rounds of questions, when a request waits for a leader */
+#define PACE_IDLE_MS_MAX 1000u /* between two rounds, when no request waits */
 #define MISSED_MS 3000u	       /* without a leader for this long, the journal says why */
 #define WITHOUT_DATA_MS 1000u  /* a member that lacks the data is asked again after this long */
-#define ASK_MS 500u	       /* the membership is asked for this often at most */
-#define ASK_AGAIN_MS 5000u     /* and this often in any case: nobody tells of a member that joins */
-#define OTHERS_MS 2000u	       /* without a word from anybody for this long, others are tried */
+#define ASK_MS 500u	       /* the shortest time between two questions for the membership */
+#define ASK_AGAIN_MS 5000u     /* the longest such time: nobody reports a member that joins */
+#define OTHERS_MS 2000u	       /* after this time without any answer, other endpoints are tried */
+#define UNANSWERED_MAX 3u      /* questions to one member, so that the queue of a stopped member does not fill */
+#define UNANSWERED_MS 1000u    /* after this time, one more question is sent */
+/* A claim of a lower term is believed after this time without any leader: the cluster may have been founded again. Until then the claim may
+ * come from a leader that was paused and does not know that it was replaced. */
+#define LOWER_TERM_MS 1000u
 #define TEXT_MAX 4096u
 
 /* Ids of this module's own questions. */
 #define ID_LEADER 0u
 #define ID_MEMBERSHIP 1u
+
+struct leader_search {
+	int leader;    /* stays until it is denied, or a claim of a higher term replaces it; MEMBERS_NONE: not known */
+	uint64_t term; /* of the newest leader that was known */
+	uint64_t lost_ms;  /* when the last leader was denied */
+	uint64_t round_ms; /* when the last round of questions began */
+	uint64_t pace_ms;  /* from that round to the next one */
+	struct {
+		uint64_t asked_ms;
+		unsigned unanswered;
+	} members[RAFT_MEMBERS_MAX];
+};
 
 struct member {
 	uint64_t id; /* 0: the number is free */
@@ -30,7 +46,7 @@ struct member {
 	uint64_t sent_ms;	  /* when the first frame since the last receipt was sent; 0: none was */
 	uint64_t follows;	  /* the leader that it named last, 0: none */
 	uint64_t without_data_ms; /* when it said last that it has not received the data; 0: never */
-	uint64_t connection;	  /* counts them */
+	uint64_t connection;	  /* counts the connections to the member */
 	bool up;
 	bool refused; /* the last connection failed because of keys */
 };
@@ -54,15 +70,15 @@ struct members {
 	int heard_from;
 	uint64_t index;	    /* of the membership that is followed; 0: the file's */
 	uint64_t asked_ms;  /* when the membership was asked for last */
-	bool wanted;	    /* it should be asked for soon */
-	bool partial;	    /* some of it could not be connected to: tried again when it is heard of again */
-	bool lacks_keys;    /* that was because this host has no keys */
+	bool wanted;	    /* the membership should be asked for soon */
+	bool partial;	    /* a member could not be connected to; that is tried again with the next membership */
+	bool lacks_keys;    /* a member could not be connected to because this host has no keys */
 	bool uses_known;    /* the connections are to `known`, not to `file` */
-	bool file_is_new;   /* it has changed and was not tried yet */
+	bool file_is_new;   /* the configuration file has changed, and its members were not tried yet */
 	uint64_t news_ms;   /* when anything was last received, or other members were tried */
 	uint64_t founding;  /* changes when the members turn out to be of another founding of the cluster */
-	uint64_t confirmed; /* generation whose leader has told the membership … */
-	struct kv_membership confirmed_by; /* … which was this */
+	uint64_t confirmed; /* the last generation whose leader has told the membership */
+	struct kv_membership confirmed_by; /* the membership that this leader told */
 
 	unsigned n;
 	struct member members[RAFT_MEMBERS_MAX];
@@ -84,6 +100,82 @@ void members_log(const struct members *members, int level, const char *event, co
 	note.event = event;
 	note.text = text;
 	events->note(events->arg, &note);
+}
+
+/* The search for a leader: whom to ask, when, and whose claim to believe ------------------------------ */
+
+static void leader_search_init(struct leader_search *search)
+{
+	*search = (struct leader_search){.leader = MEMBERS_NONE, .pace_ms = PACE_MS_MIN};
+}
+
+static uint64_t leader_search_due_ms(const struct leader_search *search)
+{
+	return search->round_ms + search->pace_ms;
+}
+
+/* Without a leader all members are asked in rounds, which become rarer until they are `pace_max_ms` apart. True: a round begins. */
+static bool leader_search_begin_round(struct leader_search *search, uint64_t pace_max_ms, uint64_t now_ms)
+{
+	if (search->pace_ms > pace_max_ms)
+		search->pace_ms = PACE_MS_MIN; /* somebody has begun to wait */
+	if (now_ms < leader_search_due_ms(search))
+		return false;
+	search->round_ms = now_ms;
+	search->pace_ms = search->pace_ms * 2 < pace_max_ms ? search->pace_ms * 2 : pace_max_ms;
+	return true;
+}
+
+static bool leader_search_may_ask(const struct leader_search *search, unsigned member, uint64_t now_ms)
+{
+	return search->members[member].unanswered < UNANSWERED_MAX ||
+	       now_ms >= search->members[member].asked_ms + UNANSWERED_MS;
+}
+
+static void leader_search_note_question(struct leader_search *search, unsigned member, bool sent, uint64_t now_ms)
+{
+	search->members[member].asked_ms = now_ms;
+	search->members[member].unanswered += sent ? 1 : 0;
+}
+
+static void leader_search_deny(struct leader_search *search, unsigned member, uint64_t now_ms)
+{
+	if (search->leader != (int)member)
+		return;
+	search->leader = MEMBERS_NONE;
+	search->lost_ms = now_ms;
+	search->pace_ms = PACE_MS_MIN;
+}
+
+/* The connection to the member has ended: it does not lead, and will not answer earlier questions. */
+static void leader_search_forget(struct leader_search *search, unsigned member, uint64_t now_ms)
+{
+	search->members[member].asked_ms = 0;
+	search->members[member].unanswered = 0;
+	leader_search_deny(search, member, now_ms);
+}
+
+/* Takes a member's answer to KV_REQUEST_LEADER. True: the member is the leader from now on, and was not before. */
+static bool leader_search_take(struct leader_search *search, unsigned member, const struct kv_answer_body *answer,
+			       uint64_t now_ms)
+{
+	search->members[member].unanswered = 0;
+	if (answer->answer == KV_ANSWER_NOT_LEADER)
+		leader_search_deny(search, member, now_ms);
+	if (answer->answer != KV_ANSWER_OK)
+		return false;
+	bool newer = answer->term > search->term;
+	if (search->leader == (int)member) {
+		search->term = newer ? answer->term : search->term;
+		return false;
+	}
+	bool believable = answer->term == search->term || now_ms >= search->lost_ms + LOWER_TERM_MS;
+	if (!newer && (search->leader != MEMBERS_NONE || !believable))
+		return false;
+	search->leader = (int)member;
+	search->term = answer->term;
+	search->pace_ms = PACE_MS_MIN;
+	return true;
 }
 
 /* Connections ------------------------------------------------------------------------------------------ */
@@ -133,21 +225,9 @@ unsigned members_count(const struct members *members)
 	return members->n;
 }
 
-static struct member *get_member(struct members *members, unsigned member)
-{
-	raft_assert(member < members->n);
-	return &members->members[member];
-}
-
-static const struct member *look_at_member(const struct members *members, unsigned member)
-{
-	raft_assert(member < members->n);
-	return &members->members[member];
-}
-
 uint64_t members_id(const struct members *members, unsigned member)
 {
-	return look_at_member(members, member)->id;
+	return members->members[member].id;
 }
 
 struct engine_member members_describe(const struct members *members, unsigned k, uint64_t now_ms)
@@ -166,12 +246,12 @@ struct engine_member members_describe(const struct members *members, unsigned k,
 
 bool members_is_up(const struct members *members, unsigned member)
 {
-	return look_at_member(members, member)->up;
+	return members->members[member].up;
 }
 
 bool members_is_silent(const struct members *members, unsigned member, uint64_t now_ms)
 {
-	uint64_t sent_ms = look_at_member(members, member)->sent_ms;
+	uint64_t sent_ms = members->members[member].sent_ms;
 	return sent_ms != 0 && now_ms >= sent_ms + members->options->silence_ms;
 }
 
@@ -182,7 +262,7 @@ uint64_t members_silence_ms(const struct members *members)
 
 void members_link(struct members *members, unsigned k, enum engine_link link, uint64_t now_ms)
 {
-	struct member *member = get_member(members, k);
+	struct member *member = &members->members[k];
 	const struct engine_note about = {.peer = member->id};
 	switch (link) {
 	case ENGINE_LINK_REFUSED:
@@ -193,8 +273,10 @@ void members_link(struct members *members, unsigned k, enum engine_link link, ui
 		member->connection++;
 		member->refused = false;
 		member->sent_ms = 0;
-		if (members->search.leader == LEADER_NONE)
-			leader_search_begin_anew(&members->search);
+		if (members->search.leader == MEMBERS_NONE) { /* the next round comes at once */
+			members->search.round_ms = 0;
+			members->search.pace_ms = PACE_MS_MIN;
+		}
 		members_log(members, 7, "member-connected", &about, "connected to member %llu",
 			    (unsigned long long)member->id);
 		break;
@@ -218,7 +300,7 @@ uint32_t members_take_lost(struct members *members)
 
 uint8_t *members_add(struct members *members, unsigned k, uint64_t id, uint8_t type, uint32_t size)
 {
-	struct kv_frame *frame = &get_member(members, k)->frame;
+	struct kv_frame *frame = &members->members[k].frame;
 	if (frame->n_items == 0)
 		kv_frame_begin(frame);
 	return kv_frame_add(frame, id, type, size);
@@ -227,7 +309,7 @@ uint8_t *members_add(struct members *members, unsigned k, uint64_t id, uint8_t t
 int members_send(struct members *members, unsigned k, uint64_t now_ms)
 {
 	const struct engine_links *links = &members->options->links;
-	struct member *member = get_member(members, k);
+	struct member *member = &members->members[k];
 	if (member->frame.n_items == 0)
 		return 0;
 	kv_frame_finish(&member->frame, KV_FRAME_REQUESTS, members->options->cluster);
@@ -238,10 +320,19 @@ int members_send(struct members *members, unsigned k, uint64_t now_ms)
 	return r;
 }
 
+bool members_ask(struct members *members, unsigned k, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
+		 uint64_t now_ms)
+{
+	uint8_t *room = members_add(members, k, id, type, size);
+	if (room != NULL && size > 0)
+		memcpy(room, body, size);
+	return room != NULL && members_send(members, k, now_ms) == 0;
+}
+
 bool members_read_frame(struct members *members, unsigned k, const uint8_t *frame, size_t size,
 			struct kv_frame_reader *ret_replies, uint64_t now_ms)
 {
-	struct member *member = get_member(members, k);
+	struct member *member = &members->members[k];
 	int r = kv_frame_read(frame, size, KV_FRAME_REPLIES, members->options->cluster, ret_replies);
 	if (r != KV_FRAME_OK) {
 		members_log(members, 4, "bad-reply-frame", &(struct engine_note){.lasting = true, .peer = member->id},
@@ -260,7 +351,7 @@ bool members_read_frame(struct members *members, unsigned k, const uint8_t *fram
 int members_leader(const struct members *members, uint64_t now_ms)
 {
 	int leader = members->search.leader;
-	if (leader == LEADER_NONE || members_is_silent(members, (unsigned)leader, now_ms))
+	if (leader == MEMBERS_NONE || members_is_silent(members, (unsigned)leader, now_ms))
 		return MEMBERS_NONE;
 	raft_assert(members->members[leader].up);
 	return leader;
@@ -268,7 +359,7 @@ int members_leader(const struct members *members, uint64_t now_ms)
 
 uint64_t members_leader_id(const struct members *members)
 {
-	return members->search.leader == LEADER_NONE ? 0 : members->members[members->search.leader].id;
+	return members->search.leader == MEMBERS_NONE ? 0 : members->members[members->search.leader].id;
 }
 
 uint64_t members_generation(const struct members *members)
@@ -308,7 +399,7 @@ int members_any(const struct members *members, uint64_t now_ms)
 	return best;
 }
 
-/* Finding it ------------------------------------------------------------------------------------------- */
+/* Finding the leader ---------------------------------------------------------------------------------- */
 
 void members_deny(struct members *members, unsigned member, uint64_t now_ms)
 {
@@ -347,9 +438,7 @@ static void ask_who_leads(struct members *members, unsigned k, uint64_t now_ms)
 	if (members->members[k].id == 0 || !leader_search_may_ask(&members->search, k, now_ms))
 		return;
 	raft_assert(members->members[k].frame.n_items == 0);
-	if (members_add(members, k, ID_LEADER, KV_REQUEST_LEADER, 0) == NULL)
-		return;
-	bool sent = members_send(members, k, now_ms) == 0;
+	bool sent = members_ask(members, k, ID_LEADER, KV_REQUEST_LEADER, NULL, 0, now_ms);
 	leader_search_note_question(&members->search, k, sent, now_ms);
 }
 
@@ -360,7 +449,7 @@ void members_poke(struct members *members, unsigned k, uint64_t now_ms)
 		ask_who_leads(members, k, now_ms);
 }
 
-/* Why there is none ------------------------------------------------------------------------------------ */
+/* Why there is no leader ------------------------------------------------------------------------------ */
 
 const char *members_unreachable_leader(const struct members *members, uint64_t *ret_id)
 {
@@ -591,7 +680,7 @@ void members_follow(struct members *members, uint64_t now_ms)
 		members->options->events.learned(members->options->events.arg, heard);
 }
 
-/* Only noted: the connection that it came over may be one that is to be closed. */
+/* members_follow acts on the membership later, because it may close the connection over which this frame came. */
 static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
 {
 	struct kv_membership heard = {0};
@@ -642,16 +731,10 @@ static void ask_membership(struct members *members, int leader, uint64_t now_ms)
 		return;
 	members->asked_ms = now_ms;
 	members->wanted = leader == MEMBERS_NONE;
-	for (unsigned k = 0; k < members->n; k++) {
-		if (!members->members[k].up || (leader != MEMBERS_NONE && leader != (int)k))
-			continue;
-		uint8_t *body = members_add(members, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS, 1);
-		if (body == NULL)
-			continue;
-		body[0] = KV_MEMBERS_WITH_KEYS;
-		if (members_send(members, k, now_ms) < 0)
-			members->wanted = true;
-	}
+	for (unsigned k = 0; k < members->n; k++)
+		if (members->members[k].up && (leader == MEMBERS_NONE || leader == (int)k))
+			members->wanted |= !members_ask(members, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS,
+							(const uint8_t[]){KV_MEMBERS_WITH_KEYS}, 1, now_ms);
 }
 
 /* Time ------------------------------------------------------------------------------------------------- */

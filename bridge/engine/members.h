@@ -27,12 +27,12 @@ unsigned members_count(const struct members *members);		     /* numbers ever giv
 uint64_t members_id(const struct members *members, unsigned member); /* 0: the number is free */
 struct engine_member members_describe(const struct members *members, unsigned member, uint64_t now_ms);
 bool members_is_up(const struct members *members, unsigned member);
-/* It was sent something a while ago, and nothing has come from it since. */
+/* The member has owed an answer for silence_ms. */
 bool members_is_silent(const struct members *members, unsigned member, uint64_t now_ms);
 void members_link(struct members *members, unsigned member, enum engine_link link, uint64_t now_ms);
 uint32_t members_take_lost(struct members *members); /* bits: the connections that have ended since the last call */
 
-/* The member to send to now: it leads, is connected and not silent. MEMBERS_NONE: hold what needs one. */
+/* The member that leads, is connected and is not silent, or MEMBERS_NONE. */
 int members_leader(const struct members *members, uint64_t now_ms);
 /* The id of the leader last known, 0: none. */
 uint64_t members_leader_id(const struct members *members);
@@ -55,13 +55,16 @@ int members_any(const struct members *members, uint64_t now_ms);
 void members_note_without_data(struct members *members, unsigned member, uint64_t now_ms);
 /* The member answered that it does not lead (any more). */
 void members_deny(struct members *members, unsigned member, uint64_t now_ms);
-/* Nothing has come for a while: asks the member for a sign of life, at most so often. */
+/* Asks the member for a sign of life, at most twice in silence_ms. */
 void members_poke(struct members *members, unsigned member, uint64_t now_ms);
 
 /* Adds a request to the member's next frame. NULL: the frame is full, send it first; or no memory. */
 uint8_t *members_add(struct members *members, unsigned member, uint64_t id, uint8_t type, uint32_t size);
 /* Sends what was added, if anything. Negative errno: nothing of it was sent, and all of it is forgotten. */
 int members_send(struct members *members, unsigned member, uint64_t now_ms) __attribute__((warn_unused_result));
+/* Adds one request and sends it. False: it was not sent. */
+bool members_ask(struct members *members, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
+		 uint32_t size, uint64_t now_ms);
 
 /* False: the frame is damaged, or of another cluster; the journal says so. */
 bool members_read_frame(struct members *members, unsigned member, const uint8_t *frame, size_t size,
@@ -71,7 +74,7 @@ void members_reply(struct members *members, unsigned member, uint64_t id, const 
 		   uint64_t now_ms);
 /* Connects to the members that the answers have named, and to no others. At the beginning of a turn. */
 void members_follow(struct members *members, uint64_t now_ms);
-/* Asks around when there is need. wanted: somebody waits for a leader. */
+/* Asks for the leader and the membership when that is due. wanted: a request waits for a leader. */
 void members_tick(struct members *members, uint64_t now_ms, bool wanted);
 /* When members_tick wants to be called. */
 uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wanted);

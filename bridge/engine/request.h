@@ -2,7 +2,7 @@
  * One request of a client on its way through the bridge, and the numbers that requests to members carry.
  *
  * A request is in up to two places: in its stream until its answer is handed out, and in the session
- * until its fate is known. Whoever takes it out of the second one frees it.
+ * until its fate is known. It is freed when it has left both.
  */
 #ifndef RAFT_KV_BRIDGE_REQUEST_H
 #define RAFT_KV_BRIDGE_REQUEST_H
@@ -18,53 +18,54 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct holds_write;
 struct stream;
 struct key_space;
 
 struct request {
-	struct request *next;  /* in its stream */
-	struct stream *stream; /* NULL: its connection is gone, or needs no answer any more */
-	void *own; /* of a write of the engine itself, which has no stream and no deadline: what it is for */
-	struct request *older; /* among the reads that wait */
-	struct request *newer;
-	struct window_write write;
-	struct deadline deadline; /* set while it is in the session and unanswered */
+	struct request *next;	 /* in its stream */
+	struct stream *stream;	 /* NULL: its connection is gone, or needs no answer any more */
+	struct holds_write *own; /* set for the writes of holds.c, which have no stream and no deadline */
+	union {
+		struct window_write write;
+		struct { /* of reads and status requests */
+			TAILQ_ENTRY(request) entry;
+			uint64_t id;		/* of the copy in flight; 0: none is */
+			uint32_t expected_size; /* of the answer, judged by earlier answers */
+			uint16_t slot;		/* in the session's table */
+			uint8_t member;		/* to which the last copy went */
+			uint8_t cause;		/* the last refusal, enum kv_answer */
+		};
+	};
+	struct deadline deadline; /* set while the request is in the session and unanswered */
 	uint64_t since_ms;	  /* when its time began; at first, when it was read */
-	uint64_t id;		  /* reads: of the last copy sent */
-	uint64_t expected;	  /* cas */
+	uint64_t expected;	  /* as in struct request_call */
 	uint64_t number;	  /* of the answer */
 	uint64_t total;		  /* of a request that repeats: the keys that it has deleted */
 	struct line_problem problem;
 	uint8_t *kept; /* the data of an answer that waits for its turn; from the pool */
 	uint32_t kept_size, kept_capacity;
-	uint32_t key_hash;	/* see requests_may_share_key; 0: not computed yet */
-	uint32_t value_size;	/* of what is sent, in bytes[] after the key; 0 once the write was made to do nothing */
-	uint32_t asked_size;	/* the same as it was asked: the value, the steps or the range */
-	uint32_t notes_size;	/* of the codec's notes in bytes[], after these */
-	uint32_t capacity;	/* of this object, for the pool */
-	uint32_t expected_size; /* reads: of the answer, by what others were like */
-	uint32_t timeout_ms;	/* as in struct request_call */
+	uint32_t key_hash;   /* for rule 4 of engine.c; 0: not computed yet */
+	uint32_t asked_size; /* of the value, the steps or the range, in bytes[] after the key */
+	uint32_t value_size; /* how many of these bytes are sent: 0 once the write was made to do nothing */
+	uint32_t notes_size; /* of the codec's notes, which end bytes[] */
+	uint32_t capacity;   /* of this object, for the pool */
+	uint32_t timeout_ms; /* as in struct request_call, like the next five */
+	uint8_t kind, operation, type, form;
+	bool repeats;
+	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
-	uint16_t slot;	   /* reads: in the session's table */
-	uint8_t kind;	   /* enum request_kind */
-	uint8_t operation; /* enum kv_operation */
-	uint8_t type;	   /* reads: enum kv_request_type */
-	uint8_t form;	   /* the codec's own */
-	uint8_t answer;	   /* enum answer_kind */
-	uint8_t member;	   /* reads: where it was sent */
-	uint8_t cause;	   /* reads: the last rejection, enum kv_answer */
-	bool repeats;	   /* as in struct request_call */
-	bool returns;	   /* a write whose answer has stored values: the members keep it until it is acknowledged */
-	bool urgent;	   /* a write that goes before all that wait */
+	bool returns; /* the write's answer has stored values, which the members keep until it is acknowledged */
+	bool urgent;  /* the write goes before all writes that wait */
 	bool in_session;
-	bool over_quota;    /* a write that was refused because of a quota, not because the store is full */
-	bool lacks_time;    /* a write that was refused because the cluster's time is provisional */
-	bool in_flight;	    /* reads: sent and unanswered */
-	bool again;	    /* reads: its stream asks for it again */
-	bool follows_write; /* a write of its stream was unanswered when it came */
-	bool aged;	    /* nothing of its kind worked when its turn came, and its time began earlier */
+	bool over_quota;    /* the write was refused because of a quota, not because the store is full */
+	bool lacks_time;    /* the write was refused because the cluster's time is provisional */
+	bool again;	    /* the stream asks for this read again */
+	bool follows_write; /* a write of its stream was unanswered when the request came */
+	bool aged;	    /* requests of its kind were failing when its turn came, so its time began earlier */
 	uint8_t bytes[];
 };
+TAILQ_HEAD(request_list, request);
 
 static inline struct request *request_of_write(struct window_write *write)
 {
@@ -75,15 +76,10 @@ static inline struct request *request_of_deadline(struct deadline *deadline)
 	return (struct request *)(void *)((uint8_t *)deadline - offsetof(struct request, deadline));
 }
 
-/* A request with copies of all that the call points to, with whole keys: key_space_allows was asked. In no queue yet. NULL: no memory. */
+/* Copies all that the call points to, and adds the prefix to its keys. key_space_allows has allowed the call. NULL: no memory. */
 struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space);
 
-/* False only if each of the two concerns one key, and the keys differ. */
-bool requests_may_share_key(struct request *a, struct request *b);
-
-extern const char request_no_memory_text[];
-
-/* What its connection's codec writes, with these bytes. */
+/* The request's answer, for its connection's codec. */
 static inline struct answer request_answer(const struct request *request, const void *data, uint32_t size)
 {
 	const uint8_t *body = request->bytes + request->key_size;

@@ -1,16 +1,13 @@
-/* See session.h. In the order of a request: it is submitted and answered; deadlines; repetition; replies of members; sending; the turn. */
-#include "bridge/engine/session.h"
+/*
+ * Everything between the streams and the members: the one session in which all writes go, the reads that wait, deadlines, and repetition.
+ * In the order of a request: it is submitted and answered; deadlines; status; repetition; replies of members; sending; the turn.
+ */
+#include "bridge/engine/internal.h"
 
-#include "bridge/base/memory.h"
-#include "bridge/engine/deadlines.h"
-#include "bridge/engine/reads.h"
-#include "bridge/engine/status.h"
-#include "bridge/engine/window.h"
-#include "daemon/base/assert.h"
 #include "daemon/base/entry.h"
 #include "daemon/base/minmax.h"
+#include "daemon/base/role.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -20,6 +17,47 @@
 #define RESEND_MS_MAX 8000u
 #define CAUSE_STORE_FULL KV_ANSWERS /* KV_ANSWER_DISK_FULL, but it is the store that is full */
 
+#define READS_MAX 65536u			 /* that wait; a slot number is 16 bits of an id */
+#define READS_EXPECTED_MAX (64u * 1024u * 1024u) /* bytes of the answers to reads in flight; one more read may follow */
+#define STATUS_WAIT_MS 500u
+#define STATUS_TEXT_MAX (RAFT_MEMBERS_MAX * 512u)
+
+/* What became of the last requests of a kind. */
+struct record {
+	uint64_t worked_ms; /* when a request was last done */
+	uint8_t refusal;    /* the last refusal since then, enum kv_answer; 0: none */
+	bool failed;	    /* a request has failed since then, and since the leader was found */
+};
+
+/* Finds a read by the id of its last copy. */
+struct read_table {
+	struct request **slots;
+	uint16_t *free; /* the numbers of the n_free slots that are empty */
+	uint32_t capacity, n_free;
+	uint64_t counter; /* of copies sent */
+};
+
+struct read_queue {
+	struct request_list all; /* the oldest first */
+	struct request *cursor;	 /* the first read that may have to be sent; NULL: none */
+	unsigned member;	 /* to which the last copy went */
+	uint64_t n_in_flight;
+	uint64_t expected_bytes; /* of the answers to the reads in flight */
+	uint64_t progress_ms; /* when the oldest read was last answered, or sent after a time with nothing in flight */
+	uint64_t hold_until_ms;
+	uint64_t pace_ms;   /* the pause after the next refusal */
+	uint64_t resend_ms; /* after this time without progress, all reads are sent again */
+	struct record record;
+};
+
+/* `status` asks every member and waits for a moment. All requests that come meanwhile share the answer. */
+struct status {
+	struct request_list waiting; /* empty: no round is under way */
+	uint64_t round, deadline_ms;
+	bool answered[RAFT_MEMBERS_MAX];
+	struct kv_member_status members[RAFT_MEMBERS_MAX];
+};
+
 enum session_loss {
 	SESSION_KNOWN,	 /* by the members, as far as this process knows */
 	SESSION_EXPIRED, /* the members have forgotten it */
@@ -28,10 +66,10 @@ enum session_loss {
 };
 
 struct session {
-	struct session_options options;
+	struct engine *engine;
 	struct members *members;
-	uint64_t generation_seen; /* of members: what is in flight was sent to that leader */
-	uint64_t founding;	  /* of members: the session belongs to it */
+	uint64_t generation_seen; /* members_generation of the leader to which the requests in flight went */
+	uint64_t founding;	  /* members_founding of the cluster to which the session belongs */
 	char unreachable[2][384]; /* texts of answers to reads and writes while the leader cannot be reached */
 	char denied[384];	  /* why a member has refused the key of this host, in its own words */
 
@@ -39,8 +77,8 @@ struct session {
 	uint64_t incarnation; /* of the session in this process: ids from an earlier one do not count */
 	uint64_t nonce;
 	bool plain;		/* the members take no nonce yet: the session is registered without */
-	uint64_t registered_ms; /* when KV_REGISTER was sent and is unanswered, 0: it is not */
-	uint8_t lost;		/* enum session_loss; if it is, nothing is sent until the last answer is in */
+	uint64_t registered_ms; /* when the unanswered KV_REGISTER was sent; 0: none is in flight */
+	uint8_t lost;		/* enum session_loss. A lost session sends nothing until its last answer is in */
 
 	struct window window;
 	uint64_t write_progress_ms;
@@ -50,10 +88,9 @@ struct session {
 	uint64_t write_resend_ms;
 	struct record write_record;
 	uint32_t n_returning;	 /* unanswered writes that return stored values */
-	uint32_t returned_bytes; /* of such an answer, as the large ones of late; 0: none came yet */
+	uint32_t returned_bytes; /* the expected size of their answers; 0: no such answer came yet */
 	uint64_t send_again_ms;	 /* a frame could not be handed over; 0: none */
 
-	bool others_wait;	    /* for a leader, besides the session's requests */
 	struct deadlines deadlines; /* one deadline for each unanswered request */
 	struct read_table table;
 	struct read_queue reads;
@@ -62,66 +99,129 @@ struct session {
 	struct session_counters counters;
 };
 
-/* Writes in flight that return stored values. Four bridges with so many of the largest fill what the members keep of them. */
+/* Limits for writes in flight that return stored values. Four bridges with 16 results of 1 MiB fill the 64 MiB that members keep of them. */
 #define RETURNING_MIN 16u
 #define RETURNING_BYTES_EXPECTED (16u * 1024u * 1024u)
 
-/* Life ------------------------------------------------------------------------------------------------- */
+/* The queues of reads. A read is sent again freely, and only the answer to its last copy counts ------- */
 
-struct session *session_new(const struct session_options *options)
+static uint32_t reads_count(const struct read_table *table)
+{
+	return table->capacity - table->n_free;
+}
+
+static bool grow_table(struct read_table *table)
+{
+	uint32_t capacity = table->capacity == 0 ? 256 : table->capacity * 2;
+	struct request **slots = capacity <= READS_MAX ? memory_resize(table->slots, capacity, sizeof(void *)) : NULL;
+	if (slots == NULL)
+		return false;
+	table->slots = slots;
+	uint16_t *numbers = memory_resize(table->free, capacity, sizeof(uint16_t));
+	if (numbers == NULL)
+		return false;
+	table->free = numbers;
+	for (; table->capacity < capacity; table->capacity++) {
+		slots[table->capacity] = NULL;
+		numbers[table->n_free++] = (uint16_t)table->capacity;
+	}
+	return true;
+}
+
+static struct read_queue *queue_of(struct session *session, const struct request *request)
+{
+	return request->kind == REQUEST_READ ? &session->reads : &session->stale;
+}
+
+/* The read's copy is not in flight any more. */
+static void land(struct read_queue *queue, struct request *request)
+{
+	if (request->id == 0)
+		return;
+	raft_assert(queue->n_in_flight > 0 && queue->expected_bytes >= request->expected_size);
+	queue->n_in_flight--;
+	queue->expected_bytes -= request->expected_size;
+	request->id = 0;
+}
+
+/* The read stays `in_session`, so that it is not freed while it is answered. */
+static void remove_read(struct session *session, struct request *request)
+{
+	struct read_table *table = &session->table;
+	struct read_queue *queue = queue_of(session, request);
+	raft_assert(request->in_session && table->slots[request->slot] == request);
+	land(queue, request);
+	table->slots[request->slot] = NULL;
+	table->free[table->n_free++] = request->slot;
+	if (queue->cursor == request)
+		queue->cursor = TAILQ_NEXT(request, entry);
+	TAILQ_REMOVE(&queue->all, request, entry);
+}
+
+/* The reads that went to this member, or with MEMBERS_NONE all reads, are to be sent again. */
+static void reads_restart(struct read_queue *queue, int member)
+{
+	queue->cursor = TAILQ_FIRST(&queue->all);
+	for (struct request *request = queue->cursor; request != NULL && queue->n_in_flight > 0;
+	     request = TAILQ_NEXT(request, entry))
+		if (member == MEMBERS_NONE || request->member == member)
+			land(queue, request);
+}
+
+static void read_again(struct read_queue *queue, struct request *request)
+{
+	land(queue, request);
+	queue->cursor = TAILQ_FIRST(&queue->all);
+}
+
+/* Life ------------------------------------------------------------------------------------------------ */
+
+struct session *session_new(struct engine *engine)
 {
 	struct session *session = memory_zero(1, sizeof *session);
 	if (session == NULL)
 		return NULL;
-	raft_assert(options->pool != NULL && options->timeout_ms > 0);
-	session->options = *options;
-	session->members = options->members;
-	session->nonce = options->nonce;
+	session->engine = engine;
+	session->members = engine->members;
+	session->nonce = engine->options.nonce;
 	session->write_pace_ms = session->reads.pace_ms = session->stale.pace_ms = HOLD_MS_MIN;
 	session->write_resend_ms = session->reads.resend_ms = session->stale.resend_ms = RESEND_MS_MIN;
+	TAILQ_INIT(&session->reads.all);
+	TAILQ_INIT(&session->stale.all);
+	TAILQ_INIT(&session->status.waiting);
 	window_init(&session->window);
 	deadlines_init(&session->deadlines);
 	return session;
 }
 
-static void drop(struct session *session, struct request *request)
+/* The session is through with the request, which is freed unless its stream still holds it. */
+static void session_end(struct session *session, struct request *request)
 {
-	deadlines_clear(&session->deadlines, &request->deadline);
+	raft_assert(request->in_session);
 	request->in_session = false;
-	request->stream = NULL; /* connections go before the session */
-	request_release(session->options.pool, request);
+	request_release(session->engine->options.pool, request);
 }
 
-static void drop_reads(struct session *session, struct read_queue *queue)
+/* The streams are gone, and their reads with them. */
+void session_free(struct session *session)
 {
-	while (queue->oldest != NULL) {
-		struct request *request = queue->oldest;
-		reads_remove(&session->table, queue, request);
-		drop(session, request);
-	}
-}
-
-struct session *session_free(struct session *session)
-{
-	if (session == NULL)
-		return NULL;
 	struct window_write *write;
 	struct request *request;
-	while ((write = window_forget(&session->window)) != NULL)
-		drop(session, request_of_write(write));
-	while ((write = window_drop(&session->window)) != NULL)
-		drop(session, request_of_write(write));
-	drop_reads(session, &session->reads);
-	drop_reads(session, &session->stale);
-	while ((request = status_next(&session->status)) != NULL)
-		drop(session, request);
+	if (session == NULL)
+		return;
+	while ((write = window_forget(&session->window)) != NULL || (write = window_drop(&session->window)) != NULL)
+		session_end(session, request_of_write(write));
+	while ((request = TAILQ_FIRST(&session->status.waiting)) != NULL) {
+		TAILQ_REMOVE(&session->status.waiting, request, entry);
+		session_end(session, request);
+	}
 	window_fini(&session->window);
-	reads_fini(&session->table);
+	memory_free(session->table.slots);
+	memory_free(session->table.free);
 	memory_free(session);
-	return NULL;
 }
 
-/* Requests --------------------------------------------------------------------------------------------- */
+/* Requests -------------------------------------------------------------------------------------------- */
 
 bool session_has_room(const struct session *session)
 {
@@ -137,12 +237,12 @@ bool session_has_room_for_values(const struct session *session)
 
 static uint64_t timeout_of(const struct session *session, const struct request *request)
 {
-	uint64_t timeout_ms = session->options.timeout_ms;
+	uint64_t timeout_ms = session->engine->options.timeout_ms;
 	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
 }
 
-/* A request that waited for others of its connection has all its time yet when its turn comes, unless nothing of its kind
- * works: then its time runs from when it was read, and it fails with those before it and not after them. */
+/* A request that waited for others of its connection gets all its time when its turn comes. But while requests of its kind fail, its time runs
+ * from when it was read. So a pipeline fails at once, and not one request after another. */
 static uint64_t begins_ms(const struct session *session, enum request_kind kind, const struct record *record,
 			  uint64_t read_ms, uint64_t now_ms)
 {
@@ -167,102 +267,57 @@ static void set_deadline(struct session *session, struct request *request, const
 
 static void submit_write(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 {
-	request->write.size = KV_COMMAND_HEADER_SIZE + request->key_size + request->value_size;
-	if (request->urgent)
-		window_push_first(&session->window, &request->write);
-	else
-		window_push(&session->window, &request->write);
+	request->write =
+		(struct window_write){.size = KV_COMMAND_HEADER_SIZE + request->key_size + request->value_size};
+	window_push(&session->window, &request->write, request->urgent);
 	if (request->own == NULL)
 		set_deadline(session, request, &session->write_record, read_ms, now_ms);
-	request->in_session = true;
 	session->n_returning += request->returns;
 	session->counters.writes++;
 }
 
-/* A step of a request that repeats is done: the next one is submitted as a write of its own. */
-static void session_repeat(struct session *session, struct request *request, uint64_t now_ms)
+static bool submit_read(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 {
-	raft_assert(request->repeats && request->in_session && request->answer == ANSWER_NONE);
-	deadlines_clear(&session->deadlines, &request->deadline);
-	request->write = (struct window_write){0};
-	submit_write(session, request, now_ms, now_ms);
+	struct read_table *table = &session->table;
+	struct read_queue *queue = queue_of(session, request);
+	if (table->n_free == 0 && !grow_table(table))
+		return false;
+	request->slot = table->free[--table->n_free];
+	table->slots[request->slot] = request;
+	TAILQ_INSERT_TAIL(&queue->all, request, entry);
+	if (queue->cursor == NULL)
+		queue->cursor = request;
+	set_deadline(session, request, &queue->record, read_ms, now_ms);
+	*(queue == &session->reads ? &session->counters.reads : &session->counters.stale_reads) += 1;
+	return true;
 }
 
-static int submit_read(struct session *session, struct read_queue *queue, struct request *request, uint64_t read_ms,
-		       uint64_t now_ms)
-{
-	int r = reads_push(&session->table, queue, request);
-	if (r == 0)
-		set_deadline(session, request, &queue->record, read_ms, now_ms);
-	return r;
-}
+static void submit_status(struct session *session, struct request *request, uint64_t now_ms);
 
-int session_submit(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
+bool session_submit(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 {
-	raft_assert(!request->in_session && request->answer == ANSWER_NONE);
-	switch ((enum request_kind)request->kind) {
-	case REQUEST_WRITE:
+	raft_assert(!request->in_session && request->answer == ANSWER_NONE && request->kind <= REQUEST_STATUS);
+	if (request->kind == REQUEST_WRITE) {
 		if (now_ms < session->muted_until_ms && request->operation == KV_TRANSACTION)
 			(void)kv_steps_mute(request->bytes, request->asked_size);
 		submit_write(session, request, read_ms, now_ms);
-		return 0;
-	case REQUEST_READ:
-		session->counters.reads++;
-		return submit_read(session, &session->reads, request, read_ms, now_ms);
-	case REQUEST_STALE:
-		session->counters.stale_reads++;
-		return submit_read(session, &session->stale, request, read_ms, now_ms);
-	case REQUEST_STATUS:
-		request->in_session = true;
-		status_add(&session->status, session->members, request, now_ms);
-		return 0;
-	case REQUEST_WATCH:
-	case REQUEST_LOCAL:
-	case REQUEST_HOLD:
-		break;
+	} else if (request->kind == REQUEST_STATUS) {
+		submit_status(session, request, now_ms);
+	} else if (!submit_read(session, request, read_ms, now_ms)) {
+		return false;
 	}
-	raft_assert(request->kind != REQUEST_WATCH && request->kind != REQUEST_LOCAL && request->kind != REQUEST_HOLD);
-	return -EINVAL;
+	request->in_session = true;
+	return true;
 }
 
 void session_withdraw(struct session *session, struct request *request)
 {
-	raft_assert(request->kind == REQUEST_READ || request->kind == REQUEST_STALE);
 	deadlines_clear(&session->deadlines, &request->deadline);
-	reads_remove(&session->table, request->kind == REQUEST_READ ? &session->reads : &session->stale, request);
-}
-
-void session_leave(struct session *session, struct request *request)
-{
-	raft_assert(request->stream == NULL);
-	if (request->in_session && (request->kind == REQUEST_READ || request->kind == REQUEST_STALE))
-		session_withdraw(session, request);
-	request_release(session->options.pool, request);
-}
-
-/* The session is through with a request that has been answered: frees it unless its connection still holds it. */
-static void session_end(struct session *session, struct request *request)
-{
-	raft_assert(request->in_session);
+	remove_read(session, request);
 	request->in_session = false;
-	request_release(session->options.pool, request);
-}
-
-/* Takes a read out of its queue, but keeps it alive until session_end. */
-static void session_begin_end_of_read(struct session *session, struct read_queue *queue, struct request *request)
-{
-	reads_remove(&session->table, queue, request);
-	request->in_session = true;
 }
 
 /* Answers ---------------------------------------------------------------------------------------------- */
-
-/* Grows at once, and fades slowly. 0 stays for "not known": an answer may have no value at all. */
-static void note_returned(struct session *session, uint32_t size)
-{
-	uint32_t faded = session->returned_bytes - session->returned_bytes / 64;
-	session->returned_bytes = size >= faded ? size + 1 : faded;
-}
 
 /* Hands the answer to the request's client, if there still is one. */
 static void session_answer(struct session *session, struct request *request, const uint8_t *data, uint32_t size)
@@ -272,9 +327,12 @@ static void session_answer(struct session *session, struct request *request, con
 	if (request->kind == REQUEST_WRITE && request->returns) {
 		raft_assert(session->n_returning > 0);
 		session->n_returning--;
-		note_returned(session, size);
+		expect(&session->returned_bytes, size, 64);
 	}
-	session->options.answered(session->options.arg, request, data, size);
+	if (request->own != NULL)
+		holds_written(session->engine->holds, request, data, size);
+	else if (request->stream != NULL)
+		stream_take_answer(request, data, size);
 }
 
 static void session_answer_problem(struct session *session, struct request *request, enum line_error error,
@@ -385,7 +443,7 @@ static void session_probe_write(struct session *session, struct request *request
 	window_shrink(&session->window, &request->write, KV_COMMAND_HEADER_SIZE);
 }
 
-/* Its command becomes one that does nothing. */
+/* The write has failed, but its number must be used: a command that does nothing takes its place. */
 static void session_void(struct session *session, struct request *request)
 {
 	raft_assert(request->write.copies == 0);
@@ -398,14 +456,14 @@ static const char unknown_text[] = "no answer within request_timeout_ms; the wri
 
 /* Deadlines -------------------------------------------------------------------------------------------- */
 
-/* A request of the kind has failed. One that was never sent fails for the reason that the leader gave for the others, or because there were
- * too many of them. */
+/* Returns the cause of a failure. A request that was never refused itself fails for the reason that the leader gave for others of its kind,
+ * or because too many others were before it. */
 static uint8_t note_failure(const struct session *session, struct record *record, uint8_t cause, uint64_t now_ms)
 {
 	record->failed = true;
 	if (cause != 0 || members_leader(session->members, now_ms) == MEMBERS_NONE)
 		return cause;
-	bool others_work = record->worked_ms != 0 && record->worked_ms + session->options.timeout_ms > now_ms;
+	bool others_work = record->worked_ms != 0 && record->worked_ms + session->engine->options.timeout_ms > now_ms;
 	return record->refusal == 0 && others_work ? KV_ANSWER_BUSY : record->refusal;
 }
 
@@ -428,7 +486,7 @@ static void session_fail_write(struct session *session, struct request *request,
 	}
 }
 
-/* A request whose time began before its turn has all of it when its kind works again. */
+/* A request whose time began before its turn gets all its time again when requests of its kind work again. */
 static bool has_more_time(struct session *session, struct request *request, const struct record *record,
 			  uint64_t answer_ms)
 {
@@ -440,7 +498,7 @@ static bool has_more_time(struct session *session, struct request *request, cons
 	return true;
 }
 
-/* When there can be an answer to what is sent next: a write whose time ends earlier is not sent again. */
+/* The earliest time for an answer to the next copy. A write whose deadline is earlier is not sent again. */
 static uint64_t session_next_answer_ms(const struct session *session, uint64_t now_ms)
 {
 	return now_ms < session->write_hold_until_ms ? session->write_hold_until_ms + session->write_pace_ms : now_ms;
@@ -459,7 +517,7 @@ static void expire_read(struct session *session, struct read_queue *queue, struc
 	if (has_more_time(session, request, &queue->record, now_ms))
 		return;
 	uint8_t cause = note_failure(session, &queue->record, request->cause, now_ms);
-	session_begin_end_of_read(session, queue, request);
+	remove_read(session, request);
 	answer_failure(session, request, cause);
 	session_end(session, request);
 }
@@ -472,23 +530,92 @@ static void expire(struct session *session, uint64_t now_ms)
 		if (request->kind == REQUEST_WRITE)
 			expire_write(session, request, now_ms);
 		else
-			expire_read(session, request->kind == REQUEST_READ ? &session->reads : &session->stale, request,
-				    now_ms);
+			expire_read(session, queue_of(session, request), request, now_ms);
 	}
+}
+
+/* Status ---------------------------------------------------------------------------------------------- */
+
+static void submit_status(struct session *session, struct request *request, uint64_t now_ms)
+{
+	struct status *status = &session->status;
+	bool is_under_way = !TAILQ_EMPTY(&status->waiting);
+	TAILQ_INSERT_TAIL(&status->waiting, request, entry);
+	if (is_under_way)
+		return;
+	status->round++;
+	status->deadline_ms = now_ms + STATUS_WAIT_MS;
+	memset(status->answered, 0, sizeof status->answered);
+	for (unsigned k = 0; k < members_count(session->members); k++)
+		if (members_id(session->members, k) !=
+		    0) /* a member that cannot be asked is shown as unreachable, or silent */
+			(void)members_ask(session->members, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS,
+					  NULL, 0, now_ms);
+}
+
+static int write_member(const struct kv_member_status *s, char *text, size_t size)
+{
+	return snprintf(text, size,
+			"member %llu %s term %llu leader %llu commit %llu applied %llu last %llu keys %llu "
+			"state_hash %016llx store_bytes %llu rss_bytes %llu pid %llu uptime_ms %llu\n",
+			(unsigned long long)s->id, raft_role_name(s->role), (unsigned long long)s->term,
+			(unsigned long long)s->leader, (unsigned long long)s->commit, (unsigned long long)s->applied,
+			(unsigned long long)s->last, (unsigned long long)s->keys, (unsigned long long)s->state_hash,
+			(unsigned long long)s->store_bytes, (unsigned long long)s->rss_bytes,
+			(unsigned long long)s->pid, (unsigned long long)s->uptime_ms);
+}
+
+static size_t status_write(const struct status *status, const struct members *members, char text[STATUS_TEXT_MAX])
+{
+	size_t len = 0;
+	for (unsigned k = 0; k < members_count(members); k++) {
+		if (members_id(members, k) == 0)
+			continue;
+		int n = status->answered[k] ? write_member(&status->members[k], text + len, STATUS_TEXT_MAX - len)
+					    : snprintf(text + len, STATUS_TEXT_MAX - len, "member %llu %s\n",
+						       (unsigned long long)members_id(members, k),
+						       members_is_up(members, k) ? "silent" : "unreachable");
+		raft_assert(n > 0 && (size_t)n < STATUS_TEXT_MAX - len);
+		len += (size_t)n;
+	}
+	raft_assert(STATUS_TEXT_MAX - len > 3);
+	memcpy(text + len, "OK\n", 3);
+	return len + 3;
+}
+
+/* The facts of the leader, or of the member that has applied most. NULL: no member has answered. */
+static const struct kv_member_status *status_newest(const struct status *status)
+{
+	const struct kv_member_status *newest = NULL;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct kv_member_status *member = &status->members[k];
+		if (!status->answered[k])
+			continue;
+		if (member->role == RAFT_LEADER && member->leader == member->id)
+			return member;
+		if (newest == NULL || member->applied > newest->applied)
+			newest = member;
+	}
+	return newest;
 }
 
 static void finish_status(struct session *session, uint64_t now_ms)
 {
+	struct status *status = &session->status;
 	char text[STATUS_TEXT_MAX];
 	uint8_t facts[KV_STATUS_SIZE];
 	struct request *request;
-	if (!status_is_complete(&session->status, session->members, now_ms))
+	if (TAILQ_EMPTY(&status->waiting))
 		return;
-	const struct kv_member_status *newest = status_newest(&session->status);
+	for (unsigned k = 0; k < members_count(session->members); k++)
+		if (members_is_up(session->members, k) && !status->answered[k] && now_ms < status->deadline_ms)
+			return;
+	const struct kv_member_status *newest = status_newest(status);
 	if (newest != NULL)
 		kv_status_encode(facts, newest);
-	size_t size = status_write(&session->status, session->members, text);
-	while ((request = status_next(&session->status)) != NULL) {
+	size_t size = status_write(status, session->members, text);
+	while ((request = TAILQ_FIRST(&status->waiting)) != NULL) {
+		TAILQ_REMOVE(&status->waiting, request, entry);
 		request->answer = ANSWER_TEXT;
 		if (request->type == STATUS_CALL_FACTS)
 			session_answer(session, request, facts, newest != NULL ? sizeof facts : 0);
@@ -499,6 +626,11 @@ static void finish_status(struct session *session, uint64_t now_ms)
 }
 
 /* Sending again ---------------------------------------------------------------------------------------- */
+
+static void double_up(uint64_t *pause_ms, uint64_t max_ms)
+{
+	*pause_ms = min_u64(2 * *pause_ms, max_ms);
+}
 
 static void session_restart_writes(struct session *session, uint64_t now_ms)
 {
@@ -512,13 +644,11 @@ static void session_hold_writes(struct session *session, uint64_t now_ms)
 {
 	session_restart_writes(session, now_ms);
 	session->write_hold_until_ms = now_ms + session->write_pace_ms;
-	session->write_pace_ms *= 2;
-	if (session->write_pace_ms > HOLD_MS_MAX)
-		session->write_pace_ms = HOLD_MS_MAX;
+	double_up(&session->write_pace_ms, HOLD_MS_MAX);
 }
 
-/* The store has forgotten the session (too many others were used since), or its numbers are used up. Once nothing of it is
- * in flight, the writes move to a new one, but for those that may have been applied under the old. */
+/* The session is lost, or its numbers are used up. Its writes move to a new session. Writes that may have been applied in the old one are
+ * answered with "unknown". */
 static void leave_session(struct session *session, uint64_t now_ms)
 {
 	struct window_write *write;
@@ -545,8 +675,8 @@ static void leave_session(struct session *session, uint64_t now_ms)
 	session->plain = false;
 	session->registered_ms = 0;
 	session->write_progress_ms = now_ms;
-	if (replaced && session->options.replaced != NULL)
-		session->options.replaced(session->options.arg);
+	if (replaced && session->engine->holds != NULL)
+		holds_forget(session->engine->holds, now_ms);
 }
 
 /* In another founding of the cluster the session's number may be another bridge's, or will be. */
@@ -563,7 +693,7 @@ static void check_founding(struct session *session, uint64_t now_ms)
 
 static void restart_reads(struct read_queue *queue, uint64_t now_ms)
 {
-	reads_restart(queue);
+	reads_restart(queue, MEMBERS_NONE);
 	queue->progress_ms = now_ms;
 	queue->hold_until_ms = 0;
 }
@@ -582,13 +712,8 @@ static void follow_leader(struct session *session, uint64_t now_ms)
 		leave_session(session, now_ms);
 }
 
-static void double_up(uint64_t *resend_ms)
-{
-	*resend_ms = *resend_ms * 2 < RESEND_MS_MAX ? *resend_ms * 2 : RESEND_MS_MAX;
-}
-
-/* Nothing has moved for a while although something is in flight: ask for a sign of life, and after long, send again: a
- * member may drop answers when its queues are full. */
+/* When requests in flight make no progress, the leader is asked for a sign of life. Later they are sent again, because a member may drop
+ * answers when its queues are full. */
 static void check_progress(struct session *session, uint64_t now_ms)
 {
 	bool writes = session->window.n_in_flight > 0 || session->registered_ms != 0;
@@ -601,12 +726,12 @@ static void check_progress(struct session *session, uint64_t now_ms)
 	    (reads && now_ms >= session->reads.progress_ms + poke_ms))
 		members_poke(session->members, (unsigned)leader, now_ms);
 	if (writes && now_ms >= session->write_progress_ms + session->write_resend_ms) {
-		double_up(&session->write_resend_ms);
+		double_up(&session->write_resend_ms, RESEND_MS_MAX);
 		session->registered_ms = 0;
 		session_restart_writes(session, now_ms);
 	}
 	if (reads && now_ms >= session->reads.progress_ms + session->reads.resend_ms) {
-		double_up(&session->reads.resend_ms);
+		double_up(&session->reads.resend_ms, RESEND_MS_MAX);
 		restart_reads(&session->reads, now_ms);
 	}
 }
@@ -614,24 +739,19 @@ static void check_progress(struct session *session, uint64_t now_ms)
 static void check_stale_progress(struct session *session, uint64_t now_ms)
 {
 	struct read_queue *queue = &session->stale;
-	uint64_t silence_ms = members_silence_ms(session->members);
-	if (queue->n_in_flight == 0 || now_ms < queue->progress_ms + silence_ms / 2)
+	if (queue->n_in_flight == 0 || now_ms < queue->progress_ms + members_silence_ms(session->members) / 2)
 		return;
-	for (struct request *request = queue->oldest; request != NULL; request = request->newer) {
-		if (!request->in_flight)
-			continue;
-		if (members_is_silent(session->members, request->member, now_ms)) {
-			int other = members_any(session->members, now_ms);
-			/* When all are silent, copies would only pile up in their queues. */
-			if (other != MEMBERS_NONE && !members_is_silent(session->members, (unsigned)other, now_ms))
-				reads_restart_member(queue, request->member);
-			break;
-		}
-		members_poke(session->members, request->member, now_ms);
-		break;
-	}
+	const struct request *oldest = TAILQ_FIRST(&queue->all);
+	while (oldest->id == 0)
+		oldest = TAILQ_NEXT(oldest, entry);
+	int other = members_any(session->members, now_ms);
+	if (!members_is_silent(session->members, oldest->member, now_ms))
+		members_poke(session->members, oldest->member, now_ms);
+	else if (other != MEMBERS_NONE && !members_is_silent(session->members, (unsigned)other, now_ms))
+		reads_restart(queue,
+			      oldest->member); /* with all members silent, copies would only pile up in their queues */
 	if (now_ms >= queue->progress_ms + queue->resend_ms) {
-		double_up(&queue->resend_ms);
+		double_up(&queue->resend_ms, RESEND_MS_MAX);
 		restart_reads(queue, now_ms);
 	}
 }
@@ -661,7 +781,7 @@ static void answer_refused(struct session *session, struct request *request)
 
 /* Replies to writes ------------------------------------------------------------------------------------ */
 
-/* What a transaction answers with. True: it goes on with a further step. */
+/* Answers a transaction. True: it repeats, and its next round was submitted instead. */
 static bool finish_transaction(struct session *session, struct request *request, const struct kv_answer_body *answer,
 			       uint64_t now_ms)
 {
@@ -676,7 +796,8 @@ static bool finish_transaction(struct session *session, struct request *request,
 	if (request->repeats && answer->status == KV_DONE && kv_results_next(&results, &result)) {
 		request->total += (uint64_t)result.number;
 		if (result.more && request->stream != NULL && request->operation == KV_TRANSACTION) {
-			session_repeat(session, request, now_ms);
+			deadlines_clear(&session->deadlines, &request->deadline);
+			submit_write(session, request, now_ms, now_ms);
 			return true;
 		}
 	}
@@ -756,8 +877,7 @@ static void take_store_full(struct session *session, struct request *request, ui
 		session_restart_writes(session, now_ms);
 }
 
-/* Its client is told at once, and reads that wait for it go on. Others of the same frame may be refused yet, so it ends with them, after the
- * frame. */
+/* The write's deadline moves to now, so that its client is told at once. It ends after the frame, which may refuse later writes too. */
 static void end_write_early(struct session *session, struct request *request, uint64_t now_ms)
 {
 	if (request->write.copies > 0 || !request->deadline.set)
@@ -769,7 +889,7 @@ static void end_write_early(struct session *session, struct request *request, ui
 /* A copy that is sent shortly before the deadline has no answer by then, and the client would be told that the write may have been applied. */
 static void end_last_try(struct session *session, struct request *request, uint64_t now_ms)
 {
-	/* The leader returns the values of those before it first: it has more time while these are answered. */
+	/* The leader first returns the values of earlier writes. This write has more time while these are answered. */
 	request->aged |= request->returns && request->write.copies == 0;
 	if (request->deadline.ms <= session_next_answer_ms(session, now_ms))
 		end_write_early(session, request, now_ms);
@@ -787,7 +907,7 @@ static void take_no_room(struct session *session, struct request *request, uint6
 		end_last_try(session, request, now_ms);
 }
 
-/* One before it was rejected, or did not reach the log: all are sent again. */
+/* An earlier write was refused, or did not reach the log: all writes are sent again. */
 static void take_out_of_order(struct session *session, struct request *request, uint64_t epoch, uint64_t expected,
 			      uint64_t now_ms)
 {
@@ -810,7 +930,7 @@ static void take_out_of_order(struct session *session, struct request *request, 
 	end_last_try(session, request, now_ms);
 }
 
-/* This process has no answer to it, so another client does: in a cluster that was founded again, another bridge got this session. */
+/* Another client has acknowledged the write: in a cluster that was founded again, another bridge got this session's number. */
 static void take_acknowledged(struct session *session, struct request *request, uint64_t epoch)
 {
 	if (session->lost == SESSION_KNOWN)
@@ -876,7 +996,7 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	case KV_ANSWER_OK:
 		/* Only one member's answers come in order: another one may have answered a read before this write was applied. */
 		if (session->reads.n_in_flight > 0 && member != session->reads.member)
-			reads_restart(&session->reads);
+			reads_restart(&session->reads, MEMBERS_NONE);
 		take_applied(session, request, epoch, answer, now_ms);
 		break;
 	case KV_ANSWER_NOT_LEADER:
@@ -910,7 +1030,7 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	}
 }
 
-/* The key of this host allows no writes. Without a session, none has a number. */
+/* The access key of this host allows no writes. There is no session, so no write has a number. */
 static void take_denial(struct session *session, const struct kv_answer_body *answer)
 {
 	struct window_write *write;
@@ -970,12 +1090,12 @@ static void finish_read(struct session *session, struct read_queue *queue, struc
 {
 	enum answer_kind kind = read_answer(request, answer);
 	if (kind == ANSWER_NONE)
-		return;			/* as if lost */
-	if (request == queue->oldest) { /* as for writes */
+		return;				   /* as if lost */
+	if (request == TAILQ_FIRST(&queue->all)) { /* answers to later reads say nothing of one that was lost */
 		queue->progress_ms = now_ms;
 		queue->resend_ms = RESEND_MS_MIN;
 	}
-	session_begin_end_of_read(session, queue, request);
+	remove_read(session, request);
 	queue->pace_ms = HOLD_MS_MIN;
 	queue->record = (struct record){.worked_ms = now_ms};
 	request->number = answer->number;
@@ -987,20 +1107,21 @@ static void finish_read(struct session *session, struct read_queue *queue, struc
 static void hold_read(struct read_queue *queue, struct request *request, uint8_t cause, uint64_t now_ms)
 {
 	request->cause = queue->record.refusal = cause;
-	reads_again(queue, request);
+	read_again(queue, request);
 	if (queue->hold_until_ms > now_ms)
 		return; /* the queue is already paused, by another rejection from the same frame */
 	queue->hold_until_ms = now_ms + queue->pace_ms;
-	queue->pace_ms = queue->pace_ms * 2 < HOLD_MS_MAX ? queue->pace_ms * 2 : HOLD_MS_MAX;
+	double_up(&queue->pace_ms, HOLD_MS_MAX);
 }
 
 static void take_read(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		      uint64_t now_ms)
 {
-	struct request *request = reads_find(&session->table, id);
-	if (request == NULL || request->member != member)
+	uint32_t slot = (uint32_t)(id & 0xffff);
+	struct request *request = slot < session->table.capacity ? session->table.slots[slot] : NULL;
+	if (request == NULL || request->id != id || request->member != member || answer->size > KV_RESULTS_SIZE_MAX)
 		return; /* sent again since, or its client is gone */
-	struct read_queue *queue = request->kind == REQUEST_READ ? &session->reads : &session->stale;
+	struct read_queue *queue = queue_of(session, request);
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 	case KV_ANSWER_NOT_FOUND:
@@ -1014,7 +1135,7 @@ static void take_read(struct session *session, unsigned member, uint64_t id, con
 			break;
 		}
 		request->cause = queue->record.refusal = answer->answer;
-		reads_again(queue, request);
+		read_again(queue, request);
 		members_deny(session->members, member, now_ms);
 		break;
 	case KV_ANSWER_BUSY:
@@ -1026,7 +1147,7 @@ static void take_read(struct session *session, unsigned member, uint64_t id, con
 		break;
 	case KV_ANSWER_BAD_REQUEST:
 	case KV_ANSWER_REFUSED:
-		session_begin_end_of_read(session, queue, request);
+		remove_read(session, request);
 		answer_refused(session, request);
 		session_end(session, request);
 		break;
@@ -1036,8 +1157,6 @@ static void take_read(struct session *session, unsigned member, uint64_t id, con
 void session_reply(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms)
 {
-	if (answer->size > KV_RESULTS_SIZE_MAX && request_id_type(id) == ID_READ)
-		return;
 	switch (request_id_type(id)) {
 	case ID_REGISTER:
 		take_register(session, member, id, answer, now_ms);
@@ -1049,7 +1168,9 @@ void session_reply(struct session *session, unsigned member, uint64_t id, const 
 		take_read(session, member, id, answer, now_ms);
 		break;
 	case ID_STATUS:
-		status_take(&session->status, member, id & ID_REST_MASK, answer);
+		if ((id & ID_REST_MASK) == session->status.round && answer->answer == KV_ANSWER_OK)
+			session->status.answered[member] |=
+				kv_status_decode(answer->data, answer->size, &session->status.members[member]);
 		break;
 	default:
 		break; /* an id that was never given out */
@@ -1060,7 +1181,7 @@ void session_reply(struct session *session, unsigned member, uint64_t id, const 
 
 #define SEND_AGAIN_MS 2u
 
-/* What one frame holds of the session's, to take it back when the frame cannot be sent. */
+/* The requests in one frame, which are taken back when the frame cannot be sent. */
 struct batch {
 	unsigned member;
 	struct read_queue *queue;
@@ -1072,7 +1193,6 @@ struct batch {
 	bool full;
 };
 
-/* That the commands of the session carry. */
 static uint64_t nonce_of(const struct session *session)
 {
 	return RAFT_LEVEL_MAX < KV_COMMAND_LEVEL_NONCE || session->plain ? 0 : session->nonce;
@@ -1172,25 +1292,39 @@ static void encode_read(const struct session *session, const struct request *req
 
 static void add_reads(struct session *session, struct batch *batch, uint64_t now_ms)
 {
-	struct request *request;
-	if (now_ms < batch->queue->hold_until_ms)
+	struct read_queue *queue = batch->queue;
+	if (now_ms < queue->hold_until_ms || batch->full)
 		return;
-	while (!batch->full && (request = reads_take(batch->queue)) != NULL) {
-		uint64_t id = request_id(ID_READ, (session->table.counter + 1) << 16 | request->slot);
+	for (; queue->cursor != NULL && queue->expected_bytes < READS_EXPECTED_MAX;
+	     queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
+		struct request *request = queue->cursor;
+		if (request->id != 0)
+			continue;
+		uint64_t id = request_id(ID_READ, ++session->table.counter << 16 | request->slot);
 		uint8_t *body = members_add(session->members, batch->member, id, request->type, read_size(request));
 		if (body == NULL) {
-			batch->queue->cursor = request;
 			batch->full = true;
-			break;
+			return;
 		}
 		encode_read(session, request, body);
-		if (batch->queue->n_in_flight == 0)
-			batch->queue->progress_ms = now_ms;
-		reads_sent(&session->table, batch->queue, request, batch->member);
-		raft_assert(request->id == id);
+		if (queue->n_in_flight++ == 0)
+			queue->progress_ms = now_ms;
+		queue->expected_bytes += request->expected_size;
+		queue->member = batch->member;
+		request->member = (uint8_t)batch->member;
+		request->id = id;
 		if (batch->first_read == NULL)
 			batch->first_read = request;
 	}
+}
+
+/* The frame was not sent. */
+static void take_reads_back(const struct batch *batch)
+{
+	batch->queue->cursor = batch->first_read;
+	for (struct request *request = batch->first_read; request != NULL; request = TAILQ_NEXT(request, entry))
+		if ((request->id & ID_REST_MASK) >> 16 > batch->counter)
+			land(batch->queue, request);
 }
 
 static bool send_batch(struct session *session, struct batch *batch, uint64_t now_ms)
@@ -1204,7 +1338,7 @@ static bool send_batch(struct session *session, struct batch *batch, uint64_t no
 		if (batch->first_write != 0)
 			window_untake(&session->window, batch->first_write);
 		if (batch->first_read != NULL)
-			reads_unsent(batch->queue, batch->first_read, batch->counter);
+			take_reads_back(batch);
 		if (batch->registers)
 			session->registered_ms = 0;
 		session->send_again_ms = now_ms + SEND_AGAIN_MS;
@@ -1247,18 +1381,14 @@ static void session_send(struct session *session, uint64_t now_ms)
 
 static bool wants_leader(const struct session *session)
 {
-	return !window_is_empty(&session->window) || session->reads.oldest != NULL || session->others_wait;
-}
-
-void session_want_leader(struct session *session, bool wanted)
-{
-	session->others_wait = wanted;
+	return !window_is_empty(&session->window) || !TAILQ_EMPTY(&session->reads.all) ||
+	       session->engine->wants_leader || watches_want_leader(session->engine->watches);
 }
 
 void session_turn(struct session *session, uint64_t now_ms)
 {
 	for (uint32_t lost = members_take_lost(session->members); lost != 0; lost &= lost - 1)
-		reads_restart_member(&session->stale, (unsigned)__builtin_ctz(lost));
+		reads_restart(&session->stale, __builtin_ctz(lost));
 	expire(session, now_ms);
 	finish_status(session, now_ms);
 	check_founding(session, now_ms);
@@ -1291,7 +1421,8 @@ uint64_t session_due_ms(struct session *session, uint64_t now_ms)
 	due = min_u64(due, deadlines_due_ms(&session->deadlines));
 	due = min_u64(due, queue_due_ms(&session->reads, poke_ms, now_ms));
 	due = min_u64(due, queue_due_ms(&session->stale, poke_ms, now_ms));
-	due = min_u64(due, status_due_ms(&session->status));
+	if (!TAILQ_EMPTY(&session->status.waiting))
+		due = min_u64(due, session->status.deadline_ms);
 	if (session->window.n_in_flight > 0 || session->registered_ms != 0) {
 		uint64_t progress = session->write_progress_ms + poke_ms;
 		due = min_u64(due, progress > now_ms ? progress : now_ms + poke_ms);
@@ -1303,15 +1434,11 @@ uint64_t session_due_ms(struct session *session, uint64_t now_ms)
 	return due;
 }
 
-const struct session_counters *session_get_counters(const struct session *session)
-{
-	return &session->counters;
-}
-
-struct session_queues session_get_queues(const struct session *session)
+void session_get_stats(const struct session *session, struct engine_stats *stats)
 {
 	const struct window *window = &session->window;
-	return (struct session_queues){
+	stats->counters = session->counters;
+	stats->queues = (struct session_queues){
 		.writes_waiting = window->n_waiting,
 		.writes_waiting_max = WINDOW_WAITING_MAX,
 		.writes_sent = window->numbered.tail - window->numbered.head,

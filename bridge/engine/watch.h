@@ -1,9 +1,8 @@
 /*
  * Changes of keys, as a stream for each subscriber: clients of any protocol, and parts of the bridge itself.
  *
- * All subscribers share one request to the leader, which answers when there is a change. A subscriber that is behind reads on from the logs
- * of the members, at its own pace: one that wants older changes, or whose connection is slow. Nothing is kept for it here, and it costs the
- * others nothing. README.md has the rules.
+ * All subscribers share one request to the leader, which answers when there is a change. A subscriber that wants older changes, or whose
+ * connection is slow, is behind. It reads on from the members' logs at its own pace. Nothing is kept for it, and it costs the others nothing.
  *
  * What this must not know: connections, protocols, key spaces, the event loop.
  */
@@ -52,22 +51,20 @@ struct watches *watches_new(struct members *members, uint64_t timeout_ms); /* NU
 struct watches *watches_free(struct watches *watches);			   /* NULL is fine; returns NULL */
 
 /* Without `after` the watch begins at the entry that the first `at` names, which the leader confirms after this call. Changes between the call
- * and that entry are not told: who needs them looks at the keys when `at` has come. NULL: no memory, or too many. */
+ * and that entry are not told: a subscriber that needs them reads the keys after `at`. NULL: no memory, or too many. */
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms);
 /* Returns the entry up to which everything was told; 0: the watch had not begun. `ended` is not called. */
 uint64_t watch_close(struct watches *watches, struct watch *watch);
 /* Changes that were not told yet are chosen by this prefix. Not for a watch with `list`. False: no memory, and the old prefix stays. */
 bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_t *prefix, size_t prefix_size);
-/* There is room again. */
+/* The subscriber has room again. */
 void watch_resume(struct watches *watches, struct watch *watch);
 
-/* For members_events: an answer with an id of type ID_WATCH. */
-void watches_reply(struct watches *watches, unsigned member, const struct kv_frame_item *item, uint64_t now_ms);
-/* Once in a loop turn, after members_receive. */
+/* These four are for the engine. The id of a reply has the type ID_WATCH. */
+void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer,
+		   uint64_t now_ms);
 void watches_turn(struct watches *watches, uint64_t now_ms);
-/* When watches_turn must be called next, at the latest. */
 uint64_t watches_due_ms(const struct watches *watches, uint64_t now_ms);
-/* Somebody waits for a leader. */
 bool watches_want_leader(const struct watches *watches);
 
 struct watches_stats {

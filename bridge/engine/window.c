@@ -70,19 +70,15 @@ bool window_is_empty(const struct window *window)
 	return window->n_waiting == 0 && ring_count(&window->numbered) == 0;
 }
 
-void window_push(struct window *window, struct window_write *write)
+void window_push(struct window *window, struct window_write *write, bool first)
 {
 	raft_assert(write->sequence == 0 && write->copies == 0);
-	TAILQ_INSERT_TAIL(&window->waiting, write, entry);
+	if (first)
+		TAILQ_INSERT_HEAD(&window->waiting, write, entry);
+	else
+		TAILQ_INSERT_TAIL(&window->waiting, write, entry);
 	window->n_waiting++;
 	window->waiting_bytes += write->size;
-}
-
-void window_push_first(struct window *window, struct window_write *write)
-{
-	window_push(window, write);
-	TAILQ_REMOVE(&window->waiting, write, entry);
-	TAILQ_INSERT_HEAD(&window->waiting, write, entry);
 }
 
 static void take_waiting(struct window *window, struct window_write *write)
@@ -200,8 +196,7 @@ bool window_doubt(struct window *window, struct window_write *write, uint64_t ep
 	return land(window, write, epoch);
 }
 
-/* Takes a numbered write out of its slot, and the slots that are done off the head. */
-static void leave(struct window *window, struct window_write *write)
+void window_done(struct window *window, struct window_write *write)
 {
 	struct window_ring *numbered = &window->numbered;
 	raft_assert(*ring_slot(numbered, write->sequence) == write && window->numbered_bytes >= write->size);
@@ -213,11 +208,6 @@ static void leave(struct window *window, struct window_write *write)
 		numbered->head++;
 	if (window->next < numbered->head)
 		window->next = numbered->head;
-}
-
-void window_done(struct window *window, struct window_write *write)
-{
-	leave(window, write);
 }
 
 void window_restart(struct window *window)
@@ -251,8 +241,8 @@ void window_void(struct window *window, struct window_write *write, uint32_t siz
 
 /* Deadlines -------------------------------------------------------------------------------------------- */
 
-/* Gives back the numbers at the end of which surely no copy is in any log: those writes wait again. Voided ones are not
- * needed any more there, but keep their place until answered: they are few. */
+/* The newest writes give their numbers back and wait again, as far as no copy of them can be in a log. Voided writes keep their place until
+ * they are answered, because they are few. */
 static void give_numbers_back(struct window *window)
 {
 	struct window_ring *numbered = &window->numbered;
@@ -264,9 +254,7 @@ static void give_numbers_back(struct window *window)
 		numbered->tail--;
 		window->numbered_bytes -= write->size;
 		write->sequence = 0;
-		TAILQ_INSERT_HEAD(&window->waiting, write, entry);
-		window->n_waiting++;
-		window->waiting_bytes += write->size;
+		window_push(window, write, true);
 	}
 	if (window->next > numbered->tail)
 		window->next = numbered->tail;
@@ -330,34 +318,4 @@ struct window_write *window_forget(struct window *window)
 	window->epoch++;
 	raft_assert(window->n_in_flight == 0 && window->numbered_bytes == 0);
 	return NULL;
-}
-
-/* Checks ----------------------------------------------------------------------------------------------- */
-
-void window_check(const struct window *window)
-{
-	uint64_t in_flight = 0, n_waiting = 0;
-	size_t numbered_bytes = 0, waiting_bytes = 0;
-	const struct window_ring *numbered = &window->numbered;
-	raft_assert(window->next >= numbered->head && window->next <= numbered->tail);
-	raft_assert(ring_count(numbered) <= numbered->capacity && ring_count(numbered) <= WINDOW_NUMBERED_MAX);
-	raft_assert(ring_count(numbered) == 0 || *ring_slot(numbered, numbered->head) != NULL);
-	for (uint64_t sequence = numbered->head; sequence < numbered->tail; sequence++) {
-		const struct window_write *write = *ring_slot(numbered, sequence);
-		if (write == NULL)
-			continue;
-		raft_assert(write->sequence == sequence);
-		raft_assert(!write->in_flight || (write->copies > 0 && sequence < window->next));
-		in_flight += write->in_flight ? 1 : 0;
-		numbered_bytes += write->size;
-	}
-	const struct window_write *write;
-	TAILQ_FOREACH(write, &window->waiting, entry)
-	{
-		raft_assert(write->sequence == 0 && write->copies == 0 && !write->abandoned && !write->voided);
-		waiting_bytes += write->size;
-		n_waiting++;
-	}
-	raft_assert(in_flight == window->n_in_flight && n_waiting == window->n_waiting);
-	raft_assert(numbered_bytes == window->numbered_bytes && waiting_bytes == window->waiting_bytes);
 }

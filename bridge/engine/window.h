@@ -70,10 +70,8 @@ void window_fini(struct window *window);
 bool window_has_room(const struct window *window);
 bool window_is_empty(const struct window *window);
 
-/* Adds a write at the end; its size is set. */
-void window_push(struct window *window, struct window_write *write);
-/* Before all that wait. */
-void window_push_first(struct window *window, struct window_write *write);
+/* Adds a write whose size is set: after all that wait, or with `first` before them. */
+void window_push(struct window *window, struct window_write *write, bool first);
 
 /* The next write to be sent, numbered if it was not; NULL when there is none or the window's limits are reached. Then
  * window_sent for all that were taken, or window_untake back to the first one. */
@@ -118,8 +116,5 @@ void window_settle(struct window *window);
 struct window_write *window_forget(struct window *window);
 /* Takes out a write that waits, whatever its deadline; NULL: none does. For the end of the process. */
 struct window_write *window_drop(struct window *window);
-
-/* Aborts when a count or a position is wrong. For tests. */
-void window_check(const struct window *window);
 
 #endif

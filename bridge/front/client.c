@@ -1,8 +1,7 @@
 /* See client.h: a connection, from its bytes to the engine and back, and the memory that all of them take. */
-#include "bridge/front/client_internal.h"
+#include "bridge/front/internal.h"
 
 #include "bridge/base/memory.h"
-#include "bridge/clock.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
 #include "daemon/service/service.h"
@@ -99,7 +98,7 @@ bool client_new(struct listener *listener, int fd)
 	client->clients = clients;
 	client->listener = (uint8_t)(listener - clients->listeners);
 	client->speaker =
-		(struct speaker){.codec = listener->place->redis ? resp_codec(clients->resp) : &clients->first.codec,
+		(struct speaker){.codec = listener->place->redis ? resp_codec(clients->resp) : &clients->first,
 				 .space = &listener->place->space,
 				 .guarded = listener->place->redis,
 				 .may_flush = listener->place->may_flush};
@@ -119,7 +118,7 @@ bool client_new(struct listener *listener, int fd)
  * and holds at every moment. The other is for all memory (base/memory.h), and is restored after each turn. At either, the connections that
  * take the most end.
  */
-#define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* what is left after that */
+#define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections end until the sum is below this */
 
 static size_t size_of(const struct client *client)
 {
@@ -133,7 +132,7 @@ static size_t sum_of(const struct clients *clients)
 	return clients->output_bytes + (kept > clients->leaving_bytes ? kept - clients->leaving_bytes : 0);
 }
 
-/* Its answers go at once, the rest at the end of the turn. */
+/* Ends a connection to save memory. Its output is freed at once, and the rest at the end of the turn. */
 static void shed(struct client *client)
 {
 	struct clients *clients = client->clients;
@@ -144,37 +143,28 @@ static void shed(struct client *client)
 	client_kill(client);
 }
 
-/* The largest; one that is being written to is left for later. */
-static size_t find_largest(const struct clients *clients)
+static void report_shed(uint64_t n, size_t limit, const char *what)
 {
-	const struct client *client;
-	size_t largest = 0;
-	TAILQ_FOREACH(client, &clients->all, all)
-	{
-		if (!client->dead && !client->writing && size_of(client) > largest)
-			largest = size_of(client);
-	}
-	return largest;
+	service_log_lasting(4, "clients-memory", NULL,
+			    "closed %llu connections: all together had %zu MiB of %s, and these the most",
+			    (unsigned long long)n, limit / 1024 / 1024, what);
 }
 
-/* Each round ends those that take more than half of what the largest one does: there are few rounds, however many connections there are. */
+/* Each round ends the connections above a threshold, which then halves. So there are few rounds, however many connections there are, and
+ * small connections end last. A connection that is being written to is left for later. */
 static void shed_largest(struct clients *clients)
 {
 	uint64_t before = clients->shed;
-	size_t largest;
-	while (sum_of(clients) > SHED_MAX && (largest = find_largest(clients)) > 0) {
-		struct client *client;
+	struct client *client;
+	for (size_t threshold = OUTPUT_BYTES_MAX; threshold > 0 && sum_of(clients) > SHED_MAX; threshold /= 2) {
 		TAILQ_FOREACH(client, &clients->all, all)
 		{
-			if (!client->dead && !client->writing && size_of(client) > largest / 2 &&
+			if (!client->dead && !client->writing && size_of(client) >= threshold &&
 			    sum_of(clients) > SHED_MAX)
 				shed(client);
 		}
 	}
-	service_log_lasting(4, "clients-memory", NULL,
-			    "closed %llu connections: all together had %u MiB of unread answers, messages and "
-			    "subscriptions, and these the most",
-			    (unsigned long long)(clients->shed - before), OUTPUT_BYTES_MAX / 1024 / 1024);
+	report_shed(clients->shed - before, OUTPUT_BYTES_MAX, "unread answers, messages and subscriptions");
 }
 
 /* The output has grown, and had this capacity before. Connections may end by it, this one as well. */
@@ -191,7 +181,7 @@ static size_t all_of(const struct client *client)
 	return size_of(client) + client->in.capacity + stream_request_bytes(client->stream);
 }
 
-/* In rounds, as shed_largest. The threshold halves, so small connections end last. */
+/* Works in rounds, as shed_largest does. */
 static void clients_limit_memory(struct clients *clients)
 {
 	const size_t target = MEMORY_MAX - MEMORY_MAX / 8;
@@ -208,25 +198,7 @@ static void clients_limit_memory(struct clients *clients)
 			clients->shed++;
 		}
 	}
-	service_log_lasting(
-		4, "clients-memory", NULL,
-		"closed %llu connections: all together had %zu MiB of requests and answers, and these the most",
-		(unsigned long long)(clients->shed - before), MEMORY_MAX / 1024 / 1024);
-}
-
-static void client_count_output(struct client *client, size_t before)
-{
-	if (client->out.capacity != before)
-		client_count_growth(client, before);
-}
-
-/* it has too many messages */
-static void client_shed_slow(struct client *client)
-{
-	shed(client);
-	service_log_lasting(4, "clients-memory", NULL,
-			    "closed a connection: it had more than %u MiB of messages that its client did not read",
-			    CLIENT_UNREAD_MAX / 1024 / 1024);
+	report_shed(clients->shed - before, MEMORY_MAX, "requests and answers");
 }
 
 /* Output ----------------------------------------------------------------------------------------------- */
@@ -261,7 +233,8 @@ static void end_output(struct client *client, const struct output *output, size_
 	if (output->failed)
 		client_kill(client);
 	client_mark_dirty(client);
-	client_count_output(client, capacity_before);
+	if (client->out.capacity != capacity_before)
+		client_count_growth(client, capacity_before);
 }
 
 /* A request that the codec answered itself has the answer's bytes; the codec writes all others. */
@@ -324,44 +297,39 @@ const struct stream_events clients_stream_events = {
 
 /* The bridge's own answers ----------------------------------------------------------------------------- */
 
-static void answer_local(struct client *client, const struct answer *answer)
+static void answer_local(struct client *client, struct answer answer)
 {
-	if (!stream_add_answer(client->stream, answer))
+	if (!stream_add_answer(client->stream, &answer))
 		client_kill(client);
 	else if (!stream_is_idle(client->stream))
 		client_count_growth(client, client->out.capacity); /* the stream keeps the answer */
 }
 
-/* Answered by the bridge itself, in its turn. */
-static void client_answer(struct client *client, const void *data, size_t size)
+static struct answer local_text(const void *data, size_t size)
 {
 	raft_assert(size <= UINT32_MAX);
-	answer_local(
-		client,
-		&(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size});
+	return (struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size};
 }
 
-static void client_answer_problem(struct client *client, const struct line_problem *problem)
+/* `form` is that of the call, if the codec has made one. */
+static void refuse(struct client *client, uint8_t form, struct line_problem problem)
 {
-	answer_local(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = problem});
+	answer_local(
+		client,
+		(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});
 }
 
 void client_push(struct client *client, const void *data, size_t size)
 {
-	if (!client->dead && client->out.len > client_output_max(client) + CLIENT_UNREAD_MAX)
-		client_shed_slow(client); /* it would get messages for ever */
-	else
-		emit(client,
-		     &(struct answer){
-			     .asked = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size});
-}
-
-/* For a call that the codec has made: it writes the problem in the form of the call. */
-static void client_refuse(struct client *client, const struct request_call *call, const struct line_problem *problem)
-{
-	answer_local(client,
-		     &(struct answer){
-			     .asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = call->form, .problem = problem});
+	const struct answer message = local_text(data, size);
+	if (client->dead || client->out.len <= client_output_max(client) + CLIENT_UNREAD_MAX) {
+		emit(client, &message);
+		return;
+	}
+	shed(client);
+	service_log_lasting(4, "clients-memory", NULL,
+			    "closed a connection: it had more than %u MiB of messages that its client did not read",
+			    CLIENT_UNREAD_MAX / 1024 / 1024);
 }
 
 /* Writing ---------------------------------------------------------------------------------------------- */
@@ -399,8 +367,6 @@ static void client_write(struct client *client)
 		client_mark_ready(client);
 }
 
-static const char no_memory_text[] = "the bridge is short of memory; the request was not executed, try again";
-
 /* Requests --------------------------------------------------------------------------------------------- */
 
 static bool is_blocked(const struct client *client)
@@ -416,11 +382,11 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
 	if (!key_space_allows(space, call, &problem)) {
 		if (problem.error == LINE_E_DENIED)
 			client_report_refused(client->clients, client->fd, space->name, problem.text);
-		client_refuse(client, call, &problem);
+		refuse(client, call->form, problem);
 		return;
 	}
 	if (!stream_submit(client->stream, call, space, client->read_ms, now_ms))
-		client_refuse(client, call, &(struct line_problem){.error = LINE_E_BUSY, .text = no_memory_text});
+		refuse(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
 	if (call->kind == REQUEST_HOLD)
 		client_limit_silence(client);
 }
@@ -459,10 +425,10 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			take_call(client, &input.call, now_ms);
 			break;
 		case CODEC_ANSWERED:
-			client_answer(client, input.answer, input.answer_size);
+			answer_local(client, local_text(input.answer, input.answer_size));
 			break;
 		case CODEC_PROBLEM:
-			client_answer_problem(client, &input.problem);
+			refuse(client, 0, input.problem);
 			break;
 		case CODEC_WAIT:
 			raft_assert(input.taken == 0);
@@ -518,7 +484,7 @@ static void keep_rest(struct client *client, const uint8_t *bytes, size_t len)
 	client->in.len = (uint32_t)len;
 }
 
-/* A small rest may wait for long. */
+/* A small rest may wait for long, so it must not keep a large buffer. */
 static void shrink_input(struct client *client)
 {
 	struct buffer rest = {0};
@@ -565,7 +531,7 @@ static void give_request_up(struct client *client)
 {
 	struct speaker *speaker = &client->speaker;
 	raft_assert(client->partial);
-	client_answer_problem(client, &(struct line_problem){.error = LINE_E_BUSY, .text = no_memory_text});
+	refuse(client, 0, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
 	speaker->codec->skip(speaker, client->in.bytes + client->in.at, client->in.len);
 	release_input(client);
 }
@@ -592,7 +558,7 @@ static bool client_may_run_ahead(const struct client *client)
 	return client->out.len > 0 && !client->eof && (keeps || client->quitting);
 }
 
-/* Without this, clients that read only after their last request, and the bridge, would wait for each other. */
+/* Gives more room for answers. Otherwise the bridge and a client that reads only after its last request would wait for each other. */
 static void stuff(struct client *client)
 {
 	if (client->stuffed || !client->speaker.codec->writes_first)
@@ -641,7 +607,7 @@ static bool run_ahead(struct client *client)
 	return true;
 }
 
-/* Those that were held back, or whose answers had little room, go on when there is memory again. In each turn */
+/* Connections that were held back, or whose answers had little room, go on when there is memory again. */
 static void clients_let_run_ahead(struct clients *clients)
 {
 	struct client *client;
@@ -670,11 +636,11 @@ void client_readable(struct client *client)
 	if (client->dead || client->eof)
 		return;
 	if (is_blocked(client)) {
-		/* What waits here fails with what it waits for, and not after it: see begins_ms in session.c. */
+		/* Requests that wait here fail together with the earlier ones: see begins_ms in session.c. */
 		if (client->in.len == 0 && !client->late)
 			client->read_ms = clock_now_ms();
 		client->late = true;
-		/* The watch ends only now, not when the wait began: most waits are over before there is more input. */
+		/* The socket is watched until now, because most waits are over before more input comes. */
 		if (!run_ahead(client))
 			client_watch(client, client->watched & EV_WRITE);
 		return;
@@ -715,7 +681,7 @@ static void finish_input(struct client *client)
 	/* What is left is cut off. When the bridge stops, the client may just not have come to the rest yet. */
 	const char *text = client->speaker.codec->unfinished;
 	if (!client->clients->stopping && text != NULL)
-		client_answer_problem(client, &(struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
+		refuse(client, 0, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
 	release_input(client);
 }
 
@@ -807,7 +773,7 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct client *client;
-	/* Those that become ready by this are left for the next turn: none can keep the others waiting. Connections that have waited get a
+	/* Connections that become ready meanwhile are left for the next turn, so none can keep the others waiting. Connections that have waited get a
 	 * budget of their own, or new input would always use it up before them. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	clients->work = 0;

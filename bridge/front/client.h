@@ -36,6 +36,9 @@ struct clients_options {
 
 extern const struct stream_events clients_stream_events;
 
+uint64_t clock_now_ms(void);  /* never jumps, and goes on while the machine sleeps, as the engine needs it */
+uint64_t clock_wall_us(void); /* since 1970, for what clients are shown */
+
 int clients_new(const struct clients_options *options, struct clients **ret_clients)
 	__attribute__((warn_unused_result));
 struct clients *clients_free(struct clients *clients); /* closes all; NULL is fine; returns NULL */

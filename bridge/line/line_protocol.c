@@ -7,7 +7,8 @@
 
 #include <string.h>
 
-#define TYPOGRAPHIC_MAX 4096u /* bytes of a line that are searched for typographic marks: what a person types is short */
+#define TYPOGRAPHIC_MAX                                                                                                \
+	4096u /* bytes of a line that are searched for typographic marks: what a person types is short */
 
 _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 &&
 		       KV_STEPS_MAX == 4096 && KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 &&
@@ -316,7 +317,8 @@ static void read_step(struct parser *parser, const struct line_word *name)
 			 as_key(parser, need(parser)), FORM_STEPS);
 	} else if (line_word_is(name, "delete")) {
 		parser->usage = "write: delete KEY";
-		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
+		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)),
+			 FORM_STEPS);
 	} else {
 		object(parser,
 		       "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
@@ -540,7 +542,9 @@ static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, 
 	if (name.data != NULL)
 		parse_command(&parser, &name);
 	if (!parser.failed)
-		return name.data == NULL ? CODEC_EMPTY : ret_input->call.kind == REQUEST_LOCAL ? CODEC_ANSWERED : CODEC_CALL;
+		return name.data == NULL		       ? CODEC_EMPTY
+		       : ret_input->call.kind == REQUEST_LOCAL ? CODEC_ANSWERED
+							       : CODEC_CALL;
 	ret_input->problem.typographic = ret_input->problem.error != LINE_E_TOO_BIG && is_typographic(text, len);
 	return CODEC_PROBLEM;
 }
@@ -559,10 +563,10 @@ static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 	else if (speaker->skipping)
 		ret_input->taken = len;
 	if (too_big) {
-		ret_input->problem = (struct line_problem){
-			.error = LINE_E_TOO_BIG,
-			.text = "the line is longer than 4198464 bytes and was skipped; a key has at most 1024 bytes, a "
-				"value 1048576"};
+		ret_input->problem = (struct line_problem){.error = LINE_E_TOO_BIG,
+							   .text = "the line is longer than 4198464 bytes and was "
+								   "skipped; a key has at most 1024 bytes, a "
+								   "value 1048576"};
 		return CODEC_PROBLEM;
 	}
 	if (newline == NULL)
@@ -738,8 +742,9 @@ static void put_problem(struct output *output, const struct line_problem *proble
 	put_text(output, " ");
 	put_text(output, problem->text);
 	if (problem->typographic)
-		put_text(output,
-			 ". The line has quotes or blanks as word processors and web pages write them; type plain ones");
+		put_text(
+			output,
+			". The line has quotes or blanks as word processors and web pages write them; type plain ones");
 	put_text(output, "\n");
 }
 

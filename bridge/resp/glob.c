@@ -103,7 +103,8 @@ static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t 
 	uint64_t found = 0;
 	while (text < end) {
 		uint8_t c = fold(glob, *text++);
-		found = (found << 1 | 1) & (matching(low, c) >> first % 64 | matching(high, c) << (64 - first % 64) % 64);
+		found = (found << 1 | 1) &
+			(matching(low, c) >> first % 64 | matching(high, c) << (64 - first % 64) % 64);
 		if ((found >> (n - 1) & 1) != 0)
 			return text;
 	}

@@ -2,8 +2,7 @@
 #include "tests/sim/hosts_internal.h"
 
 #include "bridge/base/memory.h"
-#include "bridge/clock.h"
-#include "bridge/front/client_internal.h"
+#include "bridge/front/internal.h"
 #include "daemon/base/assert.h"
 #include "daemon/service/service.h"
 

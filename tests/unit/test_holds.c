@@ -1,19 +1,21 @@
 /*
- * Keys that clients hold (bridge/engine/holds.h): what clients are told, in which order, and what becomes of keys that nobody holds any more. The
- * writes go to a real store.
+ * Keys that clients hold (bridge/engine/holds.c): what clients are told, in which order, and what becomes of keys that nobody holds any more.
+ * The writes go to a real store. The test takes the place of the session and of the watches.
  */
-#include "bridge/engine/holds.h"
-#include "tests/unit/kv_steps.h"
+#define session_submit take_write
+#define watch_open open_fake_watch
+#define watch_close close_fake_watch
+#include "bridge/engine/holds.c"
 
-#include "daemon/base/bytes.h"
+#include "tests/unit/kv_steps.h"
 
 #define WRITES_MAX 64u
 #define CLIENTS 8u
 #define TIMEOUT_MS 1000u
 
 struct client {
-	struct hold *hold;
-	int verdict; /* of the last answer; -1: none yet */
+	struct stream *stream;
+	enum answer_kind answer; /* to the last request */
 	uint64_t number;
 	char value[32];
 	bool lost;
@@ -22,130 +24,134 @@ struct client {
 /* One bridge, and a store whose changes it hears of when the test says so. */
 struct world {
 	struct bench bench;
-	struct holds *holds;
+	struct pool pool;
+	struct engine *engine;
 	struct client clients[CLIENTS];
-	struct holds_write *writes[WRITES_MAX]; /* handed over, and not executed */
+	struct request *writes[WRITES_MAX]; /* handed over, and not executed */
 	unsigned n_writes;
-	uint8_t arguments[WRITES_MAX][32];
-	unsigned n_arguments;
 	unsigned watched;
 	uint64_t remembered;
 	uint64_t now_ms;
 };
+static struct world *current;
 
-static bool on_write(void *arg, struct holds_write *write)
+bool take_write(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 {
-	struct world *world = arg;
-
-	assert_true(world->n_writes < WRITES_MAX);
-	if (write->step.argument_size > 0) { /* valid only now */
-		assert_true(write->step.argument_size <= sizeof(world->arguments[0]));
-		memcpy(world->arguments[world->n_arguments % WRITES_MAX], write->step.argument,
-		       write->step.argument_size);
-		write->step.argument = world->arguments[world->n_arguments++ % WRITES_MAX];
-	}
-	world->writes[world->n_writes++] = write;
+	(void)session, (void)read_ms, (void)now_ms;
+	assert_true(current->n_writes < WRITES_MAX);
+	current->writes[current->n_writes++] = request;
 	return true;
 }
 
-static void on_answered(void *arg, struct hold *hold, const struct hold_answer *answer)
+struct watch *open_fake_watch(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms)
 {
-	struct client *client = hold->owner;
+	(void)watches, (void)now_ms;
+	current->watched++;
+	return wish->arg;
+}
 
-	(void)arg;
-	client->verdict = (int)answer->verdict;
+uint64_t close_fake_watch(struct watches *watches, struct watch *watch)
+{
+	(void)watches, (void)watch;
+	assert_true(current->watched > 0);
+	return --current->watched;
+}
+
+static void on_answered(void *owner, const struct answer *answer)
+{
+	struct client *client = owner;
+
+	client->answer = answer->kind;
 	client->number = answer->number;
-	(void)snprintf(client->value, sizeof(client->value), "%.*s", (int)answer->value_size,
-		       (const char *)answer->value);
-	if (answer->verdict != HOLD_TAKEN)
-		client->hold = NULL;
+	(void)snprintf(client->value, sizeof(client->value), "%.*s", (int)answer->size,
+		       answer->size > 0 ? (const char *)answer->data : "");
 }
 
-static void on_ended(void *arg, struct hold *hold, const struct line_problem *why)
+static void on_lost(void *owner, const struct line_problem *why)
 {
-	struct client *client = hold->owner;
-
-	(void)arg;
-	client->lost |= why != NULL;
-	if (why != NULL)
-		client->hold = NULL;
+	(void)why;
+	((struct client *)owner)->lost = true;
 }
 
-static void *on_watch(void *arg, const uint8_t *key, size_t key_size)
-{
-	struct world *world = arg;
-
-	assert_non_null(key);
-	assert_true(key_size > 0);
-	world->watched++;
-	return world;
-}
-
-static void on_unwatch(void *arg, void *watch)
-{
-	struct world *world = arg;
-
-	assert_ptr_equal(watch, world);
-	assert_true(world->watched > 0);
-	world->watched--;
-}
-
-static void on_remember(void *arg, uint64_t lease)
+static void on_leased(void *arg, uint64_t lease)
 {
 	((struct world *)arg)->remembered = lease;
 }
 
 static void start(struct world *world)
 {
-	const struct holds_options options = {.events = {.write = on_write,
-							 .answered = on_answered,
-							 .ended = on_ended,
-							 .watch = on_watch,
-							 .unwatch = on_unwatch,
-							 .remember = on_remember,
-							 .arg = world},
-					      .former = world->remembered,
-					      .timeout_ms = TIMEOUT_MS};
+	const struct engine_options options = {.events = {.leased = on_leased, .arg = world},
+					       .streams = {.answered = on_answered, .lost = on_lost},
+					       .pool = &world->pool,
+					       .configured = &(struct kv_membership){.count = 0},
+					       .former_lease = world->remembered,
+					       .timeout_ms = TIMEOUT_MS};
 
-	world->holds = holds_new(&options);
-	assert_non_null(world->holds);
+	assert_int_equal(engine_new(&options, &world->engine), 0);
 }
 
 static void setup(struct world *world)
 {
 	*world = (struct world){.bench = bench_new(), .now_ms = 5000};
+	current = world;
 	start(world);
 }
 
-/* Executes the oldest write. */
-static void execute(struct world *world)
+static struct held_key *key_k(const struct world *world)
 {
-	struct holds_write *write = world->writes[0];
-	struct holds_outcome outcome = {.fate = HOLDS_DONE};
-	uint8_t lasts[KV_LEASE_VALUE_SIZE];
-	struct kv_reply reply;
-
-	world->n_writes--;
-	for (unsigned k = 0; k < world->n_writes; k++)
-		world->writes[k] = world->writes[k + 1];
-	if (write->operation == KV_LEASE) {
-		put_le32(lasts, write->lasts_ms);
-		reply = bench_apply(&world->bench, &(struct kv_command){.operation = KV_LEASE,
-									.expected = write->lease,
-									.value = lasts,
-									.value_size = sizeof(lasts)});
-		outcome.number = reply.revision;
-	} else {
-		outcome.result = run(&world->bench, write->step);
-		outcome.number = world->bench.index;
-	}
-	holds_written(world->holds, write, &outcome, world->now_ms);
+	return find_key(world->engine->holds, (const uint8_t *)"k", 1);
 }
 
-/* Until there is nothing left to do at this time. */
+static void tell_change(struct world *world, enum kv_event_kind kind, uint64_t index)
+{
+	on_change(key_k(world), &(struct kv_event){.kind = (uint8_t)kind, .key_size = 1, .index = index});
+}
+
+static void begin_watch(struct world *world, uint64_t index)
+{
+	key_k(world)->watch_begun = false;
+	on_position(key_k(world), index);
+}
+
+/* Executes the oldest write. Before its answer arrives, `change` may happen and the watch begin. */
+static void execute_and(struct world *world, const struct kv_step *change)
+{
+	struct request *request = world->writes[0];
+	uint8_t results[256] = {0};
+
+	memmove(world->writes, world->writes + 1, --world->n_writes * sizeof(void *));
+	const struct kv_reply reply =
+		bench_apply(&world->bench, &(struct kv_command){.operation = request->operation,
+								.expected = request->expected,
+								.value = request->bytes,
+								.value_size = request->value_size});
+	assert_true(reply.results_size <= sizeof results);
+	put_bytes(results, reply.results, reply.results_size);
+	request->answer = request->operation == KV_TRANSACTION ? ANSWER_RESULTS : ANSWER_OK;
+	request->number = reply.revision;
+	if (change != NULL) {
+		(void)run(&world->bench, *change);
+		begin_watch(world, world->bench.index);
+	}
+	holds_written(world->engine->holds, request, results, reply.results_size);
+	request_release(&world->pool, request);
+}
+
+static void execute(struct world *world)
+{
+	execute_and(world, NULL);
+}
+
+static void turn(struct world *world)
+{
+	world->engine->now_ms = world->now_ms;
+	holds_turn(world->engine->holds, world->now_ms);
+}
+
+/* Runs until there is nothing left to do at this time. */
 static void settle(struct world *world)
 {
-	for (holds_turn(world->holds, world->now_ms); world->n_writes > 0; holds_turn(world->holds, world->now_ms))
+	for (turn(world); world->n_writes > 0; turn(world))
 		execute(world);
 }
 
@@ -157,37 +163,37 @@ static void pass(struct world *world, uint64_t ms)
 	settle(world);
 }
 
-static void ask(struct world *world, unsigned client, const char *key, const char *value, uint64_t wait_ms)
+/* Without a value, the key is released. */
+static void ask(struct world *world, unsigned number, const char *key, const char *value, uint64_t wait_ms)
 {
-	const struct hold_wish wish = {.key = (const uint8_t *)key,
-				       .key_size = strlen(key),
-				       .value = (const uint8_t *)value,
-				       .value_size = (uint32_t)strlen(value),
-				       .wait_ms = wait_ms,
-				       .owner = &world->clients[client]};
+	struct client *client = &world->clients[number];
+	const struct request_call call = {.kind = REQUEST_HOLD,
+					  .operation = value != NULL ? KV_PUT : KV_DELETE,
+					  .key = {(const uint8_t *)key, strlen(key)},
+					  .value = {(const uint8_t *)value, value != NULL ? strlen(value) : 0},
+					  .expected = wait_ms};
 
-	world->clients[client] = (struct client){.verdict = -1};
-	world->clients[client].hold = hold_new(world->holds, &wish, world->now_ms);
-	assert_non_null(world->clients[client].hold);
+	*client =
+		(struct client){.stream = client->stream != NULL ? client->stream : stream_new(world->engine, client)};
+	assert_true(stream_submit(client->stream, &call, &key_space_all, world->now_ms, world->now_ms));
 }
 
 static void leave(struct world *world, unsigned client)
 {
-	hold_leave(world->holds, world->clients[client].hold);
-	world->clients[client].hold = NULL;
+	world->clients[client].stream = stream_free(world->clients[client].stream);
 }
 
 static void teardown(struct world *world)
 {
 	for (unsigned k = 0; k < CLIENTS; k++)
-		if (world->clients[k].hold != NULL)
-			leave(world, k);
+		leave(world, k);
 	settle(world);
 	pass(world, 3000);
 	assert_int_equal(world->watched, 0);
 	assert_int_equal(world->remembered, 0);
-	assert_true(holds_due_ms(world->holds) == UINT64_MAX);
-	(void)holds_free(world->holds);
+	assert_true(holds_due_ms(world->engine->holds) == UINT64_MAX);
+	engine_free(world->engine);
+	pool_fini(&world->pool);
 	expire(&world->bench);
 	bench_free(&world->bench);
 }
@@ -200,16 +206,16 @@ static void a_client_gets_the_key_and_others_are_told_whose_it_is(void **state)
 	setup(&world);
 	ask(&world, 0, "k", "first", 0);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	assert_string_equal(get(&world.bench, "k"), "first");
 	ask(&world, 1, "k", "second", 0);
 	settle(&world);
-	assert_int_equal(world.clients[1].verdict, HOLD_HELD);
+	assert_int_equal(world.clients[1].answer, ANSWER_VALUE);
 	assert_string_equal(world.clients[1].value, "first");
 	assert_int_equal(world.clients[1].number, world.clients[0].number);
-	hold_release(world.holds, world.clients[0].hold, NULL, world.now_ms);
+	ask(&world, 0, "k", NULL, 0);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_RELEASED);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	assert_string_equal(get(&world.bench, "k"), "");
 	teardown(&world);
 }
@@ -224,9 +230,9 @@ static void those_who_wait_get_the_key_in_order(void **state)
 		ask(&world, k, "k", "v", 60000);
 	settle(&world);
 	for (unsigned k = 0; k < 4; k++) {
-		assert_int_equal(world.clients[k].verdict, HOLD_TAKEN);
+		assert_int_equal(world.clients[k].answer, ANSWER_OK);
 		for (unsigned later = k + 1; later < 4; later++)
-			assert_int_equal(world.clients[later].verdict, -1);
+			assert_int_equal(world.clients[later].answer, ANSWER_NONE);
 		leave(&world, k);
 		settle(&world);
 	}
@@ -240,9 +246,9 @@ static void a_hold_that_comes_true_too_late_is_released(void **state)
 	(void)state;
 	setup(&world);
 	ask(&world, 0, "k", "v", 0);
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	execute(&world); /* opens the lease */
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	leave(&world, 0);
 	execute(&world);
 	assert_string_equal(get(&world.bench, "k"), "v");
@@ -260,11 +266,11 @@ static void who_waits_hears_that_the_key_is_free(void **state)
 	put(&world.bench, "k", "somebody else's");
 	ask(&world, 0, "k", "v", 60000);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, -1);
+	assert_int_equal(world.clients[0].answer, ANSWER_NONE);
 	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k"));
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_DELETE, world.bench.index);
+	tell_change(&world, KV_EVENT_DELETE, world.bench.index);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	teardown(&world);
 }
 
@@ -279,11 +285,11 @@ static void who_waits_hears_of_the_last_change_of_an_entry(void **state)
 	ask(&world, 0, "k", "v", 60000);
 	settle(&world);
 	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k"));
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_PUT, world.bench.index);
+	tell_change(&world, KV_EVENT_PUT, world.bench.index);
 	settle(&world);
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_DELETE, world.bench.index);
+	tell_change(&world, KV_EVENT_DELETE, world.bench.index);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	teardown(&world);
 }
 
@@ -296,9 +302,9 @@ static void who_stops_waiting_is_told_whose_the_key_is(void **state)
 	put(&world.bench, "k", "theirs");
 	ask(&world, 0, "k", "v", 500);
 	pass(&world, 499);
-	assert_int_equal(world.clients[0].verdict, -1);
+	assert_int_equal(world.clients[0].answer, ANSWER_NONE);
 	pass(&world, 20);
-	assert_int_equal(world.clients[0].verdict, HOLD_HELD);
+	assert_int_equal(world.clients[0].answer, ANSWER_VALUE);
 	assert_string_equal(world.clients[0].value, "theirs");
 	teardown(&world);
 }
@@ -312,10 +318,10 @@ static void clients_are_told_before_the_lease_can_end(void **state)
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
 	world.now_ms += 7999;
-	holds_turn(world.holds, world.now_ms); /* renewals are handed over, and nobody answers */
+	turn(&world); /* renewals are handed over, and nobody answers */
 	assert_false(world.clients[0].lost);
 	world.now_ms += 1;
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	assert_true(world.clients[0].lost);
 	settle(&world); /* the members answer again: the client still has two seconds to stop its work */
 	world.bench.time_ms += 1000;
@@ -337,9 +343,9 @@ static void who_waits_tries_again_when_the_watch_begins(void **state)
 	ask(&world, 0, "k", "v", 60000);
 	settle(&world);
 	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k")); /* nobody tells */
-	holds_began(world.holds, (const uint8_t *)"k", 1, world.bench.index);
+	begin_watch(&world, world.bench.index);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	teardown(&world);
 }
 
@@ -354,14 +360,14 @@ static void a_renewal_counts_from_when_it_was_handed_over(void **state)
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
 	world.now_ms = begun_ms + 3000;
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	world.now_ms = begun_ms + 7000;
 	execute(&world); /* the answer to the renewal is late */
 	world.now_ms = begun_ms + 10999;
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	assert_false(world.clients[0].lost);
 	world.now_ms = begun_ms + 11000;
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	assert_true(world.clients[0].lost);
 	teardown(&world);
 }
@@ -374,32 +380,16 @@ static void a_key_that_somebody_changed_is_lost_at_once(void **state)
 	setup(&world);
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_PUT, world.clients[0].number); /* its own */
+	tell_change(&world, KV_EVENT_PUT, world.clients[0].number); /* its own */
 	(void)run(&world.bench, STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_AFTER, .time = 90000));
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_TIME, world.bench.index);
+	tell_change(&world, KV_EVENT_TIME, world.bench.index);
 	assert_false(world.clients[0].lost);
 	(void)run(&world.bench, STEP(KV_STEP_APPEND, "k", ARGUMENT("x")));
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_PUT, world.bench.index);
+	tell_change(&world, KV_EVENT_PUT, world.bench.index);
 	assert_true(world.clients[0].lost);
 	settle(&world); /* the value is still on the lease of this host: it goes */
 	assert_string_equal(get(&world.bench, "k"), "");
 	teardown(&world);
-}
-
-/* The oldest write is executed; then somebody else changes the key, the watch begins, and only then the answer comes. */
-static void answer_after_the_watch_began(struct world *world, struct kv_step change)
-{
-	struct holds_write *write = world->writes[0];
-	struct holds_outcome outcome = {.fate = HOLDS_DONE, .result = run(&world->bench, write->step)};
-
-	assert_int_equal(world->n_writes, 1);
-	world->n_writes = 0;
-	outcome.number = world->bench.index;
-	outcome.result.value = NULL; /* the next step reuses its memory */
-	outcome.result.value_size = 0;
-	(void)run(&world->bench, change);
-	holds_began(world->holds, (const uint8_t *)"k", 1, world->bench.index);
-	holds_written(world->holds, write, &outcome, world->now_ms);
 }
 
 static void an_answer_from_before_the_watch_does_not_make_a_client_wait(void **state)
@@ -410,12 +400,12 @@ static void an_answer_from_before_the_watch_does_not_make_a_client_wait(void **s
 	setup(&world);
 	put(&world.bench, "k", "theirs");
 	ask(&world, 0, "k", "v", 60000);
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	execute(&world); /* opens the lease */
-	holds_turn(world.holds, world.now_ms);
-	answer_after_the_watch_began(&world, STEP(KV_STEP_DELETE, "k"));
+	turn(&world);
+	execute_and(&world, &STEP(KV_STEP_DELETE, "k"));
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	teardown(&world);
 }
 
@@ -427,9 +417,10 @@ static void an_answer_from_before_the_watch_does_not_hide_a_change(void **state)
 	setup(&world);
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
-	holds_unsure(world.holds);
-	holds_turn(world.holds, world.now_ms);
-	answer_after_the_watch_began(&world, STEP(KV_STEP_PUT, "k", ARGUMENT("of somebody else")));
+	world.watched--;
+	on_watch_ended(key_k(&world), NULL);
+	turn(&world);
+	execute_and(&world, &STEP(KV_STEP_PUT, "k", ARGUMENT("of somebody else")));
 	settle(&world);
 	assert_true(world.clients[0].lost);
 	teardown(&world);
@@ -445,13 +436,13 @@ static void who_waits_hears_of_changes_in_a_new_cluster(void **state)
 	put(&world.bench, "k", "theirs");
 	ask(&world, 0, "k", "v", 60000);
 	settle(&world);
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_PUT, world.bench.index + 1000);
-	holds_forget(world.holds, world.now_ms);
+	tell_change(&world, KV_EVENT_PUT, world.bench.index + 1000);
+	holds_forget(world.engine->holds, world.now_ms);
 	settle(&world);
 	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k"));
-	holds_changed(world.holds, (const uint8_t *)"k", 1, KV_EVENT_DELETE, world.bench.index);
+	tell_change(&world, KV_EVENT_DELETE, world.bench.index);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	teardown(&world);
 }
 
@@ -467,7 +458,7 @@ static void a_change_from_before_the_watch_is_found(void **state)
 	(void)run(&world.bench, STEP(KV_STEP_PUT, "k", ARGUMENT("of somebody else")));
 	settle(&world);
 	assert_false(world.clients[0].lost);
-	holds_began(world.holds, (const uint8_t *)"k", 1, world.bench.index);
+	begin_watch(&world, world.bench.index);
 	settle(&world);
 	assert_true(world.clients[0].lost);
 	assert_string_equal(get(&world.bench, "k"), "of somebody else");
@@ -483,14 +474,14 @@ static void a_key_that_was_taken_after_its_watch_began_is_not_looked_at(void **s
 	setup(&world);
 	ask(&world, 0, "k", "v", 0);
 	index = world.bench.index;
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	execute(&world); /* opens the lease */
-	holds_turn(world.holds, world.now_ms);
-	holds_began(world.holds, (const uint8_t *)"k", 1, world.bench.index);
+	turn(&world);
+	begin_watch(&world, world.bench.index);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	assert_true(world.bench.index == index + 2);
-	holds_began(world.holds, (const uint8_t *)"k", 1, world.clients[0].number);
+	begin_watch(&world, world.clients[0].number);
 	settle(&world);
 	assert_true(world.bench.index == index + 2);
 	teardown(&world);
@@ -506,30 +497,28 @@ static void the_next_bridge_gives_a_key_back_to_who_had_it(void **state)
 	ask(&world, 0, "k", "mine", 0);
 	settle(&world);
 	token = world.clients[0].number;
-	holds_stop(world.holds, world.now_ms);
+	engine_stop(world.engine, world.now_ms);
 	leave(&world, 0);
 	settle(&world);
-	(void)holds_free(world.holds);
-	world.watched = 0;
+	engine_free(world.engine);
 	assert_string_equal(get(&world.bench, "k"), "mine");
 	start(&world);
 	ask(&world, 1, "k", "another", 60000);
 	settle(&world);
-	assert_int_equal(world.clients[1].verdict, -1);
+	assert_int_equal(world.clients[1].answer, ANSWER_NONE);
 	ask(&world, 0, "k", "mine", 0);
 	settle(&world);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	assert_true(world.clients[0].number > token);
 	leave(&world, 0);
 	settle(&world);
-	assert_int_equal(world.clients[1].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[1].answer, ANSWER_OK);
 	teardown(&world);
 }
 
 static void a_client_changes_the_value_of_what_it_holds(void **state)
 {
 	struct world world;
-	struct hold *before;
 	uint64_t token;
 
 	(void)state;
@@ -537,11 +526,9 @@ static void a_client_changes_the_value_of_what_it_holds(void **state)
 	ask(&world, 0, "k", "a", 0);
 	settle(&world);
 	token = world.clients[0].number;
-	before = world.clients[0].hold;
 	ask(&world, 0, "k", "b", 0);
 	settle(&world);
-	assert_ptr_not_equal(before, world.clients[0].hold);
-	assert_int_equal(world.clients[0].verdict, HOLD_TAKEN);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
 	assert_true(world.clients[0].number > token);
 	assert_string_equal(get(&world.bench, "k"), "b");
 	teardown(&world);
@@ -554,10 +541,10 @@ static void without_members_a_client_gets_an_answer_in_time(void **state)
 	(void)state;
 	setup(&world);
 	ask(&world, 0, "k", "v", 0);
-	holds_turn(world.holds, world.now_ms);
+	turn(&world);
 	world.now_ms += TIMEOUT_MS + 20;
-	holds_turn(world.holds, world.now_ms);
-	assert_int_equal(world.clients[0].verdict, HOLD_PROBLEM);
+	turn(&world);
+	assert_int_equal(world.clients[0].answer, ANSWER_PROBLEM);
 	teardown(&world);
 }
 

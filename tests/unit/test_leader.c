@@ -1,5 +1,5 @@
 /* Looking for the leader: whom to ask, when, and whose claim counts. */
-#include "bridge/engine/leader.h"
+#include "bridge/engine/members.c"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -32,7 +32,7 @@ static void the_claim_of_the_highest_term_counts(void **state)
 {
 	(void)state;
 	struct leader_search search = begin();
-	assert_int_equal(search.leader, LEADER_NONE);
+	assert_int_equal(search.leader, MEMBERS_NONE);
 	assert_true(claim(&search, 0, 5, 100));
 	assert_false(claim(&search, 1, 4, 100));
 	assert_int_equal(search.leader, 0);
@@ -50,7 +50,7 @@ static void a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second(v
 	assert_false(refuse(&search, 1, 9, 10000)); /* not from the leader: changes nothing */
 	assert_int_equal(search.leader, 0);
 	assert_false(refuse(&search, 0, 5, 10000));
-	assert_int_equal(search.leader, LEADER_NONE);
+	assert_int_equal(search.leader, MEMBERS_NONE);
 	assert_false(claim(&search, 1, 4, 10999));
 	assert_true(claim(&search, 1, 4, 11000)); /* the cluster was founded again */
 	leader_search_deny(&search, 1, 12000);

@@ -3,9 +3,6 @@
  * of its keys once and in order, or that changes are missing.
  */
 #include "bridge/engine/watch.c"
-#include "bridge/engine/watch_behind.c"
-#include "bridge/engine/watch_index.c"
-#include "bridge/engine/watch_stream.c"
 #include "daemon/changes.c"
 
 #include "kv/store/store.h"
@@ -168,11 +165,7 @@ static int read_world(void *arg, uint64_t first_index, struct raft_entry *ret_en
 
 static void reply(const struct flight *flight, const struct kv_answer_body *answer)
 {
-	uint8_t *body = malloc(KV_REPLY_BODY_SIZE(answer->size));
-	kv_reply_encode(body, answer);
-	const struct kv_frame_item item = {.id = flight->id, .body = body, .size = KV_REPLY_BODY_SIZE(answer->size)};
-	watches_reply(world->watches, flight->member, &item, world->now_ms);
-	free(body);
+	watches_reply(world->watches, flight->member, flight->id, answer, world->now_ms);
 }
 
 /* False: it waits for a change. */
@@ -626,7 +619,7 @@ static void few_prefixes_cover_all(void **state)
 	assert_false(watch_cover_has(cover, (const uint8_t *)"red/service-1", 13));
 	for (unsigned k = 0; k < 1000; k++)
 		watch_index_remove(&index, &watches[k]);
-	watch_index_fini(&index);
+	memory_free(index.buckets);
 	free(watches);
 	free(cover);
 }

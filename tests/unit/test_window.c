@@ -1,5 +1,5 @@
 /* The session's window: numbers, epochs, and what is known of every write's fate. */
-#include "bridge/engine/window.h"
+#include "bridge/engine/window.c"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,6 +16,35 @@ struct fixture {
 	struct window_write writes[N];
 	unsigned n;
 };
+
+/* Aborts when a count or a position is wrong. */
+static void window_check(const struct window *window)
+{
+	uint64_t in_flight = 0, n_waiting = 0;
+	size_t numbered_bytes = 0, waiting_bytes = 0;
+	const struct window_ring *numbered = &window->numbered;
+	raft_assert(window->next >= numbered->head && window->next <= numbered->tail);
+	raft_assert(ring_count(numbered) <= numbered->capacity && ring_count(numbered) <= WINDOW_NUMBERED_MAX);
+	raft_assert(ring_count(numbered) == 0 || *ring_slot(numbered, numbered->head) != NULL);
+	for (uint64_t sequence = numbered->head; sequence < numbered->tail; sequence++) {
+		const struct window_write *write = *ring_slot(numbered, sequence);
+		if (write == NULL)
+			continue;
+		raft_assert(write->sequence == sequence);
+		raft_assert(!write->in_flight || (write->copies > 0 && sequence < window->next));
+		in_flight += write->in_flight ? 1 : 0;
+		numbered_bytes += write->size;
+	}
+	const struct window_write *write;
+	TAILQ_FOREACH(write, &window->waiting, entry)
+	{
+		raft_assert(write->sequence == 0 && write->copies == 0 && !write->abandoned && !write->voided);
+		waiting_bytes += write->size;
+		n_waiting++;
+	}
+	raft_assert(in_flight == window->n_in_flight && n_waiting == window->n_waiting);
+	raft_assert(numbered_bytes == window->numbered_bytes && waiting_bytes == window->waiting_bytes);
+}
 
 static int setup(void **state)
 {
@@ -39,7 +68,7 @@ static void push(struct fixture *fixture, unsigned n)
 	for (unsigned k = 0; k < n; k++) {
 		struct window_write *write = &fixture->writes[fixture->n++];
 		write->size = 100;
-		window_push(&fixture->window, write);
+		window_push(&fixture->window, write, false);
 	}
 	window_check(&fixture->window);
 }
@@ -103,7 +132,7 @@ static void an_urgent_write_goes_before_those_that_wait(void **state)
 	assert_int_equal(send_all(fixture), 1);
 	push(fixture, 2);
 	fixture->writes[3].size = 100;
-	window_push_first(&fixture->window, &fixture->writes[3]);
+	window_push(&fixture->window, &fixture->writes[3], true);
 	fixture->n = 4;
 	assert_int_equal(send_all(fixture), 3);
 	assert_int_equal(fixture->writes[3].sequence, 2);
@@ -335,7 +364,7 @@ static void the_window_is_bounded_in_bytes_but_lets_one_of_any_size_through(void
 	struct fixture *fixture = *state;
 	for (unsigned k = 0; k < 3; k++) {
 		fixture->writes[k].size = WINDOW_NUMBERED_BYTES_MAX - 10;
-		window_push(&fixture->window, &fixture->writes[k]);
+		window_push(&fixture->window, &fixture->writes[k], false);
 	}
 	assert_int_equal(send_all(fixture), 1);
 	done(fixture, 0);
@@ -343,7 +372,7 @@ static void the_window_is_bounded_in_bytes_but_lets_one_of_any_size_through(void
 	assert_true(window_has_room(&fixture->window));
 	for (unsigned k = 3; k < 9; k++) {
 		fixture->writes[k].size = WINDOW_NUMBERED_BYTES_MAX;
-		window_push(&fixture->window, &fixture->writes[k]);
+		window_push(&fixture->window, &fixture->writes[k], false);
 	}
 	assert_false(window_has_room(&fixture->window));
 }
@@ -354,7 +383,7 @@ static void the_window_is_bounded_in_number(void **state)
 	struct window_write *writes = calloc(WINDOW_NUMBERED_MAX + 5, sizeof *writes);
 	assert_non_null(writes);
 	for (unsigned k = 0; k < WINDOW_NUMBERED_MAX + 5; k++)
-		window_push(&fixture->window, &writes[k]);
+		window_push(&fixture->window, &writes[k], false);
 	assert_int_equal(send_all(fixture), WINDOW_NUMBERED_MAX);
 	window_done(&fixture->window, &writes[1]); /* not the first: its place is not free yet */
 	assert_int_equal(send_all(fixture), 0);

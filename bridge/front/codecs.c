@@ -1,7 +1,128 @@
-/* See client_notify.h. */
-#include "bridge/front/client_internal.h"
+/* Ties the two codecs to the bridge: which one a connection speaks, what Redis's codec asks for, and the events for its subscribers. */
+#include "bridge/front/internal.h"
 
-#include <string.h>
+#include "daemon/config/config.h"
+
+/* A connection that has not said anything yet --------------------------------------------------------- */
+
+static bool ends_word(uint8_t c)
+{
+	return c == ' ' || c == '\t' || c == '\r' || c == '\n';
+}
+
+/* A connection speaks Redis's protocol if it begins with an array, or with the name of one of Redis's commands in capitals. NULL: more
+ * bytes are needed. */
+static const struct codec *choose(const struct clients *clients, const uint8_t *bytes, size_t len)
+{
+	size_t size = 0;
+	if (bytes[0] == '*')
+		return resp_codec(clients->resp);
+	while (size < len && !ends_word(bytes[size]))
+		size++;
+	if (size < len)
+		return resp_is_command(bytes, size, false) ? resp_codec(clients->resp) : &clients->line.codec;
+	return resp_is_command(bytes, size, true) ? NULL : &clients->line.codec;
+}
+
+static int read_first(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input)
+{
+	const struct clients *clients = speaker->codec->arg;
+	size_t at = 0;
+	while (at < len && (bytes[at] == '\r' || bytes[at] == '\n'))
+		at++; /* empty lines ask for nothing, whatever the protocol */
+	if (at > 0) {
+		ret_input->taken = at;
+		return CODEC_EMPTY;
+	}
+	const struct codec *codec = choose(clients, bytes, len);
+	if (codec == NULL)
+		return CODEC_MORE;
+	speaker->codec = codec;
+	return codec->read(speaker, bytes, len, ret_input);
+}
+
+/* Before the first request, only problems of the bridge are written. */
+static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
+{
+	const struct clients *clients = speaker->codec->arg;
+	clients->line.codec.write(speaker, answer, output);
+}
+
+static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
+{
+	const struct clients *clients = speaker->codec->arg;
+	speaker->codec = &clients->line.codec;
+	clients->line.codec.skip(speaker, bytes, len);
+}
+
+/* What Redis's codec asks of the bridge --------------------------------------------------------------- */
+
+static void get_facts(void *arg, struct resp_facts *ret_facts)
+{
+	const struct clients *clients = arg;
+	*ret_facts = (struct resp_facts){.connections = clients->n,
+					 .connections_max = clients->options.connections_max,
+					 .accepted = clients->accepted,
+					 .waiting = engine_get_stats(clients->options.engine).holds.waiting,
+					 .members = clients->options.config->n_members,
+					 .uptime_s = (clock_now_ms() - clients->started_ms) / 1000,
+					 .has_leader = engine_leader_id(clients->options.engine) != 0};
+}
+
+static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
+{
+	const struct client *client =
+		(const struct client *)(const void *)((const uint8_t *)speaker - offsetof(struct client, speaker));
+	(void)arg;
+	*ret_connection =
+		(struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
+	if (client_is_remote(client)) {
+		client_socket_address(client->fd, true, ret_connection->address);
+		client_socket_address(client->fd, false, ret_connection->local_address);
+	}
+}
+
+static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
+{
+	struct client *client = (struct client *)(void *)((uint8_t *)speaker - offsetof(struct client, speaker));
+	(void)arg;
+	client_push(client, bytes, size);
+}
+
+bool codecs_start(struct clients *clients)
+{
+	clients->started_ms = clock_now_ms();
+	struct resp_options options = {.pool = clients->options.pool,
+				       .random = clients->options.random,
+				       .time_us = clock_wall_us,
+				       .get_facts = get_facts,
+				       .push = push,
+				       .describe = describe,
+				       .arg = clients,
+				       .password = clients->options.sockets->redis_password};
+	clients->resp = resp_new(&options);
+	if (clients->resp == NULL)
+		return false;
+	line_protocol_init(&clients->line);
+	clients->line.is_redis_name = resp_is_command;
+	clients->first = (struct codec){.arg = clients,
+					.read = read_first,
+					.skip = skip,
+					.write = write_answer,
+					.unfinished = clients->line.codec.unfinished};
+	return true;
+}
+
+void codecs_stop(struct clients *clients)
+{
+	line_protocol_fini(&clients->line);
+	clients->resp = resp_free(clients->resp);
+}
+
+/* Events for subscribers ------------------------------------------------------------------------------ */
+
+/* While there is a subscription, one watch brings all published messages in the order of the log, and all changes of keys if a subscriber
+ * wants these. The events wait in a backlog. Each turn hands some of them to the codec, which knows the subscribers. */
 
 #define BACKLOG_MAX (1024u * 1024u) /* above it the watch falls behind, and later reads on from the members' logs */
 #define TURN_EFFORT 1000000u	    /* for deliveries, about in nanoseconds */
@@ -11,8 +132,6 @@
 
 /* Every watch needs a prefix. Hardly any key has this one, and the codec drops changes that nobody wants. */
 static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
-
-/* The watch ------------------------------------------------------------------------------------------------ */
 
 static bool has_room(void *arg)
 {
@@ -78,8 +197,6 @@ static void follow_wish(struct clients *clients, const struct resp_wish *wish, u
 	}
 	notify->has_keys = wish->keys;
 }
-
-/* Delivery ------------------------------------------------------------------------------------------------- */
 
 /* A Redis client misses messages only while it is not connected. So a gap closes the connections of all subscribers. */
 static void close_subscribers(struct clients *clients)

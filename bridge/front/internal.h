@@ -1,14 +1,12 @@
 /*
- * What the files of front/ share. Only client_socket.c and client_accept.c make system calls; the simulator runs the others.
+ * What the files of front/ share. Only socket.c and listen.c make system calls; the simulator runs the others.
  */
-#ifndef RAFT_KV_BRIDGE_CLIENT_INTERNAL_H
-#define RAFT_KV_BRIDGE_CLIENT_INTERNAL_H
+#ifndef RAFT_KV_BRIDGE_FRONT_INTERNAL_H
+#define RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 
 #include "bridge/base/key_space.h"
 #include "bridge/engine/stats.h"
 #include "bridge/front/client.h"
-#include "bridge/front/client_notify.h"
-#include "bridge/front/first_codec.h"
 #include "bridge/line/line_protocol.h"
 #include "bridge/resp/resp.h"
 #include "bridge/front/sockets.h"
@@ -19,16 +17,16 @@
 #include <sys/queue.h>
 
 #define CLIENT_OUTPUT_MAX (1024u * 1024u) /* unread answers of one connection; one more of any size may follow */
-#define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u) /* the same, when no more of its requests can be kept */
+#define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u) /* unread answers of a connection that is `stuffed` */
 #define SHARED_SIZE (64u * 1024u)		    /* of the buffer that connections without a rest read into */
 #define SHARED_REST_MAX (16u * 1024u)		    /* a rest up to this size is copied there first */
 #define INPUT_BYTES_MAX (256u * 1024u * 1024u)	    /* of requests that are unfinished, or wait, of all connections */
 #define INPUT_BYTES_AHEAD (INPUT_BYTES_MAX / 4 * 3) /* from here on, no client may run ahead */
 #define CLIENT_AHEAD_MAX (32u * 1024u * 1024u)	    /* requests of one Redis client that does not read yet */
 #define INPUT_KEPT_MAX (1024u * 1024u)		    /* a larger buffer is not kept for a small rest */
-#define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* of all connections */
-#define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)  /* from here on, each may have little unread */
-#define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)	    /* of what it did not ask for */
+#define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* of the unread answers and subscriptions of all connections */
+#define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)  /* from here on, a connection may have only CLIENT_OUTPUT_MIN unread */
+#define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)	    /* unread messages of one connection, beyond its answers */
 #define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* of memory_used */
 #define CLIENT_TURN_WORK 1024u /* after this much work for one connection, the others get their turn */
 #define BYTES_PER_WORK 256u
@@ -65,16 +63,29 @@ struct client {
 	bool leaving : 1;  /* the bridge stops, and serves nothing more that the client sends */
 	bool closing : 1;  /* the bridge stops: all is answered, and the client is given time to read it */
 	bool dead : 1;	   /* to be freed at the end of the turn */
-	bool late : 1;	   /* more input came while it had to wait, at read_ms at the latest */
-	bool drained : 1;  /* its own unread answers had stopped it, and do not any more */
-	bool stuffed : 1;  /* it reads nothing and sends more than can be kept, so its answers may take more room */
+	bool late : 1;	   /* more input came while the connection had to wait, at read_ms at the latest */
+	bool drained : 1;  /* unread answers had stopped the connection, and now there is room again */
+	bool stuffed : 1;  /* the client reads nothing and sends more than can be kept, so its answers may take more room */
 	bool writing : 1;  /* its output is being added to */
 
 	struct buffer in;
-	uint64_t read_ms; /* when the complete requests in it were read, or could have been served at the earliest */
+	uint64_t read_ms; /* when the complete requests in `in` were read, or could first have been served */
 	struct buffer out;
 };
 TAILQ_HEAD(client_queue, client);
+
+/* The events for Redis's subscribers. */
+struct notify {
+	struct watch *watch;   /* NULL: nobody subscribes, or the watch has ended */
+	uint64_t after;	       /* the entry after which the watch begins; RESP_AFTER_NOW: the leader chooses */
+	bool has_keys;	       /* the watch brings changes of keys */
+	bool has_begun;	       /* the watch has told something */
+	bool has_gap;	       /* events are missing */
+	uint64_t open_ms;      /* no watch is opened before this time */
+	struct buffer backlog; /* each event as struct kv_event, key and value */
+	uint64_t crowded_ms;   /* since then the clients have too many unread bytes; 0: they have fewer */
+	bool waits;	       /* delivery waits until clients have read some of these bytes */
+};
 
 struct clients {
 	struct clients_options options;
@@ -94,23 +105,23 @@ struct clients {
 	bool holds_back; /* some clients may not run ahead any more: see clients_let_run_ahead */
 	size_t output_bytes;
 	bool scarce;	      /* in the last turn, there was little room for answers */
-	size_t leaving_bytes; /* that codecs keep for connections that were shed in this turn */
+	size_t leaving_bytes; /* kept for connections that were shed in this turn, and are freed at its end */
 	uint64_t shed;	      /* connections that were closed to save memory */
 	uint8_t *shared; /* SHARED_SIZE */
-	struct first_codec first;
+	struct codec first; /* of connections that have not said anything yet */
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
-	struct reports refused; /* users, each with a socket */
+	struct reports refused; /* the pairs of user and socket that the journal has named */
 };
 
-/* client_accept.c */
+/* listen.c */
 bool listeners_start(struct clients *clients); /* False: no memory */
 void listeners_stop(struct clients *clients);
-void client_limit_silence(
-	const struct client *client); /* while it holds a key, it is missed soon when its host is gone */
+/* While a connection holds a key, the bridge must notice soon that the client's host is gone. */
+void client_limit_silence(const struct client *client);
 
-/* client_socket.c */
+/* socket.c */
 bool client_socket_watch(struct client *client, short what); /* as client_watch, or WATCH_GONE. False: no memory */
 /* As recv and send, without waiting. */
 ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size);
@@ -125,9 +136,12 @@ void client_drop_input(struct clients *clients, int fd);
 /* Names the user and the process at the other end of a Unix socket: each user once in ten minutes. name: of the socket's section, or "". */
 void client_report_refused(struct clients *clients, int fd, const char *name, const char *why);
 
-/* client_codecs.c */
+/* codecs.c */
 bool codecs_start(struct clients *clients); /* False: no memory */
 void codecs_stop(struct clients *clients);  /* Also after codecs_start has failed */
+void client_notify_turn(struct clients *clients, uint64_t now_ms); /* in each turn, after the requests */
+bool client_notify_pending(const struct clients *clients);	   /* the next turn has events to deliver */
+void client_notify_stop(struct clients *clients);
 
 /* client.c */
 bool client_new(struct listener *listener, int fd); /* False: no memory; fd is not closed */

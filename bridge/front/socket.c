@@ -1,8 +1,7 @@
-/* See client_internal.h: the sockets of connections, and how they end when the bridge stops. */
-#include "bridge/front/client_internal.h"
+/* The clocks, the sockets of connections, and how these end when the bridge stops. The simulator has its own. */
+#include "bridge/front/internal.h"
 
-#include "bridge/clock.h"
-#include "daemon/base/assert.h"
+#include "daemon/base/clock.h"
 #include "daemon/service/service.h"
 
 #include <errno.h>
@@ -17,6 +16,16 @@
 #define DROPPED_PIECES_MAX 64u /* of input that nobody reads any more: a Unix socket holds far less */
 #define LOOK_AGAIN_US 10000    /* a client that waits for nothing does not tell that it has read its answers */
 #define REMOTE_READING_MS 500u /* that a client on TCP has to read an answer when the bridge stops */
+
+uint64_t clock_now_ms(void)
+{
+	return clock_ms(CLOCK_BOOTTIME);
+}
+
+uint64_t clock_wall_us(void)
+{
+	return clock_us(CLOCK_REALTIME);
+}
 
 /* The client sends requests that will not be executed, or has closed the connection. */
 static void drop_piece(struct client *client)

@@ -1,0 +1,507 @@
+/* The sockets at which clients connect (sockets.h), and accepting their connections. */
+#include "bridge/front/internal.h"
+
+#include "daemon/base/assert.h"
+#include "daemon/base/unix_socket.h"
+#include "daemon/keys/keys.h"
+#include "daemon/service/service.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PASSWORD_FILE "redis.password"
+#define NO_PASSWORD "#no-file" /* what raft-bridge.service hands over when there is no file */
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define MAIN_UNIT "raft-bridge.socket"
+#define ACCEPTS_PER_TURN 64u
+#define PROBE_AFTER_S 15 /* of silence on TCP, and then two more probes */
+#define PROBE_AGAIN_S 5
+#define PROBES 3
+#define OPEN_PAUSE_S 1	       /* until the next try to listen at redis_listen */
+#define ACCEPT_PAUSE_US 100000 /* when descriptors or memory are short: a listening socket stays readable */
+
+/* The password of redis_listen ------------------------------------------------------------------------ */
+
+/* The file that systemd hands over, or the one beside raft.conf. False: the path is too long. */
+static bool find_file(const char *config_path, char path[KEY_PATH_SIZE], bool *ret_guarded)
+{
+	const char *credentials = getenv("CREDENTIALS_DIRECTORY");
+	*ret_guarded = false;
+	if (credentials != NULL) {
+		int size = snprintf(path, KEY_PATH_SIZE, "%s/" PASSWORD_FILE, credentials);
+		*ret_guarded = size > 0 && (size_t)size < KEY_PATH_SIZE && access(path, F_OK) == 0;
+	}
+	return *ret_guarded || key_path(config_path, "private/" PASSWORD_FILE, path) != NULL;
+}
+
+/* The first line of the file. An empty one is an error: an open port would be a surprise. */
+static int read_password(const char *config_path, char password[REDIS_PASSWORD_MAX + 1])
+{
+	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 2];
+	struct stat st;
+	bool guarded;
+	password[0] = '\0';
+	if (!find_file(config_path, path, &guarded))
+		return -ENAMETOOLONG;
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+	if (fd < 0 && errno == ENOENT)
+		return 0;
+	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL) /* messages name the original */
+		path[0] = '\0';
+	ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -1 : read(fd, text, sizeof text - 1);
+	int error = errno;
+	if (fd >= 0)
+		(void)close(fd); /* nothing was written */
+	if (size < 0) {
+		service_log_lasting(3, "redis-password", NULL, "cannot read %s: %s", path, strerror(error));
+		return -error;
+	}
+	if (!guarded && (st.st_mode & 077) != 0) {
+		service_log_lasting(3, "redis-password", NULL, "others can read the password in %s; chmod 600 %s", path,
+				    path);
+		return -EPERM;
+	}
+	text[size] = '\0';
+	const char *line = text + (strncmp(text, BYTE_ORDER_MARK, 3) == 0 ? 3 : 0);
+	size_t length = strcspn(line, "\r\n");
+	if (length > REDIS_PASSWORD_MAX) {
+		service_log_lasting(3, "redis-password", NULL, "the password in %s is longer than %u bytes", path,
+				    REDIS_PASSWORD_MAX);
+		return -EINVAL;
+	}
+	if (length == 0) {
+		service_log_lasting(3, "redis-password", NULL,
+				    "the first line of %s is empty; write a password there, or delete the file", path);
+		return -EINVAL;
+	}
+	if (line[0] == '#' && (line[1] == ' ' || line[1] == '\t')) {
+		service_log_lasting(3, "redis-password", NULL,
+				    "the first line of %s looks like a comment; it must be the password", path);
+		return -EINVAL;
+	}
+	if (guarded && strcmp(text, NO_PASSWORD) == 0)
+		return 0;
+	memcpy(password, line, length);
+	password[length] = '\0';
+	return 0;
+}
+
+/* The address of redis_listen ------------------------------------------------------------------------- */
+
+union address {
+	struct sockaddr any;
+	struct sockaddr_in v4;
+	struct sockaddr_in6 v6;
+};
+
+/* Returns the size of the address; 0: the host is no address. */
+static socklen_t make_address(const struct config_listen *listen, union address *address)
+{
+	memset(address, 0, sizeof *address);
+	if (inet_pton(AF_INET, listen->host, &address->v4.sin_addr) == 1) {
+		address->v4.sin_family = AF_INET;
+		address->v4.sin_port = htons(listen->port);
+		return sizeof address->v4;
+	}
+	if (inet_pton(AF_INET6, listen->host, &address->v6.sin6_addr) == 1) {
+		address->v6.sin6_family = AF_INET6;
+		address->v6.sin6_port = htons(listen->port);
+		return sizeof address->v6;
+	}
+	return 0;
+}
+
+static bool is_loopback(const union address *address)
+{
+	if (address->any.sa_family == AF_INET)
+		return ntohl(address->v4.sin_addr.s_addr) >> 24 == 127;
+	return IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
+}
+
+/* Returns the descriptor, or negative errno with a line in the journal. Without a password only this host gets in. */
+static int redis_listen_open(const struct config_listen *listen_at, const char *config_path,
+			     char ret_password[REDIS_PASSWORD_MAX + 1])
+{
+	union address address;
+	socklen_t size = make_address(listen_at, &address);
+	int on = 1;
+	int r = read_password(config_path, ret_password);
+	if (r < 0)
+		return r;
+	if (size > 0 && ret_password[0] == '\0' && !is_loopback(&address)) {
+		service_log_lasting(
+			3, "redis-password", NULL,
+			"redis_listen = %s would let other hosts in without a password; write one to private/%s "
+			"beside %s, or use 127.0.0.1",
+			listen_at->host, PASSWORD_FILE, config_path);
+		return -EPERM;
+	}
+	int fd = size == 0 ? -1 : socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+	    bind(fd, &address.any, size) == 0 && listen(fd, SOMAXCONN) == 0)
+		return fd;
+	r = size == 0 ? -EINVAL : -errno;
+	service_log_lasting(3, "redis-listen", NULL, "no Redis clients over TCP: cannot listen at %s, port %u: %s%s",
+			    listen_at->host, listen_at->port, strerror(-r),
+			    r == -EADDRINUSE ? "; redis-server may have the port, 'ss -ltnp' shows the program" : "");
+	if (fd >= 0)
+		close(fd);
+	return r;
+}
+
+/* Without systemd --------------------------------------------------------------------------------------- */
+
+static int listen_at(const char *path, mode_t mode)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	size_t len = strlen(path);
+	if (len == 0 || len >= sizeof address.sun_path) {
+		service_log(3, "socket", "the socket's path '%s' must have 1 to %zu bytes", path,
+			    sizeof address.sun_path - 1);
+		return -ENAMETOOLONG;
+	}
+	memcpy(address.sun_path, path, len);
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	int r = fd < 0 ? -errno : unix_socket_bind(fd, &address, mode);
+	if (r == 0 && listen(fd, SOMAXCONN) < 0)
+		r = -errno;
+	if (r == 0)
+		return fd;
+	service_log(3, "socket", "cannot listen at %s: %s", path, strerror(-r));
+	if (fd >= 0)
+		close(fd);
+	return r;
+}
+
+/* Places ------------------------------------------------------------------------------------------------ */
+
+static struct socket_place *add_place(struct sockets *sockets, const struct config *config, int fd, const char *path)
+{
+	raft_assert(sockets->n < SOCKETS_MAX);
+	struct socket_place *place = &sockets->places[sockets->n++];
+	*place = (struct socket_place){.fd = fd,
+				       .space = key_space_all,
+				       .connections_max = UINT32_MAX,
+				       .path = path,
+				       .may_flush = config->redis_flush != 0};
+	return place;
+}
+
+static void restrict_place(struct socket_place *place, const struct config_socket *socket)
+{
+	key_space_init(&place->space, socket->name, (const uint8_t *)socket->prefix, strlen(socket->prefix),
+		       socket->access == CONFIG_ACCESS_WRITE);
+	place->connections_max = socket->connections_max;
+	if (socket->redis_flush != CONFIG_AS_IN_BRIDGE)
+		place->may_flush = socket->redis_flush != 0;
+}
+
+/* NULL: there is no such section. */
+static const struct config_socket *find_socket(const struct config *config, const char *name)
+{
+	for (unsigned k = 0; k < config->n_sockets; k++)
+		if (strcasecmp(config->sockets[k].name, name) == 0)
+			return &config->sockets[k];
+	return NULL;
+}
+
+/* Only a socket that was surely meant for everything gets all keys: one that lost its section, or the name of it, must not. */
+static bool is_main(const struct config *config, const char *name, unsigned n_passed)
+{
+	size_t size = strlen(name);
+	if (strcmp(name, MAIN_UNIT) == 0 || strcmp(name, "unknown") == 0)
+		return true;
+	return n_passed == 1 && config->n_sockets == 0 && size > 7 && strcmp(name + size - 7, ".socket") == 0;
+}
+
+static void take_passed(struct sockets *sockets, const struct config *config, const struct service_socket *passed,
+			unsigned n_passed)
+{
+	for (unsigned k = 0; k < n_passed; k++) {
+		const char *name = passed[k].name;
+		const struct config_socket *socket = find_socket(config, name);
+		struct socket_place *place = add_place(sockets, config, passed[k].fd, NULL);
+		if (socket != NULL) {
+			restrict_place(place, socket);
+		} else if (!is_main(config, name, n_passed)) {
+			(void)snprintf(
+				place->refusal, sizeof place->refusal,
+				"ERR denied raft.conf has no section [socket %s] for this socket; add it and restart "
+				"the bridge\n",
+				name);
+			service_log(
+				3, "socket-unknown",
+				"systemd passed the socket '%s', and raft.conf has no section [socket %s]; its clients "
+				"are refused",
+				name, name);
+		}
+	}
+}
+
+static int open_own(struct sockets *sockets, const struct config *config, const char *path)
+{
+	int fd = listen_at(path, (mode_t)config->bridge_socket_mode);
+	if (fd < 0)
+		return fd;
+	(void)add_place(sockets, config, fd, path);
+	for (unsigned k = 0; k < config->n_sockets; k++) {
+		const struct config_socket *socket = &config->sockets[k];
+		fd = listen_at(socket->path, (mode_t)socket->mode);
+		if (fd < 0)
+			return fd;
+		restrict_place(add_place(sockets, config, fd, socket->path), socket);
+	}
+	return 0;
+}
+
+/* The other sockets are served without it. */
+static void open_redis(struct sockets *sockets, const struct config *config, const char *config_path)
+{
+	if (config->redis_listen.port == 0)
+		return;
+	sockets->redis_listen = config->redis_listen;
+	sockets->config_path = config_path;
+	int fd = redis_listen_open(&sockets->redis_listen, config_path, sockets->redis_password);
+	add_place(sockets, config, fd, NULL)->redis = true;
+}
+
+/* Only the last socket can be missing, redis_listen: another program may have the port. False: it is still missing. */
+static bool sockets_open_again(struct sockets *sockets)
+{
+	struct socket_place *place = &sockets->places[sockets->n - 1];
+	raft_assert(place->redis && place->fd < 0);
+	place->fd = redis_listen_open(&sockets->redis_listen, sockets->config_path, sockets->redis_password);
+	if (place->fd >= 0)
+		service_log(5, "redis-listen", "listening for Redis clients at %s, port %u", sockets->redis_listen.host,
+			    sockets->redis_listen.port);
+	return place->fd >= 0;
+}
+
+int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
+{
+	struct service_socket passed[SOCKETS_MAX];
+	_Static_assert(CONFIG_SOCKETS_MAX < SOCKETS_MAX, "room for the main one");
+	sockets->n = 0;
+	int n = service_listen_sockets(passed, SOCKETS_MAX - 1);
+	if (n < 0)
+		return n;
+	if (n > 0)
+		take_passed(sockets, config, passed, (unsigned)n);
+	int r = n == 0 ? open_own(sockets, config, path) : 0;
+	if (r == 0)
+		open_redis(sockets, config, config_path);
+	return r;
+}
+
+void sockets_close(struct sockets *sockets)
+{
+	for (unsigned k = 0; k < sockets->n; k++) {
+		/* In this order: a bridge that starts now may take the path of a socket that nobody listens at. */
+		if (sockets->places[k].path != NULL)
+			unlink(sockets->places[k].path);
+		if (sockets->places[k].fd >= 0)
+			close(sockets->places[k].fd);
+	}
+	sockets->n = 0;
+}
+
+/* Accepting ------------------------------------------------------------------------------------------- */
+
+static const char too_many_text[] = "ERR busy too many connections; close some, or raise connections_max\n";
+static const char too_many_redis_text[] = "-ERR max number of clients reached\r\n";
+
+static void set_listening(struct clients *clients, bool on)
+{
+	for (unsigned k = 0; k < clients->options.sockets->n; k++) {
+		if (clients->options.sockets->places[k].fd < 0)
+			continue;
+		if (on)
+			event_add(&clients->listeners[k].event, NULL);
+		else
+			event_del(&clients->listeners[k].event);
+	}
+}
+
+static void on_accept_again(evutil_socket_t fd, short what, void *arg)
+{
+	struct clients *clients = arg;
+	(void)fd;
+	(void)what;
+	if (!clients->stopping)
+		set_listening(clients, true);
+}
+
+static void pause_accepting(struct clients *clients, int error)
+{
+	const struct timeval pause = {.tv_usec = ACCEPT_PAUSE_US};
+	service_log_lasting(4, "accept-failed", NULL,
+			    "cannot accept a connection: %s; trying again in %d ms (%u are open)", strerror(error),
+			    ACCEPT_PAUSE_US / 1000, clients->n);
+	set_listening(clients, false);
+	event_add(&clients->accept_again, &pause);
+}
+
+static void refuse(struct clients *clients, int fd, const char *text)
+{
+	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* a courtesy */
+	client_drop_input(clients, fd);
+	close(fd);
+}
+
+/* The connection works without these, too. */
+static void set_option(int fd, int level, int option, int value)
+{
+	(void)setsockopt(fd, level, option, &value, sizeof value);
+}
+
+/* Short replies leave at once, and a host that is gone is noticed after half a minute. */
+static void set_tcp_options(int fd)
+{
+	set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+	set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, PROBE_AFTER_S);
+	set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, PROBE_AGAIN_S);
+	set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, PROBES);
+	set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+}
+
+/* The kernel sends no keepalive probes while sent data is unacknowledged, so this sets a limit for that, too. The limit also ends
+ * connections whose clients do not read. So it applies only while a connection holds a key. */
+void client_limit_silence(const struct client *client)
+{
+	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000 : 0;
+	if (client_is_remote(client))
+		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
+}
+
+static void accept_client(struct listener *listener, int fd)
+{
+	struct clients *clients = listener->clients;
+	const struct socket_place *place = listener->place;
+	if (place->refusal[0] != '\0') {
+		client_report_refused(clients, fd, "", "raft.conf has no section for its socket");
+		refuse(clients, fd, place->refusal);
+	} else if (clients->n >= clients->options.connections_max) {
+		service_log_lasting(4, "too-many-connections", NULL,
+				    "refused a connection: %u are open, which is connections_max",
+				    clients->options.connections_max);
+		refuse(clients, fd, place->redis ? too_many_redis_text : too_many_text);
+	} else if (listener->n >= place->connections_max) {
+		service_log_lasting(4, "too-many-connections", NULL,
+				    "refused a connection: %u are open, which is connections_max of [socket %s]",
+				    place->connections_max, place->space.name);
+		refuse(clients, fd, place->redis ? too_many_redis_text : too_many_text);
+	} else {
+		if (place->redis)
+			set_tcp_options(fd);
+		if (!client_new(listener, fd))
+			close(fd);
+	}
+}
+
+static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
+{
+	struct listener *listener = arg;
+	(void)what;
+	for (unsigned k = 0; k < ACCEPTS_PER_TURN; k++) {
+		int fd = accept4(listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+		if (fd < 0 && (errno == EINTR || errno == ECONNABORTED))
+			continue;
+		if (fd < 0) {
+			if (errno != EAGAIN && errno != EWOULDBLOCK)
+				pause_accepting(listener->clients, errno);
+			return;
+		}
+		accept_client(listener, fd);
+	}
+}
+
+static bool start_listener(struct listener *listener)
+{
+	return event_assign(&listener->event, listener->clients->options.base, listener->place->fd,
+			    EV_READ | EV_PERSIST, on_listener, listener) == 0 &&
+	       event_add(&listener->event, NULL) == 0;
+}
+
+static void open_later(struct clients *clients)
+{
+	const struct timeval pause = {.tv_sec = OPEN_PAUSE_S};
+	event_add(&clients->open_again, &pause);
+}
+
+static void on_open_again(evutil_socket_t fd, short what, void *arg)
+{
+	struct clients *clients = arg;
+	struct sockets *sockets = clients->options.sockets;
+	(void)fd;
+	(void)what;
+	if (!sockets_open_again(sockets))
+		open_later(clients);
+	else if (!start_listener(&clients->listeners[sockets->n - 1]))
+		service_log(3, "redis-listen", "no Redis clients over TCP: out of memory");
+}
+
+bool listeners_start(struct clients *clients)
+{
+	const struct sockets *sockets = clients->options.sockets;
+	struct event_base *base = clients->options.base;
+	clients->listeners = memory_zero(sockets->n, sizeof *clients->listeners);
+	if (clients->listeners == NULL)
+		return false;
+	if (event_assign(&clients->accept_again, base, -1, EV_TIMEOUT, on_accept_again, clients) < 0 ||
+	    event_assign(&clients->open_again, base, -1, EV_TIMEOUT, on_open_again, clients) < 0) {
+		memory_free(clients->listeners);
+		return false;
+	}
+	for (unsigned k = 0; k < sockets->n; k++) {
+		struct listener *listener = &clients->listeners[k];
+		listener->clients = clients;
+		listener->place = &sockets->places[k];
+		if (listener->place->fd < 0) {
+			open_later(clients);
+			continue;
+		}
+		if (start_listener(listener))
+			continue;
+		while (k-- > 0)
+			event_del(&clients->listeners[k].event);
+		memory_free(clients->listeners);
+		return false;
+	}
+	return true;
+}
+
+/* A socket unit with several ListenStream= has several listeners for one section. */
+void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
+			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
+{
+	ret_applications->n = 0;
+	memset(ret_requests, 0, KV_APPLICATIONS_MAX * sizeof *ret_requests);
+	for (unsigned k = 0; k < clients->options.sockets->n; k++) {
+		const struct listener *listener = &clients->listeners[k];
+		const struct key_space *space = &listener->place->space;
+		const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
+		struct kv_application *row =
+			space->name[0] != '\0' ? kv_applications_add(ret_applications, space->name, prefix) : NULL;
+		if (row == NULL)
+			continue;
+		row->connections += listener->n;
+		ret_requests[row - ret_applications->rows] += listener->requests;
+	}
+}
+
+void listeners_stop(struct clients *clients)
+{
+	raft_assert(clients->listeners != NULL);
+	set_listening(clients, false);
+	event_del(&clients->accept_again);
+	event_del(&clients->open_again);
+	if (clients->stopping)
+		event_del(&clients->look_again);
+}
