@@ -10,6 +10,7 @@ import hashlib
 import json
 import os
 import pathlib
+import platform
 import re
 import shutil
 import signal
@@ -47,22 +48,9 @@ def output_of(*command):
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
 
-def find_sources():
-    """(codename, lines of sources.list) of the distribution that runs here, without what others have added."""
-    release = dict(re.findall(r'^(\w+)="?([^"\n]*)"?$', pathlib.Path("/etc/os-release").read_text(encoding="utf-8"), re.M))
-    codename = release["VERSION_CODENAME"]
-    listing = ["apt-get", "indextargets", "--format", "$(REPO_URI)\t$(RELEASE)\t$(COMPONENT)\t$(ORIGIN)", "Identifier: Packages"]
-    targets = output_of(*listing)
-    if release["ID"].lower() not in targets.lower():
-        subprocess.run(["apt-get", "update", "-qq"], check=True)
-        targets = output_of(*listing)
-    components = {}
-    for line in targets.splitlines():
-        uri, suite, component, origin = line.split("\t")
-        if origin.lower() == release["ID"] and suite.startswith(codename):
-            components.setdefault((uri, suite), set()).add(component)
-    assert components, f"apt knows no mirror of {release['ID']} {codename}:\n{targets}"
-    return codename, [f"deb {uri} {suite} {' '.join(sorted(names))}" for (uri, suite), names in sorted(components.items())]
+def find_sources(codename):
+    """The lines of sources.list for a release of the distribution that runs here."""
+    return output_of(pathlib.Path(__file__).resolve().parents[2] / "packaging/apt-sources", codename).splitlines()
 
 
 def needed_packages(package):
@@ -71,11 +59,12 @@ def needed_packages(package):
     return sorted({*BASE_PACKAGES, *(re.match(r"\s*([^\s(|:]+)", word)[1] for word in depends.split(","))})
 
 
-def base_tree(package):
+def base_tree(package, codename=None):
     """The folder of a base system in which the package can be installed; made when it is not in the cache."""
     cache = pathlib.Path(os.environ.get("RAFT_E2E_CACHE") or pathlib.Path.home() / ".cache" / "raft-kv")
     cache.mkdir(parents=True, exist_ok=True)
-    codename, sources = find_sources()
+    codename = codename or platform.freedesktop_os_release()["VERSION_CODENAME"]
+    sources = find_sources(codename)
     packages = needed_packages(package)
     key = hashlib.sha256("\n".join([*sources, *packages]).encode()).hexdigest()[:12]
     tree = cache / f"base-{codename}-{key}"
