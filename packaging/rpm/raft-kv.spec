@@ -13,7 +13,6 @@ Version:        0.5.0
 Release:        1%{?dist}
 Summary:        Replicated key-value store at home under systemd
 License:        MIT
-URL:            https://example.org/raft-kv
 Source0:        %{name}-%{version}.tar.gz
 Source1:        %{name}.sysusers
 
@@ -183,7 +182,7 @@ exit 0
 %{_mandir}/man3/replicator.3*
 
 %changelog
-* Fri Dec 25 2026 raft-kv authors <raft-kv@example.org> - 0.5.0-1
+* Fri Dec 25 2026 raft-kv authors - 0.5.0-1
 - Feature level 5 begins when all members run 0.5. From then on 0.4 refuses
   the data directories
 - From level 5 on the access keys are in the log: raftctl key changes them on
@@ -208,7 +207,7 @@ exit 0
 - No function of the C library is replaced, so builds with clang work; single
   requests are slower. local_sockets has no effect
 
-* Sun Dec 20 2026 raft-kv authors <raft-kv@example.org> - 0.4.0-1
+* Sun Dec 20 2026 raft-kv authors - 0.4.0-1
 - Locks and registration of services: a key that is there as long as a client's
   connection, and raftctl lock. The requests are accepted when all members run
   0.4. From then on 0.3 refuses the data directories
@@ -217,7 +216,7 @@ exit 0
 - The bridge reaches members of its own host through Unix sockets, without
   encryption
 
-* Sun Dec 20 2026 raft-kv authors <raft-kv@example.org> - 0.3.0-1
+* Sun Dec 20 2026 raft-kv authors - 0.3.0-1
 - Transactions over several keys, ranges of keys, and keys that expire. The
   requests are accepted when all members run 0.3. From then on 0.2 refuses the
   data directories
@@ -225,6 +224,6 @@ exit 0
   first installation makes them, a cluster of 0.2 goes on without them
 - A limit for the memory of the data, and a timer for backups
 
-* Fri Nov 27 2026 raft-kv authors <raft-kv@example.org> - 0.2.0-1
+* Fri Nov 27 2026 raft-kv authors - 0.2.0-1
 - First packages: the daemon, the bridge, raftctl and the units; the
   embeddable replicator and what is needed to build with it

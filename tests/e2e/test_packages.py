@@ -125,6 +125,7 @@ def test_debian_packages(_env):
     for name, package in packages.items():
         expect_contents(name, "deb", package_files(package), ARCH=arch)
     assert run("dpkg-deb", "--info", packages["raft-kv"], "conffiles").stdout.split() == CONFFILES
+    assert "libiniparser" not in run("dpkg-deb", "--field", packages["raft-kv"], "Depends").stdout, "Debian 12 and 13 have different ones"
     changes = next(folder.glob("*.changes"))
     found = run("lintian", "--allow-root", "--pedantic", "--display-info", "--tag-display-limit", "0", changes)
     assert found.stdout == "", found.stdout
@@ -318,7 +319,7 @@ def test_debian_downgrade_to_the_first_version(env):
         for version, prerm in scripts.items():
             control = directory / version / "DEBIAN"
             control.mkdir(parents=True)
-            text = f"Package: raft-kv\nVersion: {version}\nArchitecture: all\nMaintainer: x <x@example.org>\nDescription: x\n"
+            text = f"Package: raft-kv\nVersion: {version}\nArchitecture: all\nMaintainer: x <x@raft-kv.invalid>\nDescription: x\n"
             (control / "control").write_text(text, encoding="ascii")
             (control / "prerm").write_text(prerm, encoding="utf-8")
             (control / "prerm").chmod(0o755)

@@ -9,16 +9,17 @@ import functools
 import json
 import os
 import pathlib
+import platform
 import re
 import subprocess
 import tempfile
 import threading
 import time
 
-from cluster import wait_for
+from cluster import Skip, wait_for
 from kvclient import Connection, ProtocolError
 from machine import Machine, base_tree, check_host, repack, seconds_since
-from test_packages import built_debs
+from test_packages import ROOT, built_debs
 
 SLOW = True  # all tests here
 TOGETHER = "packages"  # built once for both files
@@ -575,3 +576,17 @@ def test_removal_keeps_data_and_purge_does_not(env):
     assert left == ["/var/lib/raft-backup"], f"left behind: {left}"
     units = machine.systemctl("list-units", "--all", "--no-legend", "--plain", "raft*").stdout
     assert all(" not-found inactive " in line for line in units.splitlines()), units  # systemd forgets these when it likes
+
+
+def test_the_package_on_debian_13(_env):
+    """The package that was built here installs on Debian 13, and its members run there under systemd."""
+    check_host()
+    if platform.freedesktop_os_release().get("VERSION_CODENAME") not in ("bookworm", "trixie"):
+        raise Skip("this is neither Debian 12 nor 13")
+    machine = Machine(base_tree(package(), "trixie"))
+    try:
+        machine.boot()
+        install(machine, package())
+        machine.run("sh", "-c", (ROOT / "packaging/debian/tests/cluster").read_text(encoding="ascii"))
+    finally:
+        machine.stop()
