@@ -4,12 +4,15 @@
 Absolute figures say little about another machine: compare ratios, and look at the disk's own rate, which is measured
 before and after. README.md in this folder says what each column means.
 """
+import contextlib
 import os
 import platform
 import statistics
+import subprocess
 import sys
 import time
 
+import network
 import script
 from stores import (LOADS, MORE_LOADS, Etcd, RaftKv, Redis, choose_loads, describe_disk, fill_arguments, load_arguments, measure_disk,
                     run_bench, server_cpu)
@@ -21,11 +24,15 @@ COLUMNS = [("load", "<10"), ("ops/s", ">10", "{:,.0f}"), ("p50", ">9", "{:.3f}")
            (" us/op |", ">8"), ("syncs/s", ">9", "{:,.0f}"), ("ops/sync", ">9", "{:.1f}"), ("sync us", ">9", "{:.0f}")]
 
 
-def measure_load(options, store, load):
+def measure_load(options, store, load, hosts):
     """The median run by throughput of as many as were asked for."""
     rows = []
     for seed in range(1, options.runs + 1):
-        row = run_bench(options, store.begin_load() + load_arguments(options, load, seed))
+        arguments = store.begin_load() + load_arguments(options, load, seed)
+        with hosts.sample_round_trips() if hosts else contextlib.nullcontext() as round_trips:
+            row = run_bench(options, arguments)
+        if round_trips:
+            row["round_trip_us"] = statistics.median(round_trips)
         store.end_load(row)
         rows.append(row)
     median = statistics.median_low([row["ops_per_second"] for row in rows])
@@ -36,10 +43,10 @@ def measure_load(options, store, load):
     return row
 
 
-def measure_store(options, store_class, loads):
+def measure_store(options, store_class, loads, settings):
     with script.workspace(options) as (directory, processes):
         result = {"disk_before": measure_disk(options, directory)}
-        store = store_class(options, directory, processes)
+        store = store_class(options, directory, processes, **settings)
         store.start()
         table = print_store(store.name, options, result["disk_before"])
         result["fill"] = run_bench(options, store.begin_load() + fill_arguments(options))
@@ -47,7 +54,7 @@ def measure_store(options, store_class, loads):
         for load in loads:
             if store_class is Redis and load in MORE_LOADS:
                 continue
-            row = measure_load(options, store, load)
+            row = measure_load(options, store, load, settings.get("hosts"))
             result["loads"].append(row)
             print_row(table, row)
         store.end()
@@ -59,7 +66,7 @@ def print_store(name, options, disk):
     members = "one server" if name == Redis.name else f"{options.members} members"
     print(f"\n{name}, {members}, {options.key_size}-byte keys, {options.value_size}-byte values; "
           f"{describe_disk(disk)}")
-    return script.Table(*COLUMNS)
+    return script.Table(*COLUMNS, *([("round trip us", ">15", "{:.0f}")] if options.hosts else []))
 
 
 def print_row(table, row):
@@ -67,7 +74,7 @@ def print_row(table, row):
     latency = row["all"]
     table.line(row["load"], row["ops_per_second"], *(latency[name] / 1e3 for name in ("p50_us", "p99_us", "p999_us", "max_us")), " |",
                *(cpu.get(name, 0) for name in ("leader", "followers", "bridge")), row["server_cpu_us_per_op"], cpu["load"], "|",
-               row.get("syncs_per_second", "-"), row.get("ops_per_sync", 0), row.get("sync_us", 0))
+               row.get("syncs_per_second", "-"), row.get("ops_per_sync", 0), row.get("sync_us", 0), row.get("round_trip_us"))
     for what in ("errors", "unanswered", "not_found"):
         if row[what] > 0:
             print(f"           {row[what]} {what.replace('_', ' ')}: {row['first_error'] or 'no text'}")
@@ -88,6 +95,8 @@ def print_comparison(results, peer):
 def parse_options():
     parser = script.make_parser(__doc__, members=3, duration=5.0, warmup=1.0, keys=100000, key_size=16, value_size=256)
     parser.add_argument("--peer", default="", help="the same loads on these stores, comma-separated: " + ", ".join(PEERS))
+    parser.add_argument("--hosts", action="store_true", help="members and clients on hosts of their own, with access keys; etcd of Debian 13")
+    parser.add_argument("--round-trip-us", type=int, default=500, help="between these hosts")
     parser.add_argument("--only-peer", action="store_true", help="do not measure raft-kv")
     parser.add_argument("--loads", help="comma-separated names: " + ", ".join(load[0] for load in LOADS + MORE_LOADS))
     parser.add_argument("--runs", type=int, default=1, help="of each load; the median counts")
@@ -98,9 +107,24 @@ def parse_options():
     unknown = [name for name in options.peers if name not in PEERS]
     if unknown:
         parser.error(f"--peer knows no {unknown[0]}, only {', '.join(PEERS)}")
+    if options.hosts and (os.geteuid() != 0 or Redis.name in options.peers):
+        parser.error("--hosts needs root, and has no --peer redis")
     if not 1 <= options.members <= 15 or options.runs < 1:
         parser.error("--members is 1 to 15, --runs at least 1")
     return options, choose_loads(options, parser, LOADS + MORE_LOADS)
+
+
+def make_hosts(options, results):
+    """Returns the arguments that put each store on the hosts."""
+    etcd = None
+    if Etcd.name in options.peers:
+        etcd = network.unpack_etcd(options.bin)  # first, while this process can reach apt's mirrors
+        results["etcd_version"] = subprocess.run([etcd, "--version"], stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()[0]
+        print(results["etcd_version"])
+    hosts = network.Hosts(options)
+    results["round_trip_us"] = hosts.idle_round_trip_us()
+    print(f"a host for each member and one for the clients; round trip without load: {results['round_trip_us']:.0f} us")
+    return {RaftKv: {"hosts": hosts, "keys": True}, Etcd: {"hosts": hosts, "program": etcd}}
 
 
 def measure(options, loads):
@@ -110,8 +134,9 @@ def measure(options, loads):
                "kernel": platform.release(), "cpus": os.cpu_count(), "load_average_before": os.getloadavg(),
                "options": vars(options)}
     print(script.describe_machine())
+    settings = make_hosts(options, results) if options.hosts else {}
     for store_class in stores:
-        results[store_class.name] = measure_store(options, store_class, loads)
+        results[store_class.name] = measure_store(options, store_class, loads, settings.get(store_class, {}))
     for peer in options.peers if not options.only_peer else []:
         print_comparison(results, peer)
     return results

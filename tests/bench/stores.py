@@ -105,6 +105,17 @@ def wait_for(what, processes, condition, seconds=READY_SECONDS, pause=0.05):
     raise Failure(f"{what} took more than {seconds} seconds")
 
 
+class Loopback:
+    """Where the members run: all in this host's network. network.Hosts gives each one a host of its own."""
+
+    def address(self, k):
+        return "127.0.0.1"
+
+    def enter(self, k):
+        """The words before a command that is to run on the host of member k."""
+        return []
+
+
 class RaftKv:
     """Members and a bridge, as a user would start them, with the default timeouts.
 
@@ -113,8 +124,9 @@ class RaftKv:
     """
     name = "raft-kv"
 
-    def __init__(self, options, directory, processes, programs=None, settings="", wrapper=(), keys=False):
+    def __init__(self, options, directory, processes, programs=None, settings="", wrapper=(), keys=False, hosts=Loopback()):
         self.options = options
+        self.hosts = hosts
         self.programs = programs or options.bin
         self.wrapper = list(wrapper)
         self.processes = processes
@@ -125,8 +137,8 @@ class RaftKv:
         for k in range(options.members):
             data = os.path.join(directory, str(k + 1))
             os.mkdir(data)
-            text += (f"[member {k + 1}]\npeer = tcp://127.0.0.1:{ports[2 * k]}\n"
-                     f"client = tcp://127.0.0.1:{ports[2 * k + 1]}\ndata = {data}\n")
+            text += (f"[member {k + 1}]\npeer = tcp://{hosts.address(k + 1)}:{ports[2 * k]}\n"
+                     f"client = tcp://{hosts.address(k + 1)}:{ports[2 * k + 1]}\ndata = {data}\n")
         text += f"[bridge]\nsocket = {self.socket}\n[raft]\nlog_level = warning\n{settings}"
         self.write_config(text)
         if keys:
@@ -148,7 +160,10 @@ class RaftKv:
         wait_for("an election", self.processes, self.ready, WRAPPED_READY_SECONDS if self.wrapper else READY_SECONDS)
 
     def start_raftd(self, k):
-        command = [*self.wrapper, self.program("raftd"), "--config", self.config, "--id", str(k)]
+        # raftctl init writes a folder with the configuration and the keys for each other host.
+        own = os.path.join(os.path.dirname(self.config), "hosts", self.hosts.address(k), "raft.conf")
+        config = own if os.path.exists(own) else self.config
+        command = [*self.hosts.enter(k), *self.wrapper, self.program("raftd"), "--config", config, "--id", str(k)]
         self.pids[k] = self.processes.start(f"raftd-{k}", command)
 
     def status(self):
@@ -203,22 +218,25 @@ class Etcd:
     """Members from the distribution's package with their defaults; the load goes to the leader over gRPC."""
     name = "etcd"
 
-    def __init__(self, options, directory, processes):
+    def __init__(self, options, directory, processes, program="etcd", hosts=Loopback()):
         self.options = options
         self.directory = directory
         self.processes = processes
-        self.ports = free_ports(2 * options.members)
+        self.program = program
+        self.hosts = hosts
+        endpoints = [f"{hosts.address(k // 2 + 1)}:{port}" for k, port in enumerate(free_ports(2 * options.members))]
+        self.clients, self.peers = endpoints[0::2], endpoints[1::2]
 
     def start(self):
-        if shutil.which("etcd") is None:
+        if shutil.which(self.program) is None:
             raise Failure("--peer etcd needs etcd: apt-get install etcd-server")
-        client = [f"http://127.0.0.1:{port}" for port in self.ports[0::2]]
-        peer = [f"http://127.0.0.1:{port}" for port in self.ports[1::2]]
+        client = [f"http://{endpoint}" for endpoint in self.clients]
+        peer = [f"http://{endpoint}" for endpoint in self.peers]
         cluster = ",".join(f"m{k}={url}" for k, url in enumerate(peer))
         self.pids = []
         for k in range(self.options.members):
             self.pids.append(self.processes.start(f"etcd-{k}", [
-                "etcd", "--name", f"m{k}", "--data-dir", os.path.join(self.directory, f"etcd-{k}"),
+                *self.hosts.enter(k + 1), self.program, "--name", f"m{k}", "--data-dir", os.path.join(self.directory, f"etcd-{k}"),
                 "--listen-client-urls", client[k], "--advertise-client-urls", client[k],
                 "--listen-peer-urls", peer[k], "--initial-advertise-peer-urls", peer[k],
                 "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error"]))
@@ -226,9 +244,9 @@ class Etcd:
 
     def find_leader(self):
         found = None
-        for k, port in enumerate(self.ports[0::2]):
+        for k, endpoint in enumerate(self.clients):
             try:
-                request = urllib.request.Request(f"http://127.0.0.1:{port}/v3/maintenance/status", data=b"{}")
+                request = urllib.request.Request(f"http://{endpoint}/v3/maintenance/status", data=b"{}")
                 with urllib.request.urlopen(request, timeout=1) as reply:
                     status = json.load(reply)
             except (OSError, ValueError):
@@ -238,9 +256,8 @@ class Etcd:
         return found
 
     def syncs(self):
-        port = self.ports[2 * self.leader]
         count = seconds = 0.0
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=5) as reply:
+        with urllib.request.urlopen(f"http://{self.clients[self.leader]}/metrics", timeout=5) as reply:
             for line in reply.read().decode().splitlines():
                 if line.startswith("etcd_disk_wal_fsync_duration_seconds_count "):
                     count = float(line.split()[1])
@@ -252,8 +269,7 @@ class Etcd:
         self.leader = wait_for("etcd's leader", self.processes, self.find_leader)
         self.before = self.syncs()
         followers = ",".join(str(pid) for k, pid in enumerate(self.pids) if k != self.leader)
-        arguments = ["--etcd", f"127.0.0.1:{self.ports[2 * self.leader]}",
-                     "--pids", f"leader={self.pids[self.leader]}"]
+        arguments = ["--etcd", self.clients[self.leader], "--pids", f"leader={self.pids[self.leader]}"]
         return arguments + (["--pids", f"followers={followers}"] if followers else [])
 
     def end_load(self, row):

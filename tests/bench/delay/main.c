@@ -1,0 +1,105 @@
+/*
+ * raft-delay MICROSECONDS FD...: the network between the hosts of ../network.py. Each FD is the TUN device of one host. The last byte of a
+ * host's address is its position among the arguments, from 1. Every IPv4 packet reaches its destination after the delay, in order.
+ *
+ * netem would do the same, but not every kernel has it.
+ */
+#include <err.h>
+#include <errno.h>
+#include <linux/virtio_net.h>
+#include <netinet/ip.h>
+#include <poll.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/queue.h>
+#include <time.h>
+#include <unistd.h>
+
+#define HOSTS_MAX 16
+#define NS_PER_S 1000000000
+/* The devices put a virtio header before each packet. It lets TCP hand over 64 KiB at once, as with a real network card. */
+#define HEADER_SIZE sizeof(struct virtio_net_hdr)
+#define DESTINATION_OFFSET (HEADER_SIZE + offsetof(struct iphdr, daddr) + 3)
+
+struct packet {
+	STAILQ_ENTRY(packet) link;
+	int64_t due_ns;
+	int destination_fd;
+	size_t size;
+	uint8_t bytes[];
+};
+
+struct network {
+	struct pollfd hosts[HOSTS_MAX];
+	unsigned n_hosts;
+	int64_t delay_ns;
+	STAILQ_HEAD(, packet) in_flight; /* TCP's windows bound its length */
+};
+
+static int64_t now_ns(void)
+{
+	struct timespec now;
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return now.tv_sec * NS_PER_S + now.tv_nsec;
+}
+
+static void receive(struct network *network, int fd)
+{
+	static uint8_t bytes[HEADER_SIZE + IP_MAXPACKET];
+	ssize_t size = read(fd, bytes, sizeof bytes);
+	if (size < 0)
+		err(1, "read");
+	unsigned destination = bytes[DESTINATION_OFFSET];
+	if ((size_t)size <= DESTINATION_OFFSET || bytes[HEADER_SIZE] >> 4 != IPVERSION || destination == 0 ||
+	    destination > network->n_hosts)
+		return;
+	struct packet *packet = malloc(sizeof *packet + (size_t)size);
+	if (packet == NULL)
+		err(1, "malloc");
+	packet->due_ns = now_ns() + network->delay_ns;
+	packet->destination_fd = network->hosts[destination - 1].fd;
+	packet->size = (size_t)size;
+	memcpy(packet->bytes, bytes, packet->size);
+	STAILQ_INSERT_TAIL(&network->in_flight, packet, link);
+}
+
+/* Returns the nanoseconds until the next packet is due, or a second if there is none. */
+static int64_t deliver(struct network *network)
+{
+	struct packet *packet;
+	while ((packet = STAILQ_FIRST(&network->in_flight)) != NULL) {
+		int64_t left_ns = packet->due_ns - now_ns();
+		if (left_ns > 0)
+			return left_ns;
+		if (write(packet->destination_fd, packet->bytes, packet->size) < 0)
+			err(1, "write");
+		STAILQ_REMOVE_HEAD(&network->in_flight, link);
+		free(packet);
+	}
+	return NS_PER_S;
+}
+
+int main(int argc, char **argv)
+{
+	static struct network network;
+	if (argc < 3 || argc > 2 + HOSTS_MAX)
+		errx(64, "usage: raft-delay MICROSECONDS FD...");
+	network.delay_ns = strtol(argv[1], NULL, 10) * 1000;
+	for (int k = 2; k < argc; k++)
+		network.hosts[network.n_hosts++] =
+			(struct pollfd){.fd = (int)strtol(argv[k], NULL, 10), .events = POLLIN};
+	STAILQ_INIT(&network.in_flight);
+	prctl(PR_SET_TIMERSLACK, 1); /* by default a timer may be 50 microseconds late */
+	for (;;) {
+		int64_t wait_ns = deliver(&network);
+		struct timespec wait = {.tv_sec = wait_ns / NS_PER_S, .tv_nsec = wait_ns % NS_PER_S};
+		if (ppoll(network.hosts, network.n_hosts, &wait, NULL) < 0 && errno != EINTR)
+			err(1, "ppoll");
+		for (unsigned k = 0; k < network.n_hosts; k++)
+			if (network.hosts[k].revents != 0)
+				receive(&network, network.hosts[k].fd);
+	}
+}
