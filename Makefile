@@ -40,7 +40,8 @@ EVENT_LIBS = $(eval EVENT_LIBS := $$(call pkg_libs,libevent_core))$(EVENT_LIBS)
 HTTP_LIBS  = $(eval HTTP_LIBS := $$(call pkg_libs,libevent_extra))$(HTTP_LIBS)
 SD_LIBS    = $(eval SD_LIBS := $$(call pkg_libs,libsystemd))$(SD_LIBS)
 CMOCKA_LIBS = $(eval CMOCKA_LIBS := $$(call pkg_libs,cmocka))$(CMOCKA_LIBS)
-INI_LIBS   = -liniparser # Debian 12 ships no .pc file for it
+# Debian 12 ships no .pc file for it. Only programs can be linked with its static library.
+INI_LIBS   = -liniparser
 
 # V=1 shows the commands.
 ifeq ($(V),)
@@ -85,7 +86,7 @@ LIBS     := $(foreach l,page kv replicator raft storage transport keys config se
 TESTS    := $(patsubst tests/unit/%.c,$(OUT)/tests/%,$(UNIT))
 
 .PHONY: all
-all: programs $(OUT)/raft-linearizability $(if $(BENCH),$(OUT)/raft-bench) $(if $(SIM),$(OUT)/raft-sim)
+all: programs $(OUT)/raft-linearizability $(if $(BENCH),$(OUT)/raft-bench $(OUT)/raft-delay) $(if $(SIM),$(OUT)/raft-sim)
 
 # What is installed.
 .PHONY: programs
@@ -138,7 +139,7 @@ REPLICATOR_LIBS := $(foreach l,replicator raft storage transport keys config,$(O
 $(OUT)/$(SONAME): $(call obj,$(REPLICATOR) $(RAFT) $(STORAGE) $(TRANSPORT) $(KEYS_SRC) $(CONFIG)) daemon/replicator/libreplicator.map
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-soname,$(SONAME) -Wl,--version-script=daemon/replicator/libreplicator.map \
-		$(if $(SAN),,-Wl,-z,defs) $(filter %.o,$^) $(ZMQ_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
+		$(if $(SAN),,-Wl,-z,defs) $(filter %.o,$^) $(ZMQ_LIBS) -liniparser $(XXH_LIBS) -lpthread -o $@
 $(OUT)/libreplicator.pc: packaging/libreplicator.pc.in Makefile
 	$(Q)mkdir -p $(@D)
 	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@VERSION@|$(VERSION)|' $< >$@
@@ -157,6 +158,9 @@ $(OUT)/raftctl: $(call obj,$(RAFTCTL) $(wildcard bridge/line/*.c)) $(OUT)/libeng
 $(OUT)/raft-bench: $(call obj,$(BENCH)) $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(EVENT_LIBS) $(XXH_LIBS) -lm -lpthread -o $@
+$(OUT)/raft-delay: $(call obj,tests/bench/delay/main.c)
+	$(call say,LINK $@)
+	$(Q)$(CC) $(ALL_LDFLAGS) $^ -o $@
 SIM_PARTS = $(call obj,$(SIM) $(LINEARIZABILITY)) $(foreach l,shared front engine clients,$(OUT)/lib$(l).a) $(REPLICATOR_LIBS) $(OUT)/libkv.a
 $(OUT)/raft-sim: $(SIM_PARTS)
 	$(call say,LINK $@)
@@ -195,8 +199,10 @@ help:
 	@echo 'make check-all [SIM_MINUTES=0.5]  all tests: also with sanitizers, slow ones, packages; so long new seeds for the simulator'
 	@echo 'make unit | sim | e2e       one kind of test'
 	@echo 'make mutants [MUTANT=…]     deliberate bugs, which the simulator must find; make coverage: what it reaches'
+	@echo 'make history                what clients see under faults, for Knossos and porcupine, in $(BUILD)/history'
 	@echo 'make fuzz [FUZZ_SECONDS=20] random bytes for what parses; needs clang'
 	@echo 'make bench [PEER=etcd,redis]  measure speed and processor time, also of other stores; JSON goes to $(BUILD)/bench.json'
+	@echo 'make bench HOSTS=1          members on hosts of their own with a round trip of 0.5 ms, beside the etcd of Debian 13; needs root'
 	@echo 'make bench BASE=REVISION    what a change did: another revision and this tree in turn, and instructions for one operation'
 	@echo 'make bench ENCRYPTED=1      what encryption costs: a cluster with keys and one without in turn'
 	@echo 'make bench WATCHERS=1        how soon a change reaches 1,000 connections that watch, beside etcd'
@@ -207,6 +213,7 @@ help:
 	@echo 'make bench-large [KEYS=10000000]  a million keys: memory, disk, snapshots, an empty member, a restart'
 	@echo 'make SAN=address,undefined  with sanitizers (also SAN=thread); objects in $(BUILD)/san-…'
 	@echo 'make deb | rpm               packages, in $(BUILD)/deb and $(BUILD)/rpm'
+	@echo 'make image                  a container image, $(BUILD)/raft-kv-image.tar'
 	@echo 'make install DESTDIR=… PREFIX=/usr/local SYSCONFDIR=/etc LIBDIR=… UNITDIR=…'
 	@echo 'make lint                   clang-tidy, pyflakes and mypy on the files that are newer than this rule'
 	@echo 'make check-layering check-journal tidy format clean deps'
@@ -270,6 +277,11 @@ sim-tests: $(OUT)/raft-sim mutants-check
 e2e e2e-quick e2e-slow: all
 	@python3 tests/e2e/run.py --bin $(OUT) $(patsubst e2e%,-%,$(filter-out e2e,$@))
 
+.PHONY: history
+history: build-deps
+	+@tests/steps 'compile=programs'
+	tests/linearizability/jepsen-history --bin $(OUT) $(BUILD)/history
+
 # With BASE, this tree against another revision. With ENCRYPTED, a cluster with keys against one without. With REDIS, clients of Redis.
 # With WATCHERS, clients that watch. With DISTURBED, clients while the members are busy. With FAILOVER, clients without a leader. Otherwise this
 # tree, and beside it the stores that PEER names.
@@ -280,6 +292,9 @@ ifneq ($(BASE),)
 	@echo 'compile $(BASE)'
 	@tests/build-revision '$(BASE)' '$(BASE_BIN)'
 	python3 tests/bench/compare.py --bin $(OUT) --base '$(BASE_BIN)' --json $(BUILD)/bench-base.json $(BENCH_OPTIONS)
+else ifneq ($(HOSTS),)
+	@packaging/install-deps image
+	python3 tests/bench/bench.py --bin $(OUT) --hosts --peer etcd --json $(BUILD)/bench-hosts.json $(BENCH_OPTIONS)
 else ifneq ($(ENCRYPTED),)
 	python3 tests/bench/compare.py --bin $(OUT) --encrypted --only speed --json $(BUILD)/bench-encrypted.json $(BENCH_OPTIONS)
 else ifneq ($(WATCHERS),)
@@ -320,7 +335,7 @@ tidy:
 format:
 	clang-format -i $(SOURCES) $(wildcard kv/*/*.h daemon/*.h daemon/*/*.h daemon/*/*/*.h bridge/*.h bridge/*/*.h tests/*/*.h)
 
-# install, deb, rpm
+# install, deb, rpm, image
 include packaging/packages.mk
 
 clean:

@@ -79,8 +79,12 @@ install-library: $(OUT)/$(SONAME) $(OUT)/libreplicator.pc
 # Packages are made from a copy of the tree as it is, changes included. PACKAGE_VERSION=0.1.1 gives it another version, to try
 # an upgrade.
 PACKAGE_VERSION ?= $(VERSION)
-.PHONY: deb rpm
+.PHONY: deb rpm image
 deb: deps
 	packaging/build-deb --out $(BUILD)/deb --version $(PACKAGE_VERSION)
 rpm: deps
 	packaging/build-rpm --out $(BUILD)/rpm --version $(PACKAGE_VERSION)
+image:
+	@packaging/install-deps image
+	+@tests/steps 'compile=programs'
+	packaging/image/build-image $(OUT) $(BUILD)/raft-kv-image.tar

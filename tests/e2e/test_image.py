@@ -1,0 +1,147 @@
+"""The container image of `make image`, loaded by podman and run by runc: alone as README.md says, and through compose.yaml.
+
+Each test has a podman of its own, with its storage in a temporary directory and a network without other hosts.
+"""
+
+import contextlib
+import functools
+import json
+import os
+import pathlib
+import re
+import select
+import subprocess
+import tempfile
+
+from cluster import Skip, wait_for
+from hosts import Keeper
+from test_packages import ROOT, build, needs, run, scratch
+
+SLOW = True
+TOGETHER = "image"
+IMAGE = "localhost/raft-kv"
+
+# The default limits of podman are higher than some hosts allow.
+CONTAINERS_CONF = """
+[containers]
+default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+tmp_dir = "{0}/tmp"
+[network]
+network_backend = "netavark"
+network_config_dir = "{0}/networks"
+"""
+STORAGE_CONF = '[storage]\ndriver = "vfs"\ngraphroot = "{0}/storage"\nrunroot = "{0}/run"\n'
+
+
+@functools.cache
+def built_image(programs):
+    """The folder that holds image.tar. It is deleted when the process ends."""
+    folder = tempfile.TemporaryDirectory(prefix="raft-image-")
+    build("image/build-image", programs, f"{folder.name}/image.tar")
+    return folder
+
+
+class Engine:
+    def __init__(self, env, stack):
+        needs("mmdebstrap", "podman", "runc", "docker-compose")
+        if os.geteuid() != 0 or env.sanitized(env.bin):
+            raise Skip("the image is run as root, with programs that have no sanitizer")
+        self.archive = f"{built_image(env.bin).name}/image.tar"
+        self.directory = stack.enter_context(scratch(env))
+        (self.directory / "containers.conf").write_text(CONTAINERS_CONF.format(self.directory), encoding="ascii")
+        (self.directory / "storage.conf").write_text(STORAGE_CONF.format(self.directory), encoding="ascii")
+        keeper = Keeper()
+        stack.callback(keeper.end)
+        self.enter = ["nsenter", f"--target={keeper.pid}", "--net", "--mount", "env", f"CONTAINERS_CONF={self.directory}/containers.conf",
+                      f"CONTAINERS_STORAGE_CONF={self.directory}/storage.conf", f"DOCKER_HOST=unix://{self.directory}/api.sock"]
+        run(*self.enter, "ip", "link", "set", "lo", "up")
+        stack.callback(self.podman, "rm", "--all", "--force", "--time=0")
+
+    def podman(self, *words, **options):
+        return run(*self.enter, "podman", *words, **options)
+
+    def compose(self, *words):
+        return run(*self.enter, "docker-compose", "--project-name=kv", "--file", ROOT / "packaging/image/compose.yaml", *words)
+
+    def start(self, stack, *words, **options):
+        process = subprocess.Popen([*self.enter, "podman", *words], **options)
+        stack.callback(process.wait)
+        stack.callback(process.terminate)
+        return process
+
+
+def test_the_two_commands_of_the_readme(env):
+    """The archive gives a terminal three members and a shell. A write survives kill -9 of the leader, and exit ends the container."""
+    command = re.search(r"^    podman (run .*?) *(#.*)?$", (ROOT / "README.md").read_text(encoding="utf-8"), re.M)[1]
+    with contextlib.ExitStack() as stack:
+        engine = Engine(env, stack)
+        keyboard, terminal = (stack.enter_context(open(fd, "r+b", buffering=0)) for fd in os.openpty())
+        words = command.replace("build/raft-kv-image.tar", engine.archive).split()
+        podman = engine.start(stack, *words, stdin=terminal, stdout=terminal, stderr=terminal)
+
+        def expect(typed, pattern):
+            keyboard.write(typed.encode())
+            screen = ""
+            while not (found := re.search(pattern, screen, re.S)):
+                assert select.select([keyboard], [], [], 60)[0], f"no {pattern!r} in:\n{screen}"
+                screen += keyboard.read(1 << 16).decode(errors="replace")
+            return found
+
+        leader = expect("", r"3 of 3 members reachable.*?\d  leader [^\n]* (\d+)  [0-9a-f]{16}.*\$ ")[1]
+        expect("raftctl put greeting hello\n", r"OK \d+.*\$ ")
+        expect(f"kill -9 {leader}; echo get greeting | nc -N -U /run/raft/kv.sock; raftctl status\n", r"VALUE \d+ hello.*2 of 3 members.*\$ ")
+        keyboard.write(b"exit\n")
+        assert podman.wait(30) == 0
+
+
+def test_without_a_terminal(env):
+    """The loaded image has no key and does not run as root. It serves until it is stopped, and keeps its data until it is removed."""
+    with contextlib.ExitStack() as stack:
+        engine = Engine(env, stack)
+        assert IMAGE in engine.podman("load", "--input", engine.archive).stdout
+        assert engine.podman("run", "--rm", "--network=none", IMAGE, "sh", "-c", "id -un; ls -A /etc/raft").stdout == "raft\n"
+        engine.podman("run", "--detach", "--network=none", "--name=trial", IMAGE)
+        for words in (["put", "greeting", "hello"], ["get", "greeting"]):
+            wait_for(lambda: engine.podman("exec", "trial", "raftctl", *words, check=False).returncode == 0, 30, f"raftctl {words[0]}")
+            engine.podman("stop", "trial")
+            assert engine.podman("inspect", "--format={{.State.ExitCode}}", "trial").stdout == "0\n"
+            engine.podman("start", "trial")
+
+
+def test_compose(env):
+    """Three containers form a cluster that refuses strangers, serves an application, and outlives a member and `down`."""
+    with contextlib.ExitStack() as stack:
+        engine = Engine(env, stack)
+        engine.podman("load", "--input", engine.archive)
+        api = engine.directory / "api.sock"
+        engine.start(stack, "system", "service", "--time=0", f"unix://{api}")
+        wait_for(pathlib.Path(api).exists, 30, "podman's socket")
+
+        def ask(line, *options):
+            command = ["run", "--rm", "-i", "--network=none", "--user=1000:1000", "--volume=kv_socket:/run/raft", *options, IMAGE]
+            return engine.podman(*command, "nc", "-N", "-U", "/run/raft/kv.sock", input=line + "\n", check=False)
+
+        def up():
+            engine.compose("up", "-d")
+            members = engine.podman("ps", "--quiet", "--filter=name=member", "--sort=names").stdout.split()
+            wait_for(lambda: engine.podman("exec", members[0], "raftctl", "health", check=False).stdout.count(": ready") == 3, 60, "three members")
+            return members
+
+        members = up()
+        assert ask("put greeting hello", "--group-add=7401").stdout.startswith("OK ")
+        assert "Permission denied" in ask("get greeting").stderr
+        assert engine.podman("exec", members[1], "sh", "-c", "echo /etc/raft/private/member*").stdout == "/etc/raft/private/member-2.key\n"
+        without_keys = "cp /etc/raft/raft.conf /tmp && raftctl --config /tmp/raft.conf --timeout 1000 get greeting"
+        assert engine.podman("exec", members[0], "sh", "-c", without_keys, check=False).returncode in (3, 4)
+
+        leader = json.loads(engine.podman("exec", members[0], "raftctl", "status", "--json").stdout)["leader"]
+        engine.podman("kill", members[leader - 1])
+        assert ask("put greeting again", "--group-add=7401").stdout.startswith("OK ")
+        engine.compose("down")
+        up()
+        assert ask("get greeting", "--group-add=7401").stdout.endswith(" again\n")
+        engine.compose("down", "--volumes")
