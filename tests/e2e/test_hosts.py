@@ -131,13 +131,13 @@ def readme_steps():
 
 def start(hosts, wrong=None):
     """Sets up the cluster as "Three hosts" in README.md says. `wrong` is a mistyped address to use for the second host."""
-    *steps, restart, enable = readme_steps()
+    *steps, enable = readme_steps()
     assert len(steps) == 4 and enable.endswith("raft@1"), steps
     right = hosts[1].address
     hosts[1].address = wrong or right  # The emulated scp looks up hosts by their address.
     follow(hosts, hosts[0], [step.replace(right, hosts[1].address) for step in steps])
     hosts[1].address = right
-    on_each(hosts, lambda host: follow(hosts, host, [restart, enable.replace("raft@1", f"raft@{host.k}")]))
+    on_each(hosts, lambda host: follow(hosts, host, [enable.replace("raft@1", f"raft@{host.k}")]))
 
 
 def is_healthy(host):
