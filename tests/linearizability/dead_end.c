@@ -1,4 +1,4 @@
-/* Explains to people why an order of transactions cannot be continued. */
+/* Prints why an order of transactions cannot be continued. */
 #include "tests/linearizability/order_internal.h"
 
 #include <inttypes.h>

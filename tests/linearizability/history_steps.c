@@ -1,4 +1,4 @@
-/* Steps and their answers, from words and to words. */
+/* Parses and writes the lines of a history file that describe transactions, ranges and deadlines. */
 #include "tests/linearizability/history_steps.h"
 
 #include "tests/linearizability/history_file.h"
@@ -36,9 +36,9 @@ static struct lin_step *add_step(struct lin_parser *parser, enum lin_step_kind k
 	return step;
 }
 
-/* Calls ------------------------------------------------------------------------------------------------------------------ */
+/* Parsing calls ---------------------------------------------------------------------------------------------------------- */
 
-/* The first key after all that begin with the prefix; no bytes when there is none. */
+/* Turns a prefix, in place, into the exclusive end of its key range. An empty result means that the range has no end. */
 static struct lin_bytes prefix_end(char *prefix, size_t size)
 {
 	while (size > 0 && (unsigned char)prefix[size - 1] == 0xff)
@@ -55,7 +55,7 @@ static bool is_before(struct lin_bytes a, struct lin_bytes b)
 	return order != 0 ? order < 0 : a.size < b.size;
 }
 
-/* [-a LAST] PREFIX, or [-a LAST] FROM TO. */
+/* Parses the arguments `[-a LAST] PREFIX` or `[-a LAST] FROM TO`. */
 static const char *parse_range(struct lin_parser *parser, const struct lin_words *words, enum lin_step_kind kind)
 {
 	bool has_last = lin_word_is(words, 4, "-a") && words->count >= 7;
@@ -74,7 +74,7 @@ static const char *parse_range(struct lin_parser *parser, const struct lin_words
 		memcpy(parser->bounds, step->key.data, step->key.size);
 	step->end = has_end ? words->items[k + 1] : prefix_end(parser->bounds, step->key.size);
 	if (has_last) {
-		/* The first key that can follow it. */
+		/* LAST with a zero byte appended is the smallest key after LAST. */
 		char *after = parser->bounds + step->key.size;
 		if (last.size > 0)
 			memcpy(after, last.data, last.size);
@@ -85,7 +85,7 @@ static const char *parse_range(struct lin_parser *parser, const struct lin_words
 	return NULL;
 }
 
-/* put [-t TTL] KEY VALUE, from word `k` on. Returns the word after it, or 0. */
+/* Parses `put [-t TTL] KEY VALUE` at word `k`. Returns the index of the next word, or 0 on error. */
 static size_t parse_put(struct lin_parser *parser, const struct lin_words *words, size_t k)
 {
 	struct lin_step *step = add_step(parser, LIN_STEP_PUT);
@@ -101,7 +101,7 @@ static size_t parse_put(struct lin_parser *parser, const struct lin_words *words
 	return k + 3;
 }
 
-/* One step of a transaction. Returns the word after it, or 0. */
+/* Parses the transaction step at word `k`. Returns the index of the next word, or 0 on error. */
 static size_t parse_step(struct lin_parser *parser, const struct lin_words *words, size_t k)
 {
 	static const struct {
@@ -136,7 +136,7 @@ static const char *parse_steps(struct lin_parser *parser, const struct lin_words
 	return k == 0 ? wrong_call : NULL;
 }
 
-/* expire KEY TTL, expire KEY never, ttl KEY */
+/* Parses `expire KEY TTL`, `expire KEY never` or `ttl KEY`. */
 static const char *parse_deadline(struct lin_parser *parser, const struct lin_words *words)
 {
 	bool sets = lin_word_is(words, 3, "expire");
@@ -164,9 +164,9 @@ const char *lin_parse_steps(struct lin_parser *parser, const struct lin_words *w
 	return wrong;
 }
 
-/* Answers ---------------------------------------------------------------------------------------------------------------- */
+/* Parsing answers -------------------------------------------------------------------------------------------------------- */
 
-/* A revision, or - for one that is not told. */
+/* Parses a revision. The word "-" means that the client did not learn the revision. */
 static bool parse_revision(const struct lin_words *words, size_t k, uint64_t *ret_revision)
 {
 	*ret_revision = LIN_REVISION_NONE;
@@ -182,7 +182,7 @@ static struct lin_item *add_item(struct lin_parser *parser)
 	return item;
 }
 
-/* ok [REVISION ITEM...]; an item is "none", or "value REVISION VALUE". */
+/* Parses `ok [REVISION ITEM...]`. An item is `none` or `value REVISION VALUE`. */
 static bool parse_ok(struct lin_parser *parser, const struct lin_words *words, struct lin_answer *answer)
 {
 	if (words->count == 4)
@@ -204,7 +204,7 @@ static bool parse_ok(struct lin_parser *parser, const struct lin_words *words, s
 	return true;
 }
 
-/* AT, then REVISION KEY VALUE for each key, or REVISION KEY. */
+/* Parses the result of a scan: the store's revision, then `REVISION KEY VALUE` or `REVISION KEY` for each key. */
 static bool parse_page(struct lin_parser *parser, const struct lin_words *words, struct lin_answer *answer)
 {
 	bool has_values = lin_word_is(words, 3, "page") || lin_word_is(words, 3, "more");

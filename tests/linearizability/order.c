@@ -1,4 +1,4 @@
-/* Depth first, without recursion. Start reading at lin_order_search(). */
+/* An iterative depth-first search for a serial order of transactions. Start reading at lin_order_search(). */
 #include "tests/linearizability/order_internal.h"
 
 #include <assert.h>
@@ -11,13 +11,13 @@ static bool is_known(const struct lin_transaction *transaction)
 	return transaction->outcome != LIN_UNKNOWN;
 }
 
-/* Called before anything that is not placed has returned. */
+/* Returns true if the transaction was called before any unplaced transaction returned. */
 static bool is_next_by_time(const struct search *search, const struct lin_transaction *transaction)
 {
 	return transaction->called < search->front->returned;
 }
 
-/* False when this led nowhere before. */
+/* Marks the resulting search state as visited. Returns false if the search has already failed from that state. */
 static bool visit(struct search *search, const struct lin_transaction *transaction, size_t turn)
 {
 	XXH128_hash_t mark = transaction == NULL ? (XXH128_hash_t){0} : transaction->mark;
@@ -82,7 +82,7 @@ static void pop(struct search *search)
 
 /* Reads ------------------------------------------------------------------------------------------------------------------ */
 
-/* Whether it only reads, and can take place now. */
+/* Returns true if the transaction is read-only and its results match the current state. */
 static bool can_read(struct search *search, const struct lin_transaction *transaction)
 {
 	struct lin_need ignored;
@@ -90,7 +90,7 @@ static bool can_read(struct search *search, const struct lin_transaction *transa
 	       lin_store_apply(&search->store, transaction, true, LIN_REVISION_NONE, &ignored) == LIN_UNCHANGED;
 }
 
-/* Places all reads that can come next, and finds out what must come soon. */
+/* Appends all reads that match the current state to the order. Then sets `front` to the unplaced transaction that returned earliest. */
 static void place_reads(struct search *search)
 {
 	size_t previous = 0;
@@ -101,7 +101,7 @@ static void place_reads(struct search *search)
 			lin_store_settle(&search->store, transaction);
 			push(search, STAGE_READ, transaction, search->store.n_changes);
 			if (reads_state(transaction) && --search->reads[transaction->turn] == 0) {
-				/* The reads of the next state may have been looked at already. */
+				/* Restart the scan, because it may have skipped reads that belong to the next revision. */
 				search->next_told++;
 				previous = 0;
 			}
@@ -121,9 +121,9 @@ static void find_front(struct search *search)
 	search->front = known_at(search, k);
 }
 
-/* Needs ------------------------------------------------------------------------------------------------------------------ */
+/* Why transactions are blocked ------------------------------------------------------------------------------------------- */
 
-/* Whether it could take place now, or what it needs. Changes nothing. */
+/* Does a dry run of the transaction. If the transaction is blocked, `ret_need` describes the change that it waits for. */
 static enum lin_effect probe(struct search *search, const struct lin_transaction *transaction,
 			     struct lin_need *ret_need)
 {
@@ -147,7 +147,7 @@ static void add_need(struct search *search, const struct lin_transaction *transa
 	search->needs[search->n_needs++] = need;
 }
 
-/* Why a key cannot change: reads of what it holds must come first, and why these cannot. */
+/* A key cannot change while reads of its current value are unplaced. Returns a set with that key and all keys that these reads use. */
 static uint64_t why_awaited(struct search *search, uint32_t id)
 {
 	uint32_t version = search->store.cells[id].version;
@@ -168,14 +168,14 @@ static uint64_t why_needed(struct search *search, const struct lin_need *need)
 	return lin_key_set(need->first, need->after);
 }
 
-/* The keys that decide that the transaction cannot take place now. */
+/* Returns the set of keys that block the transaction in the current state. */
 static uint64_t why_blocked(struct search *search, const struct lin_transaction *transaction)
 {
 	struct lin_need need;
 	return probe(search, transaction, &need) == LIN_BLOCKED ? why_needed(search, &need) : transaction->keys;
 }
 
-/* Why the write with the next revision cannot come now, and what must return next cannot either. */
+/* Returns the set of keys that block the transactions of the next revision, or the unplaced transaction that returned earliest. */
 static uint64_t why_stuck(struct search *search)
 {
 	const struct lin_told *next = next_told(search);
@@ -194,14 +194,14 @@ static uint64_t why_stuck(struct search *search)
 	return keys;
 }
 
-/* Whether the key is gone, or can be soon. */
+/* Returns true if the key does not exist, or may expire before the earliest unplaced transaction returns. */
 static bool can_be_gone(const struct search *search, uint32_t id)
 {
 	const struct lin_cell *cell = &search->store.cells[id];
 	return cell->value == 0 || cell->due <= search->front->return_time;
 }
 
-/* Whether the changes since `n_changes` help with this. */
+/* Returns true if the store's changes from index `n_changes` on help to satisfy `need`. */
 static bool meets(const struct search *search, const struct lin_need *need, size_t n_changes)
 {
 	if (need->kind == LIN_NEED_FEWER || need->kind == LIN_NEED_MORE) {
@@ -238,7 +238,7 @@ static bool has_several_keys(const struct lin_transaction *transaction)
 	return false;
 }
 
-/* The keys at which others can notice that it took place, without seeing its revision. */
+/* Returns the keys whose change by this transaction a reader could notice without seeing a revision. */
 static uint64_t noticed_keys(const struct search *search, const struct lin_transaction *transaction)
 {
 	uint64_t keys = 0;
@@ -254,7 +254,7 @@ static uint64_t noticed_keys(const struct search *search, const struct lin_trans
 	return keys;
 }
 
-/* A write that comes next changes a key of the transaction, which is needed for others: it may have to come before that. */
+/* Returns true if this multi-key transaction may have to be placed now, because an upcoming write changes one of its keys. */
 static bool is_overtaken(const struct search *search, const struct lin_transaction *transaction)
 {
 	if (!has_several_keys(transaction) || (noticed_keys(search, transaction) & search->place.failed) == 0)
@@ -262,7 +262,7 @@ static bool is_overtaken(const struct search *search, const struct lin_transacti
 	for (size_t k = search->entries[0].next; is_call(search, k); k = search->entries[k].next)
 		if (writes_key_of(known_at(search, k), transaction))
 			return true;
-	/* One of unknown fate that comes next, because something needs it or saw its revision. */
+	/* Writes with an unknown outcome may be placed next, too. */
 	for (size_t k = 0; k < search->plan->n_unknown && is_next_by_time(search, search->plan->unknown[k]); k++)
 		if (!search->placed[k] && search->plan->unknown[k] != transaction &&
 		    writes_key_of(search->plan->unknown[k], transaction))
@@ -270,7 +270,7 @@ static bool is_overtaken(const struct search *search, const struct lin_transacti
 	return false;
 }
 
-/* Whether it is worth while to make this possible. */
+/* Returns true if unblocking this write, whose outcome is unknown, could help the search. */
 static bool is_worth_a_need(const struct search *search, const struct lin_transaction *transaction)
 {
 	const struct lin_told *next = next_told(search);
@@ -285,7 +285,7 @@ static bool is_worth_a_need(const struct search *search, const struct lin_transa
 	return false;
 }
 
-/* What stops those that can be next by time. */
+/* Collects the changes that the candidates for the next position are waiting for. */
 static void find_needs(struct search *search)
 {
 	const struct lin_plan *plan = search->plan;
@@ -304,7 +304,7 @@ static void find_needs(struct search *search)
 
 /* Alternatives ----------------------------------------------------------------------------------------------------------- */
 
-/* Places a write if it can be next and leads to something new. */
+/* Appends the write to the order, unless the write is blocked or leads to an already visited state. */
 static bool try_write(struct search *search, struct lin_transaction *transaction, uint64_t revision)
 {
 	size_t n_changes = search->store.n_changes;
@@ -338,7 +338,8 @@ static bool try_told(struct search *search)
 	if (try_write(search, told->transaction, told->revision))
 		return true;
 	struct lin_need need;
-	search->place.narrow = probe(search, told->transaction, &need) != LIN_BLOCKED; /* it was tried before */
+	/* An unblocked write was rejected only because its resulting state was already visited. */
+	search->place.narrow = probe(search, told->transaction, &need) != LIN_BLOCKED;
 	return false;
 }
 
@@ -381,7 +382,7 @@ static bool is_needed(struct search *search, struct lin_transaction *transaction
 	return needed || is_overtaken(search, transaction);
 }
 
-/* How many of unknown fate can be next by time. */
+/* Counts the writes with an unknown outcome that were called early enough to be placed next. */
 static size_t count_unknown(const struct search *search)
 {
 	size_t low = 0;
@@ -396,7 +397,7 @@ static size_t count_unknown(const struct search *search)
 	return low;
 }
 
-/* The last ones first: most take place soon or never. */
+/* Tries the writes with an unknown outcome. The newest come first, because most writes take effect soon or never. */
 static bool try_unknown(struct search *search, const struct lin_told *told)
 {
 	const struct lin_plan *plan = search->plan;
@@ -485,7 +486,7 @@ static bool try_next(struct search *search)
 		search->cursor = (struct cursor){.stage = search->cursor.stage + 1};
 		if (search->cursor.stage < STAGE_END)
 			continue;
-		/* What could not help at first may help with the reasons that were found since. */
+		/* Make another pass if more keys have caused failures, because alternatives that were pruned may help now. */
 		if ((place->stuck | place->failed) == place->pass)
 			return false;
 		place->pass = place->stuck | place->failed;
@@ -493,7 +494,7 @@ static bool try_next(struct search *search)
 	}
 }
 
-/* Back to the last choice; false when there is none. */
+/* Backtracks to the most recent branching point. Returns false if there is no such point. */
 static bool take_back(struct search *search)
 {
 	uint64_t why = search->place.stuck | search->place.failed;
@@ -509,7 +510,7 @@ static bool take_back(struct search *search)
 		step->transaction == NULL ? lin_key_set(step->expired, step->expired + 1) : step->transaction->changes;
 	search->place.failed |= why;
 	if (step->cursor.stage >= STAGE_EXPIRY && (changed & why) == 0) {
-		/* It would have failed without this choice as well. */
+		/* The failure does not depend on the keys that this step changed. */
 		search->place.stuck = 0;
 		search->place.narrow = true;
 	}
@@ -518,7 +519,7 @@ static bool take_back(struct search *search)
 	return true;
 }
 
-/* ------------------------------------------------------------------------------------------------------------------------ */
+/* The search loop -------------------------------------------------------------------------------------------------------- */
 
 static enum lin_verdict explore(struct search *search, size_t states_max)
 {
@@ -578,8 +579,8 @@ static struct lin_order search_once(const struct lin_plan *plan, size_t states_m
 	return search.result;
 }
 
-/* The reasons for a dead end can lack a key, and then hide the order that there is. So a refusal counts only if a search that does not
- * rely on them finds none either, or gets too large. */
+/* Pruning can wrongly discard a valid order. So a violation is reported only if a second search, without pruning, also fails or exceeds
+ * `states_max`. */
 struct lin_order lin_order_search(const struct lin_plan *plan, size_t states_max, size_t explain, FILE *file)
 {
 	struct lin_order order = search_once(plan, states_max, explain, file, false);

@@ -1,10 +1,9 @@
 /*
- * The search for one order of transactions that explains what all clients saw of all keys.
+ * Searches for a serial order of the transactions that explains what all clients saw of all keys.
  *
- * Writes whose revision is known come in the order of their revisions: there is nothing to try. A read that can take place, and
- * changes nothing, takes place at once: it cannot fit better later. Only these are tried: writes whose revision nobody saw,
- * writes of unknown fate, and keys that were gone after their deadline. The last two are placed where something needs them. It must
- * not know where transactions come from.
+ * Writes with a known revision are placed in revision order. A read is placed as soon as it fits, because a later position is never
+ * better. The search branches only on writes without a known revision, writes with an unknown outcome, and expiries of keys. It tries
+ * the last two kinds only where another transaction needs them. This code must not know where transactions come from.
  */
 #ifndef RAFT_KV_LIN_ORDER_H
 #define RAFT_KV_LIN_ORDER_H
@@ -16,10 +15,11 @@
 struct lin_order {
 	enum lin_verdict verdict;
 	uint64_t states;
-	size_t n_placed; /* of known fate, in the order that gets furthest */
+	size_t n_placed; /* number of completed transactions in the longest order found */
 };
 
-/* With a file it stops where an order has `explain` transactions of known fate and gets no further, and writes why. */
+/* If `file` is not NULL, the search stops at the first dead end with `explain` completed transactions placed, and prints the reason
+ * there. */
 struct lin_order lin_order_search(const struct lin_plan *plan, size_t states_max, size_t explain, FILE *file);
 
 #endif

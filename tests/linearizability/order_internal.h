@@ -1,4 +1,4 @@
-/* A search for one order under way: for order.c, which searches, and dead_end.c, which explains. */
+/* The state of the search for a serial order. order.c runs the search, and dead_end.c explains a failure. */
 #ifndef RAFT_KV_LIN_ORDER_INTERNAL_H
 #define RAFT_KV_LIN_ORDER_INTERNAL_H
 
@@ -7,45 +7,46 @@
 #include "tests/linearizability/store.h"
 #include "tests/linearizability/timeline.h"
 
-/* What can come next, in the order in which it is tried. */
+/* The kinds of event that the search can append to the order. It tries them from top to bottom. */
 enum stage {
 	STAGE_TOLD,	     /* the write with the next revision */
-	STAGE_GUESS_KNOWN,   /* the same when several writes can have it: those of known fate */
-	STAGE_GUESS_UNKNOWN, /* and of unknown fate */
-	STAGE_KNOWN,	     /* a write whose revision nobody saw */
-	STAGE_EXPIRY,	     /* the end of a key with a deadline, if something needs it */
-	STAGE_UNKNOWN,	     /* a write of unknown fate to one key, if something needs it */
-	STAGE_UNKNOWN_MORE,  /* the same to several keys */
+	STAGE_GUESS_KNOWN,   /* a completed write that may have produced the next revision */
+	STAGE_GUESS_UNKNOWN, /* a write with an unknown outcome that may have produced the next revision */
+	STAGE_KNOWN,	     /* a completed write whose revision no client saw */
+	STAGE_EXPIRY,	     /* the expiry of a key, if a blocked transaction needs it */
+	STAGE_UNKNOWN,	     /* a single-key write with an unknown outcome, if a blocked transaction needs it */
+	STAGE_UNKNOWN_MORE,  /* a multi-key write with an unknown outcome, if a blocked transaction needs it */
 	STAGE_END,
-	STAGE_READ, /* there is no choice */
+	STAGE_READ, /* a read; reads are placed without branching */
 };
 
-/* What was tried last. */
+/* Identifies the alternative that the search tried last at the current position. */
 struct cursor {
 	enum stage stage;
-	size_t index; /* STAGE_TOLD: 1 when tried; an entry of the timeline; a need + 1; of unknown + 1 */
-	uint32_t id;  /* of the key that expires, + 1 */
+	/* Progress within the stage. Depending on the stage, this is a flag, a timeline entry, or the number of candidates tried. */
+	size_t index;
+	uint32_t id;  /* offset, in the current key range, of the next key to try expiring */
 };
 
 /*
- * What is known of the place where something is chosen: sets of keys, as of lin_key_set(). When all that follows a choice fails,
- * and would fail whatever the keys outside of a set hold, only what changes a key of this set can help.
+ * The key sets (see lin_key_set()) that caused failures at a branching point of the search. If a failure depends only on these keys,
+ * then only an alternative that changes at least one of them can help.
  */
 struct place {
-	uint64_t stuck;	 /* why the next write by revision cannot come; 0 when it was tried */
-	uint64_t failed; /* why what was tried led nowhere */
-	uint64_t pass;	 /* both, when the alternatives were last begun */
-	bool narrow;	 /* only what is in these sets can help */
+	uint64_t stuck;	 /* keys that block the write with the next revision; 0 if that write was tried */
+	uint64_t failed; /* keys that made the tried alternatives fail */
+	uint64_t pass;	 /* value of `stuck | failed` when the current pass over the alternatives began */
+	bool narrow;	 /* only changes to the keys in `failed` can help, so `stuck` is not computed */
 	bool entered;
 };
 
 struct step {
 	struct cursor cursor;
 	struct place place;
-	XXH128_hash_t state; /* that it led to */
+	XXH128_hash_t state; /* fingerprint of the search state after this step */
 	size_t n_changes;
 	struct lin_transaction *transaction; /* NULL: a key expired */
-	uint32_t expired;		     /* the id, when there is no transaction */
+	uint32_t expired;		     /* id of the expired key, if `transaction` is NULL */
 	size_t next_told;
 };
 
@@ -56,20 +57,20 @@ struct search {
 	struct lin_store store;
 	struct step *steps;
 	size_t n_steps, steps_capacity, n_placed;
-	size_t next_told; /* in plan->told */
-	size_t *reads;	  /* by place in plan->told: reads that are not placed */
-	bool *placed;	  /* of unknown fate */
+	size_t next_told; /* index of the next revision in plan->told */
+	size_t *reads;	  /* number of unplaced reads for each element of plan->told */
+	bool *placed;	  /* true for each element of plan->unknown that is already in the order */
 	struct cursor cursor;
 	struct place place;
-	XXH128_hash_t state;	       /* that was visited last */
-	struct lin_transaction *front; /* the first one to return of those that are not placed */
-	struct lin_need *needs;	       /* of what is blocked */
+	XXH128_hash_t state;	       /* fingerprint of the most recently visited search state */
+	struct lin_transaction *front; /* the unplaced transaction that returned earliest */
+	struct lin_need *needs;	       /* the changes that the blocked transactions are waiting for */
 	size_t n_needs, needs_capacity;
-	bool has_needs; /* they are those of now */
+	bool has_needs; /* `needs` is up to date */
 	struct lin_fingerprints visited;
-	XXH128_hash_t set; /* of what is placed */
+	XXH128_hash_t set; /* hash of the set of placed transactions */
 	struct lin_order result;
-	bool thorough; /* tries also what should not help */
+	bool thorough; /* disables pruning, so that seemingly useless alternatives are tried too */
 	size_t explain;
 	FILE *file;
 };
@@ -94,7 +95,7 @@ static inline bool reads_state(const struct lin_transaction *transaction)
 	return !transaction->writes && transaction->revision != LIN_REVISION_NONE;
 }
 
-/* Whether all with a lower revision are placed. What has no revision can come at any time. */
+/* Returns true if all transactions with a lower revision are already placed, or if this transaction has no revision. */
 static inline bool has_turn(const struct search *search, const struct lin_transaction *transaction)
 {
 	const struct lin_told *next = next_told(search);
@@ -103,7 +104,7 @@ static inline bool has_turn(const struct search *search, const struct lin_transa
 	return transaction->place == LIN_REVISION_NONE || (next != NULL && next->transaction == transaction);
 }
 
-/* dead_end.c: the transactions that were placed last, and why nothing can follow them. */
+/* Prints the most recently placed transactions, and why no transaction can follow them. */
 void lin_write_dead_end(struct search *search, FILE *file);
 
 #endif

@@ -1,10 +1,10 @@
-/* Sorting, mostly. Start reading at lin_plan_new(). */
+/* Sorts and indexes a history to prepare the search for a serial order. Start reading at lin_plan_new(). */
 #include "tests/linearizability/plan.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* qsort, also for no elements and no array. */
+/* Like qsort(), but `base` may be NULL if `n` is 0. */
 static void sort(void *base, size_t n, size_t size, int (*compare)(const void *, const void *))
 {
 	if (n > 1)
@@ -42,7 +42,7 @@ static int compare_names(const void *a, const void *b)
 	return compare_bytes((*x)->bytes, (*y)->bytes);
 }
 
-/* The first id whose name is not before these bytes. */
+/* Returns the index of the first name that is greater than or equal to `bytes`. */
 static uint32_t first_id(struct lin_name *const *names, size_t n, struct lin_bytes bytes)
 {
 	size_t low = 0;
@@ -73,7 +73,8 @@ static void number_names(struct lin_name **names, size_t n_names, struct lin_tra
 
 /* Transactions ---------------------------------------------------------------------------------------------------------- */
 
-/* Those of unknown fate that do the same have the same mark: which of them is placed makes no difference. */
+/* Returns a hash that identifies the transaction. Identical writes with an unknown outcome get equal hashes, because they are
+ * interchangeable. */
 static XXH128_hash_t mark_of(const struct lin_transaction *transaction)
 {
 	if (transaction->outcome != LIN_UNKNOWN)
@@ -94,7 +95,7 @@ static void collect_keys(struct lin_transaction *transaction)
 	for (size_t k = 0; k < transaction->n_rules; k++) {
 		struct lin_rule *rule = &transaction->rules[k];
 		uint64_t keys = 0;
-		rule->version = rule->only_version = 0; /* an earlier plan may have set them */
+		rule->version = rule->only_version = 0; /* an earlier check of this history may have set these fields */
 		if (rule->range != NULL)
 			keys = lin_key_set(rule->range->first, rule->range->after);
 		else if (rule->name != NULL)
@@ -105,7 +106,7 @@ static void collect_keys(struct lin_transaction *transaction)
 	}
 }
 
-/* What failed, and reads that were not answered, do not matter. */
+/* Splits the transactions by known and unknown outcome. Failed operations and unanswered reads are dropped. */
 static void sort_by_fate(struct lin_plan *plan, struct lin_transaction **transactions, size_t n)
 {
 	plan->known = lin_alloc(n, sizeof(struct lin_transaction *));
@@ -161,7 +162,7 @@ static int compare_seen(const void *a, const void *b)
 	return compare_numbers(x->value, y->value);
 }
 
-/* The rules of a read, without those that did not hold. Returns the next one to look at. */
+/* Adds the revision that rule `k` observed to plan->seen, skipping failed conditions. Returns the index of the next rule. */
 static size_t see_rule(struct lin_plan *plan, struct lin_transaction *reader, size_t k, bool count_only)
 {
 	struct lin_rule *rule = &reader->rules[k];
@@ -198,7 +199,7 @@ static void list_seen(struct lin_plan *plan)
 	}
 }
 
-/* Writes whose revision was not told ------------------------------------------------------------------------------------ */
+/* Writes whose client did not learn the revision ------------------------------------------------------------------------ */
 
 static int compare_untold(const void *a, const void *b)
 {
@@ -240,7 +241,7 @@ static void list_untold(struct lin_plan *plan)
 	sort(plan->untold, plan->n_untold, sizeof *plan->untold, compare_untold);
 }
 
-/* The last that the transaction writes to the key; 0: nothing, or it deletes it. */
+/* Returns the hash of the last value that the transaction writes to the key. Returns 0 if the key is not written, or is deleted. */
 static uint64_t value_written(const struct lin_transaction *transaction, uint32_t id)
 {
 	uint64_t value = 0;
@@ -276,7 +277,7 @@ void lin_name_versions(const struct lin_plan *plan, const struct lin_told *told,
 	}
 }
 
-/* The first of plan->untold that writes this value, or any, to the key. */
+/* Returns the index of the first element of plan->untold that writes `value` to the key. A `value` of 0 matches any value. */
 static size_t first_untold(const struct lin_plan *plan, uint32_t id, uint64_t value)
 {
 	size_t low = 0;
@@ -292,10 +293,10 @@ static size_t first_untold(const struct lin_plan *plan, uint32_t id, uint64_t va
 	return low;
 }
 
-/* Which write it was: returns how many it may be, and one of them. */
+/* Counts, up to 2, the writes that may have produced the revision of `told`. Stores a match in `*ret_one`. */
 static size_t find_writers(const struct lin_plan *plan, const struct lin_told *told, struct lin_transaction **ret_one)
 {
-	/* The last one seen of a key has a value, if one was told. */
+	/* Prefer a read that returned a value, because the value narrows the search. */
 	const struct lin_seen *seen = &plan->seen[told->first_seen];
 	for (size_t k = 1; k < told->n_seen && seen->value == 0; k++)
 		seen = &plan->seen[told->first_seen + k];
@@ -317,7 +318,7 @@ static size_t find_writers(const struct lin_plan *plan, const struct lin_told *t
 	return found;
 }
 
-/* A revision that somebody saw, and whose write was not told it. */
+/* Adds a revision that a read saw, but that no write's answer contained. Assigns the revision to a write if only one write matches. */
 static void add_told(struct lin_plan *plan, struct lin_told told)
 {
 	size_t found = find_writers(plan, &told, &told.transaction);
@@ -332,7 +333,7 @@ static void add_told(struct lin_plan *plan, struct lin_told told)
 	plan->told[plan->n_told++] = told;
 }
 
-/* Each revision that somebody saw belongs to a write, which wrote that. */
+/* Matches each revision that a read saw with its write, and checks that the keys and values agree. */
 static void match_seen(struct lin_plan *plan)
 {
 	size_t n_answered = plan->n_told;
@@ -369,7 +370,7 @@ static int compare_states(const void *a, const void *b)
 	return compare_numbers((*x)->revision, (*y)->revision);
 }
 
-/* Reads that say at which revision they read come between the writes. */
+/* Inserts the reads that reported the store's revision into plan->told, between the writes. */
 static void add_reads(struct lin_plan *plan)
 {
 	struct lin_transaction **reads = lin_alloc(plan->n_known, sizeof(struct lin_transaction *));
@@ -419,7 +420,7 @@ static size_t collect_puts(struct lin_transaction **transactions, size_t n, stru
 	return count;
 }
 
-/* A read that was not told the revision saw the only put of this value, if there is only one. */
+/* Links a read that returned no revision to the put that wrote its value, if exactly one such put exists. */
 static void name_value(struct lin_plan *plan, struct lin_rule *read, struct lin_rule **puts, size_t n)
 {
 	size_t low = 0;
@@ -468,7 +469,7 @@ static int compare_returns(const void *a, const void *b)
 	return compare_numbers((*x)->returned, (*y)->returned);
 }
 
-/* The highest revision that was there when the transaction took place. */
+/* Returns the highest revision that the store is known to have reached when the transaction ran. */
 static uint64_t revision_reached(const struct lin_transaction *transaction)
 {
 	uint64_t told = transaction->writes ? transaction->place : transaction->revision;
@@ -482,7 +483,7 @@ static uint64_t revision_reached(const struct lin_transaction *transaction)
 	return revision;
 }
 
-/* What was called after a return is at or after the revision that this return has shown. */
+/* Checks real-time order: a transaction must not have a lower revision than any transaction that returned before its call. */
 static void compare_with_time(struct lin_plan *plan)
 {
 	struct lin_transaction **returned = lin_alloc(plan->n_known, sizeof(struct lin_transaction *));

@@ -1,32 +1,32 @@
 /*
- * What can be said about a history without a search: which keys it has, which revisions somebody saw, in which order their
- * writes took place, and which of the writes of unknown fate they are. It must not know how an order is searched.
+ * Analyses a history before the search for a serial order. The plan lists the keys and the revisions that clients saw, and matches these
+ * revisions with writes where possible. This code must not know how the search works.
  */
 #ifndef RAFT_KV_LIN_PLAN_H
 #define RAFT_KV_LIN_PLAN_H
 
 #include "tests/linearizability/transaction.h"
 
-/* What took place at a revision that the history names, in the order of these: a write, or reads of the state after it. */
+/* An event at a revision that the history mentions: either the write of that revision, or the reads of the state after that write. */
 struct lin_told {
 	uint64_t revision;
-	size_t n_reads;			     /* 0: a write */
-	struct lin_transaction *transaction; /* a write; NULL: one of several, a search has to choose */
-	/* What reads saw of the write: lin_plan.seen. */
+	size_t n_reads;			     /* 0: this event is a write */
+	struct lin_transaction *transaction; /* NULL if several writes may have produced the revision */
+	/* The slice of lin_plan.seen that holds the reads of this write's keys. */
 	size_t first_seen, n_seen;
 };
 
-/* A read saw this revision of the key. */
+/* Records that a read saw a key with a certain revision. */
 struct lin_seen {
 	uint64_t revision;
 	uint32_t id;
 	uint32_t version;
-	uint64_t value; /* 0: not told */
+	uint64_t value; /* hash of the value; 0 if the read returned no value */
 	struct lin_rule *rule;
 	const struct lin_transaction *reader;
 };
 
-/* A write whose revision its client was not told. */
+/* A write whose client did not learn the revision. */
 struct lin_untold {
 	uint32_t id;
 	uint64_t value;
@@ -34,33 +34,34 @@ struct lin_untold {
 };
 
 struct lin_plan {
-	struct lin_transaction **known; /* of known fate, by time of call */
+	struct lin_transaction **known; /* transactions with a known outcome, sorted by call time */
 	size_t n_known;
-	struct lin_transaction **unknown; /* writes of unknown fate, by time of call */
+	struct lin_transaction **unknown; /* writes with an unknown outcome, sorted by call time */
 	size_t n_unknown;
-	struct lin_told *told; /* by revision; the write comes before the reads */
+	struct lin_told *told; /* sorted by revision; a write comes before the reads of its revision */
 	size_t n_told;
-	struct lin_seen *seen; /* by revision, key, value */
+	struct lin_seen *seen; /* sorted by revision, key and value */
 	size_t n_seen;
 	size_t n_versions;
-	struct lin_untold *untold; /* by key, value */
+	struct lin_untold *untold; /* sorted by key and value */
 	size_t n_untold;
 	size_t n_names;
-	bool reads_values; /* a read told a value, but not its revision */
-	/* Why no order can explain the history, and the transactions that show it; NULL: that needs a search. */
+	bool reads_values; /* some read returned a value without its revision */
+	/* If not NULL, the reason why no serial order can exist. `witnesses` holds the transactions that prove it. */
 	const char *impossible;
 	const struct lin_transaction *witnesses[2];
 };
 
-/* The transactions come by time of call; the names in any order, they are sorted. All of them must outlive the plan. */
+/* `transactions` must be sorted by call time. `names` is sorted in place. Transactions and names must outlive the plan. */
 struct lin_plan *lin_plan_new(struct lin_transaction **transactions, size_t n_transactions, struct lin_name **names,
 			      size_t n_names);
-struct lin_plan *lin_plan_free(struct lin_plan *plan); /* NULL */
+struct lin_plan *lin_plan_free(struct lin_plan *plan); /* returns NULL */
 
-/* Whether the transaction writes all that reads saw of this revision. */
+/* Returns true if the transaction writes every key and value that reads saw with the revision of `told`. */
 bool lin_writes_what_was_seen(const struct lin_plan *plan, const struct lin_told *told,
 			      const struct lin_transaction *transaction);
-/* Numbers what the transaction writes, so that reads of this revision come before the next change. NULL: nobody saw it. */
+/* Assigns version numbers to the transaction's puts, so that their readers are placed before the keys change again. `told` is NULL if no
+ * client saw the revision. */
 void lin_name_versions(const struct lin_plan *plan, const struct lin_told *told, struct lin_transaction *transaction);
 
 #endif

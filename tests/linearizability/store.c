@@ -1,4 +1,4 @@
-/* Rules on cells. */
+/* Applies transactions to a model of the store, and undoes them. */
 #include "tests/linearizability/store.h"
 
 #include <assert.h>
@@ -23,9 +23,9 @@ void lin_store_fini(struct lin_store *store)
 	*store = (struct lin_store){0};
 }
 
-/* Cells ----------------------------------------------------------------------------------------------------------------- */
+/* Keys ------------------------------------------------------------------------------------------------------------------ */
 
-/* Of all keys with a lower id. */
+/* Counts the existing keys whose id is lower than `id`. */
 static uint64_t count_before(const struct lin_store *store, uint32_t id)
 {
 	uint64_t sum = 0;
@@ -45,7 +45,7 @@ static void count_add(struct lin_store *store, uint32_t id, uint32_t difference)
 		store->sums[k] += difference;
 }
 
-/* A cell's share of the state's hash; none while the key does not exist. */
+/* Returns the key's contribution to the hash of the whole store, or 0 if the key does not exist. */
 static XXH128_hash_t cell_hash(uint32_t id, const struct lin_cell *cell)
 {
 	uint64_t parts[] = {id, cell->value, cell->revision, cell->due};
@@ -110,7 +110,7 @@ void lin_store_settle(struct lin_store *store, const struct lin_transaction *tra
 			store->waiting[transaction->rules[k].version]--;
 }
 
-/* Rules ----------------------------------------------------------------------------------------------------------------- */
+/* Conditions and changes ------------------------------------------------------------------------------------------------ */
 
 static struct lin_need need_on_key(const struct lin_rule *rule, enum lin_need_kind kind)
 {
@@ -118,7 +118,7 @@ static struct lin_need need_on_key(const struct lin_rule *rule, enum lin_need_ki
 		.kind = kind, .first = rule->name->id, .after = rule->name->id + 1, .value = rule->value, .rule = rule};
 }
 
-/* Whether a demand holds, or what it needs. */
+/* Returns true if the rule's condition holds. Otherwise `*need` describes the change that could make it hold. */
 static bool holds(const struct lin_store *store, const struct lin_rule *rule, bool fate_known, struct lin_need *need)
 {
 	if (rule->kind == LIN_RULE_COUNT) {
@@ -145,7 +145,7 @@ static bool holds(const struct lin_store *store, const struct lin_rule *rule, bo
 	       (!told || rule->revision == cell->revision || (!fate_known && cell->revision == LIN_REVISION_NONE));
 }
 
-/* False if a read must come before the change. */
+/* Applies a put, delete or expire. Returns false if an unplaced read must still see the key's current value. */
 static bool change(struct lin_store *store, const struct lin_rule *rule, uint64_t revision)
 {
 	uint32_t id = rule->name->id;
@@ -157,7 +157,7 @@ static bool change(struct lin_store *store, const struct lin_rule *rule, uint64_
 		cell_change(store, id, &cell);
 		return true;
 	}
-	/* A transaction may change a key twice: others see the last. */
+	/* A transaction may overwrite its own write, because readers see only its last value. */
 	bool own = revision != LIN_REVISION_NONE && cell.revision == revision;
 	if (is_awaited(store, id) && !own)
 		return false;
@@ -167,7 +167,7 @@ static bool change(struct lin_store *store, const struct lin_rule *rule, uint64_
 	return true;
 }
 
-/* One of the rules after `unless` does not hold. */
+/* Returns true if at least one of the `unless->number` rules that follow `unless` does not hold. */
 static bool one_fails(const struct lin_store *store, const struct lin_rule *unless, struct lin_need *ret_need)
 {
 	struct lin_need ignored;

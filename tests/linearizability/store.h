@@ -1,6 +1,6 @@
 /*
- * The state of all keys between two transactions, with a way back: what a transaction demands of it, and what it changes.
- * It must not know how an order of the transactions is searched.
+ * A model of all keys of the store, with an undo log. It checks a transaction's conditions and applies its changes. This code must not
+ * know how the search for a serial order works.
  */
 #ifndef RAFT_KV_LIN_STORE_H
 #define RAFT_KV_LIN_STORE_H
@@ -8,10 +8,10 @@
 #include "tests/linearizability/transaction.h"
 
 struct lin_cell {
-	uint64_t value;	   /* hash; 0: the key does not exist */
-	uint64_t revision; /* LIN_REVISION_NONE: nobody told it */
-	uint64_t due;	   /* the earliest moment at which the key may be gone; LIN_NEVER */
-	uint32_t version;  /* number of the pair of key and revision, if a read saw it; 0: none */
+	uint64_t value;	   /* hash of the value; 0: the key does not exist */
+	uint64_t revision; /* LIN_REVISION_NONE if no client learned the revision */
+	uint64_t due;	   /* the earliest time at which the key may expire, or LIN_NEVER */
+	uint32_t version;  /* a number that identifies this write of the key; 0 if no read saw the write */
 };
 
 struct lin_change {
@@ -20,53 +20,54 @@ struct lin_change {
 };
 
 struct lin_store {
-	struct lin_cell *cells; /* by id of the key */
+	struct lin_cell *cells; /* indexed by key id */
 	size_t n_cells;
-	uint32_t *sums;	   /* how many keys exist: a Fenwick tree over the ids */
-	uint32_t *waiting; /* by version: reads that saw it and are not placed. It cannot be changed before they are */
+	uint32_t *sums;	   /* a Fenwick tree that counts the existing keys by id */
+	uint32_t *waiting; /* The number of unplaced reads of each version of a key. The key must not change until this number is 0. */
 	size_t n_versions;
-	struct lin_change *changes; /* all since the beginning */
+	struct lin_change *changes; /* the undo log */
 	size_t n_changes, changes_capacity;
-	XXH128_hash_t hash; /* of all cells: a sum */
+	XXH128_hash_t hash; /* sum of the hashes of all cells */
 };
 
 enum lin_effect { LIN_BLOCKED, LIN_UNCHANGED, LIN_CHANGED };
 
-/* What must change before a blocked transaction can take place. */
+/* The kinds of change that can unblock a transaction. */
 enum lin_need_kind {
-	LIN_NEED_NOTHING, /* no change helps whose revision nobody saw */
+	LIN_NEED_NOTHING, /* no write with an unknown revision can unblock the transaction */
 	LIN_NEED_GONE,	  /* the key must not exist */
-	LIN_NEED_VALUE,	  /* the key must hold this value; 0: any */
-	LIN_NEED_FEWER,	  /* there must be fewer keys in the range than `value` */
+	LIN_NEED_VALUE,	  /* the key must hold the value `lin_need.value`, or any value if that is 0 */
+	LIN_NEED_FEWER,	  /* the range must hold fewer keys than `lin_need.value` */
 	LIN_NEED_MORE,
-	LIN_NEED_CHANGE, /* something else */
+	LIN_NEED_CHANGE, /* the key must change in some other way */
 };
 struct lin_need {
 	enum lin_need_kind kind;
-	uint32_t first, after; /* ids */
+	uint32_t first, after; /* the range of key ids; `after` is exclusive */
 	uint64_t value;
-	const struct lin_rule *rule; /* that does not hold */
+	const struct lin_rule *rule; /* the rule that blocks the transaction */
 };
 
 void lin_store_init(struct lin_store *store, size_t n_cells, size_t n_versions);
 void lin_store_fini(struct lin_store *store);
 
 /*
- * Changes the store as the transaction does, with `revision` for what it writes. Changes nothing when it is blocked. With
- * fate_known all must be as the transaction saw it; otherwise only its checks must hold, and revisions that nobody told do.
+ * Applies the transaction, and gives `revision` to the keys that it writes. A blocked transaction changes nothing. If `fate_known` is
+ * set, the state must match all results that the client saw. Otherwise only the transaction's conditions must hold, and a key with an
+ * unknown revision matches any revision.
  */
 enum lin_effect lin_store_apply(struct lin_store *store, const struct lin_transaction *transaction, bool fate_known,
 				uint64_t revision, struct lin_need *ret_need) __attribute__((warn_unused_result));
-/* Deletes a key that exists. False if a read must come before. */
+/* Deletes an existing key. Returns false if an unplaced read must still see the key. */
 bool lin_store_expire(struct lin_store *store, uint32_t id);
-/* Back to when there were `n_changes`. */
+/* Undoes changes until the undo log has `n_changes` entries. */
 void lin_store_undo(struct lin_store *store, size_t n_changes);
 
-/* For each version that the transaction saw: one read more or less has to be placed. */
+/* lin_store_await() counts the transaction as an unplaced reader of each key version that it saw. lin_store_settle() reverses this. */
 void lin_store_await(struct lin_store *store, const struct lin_transaction *transaction);
 void lin_store_settle(struct lin_store *store, const struct lin_transaction *transaction);
 
-/* Keys that exist, with ids from `first` to before `after`. */
+/* Counts the existing keys with first <= id < after. */
 uint64_t lin_store_count(const struct lin_store *store, uint32_t first, uint32_t after);
 
 #endif

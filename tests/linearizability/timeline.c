@@ -1,4 +1,4 @@
-/* The list of calls and returns. */
+/* A linked list of the calls and returns of a history, in time order. */
 #include "tests/linearizability/timeline.h"
 
 #include "tests/linearizability/register.h"

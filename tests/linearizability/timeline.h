@@ -1,6 +1,6 @@
 /*
- * The calls and returns of finished operations in the order in which they happened, as Lowe's doubly linked list. Placing an
- * operation takes its call and its return out. What can come next are the calls before the first return that is left.
+ * The calls and returns of completed operations in time order, as Lowe's doubly linked list. Placing an operation unlinks its call and
+ * its return. The candidates for the next position are the calls before the first remaining return.
  */
 #ifndef RAFT_KV_LIN_TIMELINE_H
 #define RAFT_KV_LIN_TIMELINE_H
@@ -11,19 +11,19 @@
 /* Entry 0 is the list's head. */
 struct lin_entry {
 	size_t operation;
-	size_t match; /* the return of a call; 0 in a return */
+	size_t match; /* for a call, the index of its return; for a return, 0 */
 	size_t previous, next;
 };
 
-/* Positions in the history; no two are equal. */
+/* The positions of an operation's call and return in the history. All positions are distinct. */
 struct lin_span {
 	uint64_t called, returned;
 };
 
-/* The caller frees the entries. `calls` gets the entry of each operation's call. */
+/* Builds the list, which the caller must free. `ret_calls` receives the index of each operation's call entry. */
 struct lin_entry *lin_entries_new(const struct lin_span *spans, size_t n, size_t *ret_calls);
 void lin_entry_remove(struct lin_entry *entries, size_t k);
-/* The last one that was removed comes back first. */
+/* Entries must be restored in the reverse order of their removal. */
 void lin_entry_restore(struct lin_entry *entries, size_t k);
 
 #endif

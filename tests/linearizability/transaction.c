@@ -1,4 +1,4 @@
-/* Steps and their answers become rules. */
+/* Converts the steps of a transaction and their answers into rules: conditions on keys, and changes to keys. */
 #include "tests/linearizability/transaction.h"
 
 #include <assert.h>
@@ -35,7 +35,8 @@ static bool same_bytes(struct lin_bytes a, struct lin_bytes b)
 	return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
-/* Before it returned: what a rule was made of. */
+/* Returns true if the rule is a condition of the transaction. Valid only before the answer is recorded, which turns reads into such
+ * rules. */
 static bool is_check_rule(const struct lin_rule *rule)
 {
 	return rule->kind == LIN_RULE_ABSENT || rule->kind == LIN_RULE_PRESENT;
@@ -54,7 +55,7 @@ bool lin_transaction_fits(const struct lin_transaction *transaction, const struc
 	switch (answer->outcome) {
 	case LIN_OK:
 		if (transaction->writes && answer->revision == 0)
-			return false; /* that is the state before the first write */
+			return false; /* no write can have revision 0 */
 		if (first->range != NULL && first->kind == LIN_RULE_UNREAD)
 			return !answer->more || answer->n_items > 0;
 		return answer->n_items == n_gets;
@@ -72,7 +73,7 @@ bool lin_transaction_fits(const struct lin_transaction *transaction, const struc
 
 /* Building ------------------------------------------------------------------------------------------------------------- */
 
-/* As much of the bytes as people will be shown; `*at` is where the next ones go. */
+/* Copies at most LIN_BYTES_SHOWN bytes to `*at` for use in explanations, and advances `*at`. */
 static struct lin_bytes keep_text(char **at, struct lin_bytes bytes)
 {
 	size_t kept = bytes.size < LIN_BYTES_SHOWN ? bytes.size : LIN_BYTES_SHOWN;
@@ -96,7 +97,7 @@ static struct lin_range *range_new(struct lin_bytes from, struct lin_bytes end)
 	return range;
 }
 
-/* The deadline of what is put or set at `time`, at the earliest. */
+/* Returns the earliest time at which a key may expire if its TTL was set at `time`. */
 static uint64_t deadline(uint64_t time, uint64_t ttl)
 {
 	return ttl == LIN_TTL_NONE || ttl > LIN_NEVER - time ? LIN_NEVER : time + ttl;
@@ -189,7 +190,7 @@ static struct lin_rule item_rule(const struct lin_item *item, struct lin_name *n
 	return rule;
 }
 
-/* All that a page shows, and that there is nothing else in its part of the range. */
+/* Turns a scan result into rules: each returned key exists, and the scanned range holds no further keys. */
 static void answer_scan(struct lin_transaction *transaction, const struct lin_answer *answer, char *text,
 			lin_find_name *find, void *names)
 {
@@ -198,7 +199,7 @@ static void answer_scan(struct lin_transaction *transaction, const struct lin_an
 	for (size_t k = 0; k < answer->n_items; k++)
 		rules[k] = item_rule(&answer->items[k], find(names, answer->items[k].key), &text);
 	if (answer->more) {
-		/* The page ends before the first key that can follow its last one. */
+		/* The result is incomplete, so the range ends directly after the last returned key. */
 		struct lin_bytes last = answer->items[answer->n_items - 1].key;
 		char *after = lin_alloc(last.size + 1, 1);
 		memcpy(after, last.data, last.size);
@@ -227,10 +228,10 @@ static void answer_ttl(struct lin_transaction *transaction, const struct lin_ans
 	free(transaction->rules);
 	transaction->rules = rules;
 	transaction->n_rules = 2;
-	transaction->revision = LIN_REVISION_NONE; /* it is the key's */
+	transaction->revision = LIN_REVISION_NONE; /* the answer carries the key's revision, not the store's */
 }
 
-/* A delete or an expire by itself says that the key existed. */
+/* Records that the key existed, which the success of a standalone delete or expire proves. */
 static void answer_single(struct lin_transaction *transaction, const struct lin_answer *answer)
 {
 	bool expires = transaction->rules[0].kind == LIN_RULE_EXPIRE;
@@ -241,7 +242,7 @@ static void answer_single(struct lin_transaction *transaction, const struct lin_
 	transaction->rules = rules;
 	transaction->n_rules = 2;
 	if (expires)
-		transaction->revision = LIN_REVISION_NONE; /* the key keeps its revision */
+		transaction->revision = LIN_REVISION_NONE; /* setting a deadline does not change the key's revision */
 }
 
 static void answer_ok(struct lin_transaction *transaction, const struct lin_answer *answer, lin_find_name *find,
@@ -267,7 +268,7 @@ static void answer_ok(struct lin_transaction *transaction, const struct lin_answ
 	}
 }
 
-/* The checks before the one that failed hold, and of those on its key one does not. */
+/* Turns a failed transaction into rules: all conditions before the key `name` held, and at least one condition on that key failed. */
 static void answer_mismatch(struct lin_transaction *transaction, struct lin_name *name, uint64_t revision)
 {
 	struct lin_rule *rules = lin_alloc(transaction->n_rules + 2, sizeof *rules);
@@ -394,7 +395,7 @@ uint64_t lin_key_set(uint32_t first, uint32_t after)
 	return set;
 }
 
-/* For people ------------------------------------------------------------------------------------------------------------- */
+/* Printing --------------------------------------------------------------------------------------------------------------- */
 
 static void write_range(const struct lin_rule *rule, FILE *file)
 {

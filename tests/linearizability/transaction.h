@@ -1,6 +1,6 @@
 /*
- * An operation as a list of rules on the whole store: what it demands of the keys, and what it makes of them. Operations of
- * several steps are recorded in this form. Operations on one key are turned into it when their history has both kinds.
+ * Represents an operation as a list of rules, each a condition on keys or a change to a key. Multi-step operations are recorded in this
+ * form. Single-key operations are converted to it if the history also has multi-step operations.
  */
 #ifndef RAFT_KV_LIN_TRANSACTION_H
 #define RAFT_KV_LIN_TRANSACTION_H
@@ -8,41 +8,40 @@
 #include "tests/linearizability/register.h"
 
 enum lin_rule_kind {
-	LIN_RULE_UNREAD, /* a read whose answer is not known: it demands nothing */
+	LIN_RULE_UNREAD, /* a read without an answer, which matches any state */
 	LIN_RULE_ABSENT,
-	LIN_RULE_PRESENT, /* with this value (0: any) and this revision, if it was told */
-	LIN_RULE_UNLESS,  /* at least one of the next `number` rules does not hold */
-	LIN_RULE_COUNT,	  /* `number` keys exist in the range */
-	LIN_RULE_TTL,	  /* the key has a deadline, and not a later one than `time`; LIN_NEVER: it has none */
+	LIN_RULE_PRESENT, /* the key exists, and has the rule's value and revision if these are known */
+	LIN_RULE_UNLESS,  /* at least one of the next `lin_rule.number` rules does not hold */
+	LIN_RULE_COUNT,	  /* exactly `lin_rule.number` keys exist in the range */
+	LIN_RULE_TTL,	  /* the key's deadline is at most `lin_rule.time`; LIN_NEVER means that the key has no deadline */
 	LIN_RULE_PUT,
-	LIN_RULE_REMOVE, /* if the key exists */
-	LIN_RULE_EXPIRE, /* sets the deadline, if the key exists */
+	LIN_RULE_REMOVE, /* deletes the key, if it exists */
+	LIN_RULE_EXPIRE, /* sets the key's deadline, if the key exists */
 };
 
-/* A key of a history. Ids follow the bytewise order of the names; lin_plan_new() gives them. */
+/* A key that occurs in the history. lin_plan_new() assigns the ids in bytewise order of the keys. */
 struct lin_name {
 	struct lin_bytes bytes; /* owned */
 	uint32_t id;
 };
 
 struct lin_range {
-	struct lin_bytes from, end; /* owned; an `end` without bytes is the end of all keys */
-	uint32_t first, after;	    /* ids; lin_plan_new() sets them */
+	struct lin_bytes from, end; /* owned; an empty `end` means that the range has no upper bound */
+	uint32_t first, after;	    /* the range as key ids, with `after` exclusive; set by lin_plan_new() */
 };
 
 struct lin_rule {
 	enum lin_rule_kind kind;
-	/* What a put writes and a read sees; lin_plan_new() numbers the pairs of key and revision, and of key and value where
-	 * only one put writes this. 0: none. */
+	/* A number that links a put with the reads that saw it, or 0. lin_plan_new() matches them by revision, or by a unique value. */
 	uint32_t version;
-	uint32_t only_version; /* of the only put of its key and value */
+	uint32_t only_version; /* the version number, if no other put writes this value to this key */
 	struct lin_name *name;
 	struct lin_range *range; /* owned */
-	uint64_t value;		 /* hash */
-	uint64_t revision;	 /* LIN_REVISION_NONE */
-	uint64_t time;		 /* a put, expire: the earliest moment at which the key may be gone; LIN_NEVER */
+	uint64_t value;		 /* hash of the value */
+	uint64_t revision;	 /* LIN_REVISION_NONE if unknown */
+	uint64_t time;		 /* the earliest time at which the key may expire, or LIN_NEVER */
 	uint64_t number;
-	struct lin_bytes text; /* the value, for people; its bytes belong to the transaction */
+	struct lin_bytes text; /* the value, kept for explanations; the transaction owns the bytes */
 };
 
 struct lin_transaction {
@@ -50,35 +49,35 @@ struct lin_transaction {
 	size_t n_rules;
 	char *call_text, *answer_text; /* owned */
 	uint64_t client, call_time, return_time;
-	uint64_t called, returned; /* positions in the history; returned LIN_NEVER: open, or of unknown fate */
-	enum lin_outcome outcome;  /* LIN_UNKNOWN while it is open */
-	bool writes;		   /* a rule may change something */
-	uint64_t revision;	   /* of the write, or of the state that it read; LIN_REVISION_NONE */
-	/* For lin_plan_new() and the search. */
-	uint32_t index;		/* among those of known or of unknown fate */
-	uint64_t place;		/* of a write: `revision`, or what others saw of it */
-	size_t turn;		/* of a read with a revision: its place in lin_plan.told */
-	uint64_t keys, changes; /* lin_key_set() of all that it names, and of what it may change */
-	XXH128_hash_t mark;	/* the transaction in a set of them: the set is the sum of its marks */
+	uint64_t called, returned; /* positions in the history; `returned` is LIN_NEVER while the outcome is unknown */
+	enum lin_outcome outcome;  /* LIN_UNKNOWN until the transaction returns */
+	bool writes;		   /* at least one rule may change a key */
+	uint64_t revision;	   /* the revision that the transaction wrote or read at, or LIN_REVISION_NONE */
+	/* The following fields are used by lin_plan_new() and by the search. */
+	uint32_t index;		/* index in lin_plan.known or lin_plan.unknown */
+	uint64_t place;		/* a write's revision, taken from its answer or from a read that saw the write */
+	size_t turn;		/* index in lin_plan.told, for a read that reported a revision */
+	uint64_t keys, changes; /* bit sets of the keys that the transaction uses, and that it may change */
+	XXH128_hash_t mark;	/* hash of the transaction; a set of transactions is identified by the sum of these hashes */
 };
 
-/* A set of keys in 64 bits: several keys share a bit. */
+/* Returns the key ids from `first` to `after` - 1 as a 64-bit set. Ids that are equal modulo 64 share a bit. */
 uint64_t lin_key_set(uint32_t first, uint32_t after);
 
-/* Finds the name, or makes it. */
+/* Looks up a key name, and creates it if it is missing. */
 typedef struct lin_name *lin_find_name(void *names, struct lin_bytes bytes);
 
 struct lin_transaction *lin_transaction_new(const struct lin_steps *call, uint64_t called, lin_find_name *find,
 					    void *names);
-/* Whether it can have this answer; it did not return yet. */
+/* Returns true if the pending transaction can have an answer of this form. */
 bool lin_transaction_fits(const struct lin_transaction *transaction, const struct lin_answer *answer);
 void lin_transaction_return(struct lin_transaction *transaction, const struct lin_answer *answer, uint64_t returned,
 			    lin_find_name *find, void *names);
-/* An operation on one key in this form; it must outlive the transaction. */
+/* Converts a single-key operation into a transaction. The operation must outlive the transaction. */
 struct lin_transaction *lin_transaction_of(const struct lin_operation *operation, struct lin_name *name);
-struct lin_transaction *lin_transaction_free(struct lin_transaction *transaction); /* NULL */
+struct lin_transaction *lin_transaction_free(struct lin_transaction *transaction); /* returns NULL */
 
-/* For people. */
+/* Prints the transaction in a human-readable form. */
 void lin_write_transaction(const struct lin_transaction *transaction, FILE *file);
 
 #endif

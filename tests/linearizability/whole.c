@@ -1,4 +1,4 @@
-/* Collects the operations of a history, on one key and on several, and has them ordered. */
+/* Collects all single-key and multi-key operations of a history, and runs the search for a serial order on them. */
 #include "tests/linearizability/whole.h"
 
 #include "tests/linearizability/order.h"
@@ -9,7 +9,7 @@
 #include <string.h>
 
 struct lin_whole {
-	void *tree; /* of names: tsearch(3) */
+	void *tree; /* tsearch(3) tree of the key names */
 	struct lin_name **names;
 	size_t n_names, names_capacity;
 	struct lin_transaction **transactions;
@@ -84,11 +84,11 @@ static int compare_calls(const void *a, const void *b)
 	return (*x)->called < (*y)->called ? -1 : (*x)->called > (*y)->called;
 }
 
-/* All operations in one form, by time of call. The first `n_made` of ret_made are to be freed. */
+/* All operations of the history as transactions, sorted by call time. */
 struct collection {
 	struct lin_transaction **all;
 	size_t n;
-	struct lin_transaction **made; /* of operations on one key */
+	struct lin_transaction **made; /* owned; transactions converted from single-key operations */
 	size_t n_made;
 	struct lin_plan *plan;
 };

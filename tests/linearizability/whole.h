@@ -1,5 +1,5 @@
 /*
- * Histories with operations of several steps: they are checked as a whole. For checker.c and explain.c only.
+ * Checks a history that contains transactions across all its keys together. Only checker.c and explain.c use this header.
  */
 #ifndef RAFT_KV_LIN_WHOLE_H
 #define RAFT_KV_LIN_WHOLE_H
@@ -8,15 +8,15 @@
 #include "tests/linearizability/transaction.h"
 
 struct lin_whole *lin_whole_new(void);
-struct lin_whole *lin_whole_free(struct lin_whole *whole); /* NULL */
+struct lin_whole *lin_whole_free(struct lin_whole *whole); /* returns NULL */
 
 struct lin_transaction *lin_whole_invoke(struct lin_whole *whole, const struct lin_steps *call, uint64_t position);
 void lin_whole_return(struct lin_whole *whole, struct lin_transaction *transaction, const struct lin_answer *answer,
 		      uint64_t position);
 
-/* Whether one order explains all operations of the checker so far. `states` grows by those that were visited. */
+/* Checks whether a serial order explains all operations recorded so far. Adds the number of visited search states to `*states`. */
 enum lin_verdict lin_whole_check(struct lin_whole *whole, const struct lin_checker *checker, uint64_t *states);
-/* For people, after a violation. It searches again. */
+/* Repeats the search after a violation, and prints an explanation. */
 void lin_whole_explain(struct lin_whole *whole, const struct lin_checker *checker, FILE *file);
 
 #endif

@@ -1,4 +1,4 @@
-/* Splitting, and writing. */
+/* Splits a line into words, and writes quoted words. */
 #include "tests/linearizability/words.h"
 
 #include "tests/linearizability/register.h"
@@ -13,7 +13,7 @@ static int hex_digit(char c)
 	return found == NULL ? -1 : (int)(found - digits);
 }
 
-/* The escape after a backslash; returns the bytes it takes in the line, 0 when it is none. */
+/* Decodes the escape sequence after a backslash. Returns its length without the backslash, or 0 if it is invalid. */
 static size_t unescape(const char *text, size_t size, char *ret_byte)
 {
 	static const char names[] = "\"\\nrt";
@@ -29,7 +29,7 @@ static size_t unescape(const char *text, size_t size, char *ret_byte)
 	return 1;
 }
 
-/* Decodes in place: what is decoded is never longer. Returns where the word ends in the line, or 0. */
+/* Decodes a quoted word in place. Returns the offset after the closing quote, or 0 if the word is malformed. */
 static size_t quoted_word(char *line, size_t size, size_t begin, struct lin_bytes *ret_word)
 {
 	size_t in = begin + 1;

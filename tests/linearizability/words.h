@@ -1,5 +1,6 @@
 /*
- * Lines of words, written as in the line protocol: plain, or in double quotes with escapes. It must not know what they mean.
+ * Reads and writes lines of words. As in the line protocol, a word is plain, or in double quotes with escapes. This code must not know
+ * what the words mean.
  */
 #ifndef RAFT_KV_LIN_WORDS_H
 #define RAFT_KV_LIN_WORDS_H
@@ -7,19 +8,19 @@
 #include "tests/linearizability/linearizability.h"
 
 struct lin_words {
-	struct lin_bytes *items; /* owned; their bytes are in the line */
+	struct lin_bytes *items; /* the array is owned; the words point into the input line */
 	size_t count, capacity;
 };
 
-/* Decodes the line in place. Returns 0, or the number of the word that is malformed. */
+/* Splits and unescapes the line in place. Returns 0, or the number of the first malformed word, counted from 1. */
 size_t lin_words_split(struct lin_words *words, char *line, size_t size) __attribute__((warn_unused_result));
 void lin_words_fini(struct lin_words *words);
 
 bool lin_word_is(const struct lin_words *words, size_t k, const char *text);
-/* False when there is no such word, or it is not a number below 2^64. */
+/* Parses word `k` as a decimal number. Returns false if the word is missing, is not a number, or does not fit in 64 bits. */
 bool lin_word_number(const struct lin_words *words, size_t k, uint64_t *ret_number);
 
-/* A space, and the word in quotes. */
+/* Writes a space and then the quoted word. */
 void lin_write_word(struct lin_bytes word, FILE *file);
 
 #endif
