@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Measures raft-kv as a Redis server: redis-benchmark's tests of strings, beside the line protocol and Debian's redis-server.
+"""Compares the throughput of raft-kv's Redis protocol with its line protocol and with Debian's redis-server.
 
-Every round loads all of them in turn, and the table has the medians. README.md in this folder explains the loads.
+Each round measures every server once, and the table shows the medians. README.md in this folder explains the loads.
 """
 import csv
 import os
@@ -15,7 +15,7 @@ from stores import Failure, RaftKv, Redis, choose_loads, end_with_parent, fill_a
 
 LINES, RAFT, ALWAYS, EVERYSEC = COLUMNS = ("lines", "raft-kv", "always", "everysec")
 TESTS = "ping,set,get,incr,mset"
-# name, connections, depth, percent of gets: by raft-bench, which speaks both protocols
+# These loads run through raft-bench, which speaks both protocols. Columns: name, connections, pipeline depth, percentage of gets.
 PAIRED_LOADS = [
     ("set 50", 50, 1, 0),
     ("set 50x16", 50, 16, 0),
@@ -28,7 +28,7 @@ OWN_LOADS = "redis-benchmark"
 
 
 def redis_benchmark(options, path, pipeline):
-    """{test: operations in a second}"""
+    """Runs redis-benchmark. Returns {test name: operations per second}."""
     count = options.requests * (8 if pipeline > 1 else 1)
     command = ["redis-benchmark", "-s", path, "-t", TESTS, "-c", "50", "-P", str(pipeline), "-n", str(count), "-r", str(options.keys),
                "-d", str(options.value_size), "--csv"]
@@ -50,7 +50,7 @@ def raft_bench(options, protocol, path, load):
 
 
 def measure_rounds(options, stores):
-    """{load: {column: [operations in a second, one a round]}}"""
+    """Returns {load: {column: [operations per second in each round]}}."""
     figures = {}
 
     def note(load, column, figure):

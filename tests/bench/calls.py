@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Counts the system calls of one put and the time that it takes in each thread, and what a cluster does that nobody uses.
+"""Measures the system calls and the CPU time per put, and the activity of an idle cluster.
 
     calls.py --bin build [--members 3] [--idle-members 5] [--json FILE]
 
-perf counts them, which needs root. The counts hardly depend on other load: one client sends its next put when the last one is answered.
+perf counts the system calls, and needs root. Other load hardly affects the counts, because only one put is in flight at a time.
 """
 import argparse
 import os
@@ -21,7 +21,7 @@ SHOWN = 12
 
 
 def wait_until_counting(perf: subprocess.Popen) -> None:
-    """perf does not say when it has begun: it opens a counter for each thread and processor, and then sleeps."""
+    """Waits until perf stops opening new counters, because perf does not report when it is ready."""
     counters = -1
     while perf.poll() is None:
         found = 0
@@ -29,7 +29,7 @@ def wait_until_counting(perf: subprocess.Popen) -> None:
             try:
                 found += "perf_event" in os.readlink(f"/proc/{perf.pid}/fd/{number}")
             except OSError:
-                continue  # closed meanwhile
+                continue  # perf has closed this descriptor since the listing
         if found > 0 and found == counters:
             return
         counters = found
@@ -37,7 +37,7 @@ def wait_until_counting(perf: subprocess.Popen) -> None:
 
 
 class Trace:
-    """perf trace on some processes, from begin to end: {group: {system call: count}}."""
+    """Runs `perf trace` on groups of processes. end() returns {group: {system call: count}}."""
 
     def __init__(self, groups: dict[str, list[int]]) -> None:
         self.perfs = {name: subprocess.Popen(["perf", "trace", "--summary", "--pid", ",".join(map(str, pids))],
@@ -56,7 +56,7 @@ class Trace:
                 if row is not None:
                     counts[row[1]] = counts.get(row[1], 0) + int(row[2])
             found[name] = counts
-        if not any(found.values()):  # a bridge that nobody uses may make no call at all
+        if not any(found.values()):  # a single group may be empty, because an idle bridge can make no system calls
             raise Failure(f"perf trace counted nothing: {output.strip()[-300:]}")
         return found
 
@@ -67,7 +67,7 @@ def groups_of(store: RaftKv) -> dict[str, list[int]]:
 
 
 def count_idle(store: RaftKv, seconds: float) -> dict[str, dict[str, float]]:
-    """Calls a second."""
+    """Returns the system calls per second of an idle cluster."""
     groups = groups_of(store)
     trace = Trace(groups)
     begin = time.monotonic()
@@ -77,7 +77,7 @@ def count_idle(store: RaftKv, seconds: float) -> dict[str, dict[str, float]]:
 
 
 def count_puts(options: argparse.Namespace, store: RaftKv, idle: dict[str, dict[str, float]]) -> dict[str, dict[str, float]]:
-    """Calls of one put, without those that the same time without a put takes."""
+    """Returns the system calls per put, minus the calls that an idle cluster makes in the same time."""
     trace = Trace(groups_of(store))
     begin = time.monotonic()
     run_bench(options, ["--socket", store.socket, *sizes(options), "-c", "1", "--ops", str(options.ops)])
@@ -111,7 +111,7 @@ def cpu_seconds(pids: list[int]) -> float:
 
 
 def thread_seconds(pids: list[int]) -> dict[str, float]:
-    """Processor time so far, by the names of threads."""
+    """Returns the CPU seconds used so far, summed by thread name."""
     found: dict[str, float] = {}
     for pid in pids:
         for task in os.listdir(f"/proc/{pid}/task"):
@@ -123,7 +123,7 @@ def thread_seconds(pids: list[int]) -> dict[str, float]:
 
 
 def measure_threads(options: argparse.Namespace, store: RaftKv) -> dict[str, float]:
-    """Microseconds of one put in each kind of thread, of all processes together, with many puts under way."""
+    """Returns the CPU microseconds per put under concurrent load, summed by thread name over all processes."""
     pids = [*store.pids.values(), store.bridge]
     ops = 50 * options.ops
     before = thread_seconds(pids)
@@ -155,7 +155,7 @@ def measure_put(options: argparse.Namespace, store: RaftKv) -> dict:
 
 def measure_idle(options: argparse.Namespace, store: RaftKv) -> dict:
     pids = [*store.pids.values(), store.bridge]
-    time.sleep(2)  # the bridge has found the leader, and whoever asked for the status is gone
+    time.sleep(2)  # let the bridge find the leader, and let the status queries disconnect
     used, begin = cpu_seconds(pids), time.monotonic()
     time.sleep(options.seconds)
     percent = 100 * (cpu_seconds(pids) - used) / (time.monotonic() - begin)

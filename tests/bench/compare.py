@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Compares this tree with another revision, or a cluster with keys with one without: the same loads on each, in turn, several times.
+"""Compares the performance of this tree with another revision, or of an encrypted cluster with an unencrypted cluster.
 
     compare.py --bin build (--base DIR | --encrypted) [--rounds 5] [--loads 'put 64,get 64'] [--json FILE]
 
-One run of a program differs from its next one by more than most changes cost. So each round starts both clusters anew and loads them in
-turn; what counts is the median of the rounds' ratios. The instructions of one operation vary less: they are counted with the processor's
-counters, and where the machine has none with valgrind.
+The noise between runs exceeds the effect of most changes. So each round restarts both clusters and measures them in turn, and the
+result is the median ratio. Instructions per operation vary less. They are counted with hardware counters if available, or with valgrind.
 """
 import argparse
 import contextlib
@@ -21,19 +20,19 @@ import script
 from stores import LOADS, Failure, RaftKv, choose_loads, fill_arguments, load_arguments, run_bench, server_cpu, sizes, wait_for
 
 SIDES = ("base", "this")
-# name, connections, depth, percent of gets, operations
+# Columns: name, connections, pipeline depth, percentage of gets, number of operations.
 COUNTED_LOADS = [("put 1", 1, 1, 0, 500), ("put 50x16", 50, 16, 0, 8000), ("get 50x16", 50, 16, 100, 8000)]
 COUNTED_KEYS = 4000
 COUNTED_ROUNDS = 5
-SENT_AGAIN_MAX = 0.02  # share of a load's writes; with more, one operation seems to cost more than it does
+SENT_AGAIN_MAX = 0.02  # a run is discarded if a larger share of its writes was resent, because resending inflates the counts
 TRIES = 5
-# Under valgrind members are fifty times slower, and must not take each other for dead.
+# Members run fifty times slower under valgrind, so they need long timeouts to avoid elections.
 PATIENT = "heartbeat_ms = 500\nelection_timeout_min_ms = 5000\nelection_timeout_max_ms = 10000\n"
 
 
 @contextlib.contextmanager
 def pair(options, **more):
-    """{side: a cluster with data of its own}"""
+    """Starts the two clusters that are compared, and yields them as {"base": cluster, "this": cluster}."""
     with contextlib.ExitStack() as stack:
         stores = {}
         for side, programs in zip(SIDES, (options.base, options.bin)):
@@ -47,7 +46,7 @@ def pair(options, **more):
 
 
 def measure_load(options, store, load, seed):
-    """Again when the leader changed meanwhile, or operations failed."""
+    """Runs a load, and retries if the leader changed or operations failed during the run."""
     for _ in range(TRIES):
         row = run_bench(options, store.begin_load() + load_arguments(options, load, seed))
         store.end_load(row)
@@ -59,7 +58,7 @@ def measure_load(options, store, load, seed):
 
 
 def measure_round(options, loads, number):
-    """{load: {side: row}}; every second round begins with the other one."""
+    """Returns {load: {cluster: result}}. The two clusters take turns at going first."""
     order = SIDES if number % 2 else SIDES[::-1]
     rows = {}
     with pair(options) as stores:
@@ -83,7 +82,7 @@ def spread(found):
 
 
 def heads(options):
-    """The columns of the two sides."""
+    """Returns the column headings for the two clusters."""
     return ("no keys", "keys") if options.encrypted else SIDES
 
 
@@ -113,7 +112,7 @@ def compare_speed(options, loads):
 
 
 class PerfCounter:
-    """The processor's own counters."""
+    """Counts instructions with the CPU's hardware counters."""
     wrapper = ()
     settings = ""
 
@@ -129,7 +128,7 @@ class PerfCounter:
         for pid in pids:
             command = ["perf", "stat", "-x,", "-e", "instructions:u", "-p", str(pid), "sleep", "86400"]
             self.perfs[pid] = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
-        time.sleep(0.5)  # perf does not say when it has begun
+        time.sleep(0.5)  # perf does not report when it is ready
 
     def end(self):
         counts = {}
@@ -140,7 +139,7 @@ class PerfCounter:
 
 
 class ValgrindCounter:
-    """Programs that valgrind runs, asked over its own connection."""
+    """Counts instructions by running the programs under callgrind, which is controlled through vgdb."""
     settings = PATIENT
 
     def __init__(self, directory):
@@ -174,21 +173,21 @@ class ValgrindCounter:
 
 
 def all_vote(store):
-    """The status, when every member votes and follows one leader."""
+    """Returns the cluster's status if it has one leader and all other members are followers. Otherwise returns None."""
     status = store.ready()
     roles = sorted(member["role"] for member in status["members"]) if status else []
     return status if roles == ["follower"] * (len(roles) - 1) + ["leader"] else None
 
 
 def settle(store):
-    """(leader, its commit index)"""
+    """Waits until all members follow a leader. Returns the leader's id and commit index."""
     status = wait_for("a leader that all follow", store.processes, lambda: all_vote(store), 300)
     return status["leader"], next(member["commit"] for member in status["members"] if member["id"] == status["leader"])
 
 
 def count_load(options, store, counter, load):
-    """{who: instructions of one operation}. None when the leader changed, or when the bridge sent many writes again: it does so
-    after a second without an answer."""
+    """Returns {role: instructions per operation}, or None if the leader changed or the bridge resent too many writes. The bridge resends
+    a write after one second without an answer."""
     _, connections, depth, get_percent, n_ops = load
     leader, commit = settle(store)
     counter.begin([*store.pids.values(), store.bridge])
@@ -212,7 +211,7 @@ def count_well(options, store, counter, load):
 
 
 def fill(options, store):
-    """Every key once: overwriting takes fewer instructions than adding, and every round must do the same."""
+    """Creates all keys in advance, so that every round only overwrites. Adding a key takes more instructions than overwriting it."""
     settle(store)
     run_bench(options, ["--socket", store.socket, *fill_arguments(options)])
 
@@ -244,7 +243,7 @@ def count_instructions(options, directory):
 
 
 def summarize(table, load, who, rounds):
-    # Other load on the machine only adds to a count: more heartbeats, and more turns of the loop with little to do.
+    # Take the minimum, because other load on the machine can only add instructions, through extra heartbeats and smaller batches.
     counts = {side: min(found[side][who] for found in rounds) for side in SIDES}
     each = [found["this"][who] / found["base"][who] for found in rounds]
     ratio = counts["this"] / counts["base"]

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how much longer clients wait while a large store is busy with something else: the p99 of 64 connections that put, calm and disturbed
-in turn.
+"""Measures how background work in a large store raises the p99 latency of puts from 64 connections.
 
     disturbed.py --bin build [--keys 1000000] [--only snapshot,join]
 
@@ -21,10 +20,10 @@ from stores import Failure, fill_arguments, run_bench, wait_for
 
 RATIO_MAX = 2.0
 EXPIRY_SECONDS = 120
-LAG_MAX = 10000  # entries that a member may miss that has joined under load
-BATCH = 1000  # puts that wait for their answers together
-LARGE_WRITES = 100  # in one pipeline
-SLOWER = 4  # than raft-bench with many connections is one that puts keys that expire, at most
+LAG_MAX = 10000  # a member that joins under load counts as caught up when it lags by at most this number of entries
+BATCH = 1000  # requests per pipeline
+LARGE_WRITES = 100  # writes of a 1 MB value per pipeline
+SLOWER = 4  # writing the expiring keys is assumed to be at most this factor slower than the initial fill
 
 
 def disturb_by_snapshots(store: Members, load: Load) -> str:
@@ -36,7 +35,7 @@ def disturb_by_snapshots(store: Members, load: Load) -> str:
 
 
 def disturb_by_join(store: Members, load: Load) -> str:
-    """A follower comes back with an empty directory, again and again."""
+    """Repeatedly restarts a follower with an empty data directory while the load runs."""
     (leader, follower), n = store.leader_and_follower(), 0
     while load.running():
         store.join_empty(follower, leader, LAG_MAX)
@@ -57,7 +56,7 @@ def count_expiring(store: Members) -> int:
 
 
 def put_expiring(store: Members, keys: int, per_second: float) -> float:
-    """Keys that all expire at one moment. Returns that moment."""
+    """Writes keys that all expire at the same moment, and returns that moment."""
     at = time.monotonic() + SLOWER * keys / per_second + 2
     value = "v" * store.options.value_size
     with socket.socket(socket.AF_UNIX) as connection:
@@ -76,14 +75,14 @@ def put_expiring(store: Members, keys: int, per_second: float) -> float:
 
 
 def disturb_by_expiry(store: Members, load: Load) -> str:
-    """The keys are there, and their time is over."""
+    """Counts the keys that expire while the load runs. put_expiring() has written them beforehand."""
     before = count_expiring(store)
     load.process.wait()
     return f"{before - count_expiring(store):,} keys"
 
 
 def send_again_and_again(store: Members, load: Load, commands: list[bytes]) -> str:
-    """A pipeline of commands of Redis, each with a reply of one line."""
+    """Repeats a pipeline of Redis commands while the load runs. Each command must have an integer reply."""
     n = 0
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(store.socket)
@@ -105,7 +104,7 @@ def disturb_by_counts(store: Members, load: Load) -> str:
 
 
 def disturb_by_large_values(store: Members, load: Load) -> str:
-    """50 bytes make every member copy and hash a value of 1 MB."""
+    """Sends 50-byte requests that each make every member copy and hash a 1 MB value."""
     return send_again_and_again(store, load, [b"SETRANGE large 1000000 x"] * LARGE_WRITES)
 
 
@@ -126,7 +125,7 @@ def run_load(store: Members, options: argparse.Namespace, disturb: Callable[[Mem
 
 
 def measure_disturbance(store: Members, options: argparse.Namespace, name: str, per_second: float, table: script.Table) -> dict:
-    """Calm and disturbed in turn, so that both see the same machine."""
+    """Alternates calm and disturbed runs, so that changes in the machine's speed affect both equally."""
     title, disturb = DISTURBANCES[name]
     rounds, happened = [], ""
     for _ in range(options.rounds):

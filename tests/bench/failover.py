@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Measures how long clients wait for another leader: from the moment when the leader is killed, or hangs, to the next acknowledged write.
+"""Measures the failover time, from killing or freezing the leader to the next acknowledged write.
 
     failover.py --bin build [--rounds 15]
 
-One client writes through the bridge, as an application would. Default timeouts.
+One client writes through the bridge, as an application would. The cluster uses the default timeouts.
 """
 import argparse
 import signal
@@ -17,7 +17,7 @@ from stores import Failure, RaftKv, wait_for
 
 CALM_SECONDS = 1.0
 WRITES_BEFORE = 50
-# title, signal, seconds without a request before it, goal in ms
+# Columns: title, signal for the leader, idle seconds before the signal, target in milliseconds.
 CASES = [
     ("the leader is killed", signal.SIGKILL, 0.0, 30),
     ("it hangs while clients write", signal.SIGSTOP, 0.0, 400),
@@ -39,13 +39,13 @@ class Client:
 
 
 def led(store: RaftKv) -> dict | None:
-    """All members are there, and one of them says that it leads: a former leader may not know yet that it does not."""
+    """Returns the status if all members are reachable and exactly one claims to be leader. A deposed leader may still claim that role."""
     status = store.ready()
     return status if status is not None and [member["role"] for member in status["members"]].count("leader") == 1 else None
 
 
 def end_leader(store: RaftKv, client: Client, signum: int, calm_seconds: float) -> float:
-    """Milliseconds until the next write is acknowledged. All members run again afterwards."""
+    """Signals the leader, and returns the milliseconds until the next write is acknowledged. Then resumes or restarts that member."""
     leader = wait_for("a leader", store.processes, lambda: led(store))["leader"]
     for _ in range(WRITES_BEFORE):
         client.put()

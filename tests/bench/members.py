@@ -1,4 +1,4 @@
-"""A cluster of raft-kv whose members are stopped, started, emptied and told to write snapshots one by one, and a load beside that."""
+"""Helpers for benchmarks that stop, restart, wipe or snapshot individual members while a load runs in the background."""
 import configparser
 import json
 import os
@@ -10,7 +10,7 @@ import time
 from stores import Failure, RaftKv, end_with_parent, sizes, wait_for
 
 CATCH_UP_SECONDS = 600
-PAUSE_SECONDS = 0.02  # between two looks at what is being timed: each takes processor time from the members
+PAUSE_SECONDS = 0.02  # polling interval; polling faster would take CPU time from the members
 
 
 class Members(RaftKv):
@@ -43,22 +43,22 @@ class Members(RaftKv):
             return client.connect_ex((host, int(port))) == 0
 
     def start_member(self, k, condition, what):
-        """Seconds from its start until the condition holds.
+        """Starts member k, and returns the seconds until `condition` holds.
 
-        raftctl is not asked before the member listens: it would wait longer and longer between its attempts to connect."""
+        The condition is checked only once the member listens, because raftctl's reconnect backoff would distort the time."""
         began = time.monotonic()
         self.start_raftd(k)
         wait_for(what, self.processes, lambda: (self.listens(k) and condition()) or None, CATCH_UP_SECONDS, PAUSE_SECONDS)
         return time.monotonic() - began
 
     def has_applied(self, k, leader, lag_max=0):
-        """Whether member k has applied what the leader has committed, except for so many entries."""
+        """Returns True if member k has applied the leader's committed entries, except for at most `lag_max` of them."""
         status = self.status()
         members = {m["id"]: m for m in status["members"] if m["reachable"]} if status else {}
         return k in members and leader in members and members[k]["applied"] + lag_max >= members[leader]["commit"]
 
     def join_empty(self, k, leader, lag_max=0):
-        """Empties the directory of member k. Seconds from its start until it votes and has applied all."""
+        """Restarts member k with an empty data directory. Returns the seconds until the member is a voter and has caught up."""
         self.stop_member(k)
         shutil.rmtree(self.data(k))
         os.mkdir(self.data(k))
@@ -72,7 +72,7 @@ class Members(RaftKv):
     # Snapshots ---------------------------------------------------------------------------------------
 
     def wait_quiet(self):
-        """Until no member writes a snapshot."""
+        """Waits until no member is writing a snapshot."""
         def quiet():
             status = self.ready()
             return status if status and not any(member["snapshot_writing"] for member in status["members"]) else None
@@ -80,12 +80,12 @@ class Members(RaftKv):
         wait_for("the last snapshot", self.processes, quiet)
 
     def snapshot_index(self, k):
-        """The last entry in the newest snapshot that member k has on its disk."""
+        """Returns the last log index covered by the newest snapshot file of member k."""
         names = (name for name in os.listdir(self.data(k)) if name.startswith("snapshot-") and "." not in name)
         return max((int(name.removeprefix("snapshot-"), 16) for name in names), default=0)
 
     def take_snapshot(self, k):
-        """Seconds until member k has a newer snapshot on its disk. It writes none if it has applied nothing since the last one."""
+        """Asks member k for a snapshot, and returns the seconds until the file exists. A member without new entries writes no snapshot."""
         applied = wait_for("the member's status", self.processes, lambda: self.member(k))["applied"]
         before = self.snapshot_index(k)
         began = time.monotonic()
@@ -96,7 +96,7 @@ class Members(RaftKv):
 
 
 class Load:
-    """raft-bench, while the script does something else. Ends by itself."""
+    """Runs raft-bench in the background. The process exits by itself when its load is complete."""
 
     def __init__(self, store, arguments):
         command = [os.path.join(store.options.bin, "raft-bench"), "--json", *store.begin_load(), *sizes(store.options), *arguments]

@@ -1,6 +1,6 @@
 /*
- * Redis' protocol, as far as a load needs it: SET and GET out as arrays of bulk strings; simple strings, bulk strings and errors in,
- * in order. Of a reply only its first line is looked at; the bytes of a value are skipped.
+ * A minimal Redis client for generating load. It sends SET and GET, and accepts simple strings, bulk strings and errors as replies. Only
+ * the first line of a reply is parsed, and values are skipped.
  */
 #include "tests/bench/load.h"
 
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* All that a request has beside its key and its value. */
+/* Upper bound for the bytes of a request other than its key and value. */
 #define FRAMING_MAX 64u
 
 static int redis_begin(struct load *load, struct connection *connection)
@@ -24,7 +24,7 @@ static uint8_t *append(uint8_t *out, const char *text, size_t size)
 	return out + size;
 }
 
-/* The length of the next bulk string. printf would take longer than all the rest. */
+/* Appends the "$LENGTH" line of a bulk string. printf() is avoided, because it would dominate the cost of a request. */
 static uint8_t *append_length(uint8_t *out, size_t length)
 {
 	char digits[24];
@@ -60,7 +60,7 @@ static int redis_request(struct load *load, struct connection *connection, const
 	return 1;
 }
 
-/* The first line of a reply, without its end. 1: a value follows, 0: the reply is complete, -EPROTO. */
+/* Parses the first line of a reply. Returns 1 if a value follows, 0 if the reply is complete, or -EPROTO. */
 static int take_line(struct connection *connection)
 {
 	struct redis_state *redis = &connection->redis;
@@ -68,7 +68,7 @@ static int take_line(struct connection *connection)
 	redis->line[redis->line_size] = '\0';
 	redis->outcome = OUTCOME_ERROR;
 	if (connection->outstanding == 0)
-		return -EPROTO; /* a reply to nothing */
+		return -EPROTO; /* no request is outstanding */
 	if (redis->line[0] == '+' && !slot->get)
 		redis->outcome = OUTCOME_DONE;
 	if (redis->line[0] != '$' || !slot->get)
@@ -89,7 +89,7 @@ static void end_reply(struct load *load, struct connection *connection)
 	redis->line_size = 0;
 }
 
-/* Bytes of a line, up to its end at most. Returns how many. What is too long for the buffer is left out: an error's text. */
+/* Consumes input up to the next newline, and returns the number of bytes consumed. Overlong lines (error messages) are truncated. */
 static size_t take_text(struct redis_state *redis, const uint8_t *data, size_t size, bool *ret_complete)
 {
 	const uint8_t *newline = memchr(data, '\n', size);

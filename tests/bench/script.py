@@ -1,4 +1,4 @@
-"""What all scripts of this folder do beside measuring: common options, a directory with processes, how they end, tables, JSON."""
+"""Shared code of the benchmark scripts: common options, temporary directories, signal handling, and output as tables or JSON."""
 import argparse
 import contextlib
 import json
@@ -13,7 +13,7 @@ import tempfile
 from stores import Failure, Processes
 
 BUILD = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "build"))
-# A script has those for which it gives a default.
+# Help texts of the shared options. A script gets an option only if it passes a default for it to make_parser().
 OPTIONS = {
     "members": None,
     "rounds": None,
@@ -46,7 +46,7 @@ def parse(parser):
 
 @contextlib.contextmanager
 def workspace(options):
-    """A directory for data and logs, and the processes that use it. Both are gone afterwards, whatever happens."""
+    """Yields a temporary directory and a Processes object. On exit, stops the processes and removes the directory, even after an error."""
     directory = tempfile.mkdtemp(prefix="bench-", dir=options.dir)
     processes = Processes(directory)
     try:
@@ -64,7 +64,7 @@ def end_orderly(signum, frame):
 
 
 def prepare_process():
-    """Ends in order on a signal, and may open enough files for a thousand connections and the bridge's side of them."""
+    """Makes SIGTERM and SIGHUP run the cleanup code, and raises the limit of open files to allow a thousand connections."""
     for signum in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(signum, end_orderly)
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -72,7 +72,7 @@ def prepare_process():
 
 
 def run(measure, options):
-    """The exit status. What measure(options) returns is written to --json."""
+    """Calls measure(options), writes its result to the --json file, and returns the script's exit status."""
     prepare_process()
     try:
         results = measure(options)
@@ -92,14 +92,13 @@ def describe_machine():
 
 
 class Table:
-    """Prints each line as soon as it is known. A column is its head, its alignment and width as in a format ("<10"), and how to
-    write a number ("{:,.0f}"). Text is printed as it is."""
+    """Prints a table row by row. A column is a tuple of heading, alignment with width ("<10"), and number format ("{:,.0f}")."""
 
     def __init__(self, *columns):
         self.columns = columns
         self.line(*(head for head, *_ in columns))
 
     def line(self, *cells):
-        """Cells that are left out at the end stay empty."""
+        """Prints a row. Trailing cells may be omitted."""
         texts = (f"{cell if isinstance(cell, str) else column[2].format(cell):{column[1]}}" for column, cell in zip(self.columns, cells))
         print("".join(texts), flush=True)

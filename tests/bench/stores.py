@@ -1,6 +1,4 @@
-"""What the scripts of this folder load: a cluster of this tree or of another revision, etcd, Redis. Each is started in a
-directory of its own and stopped by its processes' ids, whatever happens.
-"""
+"""Starts and stops the servers that the benchmarks measure: raft-kv (of any revision), etcd and Redis."""
 import contextlib
 import ctypes
 import json
@@ -12,7 +10,7 @@ import subprocess
 import time
 import urllib.request
 
-# name, connections, depth, percent of gets
+# Columns: name, connections, pipeline depth, percentage of gets.
 LOADS = [
     ("put 1", 1, 1, 0),
     ("put 64", 64, 1, 0),
@@ -22,7 +20,7 @@ LOADS = [
     ("get 50x16", 50, 16, 100),
     ("mix 50x16", 50, 16, 50),
 ]
-# Not known to Redis and to raft-kv before 0.3: only bench.py has them. And what raft-bench needs besides.
+# Only bench.py runs these loads, because Redis and raft-kv before 0.3 do not support them.
 MORE_LOADS = [("txn 50x16", 50, 16, 0), ("scan 64", 64, 1, 100)]
 LOAD_OPTIONS = {"txn 50x16": ["--transactions"], "scan 64": ["--page", "100"]}
 READY_SECONDS = 30
@@ -31,7 +29,7 @@ STOP_SECONDS = 10
 
 
 def end_with_parent():
-    """The kernel ends the child when this process ends, however it ends."""
+    """Makes the kernel kill this child process when its parent exits."""
     pr_set_pdeathsig = 1
     ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
 
@@ -41,11 +39,11 @@ class Failure(Exception):
 
 
 class Processes:
-    """Everything that was started, to be stopped by pid whatever happens."""
+    """Tracks the started child processes, so that all of them can be stopped even after an error."""
 
     def __init__(self, directory):
         self.directory = directory
-        self.running = {}  # by name
+        self.running = {}  # process name -> Popen object
 
     def start(self, name, command):
         with open(os.path.join(self.directory, name + ".log"), "wb") as log:
@@ -77,13 +75,13 @@ class Processes:
         self.running = {}
 
     def await_end(self, name):
-        """Of one that was sent a signal. Its name can be used again."""
+        """Waits for a signalled process to exit, and frees its name for reuse."""
         self.running[name].wait(STOP_SECONDS)
         del self.running[name]
 
 
 def free_ports(n):
-    """Ports nobody listens on now: all held at once, so that they differ."""
+    """Returns n unused TCP ports. All are bound at the same time, so that they are distinct."""
     with contextlib.ExitStack() as stack:
         ports = []
         for _ in range(n):
@@ -94,7 +92,7 @@ def free_ports(n):
 
 
 def wait_for(what, processes, condition, seconds=READY_SECONDS, pause=0.05):
-    """What the condition returns, once that is not None."""
+    """Polls `condition` until it returns something other than None, and returns that result."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         processes.check()
@@ -106,22 +104,21 @@ def wait_for(what, processes, condition, seconds=READY_SECONDS, pause=0.05):
 
 
 class Loopback:
-    """Where the members run: all in this host's network. network.Hosts gives each one a host of its own."""
+    """Runs all members on this host's loopback interface. The alternative, network.Hosts, simulates a separate host for each member."""
 
     def address(self, k):
         return "127.0.0.1"
 
     def enter(self, k):
-        """The words before a command that is to run on the host of member k."""
+        """Returns the command prefix that runs a program on the host of member k."""
         return []
 
 
 class RaftKv:
-    """Members and a bridge, as a user would start them, with the default timeouts.
+    """A raft-kv cluster and a bridge, with the default timeouts.
 
-    programs: the folder of another revision's; settings: more lines for [raft]; wrapper: what runs a program, as valgrind; keys: all
-    connections are encrypted.
-    """
+    `programs` is a folder with the binaries of another revision. `settings` holds extra lines for the [raft] section. `wrapper` is a
+    command prefix such as valgrind. `keys` turns on encryption."""
     name = "raft-kv"
 
     def __init__(self, options, directory, processes, programs=None, settings="", wrapper=(), keys=False, hosts=Loopback()):
@@ -160,7 +157,7 @@ class RaftKv:
         wait_for("an election", self.processes, self.ready, WRAPPED_READY_SECONDS if self.wrapper else READY_SECONDS)
 
     def start_raftd(self, k):
-        # raftctl init writes a folder with the configuration and the keys for each other host.
+        # For each remote host, `raftctl init` writes a separate folder with that host's configuration and keys.
         own = os.path.join(os.path.dirname(self.config), "hosts", self.hosts.address(k), "raft.conf")
         config = own if os.path.exists(own) else self.config
         command = [*self.hosts.enter(k), *self.wrapper, self.program("raftd"), "--config", config, "--id", str(k)]
@@ -181,7 +178,7 @@ class RaftKv:
         return status if all(member["reachable"] for member in status["members"]) else None
 
     def begin_load(self):
-        """What the load is aimed at, and whose consumption is asked for."""
+        """Returns the raft-bench arguments that name the socket to load and the processes whose CPU time is measured."""
         self.before = wait_for("a leader", self.processes, self.ready)
         leader = self.before["leader"]
         followers = ",".join(str(pid) for k, pid in self.pids.items() if k != leader)
@@ -204,7 +201,7 @@ class RaftKv:
         row["rss_bytes_max"] = max(member["rss_bytes"] for member in after["members"])
 
     def end(self):
-        """At the end all copies must be the same: a benchmark of something wrong is worth nothing."""
+        """Checks that all members hold identical data, because the speed of a faulty store means nothing."""
         status = wait_for("until all members had applied everything", self.processes, self.settled)
         if not status["copies_agree"]:
             raise Failure("the members' copies differ")
@@ -215,7 +212,7 @@ class RaftKv:
 
 
 class Etcd:
-    """Members from the distribution's package with their defaults; the load goes to the leader over gRPC."""
+    """An etcd cluster from the distribution's package, with default settings. The load goes to the leader over gRPC."""
     name = "etcd"
 
     def __init__(self, options, directory, processes, program="etcd", hosts=Loopback()):
@@ -286,7 +283,7 @@ class Etcd:
 
 
 class Redis:
-    """One server of the distribution's package, which syncs its log before it answers. It has no copies elsewhere."""
+    """A single, unreplicated redis-server from the distribution's package. By default it syncs its log before each reply."""
     name = "redis"
 
     def __init__(self, options, directory, processes, appendfsync="always"):
@@ -343,12 +340,12 @@ def load_arguments(options, load, seed):
 
 
 def fill_arguments(options):
-    """Every key once."""
+    """Returns the raft-bench arguments that write every key once."""
     return sizes(options) + ["-c", "50", "-d", "16", "--distribution", "sequential", "--ops", str(options.keys)]
 
 
 def server_cpu(row):
-    """Microseconds of one operation in all processes of the store."""
+    """Returns the CPU microseconds per operation, summed over all server processes."""
     return sum(us for name, us in row["cpu_us_per_op"].items() if name != "load")
 
 

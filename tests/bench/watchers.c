@@ -1,9 +1,7 @@
 /*
- * How long one change takes to reach everybody who watches the key, each over a connection of its own: from sending the put to reading the
- * change on the last connection.
+ * Measures the time from sending a put until the last watcher of the key has read the change. Each watcher has its own connection.
  *
- * Both protocols carry the value as it is, so that its arrival is seen without decoding what else comes. etcd is asked over gRPC, as
- * etcd_protocol.c does.
+ * Both the line protocol and etcd's gRPC carry the value unencoded, so the input is only searched for the value and not parsed.
  */
 #include "tests/bench/bench.h"
 
@@ -28,8 +26,8 @@
 
 struct watcher {
 	int fd;
-	uint64_t seen; /* number of the last value */
-	size_t rest;   /* bytes of the value that may have begun */
+	uint64_t seen; /* the last round whose value arrived */
+	size_t rest;   /* length of `bytes`, the tail of the previous read, kept in case a value spans two reads */
 	uint8_t bytes[REST_SIZE];
 };
 
@@ -37,7 +35,7 @@ struct watching {
 	const struct bench_options *options;
 	int epoll, writer;
 	struct watcher *watchers;
-	uint32_t next_stream; /* of the writer */
+	uint32_t next_stream; /* the next HTTP/2 stream id on the writer's connection */
 	uint64_t round;
 	char value[VALUE_SIZE + 1];
 };
@@ -62,15 +60,15 @@ static size_t put_text(uint8_t *out, const char *text)
 	return size + 1;
 }
 
-/* A call whose message has less than 128 bytes. It stays open unless `ends`. */
+/* Encodes a gRPC call whose message is shorter than 128 bytes. The stream stays open unless `ends` is set. */
 static size_t put_call(uint8_t *out, uint32_t stream, const char *path, const uint8_t *message, size_t size, bool ends)
 {
-	uint8_t headers[200] = {0x83, 0x86, 0x04}; /* POST, http, :path */
+	uint8_t headers[200] = {0x83, 0x86, 0x04}; /* HPACK for ":method POST", ":scheme http" and the name ":path" */
 	size_t n = 3;
 	n += put_text(headers + n, path);
-	headers[n++] = 0x01; /* :authority; nothing is to be remembered */
+	headers[n++] = 0x01; /* HPACK name ":authority", without indexing */
 	n += put_text(headers + n, "raft-bench");
-	headers[n++] = 0x0f; /* content-type: entry 31 */
+	headers[n++] = 0x0f; /* HPACK name "content-type" (static table entry 31) */
 	headers[n++] = 0x10;
 	n += put_text(headers + n, "application/grpc");
 	headers[n++] = 0x00;
@@ -170,7 +168,7 @@ static int write_value(struct watching *watching)
 	size_t size, at = 0;
 	uint8_t answers[4096];
 	while (recv(watching->writer, answers, sizeof answers, MSG_DONTWAIT) > 0)
-		; /* to the puts before */
+		; /* discard the replies to earlier puts */
 	(void)snprintf(watching->value, sizeof watching->value, "value%07llu", (unsigned long long)++watching->round);
 	if (watching->options->etcd == NULL) {
 		size = (size_t)snprintf((char *)bytes, sizeof bytes, "put %s %s\n", KEY, watching->value);
@@ -187,7 +185,7 @@ static int write_value(struct watching *watching)
 
 /* Rounds ----------------------------------------------------------------------------------------------- */
 
-/* 1: the value of this round has come on this connection. Negative: the connection is gone. */
+/* Reads from a watcher's connection. Returns 1 if this round's value has just arrived, 0 if not, and -1 if the connection is lost. */
 static int take_bytes(const struct watching *watching, struct watcher *watcher)
 {
 	uint8_t bytes[REST_SIZE + 8192];
@@ -204,7 +202,7 @@ static int take_bytes(const struct watching *watching, struct watcher *watcher)
 	return found;
 }
 
-/* Nanoseconds until the last one has it; 0: it took too long; -1: a connection is gone. */
+/* Writes a value, and returns the nanoseconds until all watchers have it. Returns 0 on timeout, and -1 if a connection is lost. */
 static int64_t run_round(struct watching *watching)
 {
 	struct epoll_event events[EVENTS];
@@ -238,7 +236,7 @@ static int run(struct watching *watching, struct bench_result *result)
 		int64_t ns = run_round(watching);
 		if (ns < 0)
 			return -1;
-		if (warm < WARMUP_ROUNDS) { /* the first ones may come before all watch */
+		if (warm < WARMUP_ROUNDS) { /* early writes may precede the registration of some watches */
 			warm += ns > 0;
 			begin = bench_now_ns();
 			continue;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how long one change takes to reach everybody who watches the key, each over a connection of its own.
+"""Measures how long a change takes to reach all watchers of a key. Each watcher has its own connection.
 
 raft-kv and etcd are loaded in turn, several times. A figure is the time from sending the put to reading the change on the last connection.
 """
@@ -13,7 +13,7 @@ TARGETS = {"raft-kv": lambda store: ["--socket", store.socket], "etcd": lambda s
 
 
 def measure_rounds(options, stores):
-    """{store: [median of a round in ms]}"""
+    """Returns {store name: [median latency of each round, in milliseconds]}."""
     figures = {name: [] for name in stores}
     for _ in range(options.rounds):
         for name, store in stores.items():

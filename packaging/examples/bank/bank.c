@@ -1,5 +1,5 @@
 /*
- * A replicated bank: requests on any member, snapshots, changes of the membership, and no configuration file.
+ * An example of libreplicator: a replicated bank. It shows requests on any member, snapshots and membership changes.
  *
  *     cc bank.c -o bank $(pkg-config --cflags --libs libreplicator)
  *     ./bank 1 DIRECTORY 1=tcp://127.0.0.1:7401 2=tcp://127.0.0.1:7402 3=tcp://127.0.0.1:7403
@@ -7,12 +7,12 @@
  * Each line of the input gets one answer, which begins with the number of that line:
  *
  *     move FROM TO AMOUNT    ok INDEX | poor INDEX | refused: WHY | unknown
- *                           applied                          ok or poor: it came here within a snapshot
+ *                           applied                          the move arrived in a snapshot, so its result is not known
  *     balance ACCOUNT        balance AMOUNT | refused: WHY
  *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member
- *     remove ID              the same
+ *     remove ID              begun INDEX | refused: WHY       on the leader
  *
- * Answers with the number 0 say who leads. Members on several hosts need keys: BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED in the
+ * Lines with the number 0 name the leader. Members on several hosts need keys: BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED in the
  * environment. BANK_SETTINGS may have lines of the section [raft] of raft.conf(5). bank.py is the same program in Python.
  */
 #include <endian.h>
@@ -27,12 +27,12 @@
 #define ACCOUNTS 16u
 #define OPENING 1000000u
 
-/* The state. Commands and snapshots are read on other hosts, so their numbers are little-endian. */
+/* The replicated state. Numbers in commands and snapshots are little-endian, because other hosts read them. */
 static uint64_t balances[ACCOUNTS];
 
 struct image {
 	uint64_t balances_le[ACCOUNTS];
-	size_t at; /* bytes that were read from it, or put into it */
+	size_t at; /* offset of the next byte to read or write */
 };
 
 static void refuse(void *arg, uint64_t ticket, int why)
@@ -46,7 +46,8 @@ static void refuse(void *arg, uint64_t ticket, int why)
 		printf("%" PRIu64 " refused: %s\n", ticket, replicator_result_name(why));
 }
 
-/* Runs on every member, and again after a restart. Only with a ticket does somebody wait for the outcome. */
+/* Applies a committed transfer. This runs on every member, and again after a restart. `ticket` is 0 unless a local request awaits the
+ * result. */
 static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
 	uint64_t words[3];
@@ -64,7 +65,7 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 		printf("%" PRIu64 " %s %" PRIu64 "\n", ticket, is_covered ? "ok" : "poor", index);
 }
 
-/* The ticket of a read has room for its account. */
+/* Answers a balance query. The ticket encodes both the input line's number and the account. */
 static void readable(void *arg, uint64_t ticket)
 {
 	(void)arg;
@@ -92,7 +93,7 @@ static void say(void *arg, const struct replicator_event *event)
 		(void)fprintf(stderr, "<%d>%s: %s\n", event->level, event->name, event->text);
 }
 
-/* Snapshots. This state is small enough to be copied at once; a large one would share its memory with the snapshot. */
+/* Takes a snapshot by copying the state, which is small. A large state would use copy-on-write. */
 static void *snapshot_take(void *arg)
 {
 	struct image *image = calloc(1, sizeof *image);
@@ -156,7 +157,7 @@ static uint64_t state_hash(void *arg)
 	return hash;
 }
 
-/* Requests. */
+/* Handling of the input lines. */
 static bool parse_number(const char *word, uint64_t *ret)
 {
 	char *end = NULL;
@@ -205,7 +206,7 @@ static int serve(struct replicator *replicator)
 	char text[512];
 	uint64_t line = 0;
 	int r;
-	(void)setvbuf(stdin, NULL, _IONBF, 0); /* poll must see what waits */
+	(void)setvbuf(stdin, NULL, _IONBF, 0); /* unbuffered, because poll() cannot see lines in stdio's buffer */
 	(void)setvbuf(stdout, NULL, _IOLBF, 0);
 	while ((r = replicator_process(replicator)) == 0) {
 		if (poll(polled, 2, -1) <= 0 || polled[1].revents == 0)

@@ -1,4 +1,4 @@
-"""The bank of bank.c in Python, through cffi. Arguments, lines, commands and snapshots are the same, so both can be in one cluster.
+"""The bank of bank.c in Python, through cffi. Both programs use the same formats, so they can be members of one cluster.
 
     python3 bank.py 1 DIRECTORY 1=tcp://127.0.0.1:7401 2=tcp://127.0.0.1:7402 3=tcp://127.0.0.1:7403
 """
@@ -17,7 +17,7 @@ ACCOUNTS, OPENING = 16, 1000000
 COMMAND, STATE = struct.Struct("<3Q"), struct.Struct(f"<{ACCOUNTS}Q")
 E_UNKNOWN, E_APPLIED, ADD, REMOVE, MESSAGE_MAX = 5, 18, 1, 2, 8192
 
-# What this program uses of replicator.h. The library keeps these layouts.
+# The declarations from replicator.h that this program uses. The library keeps these struct layouts stable.
 ffi = cffi.FFI()
 ffi.cdef("""
 struct replicator;
@@ -119,7 +119,7 @@ class Bank:
 
     def snapshot_take(self, _arg: Any) -> Any:
         self.outgoing = STATE.pack(*self.balances)
-        # The library takes one snapshot at a time, so any pointer but NULL will do.
+        # The library takes only one snapshot at a time, so any non-NULL pointer can serve as the handle.
         return ffi.cast("void *", 1)  # type: ignore[arg-type]
 
     def snapshot_read(self, _arg: Any, _snapshot: Any, buf: Any, capacity: int) -> int:
@@ -153,7 +153,7 @@ class Bank:
 
 
 def give_up(kind: Any, error: Any, trace: Any) -> NoReturn:
-    """cffi would go on after an exception in a callback, and this member's state would differ from the others'."""
+    """Exits after an exception in a callback. cffi would otherwise continue, and this member's state would diverge."""
     traceback.print_exception(kind, error, trace)
     os._exit(1)
 

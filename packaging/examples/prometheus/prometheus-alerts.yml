@@ -1,4 +1,4 @@
-# Alerts for Prometheus about a cluster of raft-kv. "Monitor with Prometheus" in raft-kv(7) has the steps.
+# Prometheus alerts for a raft-kv cluster. "Monitor with Prometheus" in raft-kv(7) explains the setup.
 
 groups:
   - name: raft-kv
@@ -12,7 +12,7 @@ groups:
           description: "Run systemctl status 'raft@*' on its host. Three members survive the loss of one, five the loss of two."
 
       - alert: RaftNoLeader
-        # Without any figure the first half is empty, and would never fire.
+        # absent() is needed because max() returns nothing if no member reports metrics.
         expr: max by (job) (raftkv_has_leader{job="raft-kv"}) == 0 or absent(raftkv_has_leader{job="raft-kv"})
         for: 30s
         labels: {severity: critical}
