@@ -33,7 +33,8 @@ def unpack_etcd(build):
 
 
 class Hosts:
-    """Has the interface of stores.Loopback. Afterwards this process is on the clients' host, and has no other network."""
+    """Gives each member its own network namespace, as an alternative to stores.Loopback. Also moves this process into the clients'
+    namespace."""
 
     def __init__(self, options):
         self.program = os.path.join(options.bin, "raft-delay")
@@ -41,7 +42,7 @@ class Hosts:
         for k in range(1, options.members + 2):
             self.move_to_new_host(k)
         os.environ["no_proxy"] = "*"
-        # Waking raft-delay takes time, too. That part of the round trip is measured, and left out of the delay.
+        # Waking raft-delay adds latency of its own. Measure that overhead, and subtract it from the configured delay.
         one_way_us = options.round_trip_us / 2
         self.delay = self.start_delay(one_way_us)
         excess_us = self.idle_round_trip_us() - options.round_trip_us
@@ -71,7 +72,7 @@ class Hosts:
         return ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self.namespaces[k]}"]
 
     def round_trip_us(self):
-        """The time until the kernel of the first host refuses a connection."""
+        """Measures one round trip, as the time until the first host refuses a connection to a closed port."""
         with socket.socket() as probe:
             began = time.perf_counter()
             probe.connect_ex((self.address(1), CLOSED_PORT))
@@ -82,7 +83,7 @@ class Hosts:
 
     @contextlib.contextmanager
     def sample_round_trips(self):
-        """Yields a list that gets twenty round trips a second until the block ends."""
+        """Yields a list to which a background thread appends twenty round-trip times per second, until the `with` block ends."""
         samples, done = [], threading.Event()
 
         def sample():

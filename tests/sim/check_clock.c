@@ -1,7 +1,9 @@
 /*
- * The time in entries (daemon/replicator/entries/clock.c). It never goes back along the log, except in an entry that steps it, and in the one that
- * raises the cluster to RAFT_LEVEL_CLOCK. A leader that knows the time counts on from it, whatever the wall clocks show. From
- * RAFT_LEVEL_MAJORITY_TIME on no entry is dated later than the clocks of a majority have ever been, so no key goes before that.
+ * Checks the timestamps of log entries (daemon/replicator/entries/clock.c).
+ *
+ * Timestamps never decrease along the log, except in an operator's time step and in the entry that raises the cluster to
+ * RAFT_LEVEL_CLOCK. A leader that knows the cluster's time continues from that time, regardless of the wall clocks. From
+ * RAFT_LEVEL_MAJORITY_TIME on, no timestamp is ahead of what a majority's clocks have shown, so that keys do not expire early.
  */
 #include "tests/sim/check.h"
 
@@ -9,9 +11,9 @@
 
 #include <inttypes.h>
 
-#define LEAPS_MS 600000u /* clocks of members leap by less between two entries; wall clocks jump by hours */
-#define AWAY_MS 5000u	 /* a frame may be under way for so long, and the time that it has */
-#define READ_MS 60000u	 /* a turn may be a long one, and begins with reading the clock */
+#define LEAPS_MS 600000u /* upper bound for leaps of a monotonic clock between two entries */
+#define AWAY_MS 5000u	 /* tolerance for timestamps that aged while their frame was in flight */
+#define READ_MS 60000u	 /* tolerance for a slow event loop iteration, which reads the clock only at its start */
 
 static unsigned level_of(const struct sim_checks *checks, uint32_t config)
 {
@@ -23,33 +25,33 @@ static uint64_t distance(uint64_t a, uint64_t b)
 	return a > b ? a - b : b - a;
 }
 
-/* 0: it is not known yet. */
+/* Returns the id of the term's leader, or 0 if it is not known yet. */
 static unsigned leader_of(const struct sim_checks *checks, uint64_t term)
 {
 	return term < checks->terms_capacity ? checks->terms[term].leader : 0;
 }
 
-/* The time that the cluster has at least by now, if it went on from there. */
+/* Returns a lower bound for the cluster's current time, assuming that it has run at half speed since the sample `pace`. */
 static uint64_t least_ms(const struct sim *sim, const struct sim_pace *pace)
 {
 	return pace->ms + (sim->now_us - pace->us) / 1000 / 2;
 }
 
-/* Every later leader has an entry of that term, or of a later one. Leaders commit entries of their own term only. */
+/* Returns true if an entry of this term or a later term is committed, so that every future leader has such an entry. */
 static bool is_settled(const struct sim_checks *checks, uint64_t term)
 {
 	return checks->committed_last > 0 && sim_committed(checks, checks->committed_last)->term >= term;
 }
 
 /*
- * A change of the leader must not make keys last longer, so the time goes on between two entries at least half as fast as the world's. Clocks
- * drift by at most half. Two kinds of leaders may be behind: one that has heard of no time since its start may begin with the time of its
- * log, and one that was paused in this turn uses the time from before the pause.
+ * Checks that the cluster's time advances at least half as fast as real time, so that leader changes do not delay the expiry of keys.
+ * The factor allows for clock drift. Two kinds of leader are exempt. A leader that has received no time since its start may continue
+ * from its log's last timestamp. A leader that was just paused still uses the time from before the pause.
  *
- * Until an entry of a new leader is committed, other members may know only the time of the leader before it. The new leader may be hours
- * ahead, if it has heard of no time and begins with its wall clock. Both times are right until then, and the earlier one counts.
+ * A new leader that has received no time may start from its wall clock, hours ahead. Until it commits an entry, other members may know
+ * only the previous leader's time. The check then uses the earlier of the two times.
  *
- * A leader may go on writing after the next one was elected. Those entries are never committed, and do not count.
+ * Entries of a deposed leader are ignored, because they are never committed.
  */
 static void check_pace(struct sim *sim, const char *where, const struct sim_entry *previous,
 		       const struct raft_entry *entry)
@@ -74,9 +76,9 @@ static void check_pace(struct sim *sim, const char *where, const struct sim_entr
 }
 
 /*
- * A leader counts on from the time that it heard last, or from its log's if that is later. The latest time in any log does not count: a
- * leader that has heard of no time may begin hours ahead, and die before anybody follows it. Nobody may come to that time later, not even
- * that member, once it has lost those entries and followed another leader.
+ * Checks that a leader continues from the last time that it received, or from its own log's timestamp if that is later. Timestamps in
+ * other logs do not justify a jump, because an isolated leader may have started hours ahead and then died. Even that member must not
+ * return to its old time after it has followed another leader and lost those entries.
  */
 static void check_jump(struct sim *sim, const char *where, const struct sim_entry *previous,
 		       const struct raft_entry *entry, unsigned leader)
@@ -91,7 +93,7 @@ static void check_jump(struct sim *sim, const char *where, const struct sim_entr
 			 where, previous->index + 1, leader, entry->time_ms - time->ms, passed_ms);
 }
 
-/* How far the clocks of so many members have been ahead of the true time, each at some moment. */
+/* Returns the largest lead over true time that the wall clocks of at least n members have reached, not necessarily at the same moment. */
 static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 {
 	int64_t found_ms = 0;
@@ -106,7 +108,8 @@ static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 	return found_ms;
 }
 
-/* Every configuration file has the founders, so a majority is at least one of them. The clocks of the timeouts drift and leap. */
+/* Checks that an entry's timestamp is no further ahead than the wall clocks of a majority have been. Every configuration file lists the
+ * initial members, so their majority is the smallest possible. The tolerance covers drift and leaps of the monotonic clocks. */
 static void check_majority(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
 {
 	int64_t allowed_ms = most_ahead_ms(sim, (unsigned)sim->plan.members / 2 + 1);
@@ -127,7 +130,7 @@ static bool is_step(const struct sim_checks *checks, const struct sim_entry *pre
 	return false;
 }
 
-/* The leader asks the others for the time, or has done so since its last entry. */
+/* Returns true if the leader is asking the other members for the time, or has asked since its last entry. */
 static bool has_asked(struct sim *sim, unsigned leader)
 {
 	struct sim_member *member = &sim->members[leader - 1];
@@ -175,7 +178,8 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 	return previous->stepped_ahead_ms;
 }
 
-/* All wall clocks have been right for a while. A time that is still wrong must be known to be, so that an operator can correct it. */
+/* Checks that the leader knows the majority's time once all wall clocks are correct again. An operator needs this to correct the
+ * cluster's time. */
 void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader)
 {
 	uint64_t majority_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
@@ -190,8 +194,8 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 	const struct sim_checks *checks = sim->checks;
 	struct sim_time *time = &sim->members[number].time;
 	uint64_t time_ms = append->append.time_ms;
-	/* An append that waited while its receiver was down has an old time. When no newer one follows, nobody knows how long the outage
-	 * was. */
+	/* Ignore a stale timestamp, as in an append that was queued while the receiver was down. It does not reveal the length of the
+	 * outage. */
 	if (time_ms + AWAY_MS >= least_ms(sim, &checks->pace))
 		time->from = append->from;
 	if (append->term > time->heard_term || (append->term == time->heard_term && time_ms > time->heard_ms)) {
@@ -204,7 +208,7 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 		time->beat = (struct sim_beat){.term = append->term, .index = append->append.prev_index, .ms = time_ms};
 }
 
-/* While its log stays as it is, a follower's time does not fall behind a heartbeat that it has taken: older ones come late, or again. */
+/* Checks that a delayed or duplicated heartbeat does not set a follower's time back while its log is unchanged. */
 static void check_late_heartbeat(struct sim *sim, unsigned number, const struct raft_status *before,
 				 const struct raft_status *after)
 {
@@ -229,13 +233,13 @@ static void check_late_heartbeat(struct sim *sim, unsigned number, const struct 
 static void know(struct sim *sim, unsigned number, uint64_t time_ms)
 {
 	struct sim_member *member = &sim->members[number];
-	bool paused = member->stopped_us != 0; /* then it counts on from before the pause */
+	bool paused = member->stopped_us != 0; /* a paused member continues from the time before the pause */
 	if (time_ms != member->time.ms && !paused)
 		member->time.us = sim->now_us;
 	member->time.ms = time_ms;
 }
 
-/* After the entries of this turn were looked at. */
+/* Records which cluster time the member knows. Call this after the entries of its event loop iteration have been checked. */
 void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before,
 			 const struct raft_status *after)
 {
@@ -253,7 +257,8 @@ void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_sta
 			know(sim, number, last->time_ms);
 		return;
 	}
-	/* It may have followed that leader for a part of the turn, or not at all. Then the later time counts, and it counts on itself. */
+	/* Adopt a received time if its sender is still this member's leader. Otherwise the member may have ignored the sender, so keep
+	 * the later time. */
 	bool follows = after->leader == time->heard_from && after->hard_state.term == time->heard_term;
 	if (news && (follows || time->heard_ms > time->ms + (sim->now_us - time->us) / 1000))
 		know(sim, number, time->heard_ms);

@@ -1,13 +1,13 @@
 /*
- * Room on a member's disk: none for new files when it is full, and on one that copies what is overwritten none for that either. Then the
- * disk gives up files that the member keeps for this, as disk.h says. Somebody else may take what that frees, but for the last of them:
- * a member that has made its reserve never stops for lack of room.
+ * Simulates a full disk. New files fail, and on a copy-on-write file system overwrites fail too. The disk then deletes the member's
+ * reserve files to make room, as disk.h describes. Other programs may take the freed space, except that of the last reserve file. So a
+ * member with a complete reserve never stops for lack of space.
  */
 #include "tests/sim/disk_internal.h"
 
 #include <stdio.h>
 
-/* As far as the faults say, or because the disk is small. */
+/* Returns true if a disk-full fault is active, or if `more` bytes would exceed the simulated disk's size. */
 bool sim_disk_is_full(struct sim_disk *disk, uint64_t more)
 {
 	bool small = !disk->sim->calm && platter_bytes(&disk->platter) + more > disk->sim->plan.disk_bytes;
@@ -54,7 +54,7 @@ bool sim_disk_can_overwrite(struct sim_disk *disk, uint64_t size, unsigned *ret_
 		return true;
 	}
 	if (file != NULL && sim_random_below(&disk->sim->random_disk, 8) == 0)
-		disk->freed = 0; /* somebody else has taken it */
+		disk->freed = 0; /* simulate another program using up the freed space */
 	for (; disk->freed < size && file != NULL; file = find_reserve(disk)) {
 		disk->freed += file->size;
 		platter_remove(&disk->platter, file);

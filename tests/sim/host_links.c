@@ -1,6 +1,6 @@
 /*
- * See hosts.h. Frames between a bridge and a member keep their order; some are lost, and connections break. The member does with them what
- * raftd does. It executes a read some time after it was confirmed, and sometimes after a later one, as a busy raftd does.
+ * Simulates the connections between bridges and members, and raftd's handling of client requests. Frames arrive in order, but some are
+ * lost, and connections break. Like a busy raftd, a member may delay a confirmed read, and execute a later read first.
  */
 #include "tests/sim/hosts_internal.h"
 
@@ -17,7 +17,7 @@
 #include <string.h>
 
 #define PROPOSAL_MAX 16u
-#define LEVEL_ORDERS_READS 5u /* of the programs that know KV_GET_ORDERED */
+#define LEVEL_ORDERS_READS 5u /* raftd versions with at least this feature level support KV_GET_ORDERED */
 
 static struct host_item *add_item(struct host_items *items, const uint8_t *bytes, size_t size)
 {
@@ -60,7 +60,7 @@ static void put_frame(struct host *host, struct host_items *way, uint64_t connec
 	host_wake(host, item->at_us);
 }
 
-/* The first frame, taken out of the way, if it has arrived. */
+/* Dequeues the first frame if its arrival time has come. Otherwise returns NULL. */
 static struct host_item *take_frame(struct host *host, struct host_items *way)
 {
 	struct host_item *item = TAILQ_FIRST(way);
@@ -220,7 +220,7 @@ void sim_hosts_answer(struct sim *sim, uint64_t ticket, const struct kv_answer_b
 	}
 }
 
-/* False: a request that waits has nothing to tell yet. */
+/* Builds the reply to a watch request. Returns false if the request should keep waiting for a change. */
 static bool read_changes(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body *answer)
 {
 	const struct changes_source source = sim_changes_source(&host->sim->members[member]);
@@ -233,7 +233,7 @@ static bool read_changes(struct host *host, unsigned member, struct host_item *r
 	answer->number = source.applied;
 	answer->size = (uint32_t)changes_write_page(&source, &watch, host->sim->hosts->page);
 	if (answer->size == 0)
-		answer->answer = KV_ANSWER_BUSY; /* its disk fails */
+		answer->answer = KV_ANSWER_BUSY; /* the member could not read its log */
 	return !waits || !kv_watch_page_decode(answer->data, answer->size, &page) || page.count > 0 ||
 	       page.position.after != source.applied;
 }
@@ -330,7 +330,7 @@ static void tell_about_itself(struct host *host, unsigned member, const struct r
 	reply(host, member, request, answer);
 }
 
-/* What a frame asks the member to propose, and to confirm. */
+/* The commands to propose and the reads to confirm, collected from one request frame. */
 struct work {
 	struct replicator_command commands[PROPOSAL_MAX];
 	uint32_t n_commands;
@@ -347,7 +347,7 @@ static void propose(struct host *host, unsigned member, struct work *work)
 	work->n_commands = 0;
 }
 
-/* A member keeps one waiting request of each bridge. */
+/* Drops the bridge's older long-poll watch requests, because a member keeps only one per bridge. */
 static void drop_other_waits(struct host_link *link, const struct host_item *request)
 {
 	struct host_item *next;
@@ -390,7 +390,7 @@ static uint8_t flags_of(const struct kv_frame_item *item)
 	return item->type != KV_REQUEST_COMMAND && item->size > 0 ? item->body[0] : 0;
 }
 
-/* The member may stop at any of its steps. What it has not taken by then is lost. */
+/* Hands the requests of a frame to the member. If the member stops midway, the remaining requests are lost. */
 static void take_requests(struct host *host, unsigned member, const struct host_item *frame)
 {
 	struct sim *sim = host->sim;
@@ -438,7 +438,7 @@ void host_links_serve(struct host *host)
 	}
 }
 
-/* Life ------------------------------------------------------------------------------------------------- */
+/* Setup and teardown ------------------------------------------------------------------------------------ */
 
 void host_links_init(struct host *host)
 {

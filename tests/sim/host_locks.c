@@ -1,14 +1,14 @@
 /*
- * See hosts.h. Programs lock a few keys, write on the condition that they hold the lock, and give it back or vanish.
+ * Simulated programs that take locks, make writes conditional on their lock, and then release the lock or disconnect. A saboteur
+ * occasionally puts or deletes a lock key directly.
  *
- * What must hold:
- * - a lock's token only grows;
- * - of all writes with a token, none takes effect after one with a higher token;
- * - while a program believes that it holds a key, and its host runs, no bridge takes the key or removes it. Only the saboteur does, and then
- *   the program is told;
- * - no bridge changes a key that the saboteur has put: it is on no lease;
- * - the store ends no lease before the bridge has told its programs that their keys are lost, unless the host is paused or the members'
- *   clocks are wrong.
+ * The checks are:
+ * - A lock's fencing token only increases.
+ * - No write takes effect after a write with a higher token.
+ * - No bridge takes or deletes a lock key while a program on a running host believes that it holds the lock.
+ * - If the saboteur changes a lock key, the holder is notified.
+ * - No bridge changes a key that the saboteur has put, because that key has no lease.
+ * - A lease expires only after the bridge has notified its programs, unless the host is paused or the members' clocks are wrong.
  */
 #include "tests/sim/hosts_internal.h"
 
@@ -22,10 +22,10 @@
 
 #define NAME_SIZE 6u /* "lock-0" */
 #define WAIT_MS_MAX 15000u
-#define TOLD_MS 8200u	  /* after the last renewal that counts was handed over, whatever the members' clocks do */
+#define TOLD_MS 8200u	  /* a bridge must report a lock as lost within this time after sending its last successful renewal */
 #define REFUSAL_US 1000000u
-#define REFUSALS_MAX 8u	  /* a bridge whose writes are answered for so long has heard of a change */
-#define NEWS_US 60000000u /* a bridge that can renew its lease hears of a change within this time */
+#define REFUSALS_MAX 8u	  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
+#define NEWS_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
 
 static void name_lock(unsigned lock, uint8_t name[NAME_SIZE])
 {
@@ -38,7 +38,7 @@ static bool is_lock(const uint8_t *key, size_t size)
 	return size == NAME_SIZE && memcmp(key, "lock-", NAME_SIZE - 1) == 0;
 }
 
-/* Somebody who knows nothing of locks writes or deletes the key. */
+/* Puts or deletes a lock key directly, like a client that ignores the lock protocol. */
 static void sabotage(struct host *host, unsigned lock)
 {
 	uint8_t bytes[KV_COMMAND_HEADER_SIZE + NAME_SIZE], name[NAME_SIZE];
@@ -67,7 +67,7 @@ static void take_token(struct host *host, struct host_locker *locker, uint64_t t
 {
 	struct sim *sim = host->sim;
 	uint64_t *highest = &sim->hosts->locks[locker->lock].token;
-	/* An answer can be late, and the saboteur has let somebody else take the key meanwhile. The program is told soon. */
+	/* A stale token is legal only if the key was changed outside the lock protocol while the reply was in flight. */
 	if (token <= *highest && sim->hosts->locks[locker->lock].spoilt < token)
 		sim_fail(sim, "lock %u is given away with token %" PRIu64 " after %" PRIu64, locker->lock, token,
 			 *highest);
@@ -117,7 +117,8 @@ static void ask(struct host *host, unsigned number, struct host_socket *socket)
 		.phase = PHASE_ASKED, .lock = lock, .next_us = host->sim->now_us + host_below(host, 30000000)};
 }
 
-/* A program whose key was changed stays until it is told. */
+/* Returns true if the program's lock key has changed, so that it must wait for the bridge's notification. Fails the run if that takes
+ * too long. */
 static bool awaits_news(struct host *host, struct host_locker *locker)
 {
 	const struct sim *sim = host->sim;
@@ -167,13 +168,13 @@ void host_locker_step(struct host *host, unsigned number)
 		host_close(host, socket);
 	if (socket->open && locker->phase != PHASE_IDLE)
 		go_on(host, locker, socket);
-	/* A program whose bridge has ended comes back for the key that it had. */
+	/* A program that held a lock when its bridge stopped asks for that lock again. */
 	else if (!sim->silent && (socket->open || socket->client == NULL) &&
 		 (locker->phase == PHASE_HOLDS || locker->next_us <= sim->now_us))
 		ask(host, number, socket);
 }
 
-/* What the members did --------------------------------------------------------------------------------- */
+/* Checks on applied entries ----------------------------------------------------------------------------- */
 
 static bool clocks_are_right(const struct sim *sim)
 {
@@ -184,13 +185,13 @@ static bool clocks_are_right(const struct sim *sim)
 	       sim->plan.lease_drift_ppm == 0;
 }
 
-/* The program still believes that it has the key, and its host runs. */
+/* Checks an entry that changed a lock key while a program on a running host still believed that it held the lock. */
 static void check_taken_away(const struct host *host, const struct host_locker *locker, uint64_t index,
 			     const struct kv_command *command)
 {
 	const struct sim *sim = host->sim;
 	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
-	/* After a pause, the bridge has not looked at the time yet. */
+	/* A bridge that has not run since its pause is excused, because it could not notice the expiry. */
 	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > TOLD_MS))
 		sim_fail(sim,
 			 "entry %" PRIu64 " removes lock %u, %" PRIu64

@@ -1,14 +1,14 @@
 /*
- * See hosts.h. Programs speak lines or Redis's protocol. They pipeline requests on a few keys that all of them share, sometimes read nothing
- * for a while, and close their connections at any moment. Every value is written once, and says so: "<KEY:NUMBER>", then padding.
+ * Simulated programs that use the line protocol or the Redis protocol. They pipeline requests on a few shared keys, sometimes stop
+ * reading, and disconnect at random. Every value is unique, and has the form "<KEY:NUMBER>" plus padding.
  *
- * What must hold:
- * - each answer fits its request, and none takes much longer than request_timeout_ms;
- * - a write takes effect once if its answer says so, never if it is refused, and at most once otherwise;
- * - the writes of a connection take effect in their order;
- * - a read shows a state that has the earlier writes of its connection, and all that any program had seen when it was sent. The state is not
- *   older than that of the read before it, and has no later write of the connection to one of its keys;
- * - a watch tells every change, once and in order; a subscription does the same with messages, from its confirmation on.
+ * The checks are:
+ * - Each reply matches its request, and takes not much longer than request_timeout_ms.
+ * - An acknowledged write takes effect exactly once, a refused write never, and any other write at most once.
+ * - The writes of a connection take effect in order.
+ * - A read reflects the earlier writes of its connection, and everything that any program had observed when the read was sent.
+ * - A read is not older than the previous read, and does not reflect later writes of its connection.
+ * - A watch delivers every change once and in order. So does a subscription with messages, from its confirmation on.
  */
 #include "tests/sim/hosts_internal.h"
 
@@ -21,13 +21,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CHANNEL HOST_KEYS /* in place of a key: the value is a message */
+#define CHANNEL HOST_KEYS /* pseudo key number for values that are published as messages */
 #define ALL_KEYS ((1u << HOST_KEYS) - 1)
-#define LARGE 7000 /* bytes of padding: a pipeline of reads fills the connection's output */
+#define LARGE 7000 /* bytes of padding, enough for a pipeline of reads to fill the connection's output buffer */
 
 enum kind { PUT, SWAP, GET, PAIR, PING, SCAN, STALE, CLEAR, STATUS, WATCH, PUBLISH, SUBSCRIBE };
 
-/* How answers begin: in lines, and in Redis's protocol. A get may also find nothing. */
+/* The expected reply prefix for each kind of request, in the line protocol and in the Redis protocol. */
 static const char *const beginnings[][2] = {
 	[PUT] = {"OK ", "+OK"},	 [SWAP] = {"KEY ", "$"},     [GET] = {"VALUE ", "$"},
 	[PAIR] = {"KEY ", "*2"}, [PING] = {"PONG", "+PONG"}, [SCAN] = {""},
@@ -40,9 +40,9 @@ static bool begins(const char *text, const char *beginning)
 	return strncmp(text, beginning, strlen(beginning)) == 0;
 }
 
-/* What has taken effect -------------------------------------------------------------------------------- */
+/* Tracking applied writes ------------------------------------------------------------------------------- */
 
-/* The next value in the text, which moves on. 0: there is none. */
+/* Finds the next "<KEY:NUMBER>" value in `*text`, and advances `*text`. Returns NUMBER, or 0 if there are no more values. */
 static uint32_t find_value(const struct sim *sim, const char **text)
 {
 	const char *at = strchr(*text, '<');
@@ -57,7 +57,7 @@ static uint32_t find_value(const struct sim *sim, const char **text)
 	return (uint32_t)number;
 }
 
-/* Which of the programs' keys was changed, or CHANNEL; a zero byte: none. All of Redis's messages have the key "!" in the log. */
+/* Returns the digit of the changed test key, the digit of CHANNEL for a Redis message (logged under the key "!"), or '\0' otherwise. */
 static char key_digit(const struct model_change *change)
 {
 	if (change->kind == KV_EVENT_MESSAGE && change->key_size == 1 && change->key[0] == '!')
@@ -90,7 +90,7 @@ void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_com
 	value->writer->written = number;
 }
 
-/* The first value of one of the keys that took effect after the entry; 0: none has. */
+/* Returns the number of the first value applied to any key in the mask `keys` after log index `after`, or 0. */
 static uint32_t next_effect(const struct sim_hosts *hosts, unsigned keys, uint64_t after)
 {
 	uint32_t low = 0, high = hosts->n_effects;
@@ -117,7 +117,7 @@ static void see(struct sim *sim, struct host_program *program, uint64_t index)
 static void take_read(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
 {
 	const struct sim_hosts *hosts = sim->hosts;
-	uint64_t shown[HOST_KEYS + 1] = {0}; /* entries that wrote the values */
+	uint64_t shown[HOST_KEYS + 1] = {0}; /* for each key, the log index of the returned value */
 	program->position = op->floor > program->position ? op->floor : program->position;
 	for (uint32_t number; (number = find_value(sim, &text)) != 0;) {
 		const struct host_value *value = &hosts->values[number];
@@ -142,7 +142,7 @@ static void take_write(struct sim *sim, struct host_program *program, const stru
 {
 	const struct host_value *value = &sim->hosts->values[op->value];
 	if (op->kind == PUBLISH && value->index == 0)
-		return; /* a cluster below the level of messages: it was published on this host only */
+		return; /* at an old feature level, messages bypass the log and reach only this host */
 	if (value->index == 0 || (begins(text, "OK ") && strtoull(text + 3, NULL, 10) != value->index))
 		sim_fail(sim, "value %u is answered with %.20s, and took effect at %" PRIu64, op->value, text,
 			 value->index);
@@ -166,7 +166,7 @@ static void take_error(struct sim *sim, const struct host_op *op, const char *te
 		sim_fail(sim, "value %u took effect, and its program is told: %.60s", op->value, text);
 }
 
-/* A change or a message. */
+/* Checks that a watch event or a published message is the next that the program should receive. */
 static void take_news(struct sim *sim, struct host_program *program, const char *text)
 {
 	const struct sim_hosts *hosts = sim->hosts;
@@ -184,7 +184,7 @@ static void take_news(struct sim *sim, struct host_program *program, const char 
 	uint32_t number = find_value(sim, &text);
 	uint64_t index = hosts->values[number].index;
 	if (program->redis && index == 0)
-		return; /* as in take_write */
+		return; /* at an old feature level, messages bypass the log and cannot be checked */
 	if (number != due && (program->told_exactly || index > program->told))
 		sim_fail(sim, "a program is told value %u, and after entry %" PRIu64 " comes value %u", number,
 			 program->told, due);
@@ -211,7 +211,7 @@ static void take_answer(struct sim *sim, struct host_program *program, const cha
 		take_write(sim, program, op, text);
 	} else if (op->kind == SUBSCRIBE) {
 		program->begun = true;
-		/* One that found no leader in time is confirmed all the same, and begins when there is one. */
+		/* A SUBSCRIBE that timed out waiting for a leader is still confirmed, but its starting point is unknown. */
 		program->told = sim->now_us < program->timeout_us ? sim->checks->modelled : UINT64_MAX;
 	} else {
 		take_read(sim, program, op, text);
@@ -318,11 +318,11 @@ static void ask_some(struct host *host, unsigned number)
 	}
 }
 
-/* More than the bridge keeps for a connection, and it is read late. */
+/* Requests more output than the bridge buffers for one connection, and then stops reading for a while. */
 static void ask_much(struct host *host, unsigned number)
 {
 	unsigned key = (unsigned)host_below(host, HOST_KEYS);
-	if (host_below(host, 2) == 0) /* else one of so many reads is soon lost or late */
+	if (host_below(host, 2) == 0) /* suspend minor faults, which would otherwise nearly always hit this long pipeline */
 		host->steady_us = host->sim->now_us + 1000000;
 	ask(host, number, PUT, key, LARGE);
 	for (unsigned k = 0; k < 250; k++)
@@ -335,13 +335,13 @@ static void listen_now(struct host *host, unsigned number)
 {
 	struct host_program *program = &host->programs[number];
 	if (program->redis || host_below(host, 2) == 0) {
-		program->begun = program->told_exactly = false; /* else the watch goes on where the last one was */
+		program->begun = program->told_exactly = false; /* start a new watch instead of resuming the previous watch */
 		program->told = 0;
 	}
 	ask(host, number, program->redis ? SUBSCRIBE : WATCH, 0, 0);
 	program->listens = true;
 	uint64_t timeout_ms = host->timeout_ms < RESP_TIMEOUT_MS ? host->timeout_ms : RESP_TIMEOUT_MS;
-	program->timeout_us = host->sim->now_us + timeout_ms * 990; /* the host's clock may be fast */
+	program->timeout_us = host->sim->now_us + timeout_ms * 990; /* 1 % early, because the host's clock may run fast */
 	program->next_us = host->sim->now_us + host_below(host, 8000000);
 }
 
@@ -364,7 +364,7 @@ static void go_on(struct host *host, unsigned number)
 	else if (draw < 30 && !program->listens && program->first == program->end)
 		listen_now(host, number);
 	else
-		ask_some(host, number); /* this ends a watch */
+		ask_some(host, number); /* any new request also ends a running watch */
 }
 
 static bool has_subscriber(const struct sim *sim)
@@ -401,5 +401,5 @@ void host_program_step(struct host *host, unsigned number)
 	if (program->next_us <= sim->now_us)
 		go_on(host, number);
 	else if (program->redis && !program->listens && has_subscriber(sim))
-		ask(host, number, PUBLISH, 0, 1); /* a short gap shows only if a message falls into it */
+		ask(host, number, PUBLISH, 0, 1); /* publish often, so that even a short gap in a subscription loses a message */
 }

@@ -1,4 +1,4 @@
-/* See hosts.h: the loop of a bridge, what it asks of the system, and its faults. */
+/* Runs the bridge of a simulated host: its event loop, replacements for its system calls, and its faults. */
 #include "tests/sim/hosts_internal.h"
 
 #include "bridge/base/memory.h"
@@ -13,15 +13,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define STEP_US 40000u /* from one step of the programs to the next, and up to as much again */
+#define STEP_US 40000u /* the programs act at random intervals between STEP_US and 2 * STEP_US */
 #define LINE_MAX_SIZE 9000u
-#define TURNS_MAX 10000u /* without any time passing */
+#define TURNS_MAX 10000u /* more event loop iterations at one simulated instant count as a busy loop */
 #define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may pass its limit by one answer or page of changes */
 #define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)   /* a buffer is up to twice as large as its content */
 
-static struct host *current; /* whose bridge is being run */
+static struct host *current; /* the host whose bridge is currently running */
 
-/* What the bridge asks of the system ------------------------------------------------------------------- */
+/* Replacements for the bridge's system calls ------------------------------------------------------------ */
 
 uint64_t host_now_ms(const struct host *host)
 {
@@ -62,7 +62,7 @@ void listeners_stop(struct clients *clients)
 
 bool client_socket_watch(struct client *client, short what)
 {
-	(void)client; /* poll_socket looks at client->watched */
+	(void)client; /* nothing to do, because poll_socket() reads client->watched directly */
 	(void)what;
 	return true;
 }
@@ -112,13 +112,13 @@ void client_socket_close(struct client *client)
 
 void client_socket_leave(struct client *client)
 {
-	(void)client; /* simulated bridges stop without clients_stop */
+	(void)client; /* unreachable, because simulated bridges never call clients_stop() */
 	abort();
 }
 
 void client_limit_silence(const struct client *client)
 {
-	(void)client; /* for TCP only */
+	(void)client; /* keepalive applies only to TCP, which is not simulated */
 }
 
 void client_report_refused(struct clients *clients, int fd, const char *name, const char *why)
@@ -130,7 +130,7 @@ void client_report_refused(struct clients *clients, int fd, const char *name, co
 
 /* The programs' ends of the sockets -------------------------------------------------------------------- */
 
-/* The bridge's end of the last connection must be closed. */
+/* Opens a new connection to the bridge. Both ends of the socket's previous connection must be closed. */
 void host_connect(struct host *host, struct host_socket *socket)
 {
 	raft_assert(socket->client == NULL && !socket->open);
@@ -164,7 +164,7 @@ void host_say(struct host *host, struct host_socket *socket, const char *format,
 	output_use(&output, (size_t)n + 1);
 }
 
-/* Values have no line ends. */
+/* Replies can be split at newlines, because the programs never write values that contain a newline. */
 char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 {
 	char *text = (char *)socket->answers.bytes + socket->answers.at, *at = text;
@@ -187,7 +187,7 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 	return text;
 }
 
-/* A request gets its time a second time when others of its kind work again. */
+/* The limit is twice the request timeout, because the bridge restarts a request's timer once when similar requests succeed again. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
 {
 	uint64_t waited_ms = (host->sim->now_us - socket->heard_us) / 1000;
@@ -196,7 +196,7 @@ void host_check_patience(const struct host *host, const struct host_socket *sock
 			 (unsigned)(socket - host->sockets), host->number, waited_ms);
 }
 
-/* Life of a bridge ------------------------------------------------------------------------------------- */
+/* Starting and stopping a bridge ------------------------------------------------------------------------ */
 
 bool host_runs(const struct host *host)
 {
@@ -234,7 +234,7 @@ static void start(struct host *host)
 	sim_note(sim, "host %u starts, after lease %" PRIu64, host->number, host->lease);
 }
 
-/* What was sent may still arrive. */
+/* Stops or kills the bridge. Frames that it has already sent may still reach the members. */
 static void stop(struct host *host, bool killed)
 {
 	if (!killed) {
@@ -258,7 +258,7 @@ static void suffer(struct host *host)
 		return;
 	if (draw < 3)
 		host->paused_us = sim->now_us + host_below(host, 15000000);
-	else if (draw < 12) /* long enough for its lease to end */
+	else if (draw < 12) /* an outage that can outlast the bridge's lease */
 		host->cut_us = sim->now_us + host_below(host, 20000000);
 	else if (draw < 18)
 		host->cut_us = sim->now_us + host_below(host, 500000);
@@ -266,9 +266,9 @@ static void suffer(struct host *host)
 		stop(host, draw == 18);
 }
 
-/* Turns ------------------------------------------------------------------------------------------------ */
+/* The event loop ---------------------------------------------------------------------------------------- */
 
-/* As the event loop does. True: the bridge was told something. */
+/* Delivers the socket's readiness events to the bridge, as libevent would. Returns true if there was an event. */
 static bool poll_socket(struct host_socket *socket)
 {
 	struct client *client = socket->client;
@@ -287,7 +287,7 @@ static bool poll_socket(struct host_socket *socket)
 	return readable || writable;
 }
 
-/* As bridge_turn. True: there may be more to do at once. */
+/* Runs one iteration of the bridge's event loop, like bridge_turn(). Returns true if more work may be pending. */
 static bool turn(struct host *host)
 {
 	uint64_t now_ms = host_now_ms(host);
@@ -348,7 +348,7 @@ void sim_hosts_event(struct sim *sim, unsigned client)
 {
 	struct host *host = current = &sim->hosts->hosts[client - SIM_HOST_CLIENT];
 	if (host->wake_us != sim->now_us)
-		return; /* it was woken earlier */
+		return; /* this timer was superseded by an earlier wakeup */
 	host->wake_us = 0;
 	if (sim->calm && host->paused_us > sim->now_us)
 		host->paused_us = sim->now_us;
@@ -378,7 +378,7 @@ void sim_hosts_modelled(struct sim *sim, uint64_t index, const struct kv_command
 	host_locks_modelled(sim, index, command, effect);
 }
 
-/* Life ------------------------------------------------------------------------------------------------- */
+/* Setup and teardown ------------------------------------------------------------------------------------ */
 
 void sim_hosts_new(struct sim *sim)
 {

@@ -1,4 +1,4 @@
-/* What the files of hosts.h share. */
+/* Internal types of the simulated client hosts, each of which runs a bridge and some client programs. */
 #ifndef RAFT_KV_SIM_HOSTS_INTERNAL_H
 #define RAFT_KV_SIM_HOSTS_INTERNAL_H
 
@@ -14,63 +14,63 @@
 #define HOST_LOCKERS 2u
 #define HOST_SOCKETS (HOST_PROGRAMS + HOST_LOCKERS)
 #define HOST_LOCKS 3u
-#define HOST_OPS_MAX 512u /* unanswered, of one program */
+#define HOST_OPS_MAX 512u /* maximum number of unanswered requests per program */
 
 /* A connection between a program and the bridge of its host. */
 struct host_socket {
-	struct client *client; /* of the bridge; NULL: it has closed its end */
-	bool open;	       /* the program's end */
-	size_t capacity;       /* of the kernel's buffer for answers */
+	struct client *client; /* the bridge's state for this connection; NULL once the bridge has closed it */
+	bool open;	       /* false once the program has closed the connection */
+	size_t capacity;       /* size of the simulated kernel buffer for replies */
 	struct buffer requests, answers;
-	uint64_t heard_us; /* the program has waited for its next answer since then */
+	uint64_t heard_us; /* when the program started waiting for its next reply */
 };
 
-/* A frame on its way, or a request that a member has taken. */
+/* A frame in flight, or a request that a member has accepted but not yet answered. */
 struct host_item {
 	TAILQ_ENTRY(host_item) entry;
 	uint64_t at_us;
 	uint64_t connection;
 	uint64_t id, ticket;
 	uint8_t type, flags;
-	bool confirmed; /* a read that may be executed */
+	bool confirmed; /* the member has confirmed its leadership for this read, and may execute it */
 	size_t size;
 	uint8_t bytes[];
 };
 TAILQ_HEAD(host_items, host_item);
 
-/* Between a host and one member. */
+/* The simulated connection between a host's bridge and one member. */
 struct host_link {
-	int number;	     /* of the member in the engine; -1: the engine wants no connection */
-	bool up;	     /* as the engine was told */
-	uint64_t connection; /* counts them */
-	unsigned life;	     /* of the member that has `taken` */
+	int number;	     /* the member's index in the bridge's engine; -1 if the engine wants no connection */
+	bool up;	     /* the connection state last reported to the engine */
+	uint64_t connection; /* incremented on each connect and disconnect */
+	unsigned life;	     /* the member's restart count when it accepted the requests in `taken` */
 	struct host_items requests, replies, taken;
 };
 
 struct host_op {
 	uint8_t kind;
-	uint8_t keys;	/* bits */
-	uint32_t value; /* that it writes */
-	uint64_t floor; /* newest entry that any program had seen when it was sent */
+	uint8_t keys;	/* bit mask of the keys that the request reads */
+	uint32_t value; /* number of the value that the request writes, or 0 */
+	uint64_t floor; /* highest log index that any program had observed when this request was sent */
 };
 
 #define HOST_KEYS 5u
 
 struct host_program {
 	bool redis;
-	uint64_t name; /* of its connection */
+	uint64_t name; /* unique id of the program's current connection */
 	uint64_t next_us;
-	uint64_t deaf_us; /* it reads nothing until then */
+	uint64_t deaf_us; /* the program reads no replies until this time */
 	struct host_op ops[HOST_OPS_MAX];
 	unsigned first, end;
-	uint64_t position;	     /* its next read shows the state after this entry, or a later one */
-	uint64_t read_at[HOST_KEYS]; /* the same when each key was last read */
-	uint64_t written;	     /* its newest value that has taken effect */
-	bool listens;		     /* it watches, or subscribes */
-	uint64_t timeout_us;	     /* its request for that cannot time out earlier */
-	bool begun;		     /* it was told where that begins */
-	uint64_t told;		     /* all changes or messages up to this entry */
-	bool told_exactly;	     /* … and none after it */
+	uint64_t position;	     /* the program's next read must reflect at least this log index */
+	uint64_t read_at[HOST_KEYS]; /* for each key, the log index of the value that the program last read */
+	uint64_t written;	     /* number of the program's latest value that was applied */
+	bool listens;		     /* the program has a watch or a subscription */
+	uint64_t timeout_us;	     /* earliest time at which the watch or subscribe request can time out */
+	bool begun;		     /* the bridge has confirmed the start of the watch or subscription */
+	uint64_t told;		     /* the program has received all changes or messages up to this log index */
+	bool told_exactly;	     /* the program has received nothing beyond the log index `told` */
 };
 
 enum host_phase { PHASE_IDLE, PHASE_ASKED, PHASE_HOLDS, PHASE_GIVES_BACK };
@@ -79,10 +79,10 @@ struct host_locker {
 	enum host_phase phase;
 	unsigned lock;
 	uint64_t token;
-	uint64_t next_us;    /* when it does something else */
-	uint64_t changed_us; /* its key was changed then; 0: not */
-	unsigned refusals;   /* of guarded writes since then, at most one in each REFUSAL_US */
-	bool writes;	     /* a guarded write is unanswered */
+	uint64_t next_us;    /* time of the program's next action */
+	uint64_t changed_us; /* when the program's lock key was found to be changed; 0: unchanged */
+	unsigned refusals;   /* writes rejected since the lock key changed, counted at most once per REFUSAL_US */
+	bool writes;	     /* a write that is conditional on the lock is in flight */
 };
 
 struct host {
@@ -93,11 +93,11 @@ struct host {
 	struct pool pool;
 	uint32_t timeout_ms;
 	int64_t drift_ppm;
-	uint64_t lease;			 /* in a file, as the next one */
-	struct kv_membership membership; /* count 0: none */
-	uint64_t paused_us;		 /* until then; 0: it has had a turn since */
-	uint64_t cut_us, down_us;	 /* until then */
-	uint64_t steady_us;		 /* until then host_mishap is false */
+	uint64_t lease;			 /* the bridge's lease id, which survives restarts like its state file */
+	struct kv_membership membership; /* the last member list that the bridge learned; its count is 0 if unknown */
+	uint64_t paused_us;		 /* end of the current pause; reset to 0 once the bridge has run again */
+	uint64_t cut_us, down_us;	 /* end of the current network outage, and of the bridge's downtime */
+	uint64_t steady_us;		 /* no minor faults are injected until this time */
 	uint64_t wake_us, step_us;
 	uint64_t ticket;
 	struct host_link links[SIM_MEMBERS_MAX];
@@ -106,13 +106,13 @@ struct host {
 	struct host_locker lockers[HOST_LOCKERS];
 };
 
-/* What a program has asked to be written. Its number is its place in sim_hosts.values; 0 stands for no value. */
+/* A value that a program has asked to write. Values are numbered by their index in sim_hosts.values, starting at 1. */
 struct host_value {
 	struct host_program *writer;
-	uint64_t name;	/* of the writer's connection */
-	uint64_t index; /* of the entry at which it took effect; 0: it has not */
+	uint64_t name;	/* id of the connection that sent the write */
+	uint64_t index; /* log index at which the value was applied; 0: not applied */
 	uint8_t key;
-	bool refused; /* the writer was told that nothing was written */
+	bool refused; /* the program received an error that guarantees that the write had no effect */
 };
 
 struct sim_hosts {
@@ -120,22 +120,22 @@ struct sim_hosts {
 	struct sim_random random;
 	struct config config;
 	struct sockets sockets;
-	struct pool pool; /* of the programs */
+	struct pool pool; /* memory for the programs' socket buffers */
 	uint8_t *page;
-	uint64_t refused_growth; /* sim_counts.growth_refused before the proposal that is being made */
+	uint64_t refused_growth; /* value of sim_counts.growth_refused before the current proposal */
 
 	struct host_value *values;
-	uint32_t *effects; /* values in the order in which they took effect */
+	uint32_t *effects; /* numbers of the applied values, in log order */
 	uint32_t n_values, n_effects, capacity;
-	size_t n_changes; /* of the model */
-	uint64_t seen;	  /* newest entry whose effect a program has seen */
+	size_t n_changes; /* number of the reference model's changes processed so far */
+	uint64_t seen;	  /* highest log index that any program has observed */
 	uint64_t names;
 
 	struct {
 		uint64_t revision; /* 0: there is no such key */
-		uint64_t token;	   /* the highest that somebody got */
-		uint64_t written;  /* the highest with which somebody wrote */
-		uint64_t spoilt;   /* the last entry of the saboteur */
+		uint64_t token;	   /* highest fencing token granted so far */
+		uint64_t written;  /* highest fencing token used in a successful write */
+		uint64_t spoilt;   /* log index of the last write to the key that bypassed the lock protocol */
 	} locks[HOST_LOCKS];
 };
 
@@ -144,7 +144,7 @@ static inline uint64_t host_below(const struct host *host, uint64_t bound)
 	return sim_random_below(&host->sim->hosts->random, bound);
 }
 
-/* Whether a small fault happens, which it does once in so many times. */
+/* Decides whether to inject a minor fault, with a probability of 1 in `times`. */
 static inline bool host_mishap(const struct host *host, uint64_t times)
 {
 	return !host->sim->calm && host->steady_us <= host->sim->now_us && host_below(host, times) == 0;
@@ -152,23 +152,23 @@ static inline bool host_mishap(const struct host *host, uint64_t times)
 
 /* hosts.c */
 void host_wake(struct host *host, uint64_t at_us);
-uint64_t host_now_ms(const struct host *host); /* by its own clock */
+uint64_t host_now_ms(const struct host *host); /* the time on the host's own, drifting clock */
 bool host_runs(const struct host *host);
 void host_connect(struct host *host, struct host_socket *socket);
 void host_close(struct host *host, struct host_socket *socket);
 void host_say(struct host *host, struct host_socket *socket, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Takes the next line, or with `redis` the next reply, and ends it with a zero byte. NULL: it is not complete. */
+/* Removes the next complete reply from the socket, and returns it as a C string. Returns NULL if no complete reply has arrived. */
 char *host_hear(struct host *host, struct host_socket *socket, bool redis);
-/* Fails the run if the program has waited longer than its request may take, and `more_ms`. */
+/* Fails the run if the program has waited longer than its request timeout allows, plus `more_ms`. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms);
 
 /* host_links.c */
 void host_links_attach(struct host *host, struct engine_options *options);
 void host_links_init(struct host *host);
 void host_links_fini(struct host *host);
-void host_links_serve(struct host *host);   /* the members' side; also while the bridge does not run */
-void host_links_receive(struct host *host); /* the bridge's side */
+void host_links_serve(struct host *host);   /* runs the members' end of the connections, even while the bridge is down */
+void host_links_receive(struct host *host); /* delivers the members' replies to the bridge */
 
 /* host_programs.c, host_locks.c */
 void host_program_read(struct host *host, unsigned number);

@@ -1,9 +1,11 @@
 /*
- * Access keys. Members have keys, and the network delivers a frame only if the receiver accepts the sender's key and the sender trusts the
- * receiver's cluster key. Operators add, replace and remove keys, whatever else happens, and also try to remove keys that are in use.
+ * Simulates access keys. The network delivers a frame only if the receiver accepts the sender's key and the sender trusts the receiver's
+ * cluster key. Operators add, replace and remove keys during other faults, and also try to remove keys that are in use.
  *
- * What must hold: the cluster never removes a key that one of its members uses; a member that calls its list current knows every change
- * that was committed before its start; and in the calm all members accept each other and have the same list.
+ * The checks are:
+ * - The cluster never removes a key that a member uses.
+ * - A member that reports its key list as current knows every change that was committed before its start.
+ * - After the faults end, all members accept each other and have identical key lists.
  */
 #include "tests/sim/keys.h"
 
@@ -18,24 +20,24 @@
 #include <string.h>
 
 #define CLIENT_KEYS 4u
-#define ATTEMPTS 3u /* of a change, when the leader first has to ask the members */
+#define ATTEMPTS 3u /* tries for a change of the key list while the leader answers "not ready" */
 
 struct host {
-	struct keyring *file;		 /* its authorized_keys */
-	struct replica_own_keys on_disk; /* what its next start uses */
-	struct replica_own_keys in_use;	 /* by the process, or by the last one */
-	uint64_t version_at_start;	 /* of the committed list */
-	uint64_t generation;		 /* of the list that was last looked at */
-	bool current;			 /* the member called its list current then */
+	struct keyring *file;		 /* contents of the host's authorized_keys file */
+	struct replica_own_keys on_disk; /* the keys that the member will use after its next start */
+	struct replica_own_keys in_use;	 /* the keys of the running process, or of the last process if the member is down */
+	uint64_t version_at_start;	 /* version of the committed key list when the member started */
+	uint64_t generation;		 /* generation of the member's key list at the last check */
+	bool current;			 /* the member reported its key list as current at the last check */
 };
 
 struct sim_keys {
-	struct keyring *committed; /* the newest list that any member has put in force */
-	uint64_t committed_term;   /* of that member, then */
-	struct keyring *wanted;	   /* a change that the leader was not ready for; NULL: none */
+	struct keyring *committed; /* the newest key list that any member has activated */
+	uint64_t committed_term;   /* the term in which `committed` was first activated */
+	struct keyring *wanted;	   /* a new key list to retry, because the leader was not ready; NULL: none */
 	unsigned attempts;
 	uint64_t n_made;
-	bool saved; /* on all hosts, in the calm */
+	bool saved; /* `raftctl key save` was simulated on all hosts after the faults ended */
 	struct host hosts[SIM_MEMBERS_MAX];
 };
 
@@ -111,7 +113,7 @@ void sim_keys_started(struct sim *sim, unsigned member)
 	replica_keep_keys_in_log(sim->members[member].replica);
 }
 
-/* The member has the cluster key that it serves with, and trusts those of its list. */
+/* Returns true if the cluster key is the member's own, or is in the member's list of accepted keys. */
 static bool trusts(const struct sim *sim, unsigned member, const struct key *cluster)
 {
 	const struct replica_keys *own = replica_get_keys(sim->members[member].replica);
@@ -132,7 +134,7 @@ static bool has_both(const struct keyring *ring, const struct replica_own_keys *
 	return keyring_find(ring, &own->member) != NULL && keyring_find(ring, &own->cluster) != NULL;
 }
 
-/* Hosts outside the cluster get the new files at once, as 'raftctl init --add' would make them. */
+/* Gives the current key files to a host that is not in the cluster, as `raftctl init --add` would. */
 static void equip_outsider(struct sim *sim, unsigned member)
 {
 	struct sim_keys *keys = sim->keys;
@@ -198,7 +200,7 @@ void sim_keys_turn(struct sim *sim, unsigned member)
 	if (version > 0 && version == version_of(sim->keys->committed) &&
 	    keyring_digest(own->list) != keyring_digest(sim->keys->committed))
 		sim_fail(sim, "member %u has another list of keys as version %" PRIu64, member + 1, version);
-	/* A leader that was deposed and does not know it yet may lack the newest changes, and so may its followers. */
+	/* Exempt older terms, because a deposed leader and its followers may lack the newest changes without knowing it. */
 	if (confirms && version < host->version_at_start && term_of(sim, member) >= sim->keys->committed_term)
 		sim_fail(sim, "member %u calls version %" PRIu64 " of the keys current, and started after %" PRIu64,
 			 member + 1, version, host->version_at_start);
@@ -219,7 +221,7 @@ static struct keyring *without(const struct keyring *ring, const struct key *key
 	return rest;
 }
 
-/* The oldest key of this role, or the newest one. */
+/* Returns the oldest key with this role and member id, or the newest if `newest` is set. */
 static const struct key *find_key(const struct keyring *ring, enum key_role role, uint64_t member, bool newest)
 {
 	const struct key *found = NULL;
@@ -242,14 +244,14 @@ static void ask_leader(struct sim *sim, unsigned leader)
 	sim_member_go_on(sim, leader, r);
 }
 
-/* A member that knows none of the others' keys cannot learn the list by itself: its operator runs 'raftctl key save' there. Here the
- * first member always gets that, and all get it before the first member changes its key. So all can learn the list from the first one. */
+/* Returns true if the other members can learn the key list from member 1. A member that knows no other member's key needs `raftctl key
+ * save`. The simulated operator always runs that on member 1, and on all hosts before member 1 changes its key. */
 static bool can_learn_from_first(const struct sim *sim)
 {
 	return (sim->committed.voters & 1u) != 0 && !sim->members[0].lost;
 }
 
-/* On the hosts of the first n members. */
+/* Simulates `raftctl key save` on the hosts of the first n members. */
 static void save_list(struct sim *sim, unsigned n)
 {
 	for (unsigned k = 0; k < n; k++) {
@@ -260,7 +262,7 @@ static void save_list(struct sim *sim, unsigned n)
 	}
 }
 
-/* The step of a rotation in which a member is restarted with the newest keys. False: it has them. */
+/* Restarts a member with its newest keys, as a step of key rotation. Returns false if the member already has these keys. */
 static bool switch_keys(struct sim *sim, unsigned member, uint64_t down_us)
 {
 	struct sim_keys *keys = sim->keys;
@@ -309,9 +311,9 @@ int sim_fault_change_keys(struct sim *sim, const struct sim_fault *fault)
 	return 1;
 }
 
-/* The calm ------------------------------------------------------------------------------------------------------ */
+/* The fault-free final phase ------------------------------------------------------------------------------------- */
 
-/* The others can tell a member the list only while the member whose key it knows is in the cluster. */
+/* Saves the key list on all hosts if member 1, whose key all members know, cannot be relied on to pass the list on. */
 void sim_keys_calm(struct sim *sim)
 {
 	if (sim->keys != NULL && version_of(sim->keys->committed) > 0 &&
@@ -319,8 +321,8 @@ void sim_keys_calm(struct sim *sim)
 		save_list(sim, sim_members(sim));
 }
 
-/* A member tells others only the list of its log, and a new directory gets no log before there is a leader. A damaged directory may be
- * set aside as late as in the calm. */
+/* Saves the key list on all hosts if member 1 has a new data directory. Member 1 can pass on only the list in its log, and an empty
+ * directory gets no log until there is a leader. A damaged directory may be replaced even after the faults have ended. */
 static void save_if_first_is_replaced(struct sim *sim)
 {
 	struct sim_keys *keys = sim->keys;

@@ -1,4 +1,4 @@
-/* Access keys in the simulator: keys.c. All of this does nothing in a run without keys. */
+/* Simulates access keys and their rotation. These functions do nothing in a run without keys. */
 #ifndef SIM_KEYS_H
 #define SIM_KEYS_H
 
@@ -8,7 +8,7 @@ void sim_keys_new(struct sim *sim);
 void sim_keys_free(struct sim *sim);
 void sim_keys_started(struct sim *sim, unsigned member);
 void sim_keys_turn(struct sim *sim, unsigned member);
-bool sim_keys_pass(const struct sim *sim, unsigned from, unsigned to); /* false: the keys allow no connection */
+bool sim_keys_pass(const struct sim *sim, unsigned from, unsigned to); /* true if the members' keys allow this connection */
 void sim_keys_calm(struct sim *sim);
 void sim_keys_check_calm(struct sim *sim);
 

@@ -1,4 +1,5 @@
-/* A member's state machine: it applies entries, and answers the clients whose requests they are. Its snapshots: machine_snapshots.c. */
+/* The state machine of a simulated member. It applies entries and answers the waiting clients. machine_snapshots.c handles its
+ * snapshots. */
 #include "tests/sim/machine.h"
 #include "tests/sim/submitters.h"
 
@@ -7,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Small transactions are to end turns, too: raftd is more patient. */
+/* The work budget of one event loop iteration. It is far below raftd's, so that even small transactions exhaust it. */
 #define EFFORT_MAX 12u
 
 struct machine *sim_machine_new(struct sim *sim, unsigned member)
@@ -18,14 +19,14 @@ struct machine *sim_machine_new(struct sim *sim, unsigned member)
 	return machine;
 }
 
-/* A member that is dying answers nobody. */
+/* Sends a reply to the client, unless the member is about to crash. */
 static void answer(struct sim *sim, unsigned member, const struct sim_answer *reply, const struct kv_value *value)
 {
 	if (!sim->members[member].dying)
 		sim_protocol_answer(sim, reply, value);
 }
 
-/* A refusal names the leader, as raftd does. */
+/* Refuses a request. As in raftd, the reply names the current leader. */
 void sim_machine_refuse(struct sim *sim, unsigned member, uint64_t ticket, int result)
 {
 	struct raft_status status;
@@ -66,7 +67,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	       reply.results != NULL ? &results : NULL);
 }
 
-/* As raftd, with so little patience that small transactions end turns. */
+/* Returns true when this event loop iteration has used up its budget for applying entries. */
 static bool machine_turn_over(void *arg)
 {
 	struct machine *machine = arg;

@@ -1,4 +1,4 @@
-/* Requests of clients and operators to a member. */
+/* Delivers requests from clients and operators to a simulated member. */
 #include "tests/sim/check.h"
 #include "tests/sim/cluster_internal.h"
 #include "tests/sim/machine.h"
@@ -29,7 +29,7 @@ int sim_member_change(struct sim *sim, unsigned number, const struct replicator_
 int sim_member_bootstrap(struct sim *sim, unsigned number)
 {
 	bool had_bootstrapped = sim->checks->has_bootstrapped;
-	sim->checks->has_bootstrapped = true; /* the entry is looked at during the call */
+	sim->checks->has_bootstrapped = true; /* set in advance, because the checks see the new entry during the call below */
 	int r = replica_bootstrap(sim->members[number].replica, sim_clock_us(sim, number),
 				  sim_clock_wall_ms(sim, number));
 	sim->checks->has_bootstrapped = had_bootstrapped || r == 0;
@@ -38,7 +38,7 @@ int sim_member_bootstrap(struct sim *sim, unsigned number)
 	return r;
 }
 
-/* With the ticket of the leader's own commands: no client waits for it. */
+/* Asks the member to step the cluster's time. The command uses the internal expiry ticket, because no client waits for its result. */
 int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool moves_deadlines)
 {
 	struct sim_member *member = &sim->members[number];
@@ -47,7 +47,7 @@ int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool
 	uint64_t now_us = sim_clock_us(sim, number), wall_ms = sim_clock_wall_ms(sim, number);
 	uint64_t time_ms = replica_time_ms(member->replica, now_us, wall_ms);
 	uint64_t *stepped_ms = &sim->checks->stepped_ms[sim->counts.time_steps++ % SIM_STEPS_KEPT];
-	*stepped_ms = time_ms + (uint64_t)step_ms; /* the entry is looked at during the call */
+	*stepped_ms = time_ms + (uint64_t)step_ms; /* set in advance, because the checks see the new entry during the call below */
 	expiry_encode(moves_deadlines ? step_ms : 0, bytes);
 	int r = replica_step_time(member->replica, step_ms, &command, sim_ticket_expiry(), now_us, wall_ms);
 	sim_note(sim, "%u steps the time by %lld ms: %s", number + 1, (long long)step_ms, replicator_result_name(r));
@@ -69,7 +69,8 @@ void sim_member_snapshot(struct sim *sim, unsigned number)
 	sim_member_go_on(sim, number, r);
 }
 
-/* Half of the runs with a limit have raftd's. The others limit the bytes of records, which the state then reaches exactly. */
+/* Returns the store's size limit. Half of the runs use raftd's memory limit. The other half limit record bytes, a limit that the store
+ * can reach exactly. */
 static struct admission_limit limit_of(const struct sim *sim, const struct kv_store *store)
 {
 	if (sim->plan.store_bytes % 2 == 0)
@@ -90,8 +91,8 @@ void sim_member_check_memory(struct sim *sim, unsigned number)
 			 (unsigned long long)bytes);
 }
 
-/* How many commands the member proposes. As in raftd, those after the first one that is refused would be out of order. In the calm the
- * operator has raised the limit. */
+/* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a refused command are refused
+ * too, to keep their order. The limit is lifted in the fault-free final phase. */
 static uint32_t count_admitted(struct sim *sim, unsigned number, const struct replicator_command *commands, uint32_t n,
 			       enum admission_verdict *ret_verdict)
 {
@@ -117,7 +118,8 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 	return n;
 }
 
-/* Older members could not decode what is among the commands: raftd refuses it. */
+/* Returns true if a command needs a higher feature level than the cluster has. raftd refuses such commands, because older members cannot
+ * decode them. */
 static bool needs_level(const struct sim_member *member, const struct replicator_command *commands, uint32_t n)
 {
 	struct replicator_status status;
@@ -133,7 +135,7 @@ static bool needs_level(const struct sim_member *member, const struct replicator
 	return status.level < needed;
 }
 
-/* Clients stay with a member that says so. */
+/* Checks that only a leader answers "busy" or "disk full", because clients do not try another member after these errors. */
 static void check_refusal(struct sim *sim, unsigned number, int why)
 {
 	struct raft_status status;

@@ -1,4 +1,4 @@
-/* Who belongs to the simulated cluster: what the members' logs say, and what of it is committed. */
+/* Tracks the membership of the simulated cluster: each member's latest configuration, and the committed configuration. */
 #include "tests/sim/cluster_internal.h"
 
 #include "daemon/base/assert.h"
@@ -16,7 +16,7 @@ static void view_fill(struct sim_view *view, const struct raft *core, const stru
 	}
 }
 
-/* An addition may be committed long after it was asked for, and the member have been told meanwhile that it is none. */
+/* Restarts members that stopped as "removed" but are in the committed configuration. This happens if their addition was committed late. */
 static void start_those_added(struct sim *sim)
 {
 	for (unsigned k = 0; k < sim_members(sim); k++) {
@@ -26,7 +26,7 @@ static void start_those_added(struct sim *sim)
 	}
 }
 
-/* What the member's log says, and what it knows of it to be committed. */
+/* Records the member's latest configuration, and updates the cluster's committed configuration if the member knows a newer version. */
 void sim_membership_update(struct sim *sim, unsigned number)
 {
 	const struct raft *core = replica_core(sim->members[number].replica);

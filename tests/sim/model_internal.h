@@ -1,5 +1,6 @@
 /*
- * The keys of the model, for model.c (commands, sessions) and model_steps.c (transactions, deadlines, leases). Nobody else includes it.
+ * The state of the reference model of the store. Only model.c (commands, sessions) and model_steps.c (transactions, deadlines, leases)
+ * include this header.
  */
 #ifndef RAFT_KV_SIM_MODEL_INTERNAL_H
 #define RAFT_KV_SIM_MODEL_INTERNAL_H
@@ -7,10 +8,10 @@
 #include "tests/sim/model.h"
 
 struct model_key {
-	uint64_t hash; /* of the name */
+	uint64_t hash; /* hash of the key's name */
 	uint8_t *name;
 	uint16_t size;
-	uint64_t revision; /* 0: there is no such key, and what follows means nothing */
+	uint64_t revision; /* 0: the key does not exist, and the fields below are invalid */
 	uint8_t *bytes;	   /* the value */
 	uint32_t value_size;
 	uint64_t deadline; /* 0: none */
@@ -18,27 +19,27 @@ struct model_key {
 };
 
 struct model_lease {
-	uint64_t id;   /* 0: this place is free */
-	uint64_t ends; /* lease time */
+	uint64_t id;   /* 0: this slot is unused */
+	uint64_t ends; /* expiry time, on the clock model.lease_now */
 	bool ended;
 };
 #define MODEL_LEASES_MAX 4096u
 
 struct model {
-	struct model_key *keys; /* each that was ever named */
+	struct model_key *keys; /* every key that was ever used, including deleted keys */
 	size_t n_keys, keys_capacity;
 	uint64_t n_there;
-	struct model_session *sessions; /* in the order of registration */
+	struct model_session *sessions; /* sorted from oldest to newest */
 	size_t n_sessions, sessions_capacity;
-	struct model_lease leases[MODEL_LEASES_MAX]; /* in the order of opening */
+	struct model_lease leases[MODEL_LEASES_MAX]; /* sorted from oldest to newest */
 	unsigned n_leases;
-	uint64_t lease_now, last_ms; /* lease time; the time of the last entry */
-	uint64_t index;		     /* of the entry that is being applied */
+	uint64_t lease_now, last_ms; /* the clock that leases expire by, and the timestamp of the last entry */
+	uint64_t index;		     /* log index of the entry being applied */
 	struct model_change *changes;
 	size_t n_changes, changes_capacity;
 };
 
-/* Valid until the next one is looked for. */
+/* Finds or creates the key's record. The pointer is valid only until the next call. */
 struct model_key *model_find(struct model *model, const uint8_t *name, uint16_t size);
 void model_set(struct model *model, struct model_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size,
 	       uint64_t deadline, uint64_t lease);
@@ -51,7 +52,7 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 		    struct model_effect *effect);
 void model_expire(struct model *model, uint64_t time_ms);
 void model_move_deadlines(struct model *model, int64_t step_ms);
-void model_pass(struct model *model, uint64_t time_ms); /* an entry is applied */
+void model_pass(struct model *model, uint64_t time_ms); /* advances the lease clock; called for every applied entry */
 void model_lease(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect);
 
 #endif

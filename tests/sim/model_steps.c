@@ -1,6 +1,6 @@
 /*
- * Transactions, deadlines and leases of the model, written from kv/store/transaction.h alone. Limits on bytes are not here: no client of a
- * simulation reaches them. Nor are decimal fractions, which none sends.
+ * Transactions, deadlines and leases in the reference model, written independently of the store from kv/store/transaction.h. Size limits
+ * and decimal fractions are not modelled, because simulated clients never exercise them.
  */
 #include "tests/sim/model_internal.h"
 
@@ -15,7 +15,7 @@
 
 #define VALUE_MAX 65536u
 
-/* A transaction under way. */
+/* The state of a transaction while it executes. */
 struct run {
 	struct model *model;
 	uint64_t index, time_ms;
@@ -76,7 +76,7 @@ static bool holds(const struct model_key *key, const struct kv_step *step)
 	return false;
 }
 
-/* The value goes into the result. */
+/* Copies a value into the step's result. */
 static void give(struct run *run, struct kv_result *result, const uint8_t *value, uint32_t size)
 {
 	result->has_value = true;
@@ -93,7 +93,7 @@ static uint64_t deadline_after(const struct run *run, const struct kv_step *step
 	if (step->deadline == KV_DEADLINE_KEEP)
 		return old;
 	if (step->deadline == KV_DEADLINE_AT)
-		return step->time == 0 ? 1 : step->time; /* long ago, and not the same as none */
+		return step->time == 0 ? 1 : step->time; /* a deadline of 0 would mean "no deadline", so use 1 */
 	return from + step->time;
 }
 
@@ -164,7 +164,7 @@ static uint8_t run_add(struct run *run, const struct kv_step *step, struct model
 	(void)snprintf(again, sizeof again, "%lld", number);
 	if (strcmp(text, again) != 0 || (key->revision > 0 && strlen(again) != key->value_size))
 		return KV_STEP_NO_NUMBER;
-	result->number = number + step->first; /* nobody comes near the limits */
+	result->number = number + step->first; /* cannot overflow, because simulated clients use small numbers */
 	int size = snprintf(text, sizeof text, "%" PRId64, result->number);
 	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size,
 		  key->revision > 0 ? key->deadline : 0, lease_of(key));
@@ -193,7 +193,7 @@ static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct 
 	return KV_STEP_OK;
 }
 
-/* COPY, MOVE. Both names were looked up before, so the array of keys stays where it is. */
+/* Executes COPY or MOVE. The caller has already looked up both keys, so model_find() will not reallocate the array. */
 static uint8_t run_copy(struct run *run, const struct kv_step *step)
 {
 	struct model_key *from = model_find(run->model, step->argument, (uint16_t)step->argument_size);
@@ -252,7 +252,7 @@ static uint8_t run_there(struct run *run, const struct kv_step *step, struct mod
 	case KV_STEP_KEYS:
 		break;
 	}
-	abort(); /* these do not need the key to be there */
+	abort(); /* the caller handles these operations, which also work on missing keys */
 }
 
 static uint8_t run_condition_held(struct run *run, const struct kv_step *step, struct model_key *key,
@@ -282,7 +282,8 @@ static int compare_names(const struct model_key *a, const struct model_key *b)
 	return order != 0 ? order : (int)a->size - (int)b->size;
 }
 
-/* The first key in order that begins with the step's key, after `after` unless that is NULL. NULL: there is none. */
+/* Returns the smallest existing key that starts with the step's key and, unless `after` is NULL, sorts after `after`. Returns NULL if no
+ * key matches. */
 static struct model_key *first_with(struct model *model, const struct kv_step *step, const struct model_key *after)
 {
 	struct model_key *first = NULL;
@@ -414,7 +415,7 @@ static int compare_due(const void *a, const void *b)
 	return compare_names(left, right);
 }
 
-/* Keys of leases that have ended, in the order of leases and names; then these leases. Returns how many keys and leases that were. */
+/* Removes each expired lease, after removing its keys in key order. Returns the number of keys and leases removed. */
 static size_t end_leases(struct model *model)
 {
 	size_t removed = 0;

@@ -1,9 +1,9 @@
 /*
- * After a run an operator recovers one member, as `raftctl recover` does, and the others come back with the data from before. All of it
- * happens to copies of their directories, in a small world of its own: nothing of it is one history with the run.
+ * Simulates `raftctl recover` on one member after a run, while the other members come back with their old data. This uses copies of the
+ * data directories and a separate network, so it does not affect the run's history.
  *
- * The recovered member must lead and take writes all the time, whatever majority the others are. They must say what they are and serve
- * nobody. Then their directories are emptied and they are added: all vote.
+ * The recovered member must stay leader and accept writes, even if the other members form a majority. The other members must report that
+ * their data is obsolete, and refuse requests. Finally they are wiped and added again, and must all become voters.
  */
 #include "tests/sim/copy_disk.h"
 
@@ -16,11 +16,11 @@
 #include <string.h>
 
 #define STREAM UINT64_C(0x7265636f76657279)
-#define EVERY 4u /* so many runs end with a recovery: it takes as long as a tenth of a run */
+#define EVERY 4u /* only one in EVERY runs tests a recovery, because that adds a tenth to the run time */
 #define STEP_US 5000u
 #define TURNS_MAX 10u
 #define PATIENCE_US 60000000u
-#define BESIDE_US 30000000u /* the others are there for this long */
+#define BESIDE_US 30000000u /* how long the members with old data run alongside the recovered member */
 #define COMMAND_BYTES 20u
 
 struct parcel {
@@ -30,12 +30,12 @@ struct parcel {
 };
 
 struct party {
-	struct transport base; /* first: the replica has a pointer to it */
+	struct transport base; /* must be the first field, because party_of() casts a pointer to it */
 	struct world *world;
 	unsigned number;
 	struct copy files;
-	struct replica *replica; /* NULL: down */
-	uint32_t connected;	 /* bit k: to party k */
+	struct replica *replica; /* NULL while the member is down */
+	uint32_t connected;	 /* bit k is set if this member is connected to member k */
 	struct parcel *inbox, *arrived, *outgoing;
 	bool snapshot_read;
 };
@@ -44,12 +44,12 @@ struct world {
 	struct sim *sim;
 	struct sim_random random;
 	uint64_t now_us, ticket;
-	unsigned only_in_file;	    /* this one's file names nobody else; SIM_MEMBERS_MAX: all name all */
-	struct raft_config members; /* as the run left them */
+	unsigned only_in_file;	    /* the member whose configuration file lists only itself, or SIM_MEMBERS_MAX */
+	struct raft_config members; /* the cluster's configuration at the end of the run */
 	struct party parties[SIM_MEMBERS_MAX];
 };
 
-/* The state machine: a state that knows nothing. What snapshots hold the run has checked. ------------------ */
+/* A stateless state machine. The main run has already checked the contents of snapshots. -------------------- */
 
 static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
@@ -126,7 +126,7 @@ static const struct replicator_machine machine = {
 	.restore_end = end_state,
 };
 
-/* The network: what is sent in one step arrives in the next. ----------------------------------------------- */
+/* The network. A frame sent in one step arrives in the next step. ------------------------------------------- */
 
 static struct party *party_of(struct transport *transport)
 {
@@ -237,7 +237,7 @@ static struct replica_options options_of(struct world *world, unsigned number)
 {
 	struct replica_options options = sim_member_options(world->sim, number);
 	options.founders = world->members;
-	if (number == world->only_in_file) /* its operator has brought the file up to date */
+	if (number == world->only_in_file) /* the operator has removed the lost members from this member's configuration file */
 		options.founders = (struct raft_config){.level = RAFT_LEVEL_MIN,
 							.n_members = 1,
 							.members = {*raft_config_find(&world->members, number + 1)}};
@@ -346,7 +346,7 @@ static void write_snapshot(struct storage *storage, const struct storage_snapsho
 	raft_assert(progress.result == 0);
 }
 
-/* As bridge/raftctl/recover.c and data.c do. */
+/* Rewrites the member's data directory as a single-member cluster, as `raftctl recover` does. */
 static void recover(struct world *world, unsigned number)
 {
 	struct party *party = &world->parties[number];
@@ -380,7 +380,7 @@ static void recover(struct world *world, unsigned number)
 	party->files.n_done = 0;
 }
 
-/* What must hold ------------------------------------------------------------------------------------------ */
+/* Checks ---------------------------------------------------------------------------------------------------- */
 
 static void lead(struct world *world, unsigned survivor)
 {
@@ -435,7 +435,8 @@ static void add_empty(struct world *world, unsigned survivor, unsigned number)
 		sim_fail(world->sim, "member %u does not join the recovered cluster", number + 1);
 }
 
-/* False: there are no two members that could start. */
+/* Copies the data directories of the healthy voters, and picks the member to recover. Returns false if there are fewer than two such
+ * voters. */
 static bool copy_members(struct world *world, unsigned *ret_survivor)
 {
 	unsigned with_data[SIM_MEMBERS_MAX], n = 0;
@@ -472,7 +473,7 @@ static bool find_members(const struct sim *sim, struct raft_config *ret)
 		if (status.role != RAFT_LEADER || config == NULL)
 			continue;
 		*ret = *config;
-		ret->keys = NULL; /* as in a configuration file */
+		ret->keys = NULL; /* a configuration file contains no access keys */
 		ret->keys_size = 0;
 		return true;
 	}

@@ -1,9 +1,9 @@
 /*
- * An operator restores a backup while clients watch keys. The restored cluster is one store with a log in memory, beside the run: nothing of it
- * is one history with the run. Watchers of the run ask it for what follows their positions. Most of these lie after the backup, in entries that
- * are lost.
+ * Checks how watchers are treated after a backup is restored. The restored cluster is a single store with an in-memory log, separate
+ * from the run. The run's watchers ask it for the changes after their positions, most of which lie in entries that the restore has lost.
  *
- * A watcher that knows exactly the state of the backup is told every change since. Any other is told that the member cannot tell.
+ * A watcher positioned exactly at the backup must receive every later change. Every other watcher must be told that its history is
+ * unavailable.
  */
 #include "tests/sim/watchers.h"
 
@@ -22,18 +22,18 @@
 struct restored {
 	struct sim *sim;
 	struct kv_store *store;
-	uint64_t backup; /* last entry that the backup has */
-	uint64_t begin;	 /* last entry before the new log */
+	uint64_t backup; /* last log index contained in the backup */
+	uint64_t begin;	 /* log index just before the restored cluster's first entry */
 	struct raft_entry log[ENTRIES];
 	uint8_t commands[ENTRIES][COMMAND_MAX];
-	struct kv_event events[ENTRIES]; /* what each entry did; kind 0: nothing */
+	struct kv_event events[ENTRIES]; /* the change made by each entry; kind 0: no change */
 };
 
 static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
 		    uint64_t bytes_max, uint32_t *ret_n)
 {
 	const struct restored *restored = arg;
-	(void)bytes_max; /* these are few */
+	(void)bytes_max; /* the entries are too small to reach the limit */
 	raft_assert(first_index > restored->begin && first_index <= restored->begin + ENTRIES);
 	uint64_t from = first_index - restored->begin - 1;
 	*ret_n = max_entries < ENTRIES - from ? max_entries : (uint32_t)(ENTRIES - from);
@@ -41,7 +41,7 @@ static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entr
 	return 0;
 }
 
-/* As a member does that starts from the directory which `raftctl restore` has made. */
+/* Loads the backup into a new store, as a member does when it starts after `raftctl restore`. */
 static void load(struct restored *restored, const uint8_t *bytes, size_t size)
 {
 	struct kv_store_loader *loader = kv_store_load_new();
@@ -55,7 +55,7 @@ static void load(struct restored *restored, const uint8_t *bytes, size_t size)
 			 kv_load_result_name(r));
 }
 
-/* Clients of the restored cluster put and delete keys that others watch. */
+/* Applies random puts and deletes of watched keys to the restored store. */
 static void write_keys(struct restored *restored, struct sim_random *random)
 {
 	for (unsigned k = 0; k < ENTRIES; k++) {
@@ -137,7 +137,7 @@ void sim_watchers_restored(struct sim *sim, uint64_t applied, const uint8_t *byt
 		struct kv_watch copy = *watch;
 		copy.flags = KV_WATCH_STALE;
 		ask(&restored, &copy, data);
-		/* One that was told all up to the backup, and one that knows a part of the next entry, which is lost. */
+		/* Also try a watcher exactly at the backup, and a watcher that has seen part of the first lost entry. */
 		copy.position = (struct kv_watch_position){.after = applied};
 		ask(&restored, &copy, data);
 		copy.position.skip = 1;

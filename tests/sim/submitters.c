@@ -1,10 +1,13 @@
 /*
- * Programs that submit commands and reads on any member. No store understands their commands, and none has a session that would hide a
- * second copy: each has a number, and is looked for in all that members apply.
+ * Simulated programs that call replica_submit() and replica_submit_read() on any member. Their commands bypass the store and its
+ * sessions, which would hide duplicates. Each command carries a unique number, by which it is recognised when applied.
  *
- * What must hold: a command is applied at one index at most; those of one process in their order; a refused one never. Each request gets one
- * answer, in order. "Unknown" needs a timeout, or a snapshot that may have forgotten the process. "Applied" needs a snapshot that contains
- * the command. A read sees all that was committed before it was submitted.
+ * The checks are:
+ * - A command is applied at most once, and never if it was refused. The commands of one process are applied in order.
+ * - Each request gets exactly one answer, in order.
+ * - The answer "unknown" requires a timeout, or a snapshot that may have forgotten the process.
+ * - The answer "applied" requires a snapshot that contains the command.
+ * - A read sees everything that was committed before it was submitted.
  */
 #include "tests/sim/submitters.h"
 
@@ -18,33 +21,33 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TICKETS ((uint64_t)0xff << 56) /* no client has this number */
-#define COMMANDS_MAX 4u		       /* of one call */
+#define TICKETS ((uint64_t)0xff << 56) /* ticket prefix for submitted requests; no simulated client has the id 0xff */
+#define COMMANDS_MAX 4u		       /* maximum number of commands per replica_submit() call */
 #define SIZE_MAX_BYTES 300u
-#define OPEN_MAX 80u /* commands of one process: all of them are less than SIM_PROPOSAL_MAX */
+#define OPEN_MAX 80u /* maximum unanswered commands per process; together they stay below SIM_PROPOSAL_MAX */
 
 static const uint8_t magic[4] = {0xff, 'S', 'U', 'B'};
 
 struct request {
 	unsigned member, life;
 	bool is_read, is_answered, is_refused;
-	uint64_t submitted_us; /* by its member's clock */
-	uint64_t installed;    /* snapshots that its member had installed by then */
-	uint64_t index; /* a command: where it was applied, 0: nowhere yet. A read: what was committed before it */
+	uint64_t submitted_us; /* measured on the clock of the member that took the request */
+	uint64_t installed;    /* number of snapshots that the member had installed at submission */
+	uint64_t index; /* For a command, the log index at which it was applied, or 0. For a read, the commit index at submission. */
 };
 
-/* One life of a member. */
+/* The state of one member process, from its start to its crash or stop. */
 struct process {
 	unsigned life;
 	uint64_t timeout_us;
-	unsigned n_open[2];	   /* commands, reads */
-	uint32_t last_answered[2]; /* the same */
+	unsigned n_open[2];	   /* number of unanswered commands [0] and reads [1] */
+	uint32_t last_answered[2]; /* number of the last answered command [0] and read [1] */
 };
 
 struct sim_submitters {
-	struct request *requests; /* by number, from 1 */
+	struct request *requests; /* indexed by request number, starting at 1 */
 	uint64_t n, capacity;
-	uint64_t n_processes; /* so far */
+	uint64_t n_processes; /* number of member processes that have submitted requests */
 	struct process processes[SIM_MEMBERS_MAX];
 };
 
@@ -68,7 +71,7 @@ static struct replicator_status get_status(const struct sim *sim, unsigned membe
 	return status;
 }
 
-/* Asking ----------------------------------------------------------------------------------------------- */
+/* Submitting requests ----------------------------------------------------------------------------------- */
 
 static struct process *find_process(struct sim *sim, unsigned member, struct sim_random *random)
 {
@@ -125,7 +128,7 @@ static int submit_read(struct sim *sim, unsigned member)
 	return r;
 }
 
-/* The member's commands reach the leader, and it hears nothing for so long that it may need a snapshot. */
+/* Isolates the member just after its commands have reached the leader, for long enough that it may need a snapshot. */
 static void cut_off(struct sim *sim, unsigned member, struct sim_random *random)
 {
 	uint64_t delay_us = sim->plan.delay_min_us + sim->plan.delay_spread_us + 1;
@@ -159,7 +162,7 @@ void sim_submitters_sent(struct sim *sim, unsigned member)
 		sim_fail(sim, "member %u passes a request on, which its feature level does not allow", member + 1);
 }
 
-/* NULL: the ticket is not a submitter's. */
+/* Marks the ticket's request as answered and returns it. Returns NULL if the ticket does not belong to a submitted request. */
 static struct request *take_answer(struct sim *sim, unsigned member, uint64_t ticket)
 {
 	struct process *process = &sim->submitters->processes[member];

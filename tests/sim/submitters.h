@@ -1,4 +1,4 @@
-/* Programs that submit commands and reads on any member: submitters.c. */
+/* Simulated programs that submit commands and reads on any member, including followers. */
 #ifndef RAFT_KV_SIM_SUBMITTERS_H
 #define RAFT_KV_SIM_SUBMITTERS_H
 
@@ -6,14 +6,14 @@
 
 void sim_submitters_new(struct sim *sim);
 void sim_submitters_free(struct sim *sim);
-/* The member has sent one of the frames of feature level 5 that they cause. */
+/* Called when the member sends a frame for a submitted request. Checks that the cluster's feature level allows such frames. */
 void sim_submitters_sent(struct sim *sim, unsigned member);
-/* Calls of the state machine. They return true if the ticket is a submitter's. */
+/* Hooks for the state machine's callbacks. Each returns true if the ticket belongs to a submitted request. */
 bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, const uint8_t *data, uint32_t size,
 			    uint64_t ticket);
 bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, int why);
 bool sim_submitters_readable(struct sim *sim, unsigned member, uint64_t ticket);
-/* Checks the runs in the meta data of the snapshot of that entry, and returns how many bytes they take. */
+/* Checks the snapshot's record of each process's last submitted command. Returns the size of that record in bytes. */
 size_t sim_submitters_check_runs(struct sim *sim, uint64_t index, const uint8_t *meta, size_t len);
 void sim_submitters_check_calm(struct sim *sim);
 

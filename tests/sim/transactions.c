@@ -1,4 +1,4 @@
-/* See transactions.h. */
+/* Generates random transactions that cover all kinds of step. */
 #include "tests/sim/transactions.h"
 
 #include "daemon/base/assert.h"
@@ -10,10 +10,10 @@
 #define KEYS 9u
 #define TXN_KEY_SIZE 5u
 #define TEXT_MAX 40u
-#define FAR_PLACE 600 /* few bytes make a value that is large for the small stores of simulated members */
+#define FAR_PLACE 600 /* a write at this offset makes a value that is large for the simulator's small stores */
 #define TTL_MAX_MS 3000u
 
-/* What one step points to. */
+/* Storage for the keys and values that one step points to. */
 struct parts {
 	uint8_t key[TXN_KEY_SIZE], other[TXN_KEY_SIZE];
 	uint8_t text[TEXT_MAX], wanted[TEXT_MAX];
@@ -30,7 +30,7 @@ static void draw_key(struct sim_random *random, uint8_t key[TXN_KEY_SIZE])
 	key[TXN_KEY_SIZE - 1] = (uint8_t)('0' + below(random, KEYS));
 }
 
-/* Mostly numbers, so that there is something to add to. */
+/* Generates a random value. Most values are short numbers, so that ADD steps can succeed. */
 static uint32_t draw_text(struct sim_random *random, uint8_t text[TEXT_MAX])
 {
 	uint32_t size = (uint32_t)below(random, 3);
@@ -75,7 +75,7 @@ static void draw_deadline(struct sim_random *random, struct kv_step *step)
 	if (step->deadline >= KV_DEADLINE_AT)
 		step->time = below(random, 8) == 0 ? 0 : below(random, TTL_MAX_MS);
 	if (step->deadline == KV_DEADLINE_AT && below(random, 2) == 0)
-		step->time = SIM_DEADLINE_NEVER; /* the other half is long ago */
+		step->time = SIM_DEADLINE_NEVER; /* otherwise the absolute deadline stays in the distant past */
 	if (step->operation == KV_STEP_EXPIRE)
 		step->flags |= rules[below(random, sizeof rules)];
 }
@@ -139,7 +139,7 @@ static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease
 		step->operation = operations[below(random, sizeof operations)];
 	draw_key(random, parts->key);
 	if (step->operation == KV_STEP_CLEAR && below(random, 4) > 0)
-		step->operation = KV_STEP_GET; /* or little would stay */
+		step->operation = KV_STEP_GET; /* make CLEAR rare, or the store would usually be empty */
 	if (step->operation == KV_STEP_GET || step->operation == KV_STEP_PUT || step->operation == KV_STEP_DELETE ||
 	    step->operation == KV_STEP_EXPIRE)
 		step->flags = (uint8_t)(below(random, 2) * KV_STEP_VALUE);

@@ -1,6 +1,6 @@
 /*
- * What clients of a simulation put into transactions. The steps follow from one number, so a request that is sent again has the same
- * bytes. Their keys are their own: the checker of histories looks at single keys and does not know them.
+ * Generates random transactions for simulated clients. The steps derive from a single seed, so a retried request has identical bytes.
+ * These transactions use separate keys, which the linearizability checker does not see.
  */
 #ifndef RAFT_KV_SIM_TRANSACTIONS_H
 #define RAFT_KV_SIM_TRANSACTIONS_H
@@ -10,9 +10,9 @@
 #include "kv/store/transaction.h"
 
 #define SIM_STEPS_SIZE_MAX 2048u
-#define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* some keys have one that no run reaches */
-/* recent: an index; conditions want revisions just before it. lease: some keys belong to it; 0: there is none. level: the
- * cluster's. Returns the size. */
+#define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* a deadline that no run ever reaches */
+/* Generates a transaction from the seed `number`, and returns its encoded size. Conditions use revisions just below `recent`. Some keys
+ * are attached to `lease`, unless it is 0. `level` is the cluster's feature level. */
 uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, unsigned level,
 			      uint8_t ret_steps[SIM_STEPS_SIZE_MAX]);
 

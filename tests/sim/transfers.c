@@ -1,4 +1,4 @@
-/* See transfers.h. */
+/* Generates and encodes the multi-key transactions whose results the linearizability checker verifies. */
 #include "tests/sim/transfers.h"
 
 #include "tests/sim/sim.h"
@@ -19,7 +19,7 @@ void sim_transfer_draw(struct sim_random *random, const uint64_t *known, uint64_
 			transfer.steps[k].kind = LIN_IF_REVISION;
 			transfer.steps[k].revision = known[transfer.steps[k].key];
 		} else if (k + 1 == transfer.n) {
-			transfer.steps[k].kind = LIN_STEP_PUT; /* each one writes */
+			transfer.steps[k].kind = LIN_STEP_PUT; /* every transaction must contain a write */
 		}
 		if (transfer.steps[k].kind == LIN_STEP_PUT)
 			transfer.steps[k].value = ++*next_value;

@@ -1,6 +1,6 @@
 /*
- * Transactions of the kind that the checker of histories knows: checks of revisions, then gets, puts and deletes of several keys, which
- * are those of all other requests. One order must explain all of it (strict serializability).
+ * Generates the transactions that the linearizability checker verifies: revision checks, followed by gets, puts and deletes. They use
+ * the same keys as the single-key requests, and the whole history must be strictly serializable.
  */
 #ifndef RAFT_KV_SIM_TRANSFERS_H
 #define RAFT_KV_SIM_TRANSFERS_H
@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #define SIM_TRANSFER_STEPS_MAX 6u
-#define SIM_TRANSFER_SIZE_MAX 512u /* encoded */
+#define SIM_TRANSFER_SIZE_MAX 512u /* maximum size of an encoded transaction, in bytes */
 
 struct sim_random;
 
@@ -20,15 +20,15 @@ struct sim_transfer {
 	struct {
 		enum lin_step_kind kind; /* LIN_IF_REVISION, LIN_STEP_GET, LIN_STEP_PUT, LIN_STEP_DELETE */
 		unsigned key;
-		uint64_t revision; /* that a check wants */
-		uint64_t value;	   /* that a put writes */
+		uint64_t revision; /* the revision that a check expects */
+		uint64_t value;	   /* the value that a put writes */
 	} steps[SIM_TRANSFER_STEPS_MAX];
 };
 
-/* known: the revision that the client saw last of each key. */
+/* Generates a random transaction. `known` holds the last revision that the client saw for each key. */
 void sim_transfer_draw(struct sim_random *random, const uint64_t *known, uint64_t keys, uint64_t *next_value,
 		       struct sim_transfer *ret_transfer);
-/* As steps of kv/store/transaction.h. Returns the size. */
+/* Encodes the transaction in the format of kv/store/transaction.h, and returns its size. */
 uint32_t sim_transfer_encode(const struct sim_transfer *transfer, uint8_t ret_steps[SIM_TRANSFER_SIZE_MAX]);
 
 #endif

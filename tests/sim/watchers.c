@@ -1,7 +1,7 @@
 /*
- * See watchers.h. A watcher has a position and a few prefixes. It asks any member for what follows, or lets the leader answer when there is
- * something. Whoever answers, and whatever has happened to that member: the page has each change of these keys up to its end, in order, or it
- * says that the member cannot tell.
+ * Simulated watchers, each with a log position and a few key prefixes. A watcher polls any member for changes, or waits at the leader
+ * for the next change. Every reply must either list all matching changes up to its end position, in order, or say that the history is
+ * unavailable.
  */
 #include "tests/sim/watchers.h"
 
@@ -18,17 +18,17 @@
 
 #define WATCHERS 4u
 #define PREFIXES_MAX 3u
-#define REFUSALS_MAX 12u /* then it begins again at the present */
+#define REFUSALS_MAX 12u /* after more "history unavailable" replies than this, a watcher restarts at the current revision */
 #define BODY_MAX 256u
 
 struct watcher {
 	bool begun;
-	unsigned refusals;     /* in a row: members that cannot tell what follows */
-	unsigned waits_at;     /* number + 1 of the member that is to answer; 0: none */
-	unsigned life;	       /* of that member */
-	uint64_t told_begin;   /* of the history of the last one */
-	bool goes_on;	       /* it was answered, and waits for the next change */
-	struct kv_watch watch; /* the position, and prefixes that point to `bytes` */
+	unsigned refusals;     /* consecutive replies that said "history unavailable" */
+	unsigned waits_at;     /* id of the member at which the watcher waits; 0: not waiting */
+	unsigned life;	       /* restart count of the member in `waits_at` when the wait began */
+	uint64_t told_begin;   /* start of the available history, according to the last refusal */
+	bool goes_on;	       /* the watcher got a reply and must wait again */
+	struct kv_watch watch; /* the watch request; its prefixes point into `bytes` */
 	uint8_t bytes[PREFIXES_MAX][SIM_KEY_SIZE];
 };
 
@@ -62,7 +62,7 @@ const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number)
 	return NULL;
 }
 
-/* What must be told ------------------------------------------------------------------------------------ */
+/* Checking replies -------------------------------------------------------------------------------------- */
 
 static bool wants(const struct kv_watch *watch, const struct model_change *change)
 {
@@ -72,7 +72,7 @@ static bool wants(const struct kv_watch *watch, const struct model_change *chang
 	return kv_watch_wants(watch, &event);
 }
 
-/* The first change after the position. */
+/* Returns the index in `changes` of the first change after the position. */
 static size_t find_change(const struct model_change *changes, size_t n, const struct kv_watch_position *position)
 {
 	size_t low = 0, high = n;
@@ -99,7 +99,7 @@ static void check_event(const struct sim *sim, unsigned member, const struct mod
 			 change->index);
 }
 
-/* From the watcher's position to that of the page. */
+/* Checks that the reply holds exactly the matching changes between the watcher's position and the reply's end position. */
 static void check_events(const struct sim *sim, unsigned member, const struct kv_watch *watch,
 			 struct kv_watch_page page)
 {
@@ -146,7 +146,7 @@ static void take_page(struct sim *sim, unsigned member, struct watcher *watcher,
 	watcher->refusals = 0;
 }
 
-/* Asking ----------------------------------------------------------------------------------------------- */
+/* Sending watch requests -------------------------------------------------------------------------------- */
 
 static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
 		    uint64_t bytes_max, uint32_t *ret_n)
@@ -185,7 +185,7 @@ static void begin(struct sim *sim, struct watcher *watcher, struct sim_random *r
 		watch->flags = KV_WATCH_NOW;
 }
 
-/* Whoever says where its history begins can tell what follows. */
+/* Checks that a member can serve a watch from the position that it reported as the start of its history. */
 static void ask_from_begin(struct sim *sim, unsigned number, const struct watcher *watcher)
 {
 	const struct changes_source source = sim_changes_source(&sim->members[number]);
@@ -207,7 +207,7 @@ static bool leads(const struct sim_member *member)
 	return status.role == RAFT_LEADER;
 }
 
-/* The leader answers at the end of a turn in which there is something. */
+/* Registers a long-poll request, which the leader answers once it has applied a matching change. */
 static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
 {
 	struct sim_member *member = &sim->members[number];
@@ -246,7 +246,7 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	struct sim_member *member = &sim->members[number];
 	bool waits = watcher->waits_at != 0 && sim->members[watcher->waits_at - 1].life == watcher->life &&
 		     sim->members[watcher->waits_at - 1].up;
-	/* An older program does not know the request. */
+	/* Skip members whose version is too old to support watches. */
 	if (!sim_member_listens(sim, number) || sim_level_of_program(sim, number) < KV_READ_LEVEL ||
 	    sim->checks->members[number].retired || (waits && sim_random_below(&random, 8) > 0))
 		return 0;
@@ -256,7 +256,7 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	if (watcher->watch.flags != KV_WATCH_NOW)
 		watcher->watch.flags =
 			leads(member) && sim_random_below(&random, 2) == 0 ? KV_WATCH_WAIT : KV_WATCH_STALE;
-	/* Every second watcher wants messages, too. */
+	/* Half of the watchers also ask for published messages. */
 	if (watcher->watch.flags != KV_WATCH_NOW && (watcher - sim->watchers->watchers) % 2 == 1 &&
 	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_MESSAGE)
 		watcher->watch.flags |= KV_WATCH_MESSAGES;
@@ -275,7 +275,7 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	return 1;
 }
 
-/* Waiting ---------------------------------------------------------------------------------------------- */
+/* Long polling ------------------------------------------------------------------------------------------ */
 
 struct turn {
 	struct sim *sim;
@@ -288,14 +288,14 @@ static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *
 	struct watcher *watcher = &turn->sim->watchers->watchers[id];
 	raft_assert(client == id);
 	if (watcher->waits_at != turn->member + 1 || watcher->life != turn->sim->members[turn->member].life)
-		return; /* it has gone elsewhere */
+		return; /* the watcher has since moved to another member */
 	watcher->waits_at = 0;
 	if (size > 0)
 		take_page(turn->sim, turn->member, watcher, page, size);
 	watcher->goes_on = size > 0 && watcher->refusals == 0;
 }
 
-/* As a bridge does. False: nobody was answered. */
+/* Renews the long-poll request of each watcher that got a reply, as a bridge does. Returns false if there was no such watcher. */
 static bool wait_again(struct sim *sim, unsigned number)
 {
 	bool again = false;
@@ -310,7 +310,7 @@ static bool wait_again(struct sim *sim, unsigned number)
 	return again;
 }
 
-/* Nobody who waits lacks a change that the leader has applied. */
+/* Checks that no watcher is still waiting although the leader has applied a matching change. */
 static void check_waits(struct sim *sim, unsigned number, uint64_t applied)
 {
 	size_t n;
@@ -338,7 +338,8 @@ void sim_watchers_turn(struct sim *sim, unsigned number)
 		return;
 	}
 	struct changes_source source = sim_changes_source(member);
-	source.work_max = source.applied % 2; /* 1: searches end within entries, and watchers ask again meanwhile */
+	/* Use a tiny work budget half of the time, so that scans of the log are interrupted in the middle of an entry. */
+	source.work_max = source.applied % 2;
 	for (bool more = true; more;) {
 		more = changes_wake(&member->waits, &source, sim->watchers->page, take_answer, &turn);
 		more = wait_again(sim, number) || (more && !sim_platter_excused(member->disk_files));
@@ -347,9 +348,9 @@ void sim_watchers_turn(struct sim *sim, unsigned number)
 		check_waits(sim, number, source.applied);
 }
 
-/* The end ---------------------------------------------------------------------------------------------- */
+/* Final checks ------------------------------------------------------------------------------------------ */
 
-/* Whoever can tell what follows the watcher's position can tell all of it. */
+/* Checks that a member that has the watcher's position in its history can deliver all later changes. */
 static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
 {
 	const struct changes_source source = sim_changes_source(&sim->members[number]);
@@ -360,7 +361,7 @@ static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
 		struct kv_watch_position before = copy.watch.position;
 		size_t size = changes_write_page(&source, &copy.watch, page);
 		if (size == 0)
-			return; /* its disk fails */
+			return; /* the member could not read its log */
 		take_page(sim, number, &copy, page, size);
 		if (copy.refusals == 0 && copy.watch.position.after == before.after &&
 		    copy.watch.position.skip <= before.skip)

@@ -1,5 +1,5 @@
 /*
- * Clients that watch keys: watchers.c. They go from member to member, and compare every page of changes with what the model did.
+ * Simulated clients that watch keys. They move between members, and compare every reply with the changes of the reference model.
  */
 #ifndef RAFT_KV_SIM_WATCHERS_H
 #define RAFT_KV_SIM_WATCHERS_H
@@ -10,16 +10,16 @@
 
 void sim_watchers_new(struct sim *sim);
 void sim_watchers_free(struct sim *sim);
-/* A watcher asks the member for the next page. 1, or 0 when there was nothing to do. */
+/* Lets a random watcher ask the member for changes. Returns 1 if a request was sent, otherwise 0. */
 int sim_watchers_ask(struct sim *sim, unsigned member, uint64_t seed);
-/* The member has ended a turn: it answers those that wait. */
+/* Answers the watchers that wait at this member. Called after each of the member's event loop iterations. */
 void sim_watchers_turn(struct sim *sim, unsigned member);
-/* After the calm: every change can be told. */
+/* Checks at the end of a run that every member can bring each watcher up to date. */
 void sim_watchers_check_calm(struct sim *sim);
 
-/* The number-th watcher that has a position; NULL: there are no more. */
+/* Returns the request of the n-th watcher that has a position, or NULL if there are not that many. */
 const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number);
-/* restored.c: the watchers turn to a cluster that was made from this backup. */
+/* Checks how a cluster restored from this backup answers the run's watchers. */
 void sim_watchers_restored(struct sim *sim, uint64_t applied, const uint8_t *bytes, size_t size);
 
 struct changes_source sim_changes_source(const struct sim_member *member);

@@ -36,7 +36,7 @@ struct network {
 	struct pollfd hosts[HOSTS_MAX];
 	unsigned n_hosts;
 	int64_t delay_ns;
-	STAILQ_HEAD(, packet) in_flight; /* TCP's windows bound its length */
+	STAILQ_HEAD(, packet) in_flight; /* the queue needs no limit, because TCP's windows bound it */
 };
 
 static int64_t now_ns(void)
@@ -66,7 +66,8 @@ static void receive(struct network *network, int fd)
 	STAILQ_INSERT_TAIL(&network->in_flight, packet, link);
 }
 
-/* Returns the nanoseconds until the next packet is due, or a second if there is none. */
+/* Forwards all packets whose delay has passed. Returns the nanoseconds until the next packet is due, or one second if the queue is
+ * empty. */
 static int64_t deliver(struct network *network)
 {
 	struct packet *packet;
