@@ -212,7 +212,7 @@ class Locker:
 
     def __init__(self, path, number, names):
         self.path, self.number, self.name = path, number, names[number % len(names)]
-        self.tokens, self.writes, self.lost = [], 0, 0
+        self.tokens, self.writes, self.lost = [], [], 0
         self.connect()
 
     def connect(self):
@@ -243,7 +243,8 @@ class Locker:
             self.socket.sendall(join("txn", "if", self.name, token, "put", b"written/" + self.name, b"%d" % token))
         elif self.asked == "txn":
             assert words[0] in (b"OK", b"MISMATCH", b"ERR"), words
-            self.writes += words[0] == b"OK"
+            if words[0] == b"OK":
+                self.writes.append((int(words[1]), self.tokens[-1][1]))
             self.asked = "release"
             self.socket.sendall(join("release", self.name))
         else:
@@ -311,12 +312,13 @@ def lock_while_leaders_die(env, n_clients, kills):
         took = time.monotonic() - began
         clients.stop()
         check_log(cluster, lockers)
-        locks, writes, lost = (sum(numbers) for numbers in zip(*((len(k.tokens), k.writes, k.lost) for k in lockers)))
+        locks, writes, lost = (sum(numbers) for numbers in zip(*((len(k.tokens), len(k.writes), k.lost) for k in lockers)))
         env.note(f"{kills} leaders killed in {took:.0f} s, {locks} locks, {writes} writes, {lost} lost")
 
 
 def check_log(cluster, lockers):
-    """Checks that no token was issued twice, that the last write under each lock has an issued token, and that all locks are freed."""
+    """Checks that no token was issued twice, that no write with an old token followed a write with a newer token,
+    and that all locks are freed."""
     tokens = [token for locker in lockers for token in locker.tokens]
     assert tokens and len(set(tokens)) == len(tokens), "a token was given twice"
     given = {}
@@ -324,8 +326,11 @@ def check_log(cluster, lockers):
         given.setdefault(name, set()).add(token)
     with cluster.connect() as client:
         for name, all_tokens in given.items():
+            by_revision = [token for _, token in sorted(write for k in lockers if k.name == name for write in k.writes)]
+            assert by_revision == sorted(by_revision), f"{name!r} was written with an old token"
             words = client.ask("get", b"written/" + name)
             assert words == [b"NOT_FOUND"] or int(words[2]) in all_tokens, (name, words)
+            assert not by_revision or int(words[2]) >= by_revision[-1], (name, words)
             wait_gone(client, name, LEASE_S + 10)
 
 
