@@ -52,7 +52,7 @@ int config_text_read_bytes(struct config_text *file, const void *bytes, size_t l
 	memset(&file->config, 0xa5, sizeof(file->config));
 	int count = config_read(file->path, &file->config, config_text_collect, file);
 	assert_int_equal(count, file->n_lines);
-	/* Untouched on failure. */
+	/* A failed read must leave the configuration untouched. */
 	if (count != 0)
 		assert_int_equal(file->config.n_members, 0xa5a5a5a5u);
 	return count;

@@ -1,4 +1,4 @@
-/* Texts as configuration files: a fixture for tests of what config_read takes and refuses. */
+/* Fixture that writes a text to a temporary file and parses it with config_read(). */
 #ifndef TESTS_CONFIG_TEXT_H
 #define TESTS_CONFIG_TEXT_H
 
@@ -7,18 +7,18 @@
 #include <stddef.h>
 
 struct config_text {
-	char path[64]; /* of the file, which each text replaces */
+	char path[64]; /* the temporary configuration file */
 	struct config config;
-	char lines[64][1024]; /* the mistakes in the last text */
+	char lines[64][1024]; /* error messages from the last config_read() */
 	int n_lines;
 };
 
 int config_text_set_up(void **state);
 int config_text_tear_down(void **state);
-/* What config_read returns, the number of mistakes. */
+/* Returns the number of errors that config_read() found in the text. */
 int config_text_read(struct config_text *file, const char *text);
 int config_text_read_bytes(struct config_text *file, const void *bytes, size_t len);
-/* For config_read: adds a mistake to the lines of arg, a struct config_text. */
+/* Error callback for config_read(). `arg` is a struct config_text. */
 void config_text_collect(void *arg, const char *line);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * Judges small histories by trying every order, and knows none of the checker's ideas.
+ * A brute-force linearizability checker that tries every order. It shares no logic with the real checker.
  */
 #include "tests/unit/every_order.h"
 
@@ -7,19 +7,19 @@
 
 #define BRUTE_RULES 32u
 
-/* A key holds the value of a write; which revision that has is settled at the end. */
+/* The state of a key. `write` indexes the mark of its last write, whose revision is checked when the order is complete. */
 struct brute_cell {
 	uint64_t value, due;
 	size_t write;
 };
 
-/* The order as far as revisions matter: a write, or the read of a state. 0: nobody told. */
+/* A write or a read in the order being tried. The revision is 0 if no client saw it. */
 struct brute_mark {
 	bool is_read;
 	uint64_t revision;
 };
 
-/* The write may not have this revision; or it must, if it has one. */
+/* A write must not have this revision. With `must`, the write must have this revision if its revision is known. */
 struct brute_rule {
 	size_t write;
 	uint64_t revision;
@@ -76,7 +76,7 @@ static bool sees(struct brute *brute, unsigned key, const struct history_seen *s
 	return cell->value == seen->value && pin(brute, cell->write, seen->revision);
 }
 
-/* The check holds; of unknown fate: its revision must fit only if somebody else tells it. */
+/* Returns true if the step's condition holds. If the outcome is not `known`, the revision is checked only when the order is complete. */
 static bool brute_check(struct brute *brute, const struct history_step *step, bool known)
 {
 	const struct brute_cell *cell = &brute->cells[step->key];
@@ -91,7 +91,7 @@ static bool brute_check(struct brute *brute, const struct history_step *step, bo
 	return true;
 }
 
-/* One of the checks on the key fails: of one that fails only by its revision, this is settled at the end. */
+/* Returns true if a condition on op->key can fail. A condition on the revision is decided when the order is complete. */
 static bool brute_fails(struct brute *brute, const struct history_op *op)
 {
 	const struct brute_cell *cell = &brute->cells[op->key];
@@ -141,7 +141,7 @@ static bool brute_range(struct brute *brute, const struct history_op *op)
 	return count == (step->kind == LIN_STEP_SCAN ? op->n_seen : op->number);
 }
 
-/* The steps that are no checks. */
+/* Applies a step. Returns false if its effect contradicts what the client saw. */
 static bool brute_step(struct brute *brute, const struct history_op *op, const struct history_step *step, size_t write,
 		       size_t *n_seen)
 {
@@ -176,7 +176,7 @@ static bool brute_step(struct brute *brute, const struct history_op *op, const s
 	return brute_check(brute, step, known);
 }
 
-/* False when the operation cannot come now. */
+/* Returns false if the operation cannot be next in the order. */
 static bool brute_apply(struct brute *brute, const struct history_op *op)
 {
 	if (op->outcome == LIN_MISMATCH)
@@ -198,7 +198,7 @@ static bool brute_apply(struct brute *brute, const struct history_op *op)
 
 static bool brute_search(struct brute *brute);
 
-/* Keys that may be gone by the time of the next return. */
+/* Tries to expire each key whose deadline may pass before the next operation returns. */
 /* NOLINTNEXTLINE(misc-no-recursion): as deep as there are operations and keys, and the plainest way to write it */
 static bool brute_expire(struct brute *brute)
 {
@@ -218,7 +218,7 @@ static bool brute_expire(struct brute *brute)
 	return false;
 }
 
-/* NOLINTNEXTLINE(misc-no-recursion): the same */
+/* NOLINTNEXTLINE(misc-no-recursion): the depth is bounded by the number of operations and keys */
 static bool brute_search(struct brute *brute)
 {
 	bool complete = true;

@@ -1,4 +1,4 @@
-/* Judges a small history by trying every order of its operations. */
+/* Checks a small history for linearizability by trying every order of its operations. */
 #ifndef TESTS_EVERY_ORDER_H
 #define TESTS_EVERY_ORDER_H
 
@@ -6,7 +6,7 @@
 
 #define EVERY_ORDER_OPS_MAX 6u
 
-/* One of them explains what all clients saw. */
+/* Returns true if some order of the operations explains all results that the clients saw. */
 bool every_order_explains(const struct history_op *ops, size_t n);
 
 #endif

@@ -1,4 +1,3 @@
-/* See histories.h. */
 #include "tests/unit/histories.h"
 
 #include <stdio.h>
@@ -43,7 +42,7 @@ static void note(struct history_op *op, unsigned key, const struct cell *cell)
 		.key = key, .value = cell->value, .revision = cell->value == 0 ? 0 : cell->revision};
 }
 
-/* False: it is the only step, and there is no such key. */
+/* Returns false if the whole operation fails because the key does not exist. */
 static bool run_step(struct model *model, struct history_op *op, const struct history_step *step)
 {
 	struct cell *cell = &model->cells[step->key];
@@ -97,7 +96,7 @@ bool histories_writes(const struct history_op *op)
 	return false;
 }
 
-/* What the operation does to a correct store, and its answer. */
+/* Applies the operation to the model store and records the correct answer in `op`. */
 static void take_effect(struct history_op *op, struct model *model)
 {
 	op->outcome = LIN_OK;
@@ -154,12 +153,12 @@ static void draw(struct history_op *op, const struct history_shape *shape, const
 	unsigned key = (unsigned)histories_random(shape->keys);
 	uint64_t kind = histories_random(10);
 	op->n_steps = 1;
-	if (kind < 2) { /* on one key */
+	if (kind < 2) { /* a single get, put or delete */
 		op->plain = true;
 		op->steps[0] =
 			kind == 0 ? (struct history_step){.kind = LIN_STEP_GET, .key = key} : draw_write(shape, unique);
 		op->steps[0].ttl = LIN_TTL_NONE;
-	} else if (kind == 2) { /* cas */
+	} else if (kind == 2) { /* compare-and-swap */
 		op->plain = true;
 		op->steps[0] = draw_check(shape, model, key);
 		op->steps[1] =
@@ -252,7 +251,7 @@ void histories_spoil(struct history_op *ops, size_t n)
 	struct history_op *a = &ops[histories_random(n)];
 	const struct history_op *b = &ops[histories_random(n)];
 	switch (histories_random(6)) {
-	case 0: /* it saw what another one saw */
+	case 0: /* give a the value that b read */
 		if (a->n_seen > 0 && b->n_seen > 0 && !a->more) {
 			unsigned key = a->seen[0].key;
 			a->seen[0] = b->seen[histories_random(b->n_seen)];
@@ -262,24 +261,24 @@ void histories_spoil(struct history_op *ops, size_t n)
 					(struct history_seen){.key = key, .value = 1, .revision = LIN_REVISION_NONE};
 		}
 		break;
-	case 1: /* a write of something else */
+	case 1: /* change the value that a wrote */
 		a->steps[a->n_steps - 1].value = b->steps[b->n_steps - 1].value + (b->steps[b->n_steps - 1].value == 0);
 		break;
-	case 2: /* a page or a count without a key */
+	case 2: /* drop a key from a scan, or change a count */
 		if (a->steps[0].kind == LIN_STEP_SCAN && a->n_seen > 1 && a->outcome == LIN_OK)
 			a->n_seen--;
 		if (a->steps[0].kind == LIN_STEP_COUNT)
 			a->number = a->number > 0 ? a->number - 1 : 1;
 		break;
-	case 3: /* the revision of another one */
+	case 3: /* give a the revision of b */
 		if (a->outcome == LIN_OK && b->outcome == LIN_OK && a->revision != 0 && b->revision != 0)
 			a->revision = b->revision;
 		break;
-	case 4: /* another key */
+	case 4: /* change the key of the last step */
 		if (a->n_steps > 1 && !a->plain)
 			a->steps[a->n_steps - 1].key = b->steps[0].key;
 		break;
-	case 5: /* it saw no key, or less of its time */
+	case 5: /* make a read miss its key, or halve a reported TTL */
 		if (a->n_seen > 0 && a->steps[0].kind != LIN_STEP_SCAN)
 			a->seen[a->n_seen - 1] = (struct history_seen){.key = a->seen[a->n_seen - 1].key};
 		if (a->steps[0].kind == LIN_STEP_TTL && a->number != LIN_TTL_NONE)

@@ -1,6 +1,6 @@
 /*
- * Random histories of clients of a correct store, for tests of the linearizability checker: operations of several steps, ranges and
- * deadlines. They can be made wrong, and handed to the checker.
+ * Generates random client histories of a correct store, to test the linearizability checker. They include transactions, ranges and key
+ * deadlines. A history can be corrupted before it is checked.
  */
 #ifndef TESTS_HISTORIES_H
 #define TESTS_HISTORIES_H
@@ -18,7 +18,7 @@
 #define HISTORIES_KEYS_MAX 64u
 #define HISTORIES_STEPS_MAX 4u
 
-/* Keys are numbers below HISTORIES_KEYS_MAX, values are numbers, 0 is none. Ranges go from `key` to before `end`. */
+/* Keys are numbers below HISTORIES_KEYS_MAX. Values are numbers, and 0 means absent. A range is [key, end). */
 struct history_step {
 	enum lin_step_kind kind;
 	unsigned key, end;
@@ -34,13 +34,13 @@ struct history_op {
 	struct history_step steps[HISTORIES_STEPS_MAX];
 	struct history_seen seen[HISTORIES_KEYS_MAX];
 	size_t n_steps, n_seen;
-	uint64_t called, returned; /* places in the history, and times; returned UINT64_MAX: never */
+	uint64_t called, returned; /* logical times; returned is UINT64_MAX if no answer came */
 	uint64_t revision, number;
 	enum lin_outcome outcome;
 	unsigned client;
-	unsigned key; /* of a mismatch */
+	unsigned key; /* the key whose condition failed */
 	bool more;
-	bool plain; /* an operation on one key, by the calls for these */
+	bool plain; /* a single-key operation, fed with lin_invoke() */
 };
 
 struct history_shape {
@@ -56,15 +56,15 @@ void histories_seed(uint64_t seed);
 uint64_t histories_random(uint64_t bound);
 
 /*
- * Runs clients against a correct store: each operation is called, takes effect, returns, at random moments in this order. A lost
- * answer may stand for an effect that came, comes later, or never comes.
+ * Simulates clients of a correct store. Each operation is called, takes effect and returns at random moments. A write whose answer is
+ * lost may take effect at any later time, or never.
  */
 void histories_draw(struct history_op *ops, size_t n, const struct history_shape *shape);
-void histories_spoil(struct history_op *ops, size_t n); /* makes the history wrong, perhaps */
-void histories_conceal(struct history_op *op);		/* it tells no revisions */
+void histories_spoil(struct history_op *ops, size_t n); /* a random change that may break linearizability */
+void histories_conceal(struct history_op *op);		/* removes the revisions from the answer */
 bool histories_writes(const struct history_op *op);
 
-/* A checker that has heard of all operations, in the order of their times. */
+/* Returns a new checker that was fed all calls and returns in time order. */
 struct lin_checker *histories_feed(const struct history_op *ops, size_t n, const struct lin_options *options);
 enum lin_verdict histories_judge(const struct history_op *ops, size_t n, const struct lin_options *options);
 

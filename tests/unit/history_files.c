@@ -21,7 +21,7 @@ static void check_explanation(struct lin_checker *checker, const char *const exp
 	free(text);
 }
 
-/* explained: NULL if nothing is to be explained. */
+/* The explanation of a violation must contain both `explained` strings, unless `explained` is NULL. */
 static enum lin_verdict verdict_of_file(const char *path, const struct lin_options *options,
 					const char *const explained[2])
 {

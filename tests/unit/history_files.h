@@ -1,4 +1,4 @@
-/* Histories in files and texts, for tests of the linearizability checker. */
+/* Reads histories from files and strings, for tests of the linearizability checker. */
 #ifndef TESTS_HISTORY_FILES_H
 #define TESTS_HISTORY_FILES_H
 
@@ -6,12 +6,12 @@
 
 #define HISTORIES "tests/linearizability/histories/"
 
-/* Every history of the folder has this verdict, with each of these options. With the first ones, both texts are in the explanation of a
- * violation. */
+/* Asserts that every history in the folder gets the wanted verdict with each set of options. With options[0], the explanation of a
+ * violation must contain both `explained` strings. */
 void check_histories(const char *folder, enum lin_verdict wanted, const struct lin_options *options, unsigned n_options,
 		     const char *const explained[2]);
 
-/* The result of lin_read for this text. */
+/* Parses the text with lin_read() and returns its result. */
 int read_history(const char *text, char message[LIN_MESSAGE_SIZE], const struct lin_options *options);
 
 #endif

@@ -70,7 +70,7 @@ struct kv_model kv_model_copy(const struct kv_model *model)
 	return copy;
 }
 
-/* Compares items with the model's, one after the other, and stops after `limit`. */
+/* State of a walk that compares a snapshot's items with the model and stops after `limit` items. */
 struct comparison {
 	const struct kv_model *model;
 	size_t next;

@@ -1,4 +1,4 @@
-/* What the store must hold, as a sorted array: too simple to be wrong. */
+/* A reference model of the store: a sorted array of the expected items. */
 #ifndef TESTS_KV_MODEL_H
 #define TESTS_KV_MODEL_H
 
@@ -12,7 +12,7 @@ struct kv_model_item {
 	uint8_t key[KV_MODEL_KEY_SIZE_MAX];
 	uint16_t key_size;
 	uint16_t value_size;
-	uint64_t revision; /* the value's bytes follow from it */
+	uint64_t revision; /* also the seed of the value's bytes */
 };
 
 struct kv_model {
@@ -22,15 +22,15 @@ struct kv_model {
 
 struct kv_model kv_model_new(void);
 struct kv_model kv_model_copy(const struct kv_model *model);
-/* The first item that is not below the key. */
+/* Returns the index of the first item whose key is >= `key`. */
 size_t kv_model_find(const struct kv_model *model, const uint8_t *key, size_t key_size, bool *ret_found);
 void kv_model_put(struct kv_model *model, const uint8_t *key, size_t key_size, size_t value_size, uint64_t revision);
-void kv_model_fill(uint8_t *value, size_t size, uint64_t revision); /* the bytes of a value */
+void kv_model_fill(uint8_t *value, size_t size, uint64_t revision); /* generates the value for a revision */
 
-/* The snapshot has the same items: all, or the 100 that begin at the key or after it. */
+/* Asserts that the snapshot has the model's items. kv_model_compare_from() checks only 100 items, starting at a key. */
 void kv_model_compare(const struct kv_snapshot *snapshot, const struct kv_model *model);
 bool kv_model_equals(const struct kv_snapshot *snapshot,
-		     const struct kv_model *model); /* for a thread: fails no test */
+		     const struct kv_model *model); /* does not assert, so other threads may call it */
 void kv_model_compare_from(const struct kv_snapshot *snapshot, const struct kv_model *model, const uint8_t *key,
 			   size_t key_size, bool after);
 

@@ -1,5 +1,5 @@
 /*
- * A store to run transactions on, for tests: steps in, results out.
+ * Test fixture that runs transactions on a store and decodes their results.
  */
 #ifndef TESTS_KV_STEPS_H
 #define TESTS_KV_STEPS_H
@@ -14,17 +14,17 @@
 #include <string.h>
 #include <cmocka.h>
 
-#define NOW 1000000u /* the time of entries, unless a test says another */
+#define NOW 1000000u /* default timestamp of log entries, in ms */
 
 struct bench {
 	struct kv_store *store;
 	uint64_t index;
 	uint64_t time_ms;
-	struct kv_reply reply; /* to the last transaction */
+	struct kv_reply reply; /* reply to the last transaction */
 	struct kv_results results;
 };
 
-/* Key, then what else the step has. */
+/* Builds a transaction step from an operation, a key and further field initializers. */
 #define STEP(op, name, ...)                                                                                            \
 	(struct kv_step)                                                                                               \
 	{                                                                                                              \
@@ -89,7 +89,7 @@ static inline struct kv_reply bench_steps(struct bench *bench, const struct kv_s
 	return bench->reply;
 }
 
-/* The next result of the last transaction. */
+/* Returns the next result of the last transaction. */
 static inline struct kv_result bench_next(struct bench *bench)
 {
 	struct kv_result result;
@@ -121,7 +121,7 @@ static inline void put(struct bench *bench, const char *key, const char *value)
 	assert_int_equal(bench_apply(bench, &command).status, KV_OK);
 }
 
-/* The value of the key, "" if there is none; "-" for an empty one. Valid until the next call. */
+/* Returns the key's value in a static buffer. A missing key gives "", and an empty value gives "-". */
 static inline const char *get(const struct bench *bench, const char *key)
 {
 	static char text[200];

@@ -1,4 +1,3 @@
-/* See resp_world.h. */
 #include "tests/unit/resp_world.h"
 
 #include "daemon/base/assert.h"
@@ -18,7 +17,7 @@ static void get_facts(void *arg, struct resp_facts *ret_facts)
 	*ret_facts = (struct resp_facts){.connections = 1, .connections_max = 10, .accepted = 1, .uptime_s = 90};
 }
 
-/* Only the world's own connection listens. */
+/* Only the fixture's own connection may receive pushed messages. */
 static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
 {
 	struct resp_world *world = arg;
@@ -104,7 +103,7 @@ static bool tell_event(void *arg, const struct kv_event *event)
 	return true;
 }
 
-/* Subscribers are told before the writer. */
+/* Applies a write. Subscribers are notified before the writer gets its reply. */
 static void write_store(struct resp_world *world, struct request *request)
 {
 	struct kv_changes_reader reader;
@@ -185,7 +184,7 @@ static void execute(struct resp_world *world, const struct request_call *call)
 
 /* Requests ------------------------------------------------------------------------------------------------- */
 
-/* False: more bytes are needed. */
+/* Handles the next request in the input. Returns false if more bytes are needed. */
 static bool take_one(struct resp_world *world)
 {
 	struct output output = {.pool = &world->pool, .buffer = world->replies};

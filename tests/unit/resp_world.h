@@ -1,5 +1,5 @@
 /*
- * One connection that speaks Redis's protocol, and a store that answers at once: the codec of the bridge without a bridge.
+ * Test fixture: the bridge's Redis codec with a single connection and an in-memory store that answers at once.
  */
 #ifndef RAFT_KV_TESTS_RESP_WORLD_H
 #define RAFT_KV_TESTS_RESP_WORLD_H
@@ -17,20 +17,20 @@ struct resp_world {
 	uint64_t index;
 	struct buffer in;
 	struct buffer out;	 /* replies */
-	struct speaker *asker;	 /* sends what is fed: `speaker`, unless a test names another connection */
-	struct buffer *replies;	 /* for the asker: `out`, unless a test names another buffer */
-	unsigned n_waits;	 /* requests that waited while speaker.busy was set; that ends it */
-	bool ended;		 /* the connection would be closed */
-	enum line_error problem; /* every call is answered with it, if `fails` */
+	struct speaker *asker;	 /* the connection that sends requests; default: `speaker` */
+	struct buffer *replies;	 /* receives the asker's replies; default: `out` */
+	unsigned n_waits;	 /* counts requests that had to wait because the connection was busy */
+	bool ended;		 /* the codec has asked to close the connection */
+	enum line_error problem; /* the error that every request gets while `fails` is set */
 	bool fails;
-	bool mutes; /* messages, as the session does in an older cluster */
+	bool mutes; /* PUBLISH is not replicated, as in a cluster of an older version */
 };
 
 void resp_world_init(struct resp_world *world, const struct key_space *space);
 void resp_world_fini(struct resp_world *world);
-/* As many bytes as came at once. */
+/* Passes bytes to the codec as if a single read() had returned them. */
 void resp_world_feed(struct resp_world *world, const void *bytes, size_t size);
 
-#define RESP_WORLD_TIME_MS UINT64_C(1000000000000) /* the present of the store and of the codec */
+#define RESP_WORLD_TIME_MS UINT64_C(1000000000000) /* the fixed clock of store and codec */
 
 #endif

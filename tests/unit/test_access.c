@@ -1,6 +1,5 @@
 /*
- * A raftd with keys, asked by those who may and those who may not: what each role can request, what happens to a key that is removed, and
- * what a member does when its files are missing or broken.
+ * Tests access keys against a real raftd: the requests that each role may send, removed keys, and missing or broken key files.
  */
 #include "daemon/transport/curve.h"
 #include "daemon/transport/zmq_socket.h"
@@ -28,9 +27,9 @@ struct host {
 	char dir[64], config[96], keyed[64], plain[64];
 	struct key private_keys[N_WHO], public_keys[N_WHO];
 	pid_t raftd;
-	char log[80]; /* its stderr goes there; "": to this one's */
+	char log[80]; /* file for raftd's stderr; "": inherit stderr */
 	struct zmq_context *contexts[N_WHO];
-	struct zmq_socket *sockets[N_WHO]; /* a test that fails leaves them open, and their contexts wait for that */
+	struct zmq_socket *sockets[N_WHO]; /* closed in teardown, because an open socket blocks freeing its context */
 };
 
 static void write_text(const struct host *host, const char *name, const char *text, mode_t mode)
@@ -44,7 +43,7 @@ static void write_text(const struct host *host, const char *name, const char *te
 	assert_int_equal(chmod(path, mode), 0);
 }
 
-/* Without the one that is left out. */
+/* Writes authorized_keys with every key except `left_out`. */
 static void write_keys(const struct host *host, enum who left_out)
 {
 	char text[1000] = "", key[KEY_TEXT_SIZE];
@@ -55,7 +54,7 @@ static void write_keys(const struct host *host, enum who left_out)
 	write_text(host, "authorized_keys", text, 0644);
 }
 
-/* The program beside this test's folder. */
+/* Starts the raftd binary from the parent of this test's directory. */
 static void start_raftd(struct host *host)
 {
 	char path[512];
@@ -134,7 +133,7 @@ static int host_remove(void **state)
 /* Requests ------------------------------------------------------------------------------------------------- */
 
 struct caller {
-	struct zmq_socket *socket; /* of the host */
+	struct zmq_socket *socket; /* owned by struct host */
 	struct kv_frame frame;
 };
 
@@ -178,7 +177,7 @@ static void send_request(struct caller *caller, uint8_t type)
 	assert_int_equal(zmq_socket_send(caller->socket, NULL, caller->frame.buf, caller->frame.len), 0);
 }
 
-/* The next answer of a frame; its data are copied to text. */
+/* Returns the code of the frame's next answer and copies its data to `text`. */
 static uint8_t next_answer(struct kv_frame_reader *reader, char text[256])
 {
 	struct kv_frame_item item;
@@ -192,7 +191,7 @@ static uint8_t next_answer(struct kv_frame_reader *reader, char text[256])
 	return answer.answer;
 }
 
-/* Waits for a frame. Its first answer; *ret_reader has the others until the next call. */
+/* Waits for a frame and returns its first answer. *ret_reader yields the remaining answers until the next call. */
 static uint8_t take_answer(struct caller *caller, char text[256], struct kv_frame_reader *ret_reader)
 {
 	struct zmq_identity from;
@@ -214,7 +213,7 @@ static uint8_t ask(struct caller *caller, uint8_t type, char text[256])
 	return take_answer(caller, text, &reader);
 }
 
-/* A member that is starting has no leader. */
+/* Polls until the member is the leader. */
 static void wait_leader(struct caller *caller)
 {
 	char text[256];
@@ -257,7 +256,7 @@ static void test_each_role_may_do_what_the_table_says(void **state)
 static void test_reads_are_for_all_roles(void **state)
 {
 	(void)state;
-	/* daemon/reads.c answers the reads of a frame together, and refuses none. */
+	/* Every role must be allowed to read, because daemon/reads.c answers reads in batches without an access check. */
 	assert_int_equal(kv_access_callers(KV_REQUEST_GET),
 			 KV_CALLER_CLIENT | KV_CALLER_OPERATOR | KV_CALLER_MEMBER | KV_CALLER_ITSELF);
 	assert_int_equal(kv_access_callers(200), KV_CALLER_OPERATOR);
@@ -280,7 +279,7 @@ static void test_a_removed_key_is_out_after_a_reload(void **state)
 	struct host *host = *state;
 	struct caller client, operator;
 	char text[256];
-	FILE *config = fopen(host->config, "a"); /* at a higher level the list is in the log */
+	FILE *config = fopen(host->config, "a"); /* above feature level 4, keys come from the Raft log */
 	assert_true(config != NULL && fputs("feature_level_max = 4\n", config) >= 0 && fclose(config) == 0);
 	start_raftd(host);
 	caller_open(host, CLIENT, true, &client);
@@ -288,7 +287,7 @@ static void test_a_removed_key_is_out_after_a_reload(void **state)
 	wait_leader(&client);
 	wait_leader(&operator);
 	write_keys(host, CLIENT);
-	wait_leader(&client); /* the file alone changes nothing */
+	wait_leader(&client); /* the removed key works until the reload */
 	assert_int_equal(ask(&operator, KV_REQUEST_RELOAD, text), KV_ANSWER_OK);
 	while (zmq_socket_link_event(client.socket) != ZMQ_LINK_NONE)
 		;
@@ -307,7 +306,7 @@ static void test_a_removed_key_is_out_after_a_reload(void **state)
 	caller_close(&operator);
 }
 
-/* The sender keeps its role while the list is read again. */
+/* Requests that follow a reload in the same frame are still checked against the sender's role. */
 static void test_a_reload_gives_the_rest_of_its_frame_no_rights(void **state)
 {
 	struct host *host = *state;
@@ -345,7 +344,7 @@ static void test_a_broken_list_changes_nothing(void **state)
 	caller_close(&operator);
 }
 
-/* Exit status 78: the configuration is wrong, and systemd does not try again. */
+/* raftd exits with 78 (EX_CONFIG), so that systemd does not restart it. */
 static void test_a_member_does_not_start_with_files_missing(void **state)
 {
 	struct host *host = *state;
@@ -359,7 +358,7 @@ static void test_a_member_does_not_start_with_files_missing(void **state)
 	write_text(host, "private/cluster.key", key_format(&host->private_keys[OPERATOR], text), 0600);
 	start_raftd(host);
 	assert_int_equal(stop_raftd(host, 0), 78);
-	/* A lost file must not open the store. */
+	/* A missing authorized_keys must not turn authentication off. */
 	write_text(host, "private/cluster.key", key_format(&host->private_keys[CLUSTER], text), 0600);
 	(void)snprintf(path, sizeof path, "%s/authorized_keys", host->dir);
 	assert_int_equal(unlink(path), 0);
@@ -381,11 +380,11 @@ static size_t resident(pid_t pid)
 	FILE *file = fopen(path, "r");
 	assert_non_null(file);
 	assert_int_equal(fscanf(file, "%zu %zu", &pages, &in_memory), 2);
-	(void)fclose(file); /* was only read */
+	(void)fclose(file); /* the file was only read */
 	return in_memory * (size_t)sysconf(_SC_PAGESIZE);
 }
 
-/* A raftd that writes its journal to a file. */
+/* Starts raftd with its stderr redirected to a file, and connects a client. */
 static void start_logged(struct host *host, struct caller *ret_client)
 {
 	(void)snprintf(host->log, sizeof host->log, "%s/log", host->dir);
@@ -398,16 +397,16 @@ static bool is_logged(const struct host *host, struct caller *client, const char
 {
 	char text[4000];
 
-	wait_leader(client); /* the member has a turn */
+	wait_leader(client); /* lets raftd run its event loop */
 	FILE *file = fopen(host->log, "r");
 	assert_non_null(file);
 	text[fread(text, 1, sizeof text - 1, file)] = '\0';
-	(void)fclose(file); /* was only read */
+	(void)fclose(file); /* the file was only read */
 	return strstr(text, line) != NULL;
 }
 
-/* One that connects as if there were no keys is named, by its address. The member may be too slow to note the address of one attempt, so
- * the test connects again, as every program does. */
+/* raftd logs the address of a client that connects without keys. The test retries, because raftd may be too slow to see the address of a
+ * single attempt. */
 static void test_a_connection_without_keys_is_named(void **state)
 {
 	struct host *host = *state;
@@ -419,14 +418,14 @@ static void test_a_connection_without_keys_is_named(void **state)
 		assert_true(now_ms() < deadline);
 		int fd = raw_connect((uint16_t)atoi(strrchr(host->keyed, ':') + 1));
 		assert_true(fd >= 0);
-		wait_leader(&client); /* meanwhile the member notes the address */
+		wait_leader(&client); /* gives raftd time to record the address */
 		assert_false(raw_handshake(fd, NULL, 0));
 		close(fd);
 	}
 	caller_close(&client);
 }
 
-/* So is one with the files of another cluster. It never shows its own key. */
+/* raftd logs the address of a client that has another cluster's key files. The handshake fails before the client sends its own key. */
 static void test_a_connection_to_another_cluster_is_named(void **state)
 {
 	struct host *host = *state;
@@ -444,12 +443,12 @@ static void test_a_connection_to_another_cluster_is_named(void **state)
 	caller_close(&client);
 }
 
-/* libzmq would take a command of up to 4 MiB from everybody, and hold it until the handshake's time is over. */
+/* By default, libzmq buffers a command of up to 4 MiB from any unauthenticated peer until the handshake times out. */
 static void test_a_stranger_cannot_fill_the_memory(void **state)
 {
 	enum { CONNECTIONS = 50, BYTES = 4000000 };
 	static const uint8_t greeting[64] = {0xFF, 0, 0, 0, 0, 0, 0, 0, 1, 0x7F, 3, 1, 'C', 'U', 'R', 'V', 'E'};
-	/* The header of a command of BYTES. It never ends: a complete one would be refused, and freed. */
+	/* This header announces a command that is never completed. libzmq would refuse and free a complete command. */
 	static const uint8_t header[] = {
 		ZMTP_COMMAND | ZMTP_LONG, 0, 0, 0, 0, 0, 0x3D, 0x09, 0, 5, 'H', 'E', 'L', 'L', 'O'};
 	struct host *host = *state;
@@ -458,7 +457,7 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 	uint8_t *hello = calloc(1, BYTES);
 	assert_non_null(hello);
 	memcpy(hello, header, sizeof header);
-	assert_int_equal(setenv("ASAN_OPTIONS", "quarantine_size_mb=4", 1), 0); /* or it keeps 256 MB of freed memory */
+	assert_int_equal(setenv("ASAN_OPTIONS", "quarantine_size_mb=4", 1), 0); /* by default ASan keeps 256 MB of freed memory */
 	start_raftd(host);
 	assert_int_equal(unsetenv("ASAN_OPTIONS"), 0);
 	caller_open(host, CLIENT, true, &client);
@@ -468,7 +467,7 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 		fds[k] = raw_connect((uint16_t)atoi(strrchr(host->keyed, ':') + 1));
 		assert_true(fds[k] >= 0);
 		assert_true(raw_write(fds[k], greeting, sizeof greeting));
-		(void)raw_write(fds[k], hello, BYTES); /* it may be closed meanwhile */
+		(void)raw_write(fds[k], hello, BYTES); /* raftd may have closed the connection */
 	}
 	assert_in_range(resident(host->raftd), 0, before + CONNECTIONS * BYTES / 3);
 	for (unsigned k = 0; k < CONNECTIONS; k++)

@@ -1,5 +1,6 @@
 /*
- * The growth of commands (kv/store/growth.h) and what a leader makes of it (daemon/admission.h): random writes against what they really add.
+ * Tests the estimate of how much a command enlarges the store (kv/store/growth.h), and the leader's size limit (daemon/admission.h).
+ * Estimates for random writes are compared with their real growth.
  */
 #include "daemon/admission.c"
 
@@ -10,7 +11,7 @@
 #define MIB (UINT64_C(1) << 20)
 #define IN_FLIGHT_MAX 64U
 #define STEPS_MAX 5U
-/* Of the tree of keys and the index of deadlines: kv_amount.memory leaves out single splits. */
+/* Allowance for a node split in both the key tree and the deadline index. kv_amount.memory does not count single splits. */
 #define TWO_NODES (2 * (sizeof(struct kv_node) + 16))
 
 static uint64_t random_state = 1;
@@ -21,7 +22,7 @@ static unsigned pick(unsigned below)
 	return (unsigned)((random_state >> 33) % below);
 }
 
-/* Few keys, so that steps meet. Half of them begin with "a". */
+/* Picks from only a few keys, so that steps collide. Half of the keys begin with "a". */
 static const char *pick_key(void)
 {
 	static const char *const keys[] = {"a", "a1", "a-key-with-a-name-that-is-much-longer-than-the-others",
@@ -55,7 +56,7 @@ static struct kv_step pick_step(void)
 	return step;
 }
 
-/* Its value is to be freed. */
+/* The caller frees the result with free_command(). */
 static struct kv_command command_of(const struct kv_step *steps, unsigned n)
 {
 	size_t size;
@@ -110,7 +111,7 @@ static void no_command_adds_more_than_its_growth(void **state)
 	bench_free(&bench);
 }
 
-/* The longest keys, with the longest separators. The bound is not far above what they take. */
+/* Even with the longest keys, the memory estimate is an upper bound, and at most 20 % too high. */
 static void new_keys_pay_for_their_nodes(void **state)
 {
 	struct bench bench = bench_new();
@@ -131,7 +132,7 @@ static void new_keys_pay_for_their_nodes(void **state)
 	bench_free(&bench);
 }
 
-/* The socket of an application reaches only its own keys. */
+/* Finds a copy or move between prefixes. An application cannot send that, because its socket reaches only its own keys. */
 static bool reads_other_prefix(const struct kv_command *command)
 {
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
@@ -143,7 +144,7 @@ static bool reads_other_prefix(const struct kv_command *command)
 	return false;
 }
 
-/* Writes are accepted and applied in any rhythm, and now and then another term begins. */
+/* Admits and applies random writes in a random interleaving, with occasional new terms. The store must stay within `max`. */
 static void write_within(size_t prefix_size, struct kv_amount max)
 {
 	struct bench bench = bench_new();
@@ -238,7 +239,7 @@ static void a_full_store_takes_what_enlarges_nothing(void **state)
 	bench_free(&leader.bench);
 }
 
-/* All other writes of its host would wait behind each copy. */
+/* A COPY that waited for admission would delay all later writes from its host. */
 static void copies_of_small_values_do_not_wait(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = MIB};
@@ -266,7 +267,7 @@ static void a_write_that_waits_twice_goes_first(void **state)
 	assert_int_equal(offer(&leader, 1, small), ADMISSION_ACCEPT);
 	assert_int_equal(offer(&leader, 2, copy), ADMISSION_WAIT);
 	assert_int_equal(offer(&leader, 1, small), ADMISSION_WAIT);
-	leader.now_us += ADMISSION_PRIORITY_US; /* the client may be gone */
+	leader.now_us += ADMISSION_PRIORITY_US; /* the waiting write loses its priority */
 	assert_int_equal(offer(&leader, 1, small), ADMISSION_ACCEPT);
 	assert_int_equal(offer(&leader, 2, copy), ADMISSION_WAIT);
 	admission_update(&leader.admission, 1, 3, 3);

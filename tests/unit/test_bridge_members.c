@@ -1,5 +1,5 @@
 /*
- * raft-bridge and the members that it was not told of: those that join, move, or are found again after a restart.
+ * Tests how raft-bridge discovers members that are not in its configuration file, and how it remembers them across a restart.
  */
 #include "tests/unit/bridge_fixture.h"
 
@@ -21,7 +21,7 @@ static int start_patient(void **state)
 	return fixture_start(state, PATIENT_KEYS);
 }
 
-/* Asks for the status until it has so many members. */
+/* Polls `status` until the bridge lists `n` members. */
 static void wait_for_members(struct fixture *f, int fd, unsigned n)
 {
 	int64_t deadline = fixture_now_ms() + WAIT_MS;
@@ -39,7 +39,7 @@ static void wait_for_members(struct fixture *f, int fd, unsigned n)
 	}
 }
 
-/* The bridge knows members 1 and 2, of which 2 leads; then the third joins, which it is not told. */
+/* The bridge learns of members 1 and 2, and member 2 leads. Then member 3 joins without the bridge being notified. */
 static int let_a_member_join(struct fixture *f)
 {
 	int fd = fixture_connect(f);
@@ -62,7 +62,7 @@ static void a_leader_that_joined_later_is_found_when_the_old_one_steps_down(void
 	fixture_elect(f, 2);
 	fixture_say(f, fd, "put a 3\n");
 	fixture_expect(f, fd, "OK 4");
-	assert_true(fixture_now_ms() < begin + 3000); /* sooner than the membership is asked for in any case */
+	assert_true(fixture_now_ms() < begin + 3000); /* faster than the periodic membership query */
 	close(fd);
 }
 
@@ -80,7 +80,7 @@ static void a_leader_that_joined_later_is_found_when_the_old_one_falls_silent(vo
 	close(fd);
 }
 
-/* Two join the only member that the bridge knows. No connection breaks and nobody else is elected until that one dies. */
+/* Two members join the only member that the bridge knows. The bridge must discover them without an election or a broken connection. */
 static void members_that_join_are_known_before_the_one_that_can_name_them_is_gone(void **state)
 {
 	struct fixture *f = *state;
@@ -88,7 +88,7 @@ static void members_that_join_are_known_before_the_one_that_can_name_them_is_gon
 	fixture_say(f, fd, "put a 1\n");
 	fixture_expect(f, fd, "OK 2");
 	fixture_set_membership(f, 5, 1);
-	fixture_close_member(f, 2); /* asks for the membership */
+	fixture_close_member(f, 2); /* makes the bridge query the membership */
 	wait_for_members(f, fd, 1);
 	fixture_open_member(f, 2);
 	fixture_set_membership(f, 9, 3);
@@ -112,14 +112,14 @@ static void a_member_that_could_not_be_connected_to_is_tried_again(void **state)
 	int64_t deadline = fixture_now_ms() + WAIT_MS;
 	while (f->members[1].n_memberships == asked && fixture_now_ms() < deadline)
 		fixture_pump(f, 5);
-	fixture_say(f, fd, "get a\n"); /* is answered after that */
+	fixture_say(f, fd, "get a\n"); /* answered after the membership query */
 	fixture_expect(f, fd, "VALUE 3 2");
 	assert_int_equal(prlimit(f->bridge, RLIMIT_NOFILE, &before, NULL), 0);
 	wait_for_members(f, fd, 3);
 	close(fd);
 }
 
-/* A restored cluster begins with a low term, and its membership has an index that is older than the last one of before. */
+/* A cluster restored from a backup has a lower term and a lower membership index than the bridge saw before. */
 static void the_membership_of_a_cluster_that_was_made_anew_is_followed(void **state)
 {
 	struct fixture *f = *state;
@@ -134,7 +134,6 @@ static void the_membership_of_a_cluster_that_was_made_anew_is_followed(void **st
 	close(fd);
 }
 
-/* Refused at once, so that the delete that waits after it makes room. */
 static void the_members_are_remembered_when_the_file_is_out_of_date(void **state)
 {
 	struct fixture *f = *state;
@@ -163,7 +162,7 @@ static void a_damaged_memory_is_ignored(void **state)
 	close(fd);
 	snprintf(path, sizeof path, "%s/members", f->dir);
 	FILE *file = fopen(path, "r+");
-	assert_non_null(file); /* it was written */
+	assert_non_null(file); /* the bridge has saved the members */
 	assert_int_equal(fseek(file, 60, SEEK_SET), 0);
 	fputc(0xff, file);
 	assert_int_equal(fclose(file), 0);

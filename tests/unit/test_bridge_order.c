@@ -1,4 +1,4 @@
-/* raft-bridge as a process: the order of requests that a client sends without waiting for answers. */
+/* Tests with a real raft-bridge process that pipelined requests take effect in order. */
 #include "tests/unit/bridge_fixture.h"
 
 #include <setjmp.h>
@@ -34,7 +34,7 @@ static void expect_status(struct fixture *f, int fd)
 	fixture_expect(f, fd, "OK");
 }
 
-/* The read is answered before the status. */
+/* The member answers the get first, but the client must receive the status first. */
 static void an_empty_value_waits_for_its_turn(void **state)
 {
 	struct fixture *f = *state;
@@ -51,7 +51,7 @@ static void an_empty_value_waits_for_its_turn(void **state)
 	close(fd);
 }
 
-/* From now on the bridge knows that values are small. */
+/* Connects and reads a small value, so that the bridge expects small values and pipelines its reads. */
 static int connect_with_small_values(struct fixture *f)
 {
 	int fd = fixture_connect(f);
@@ -71,11 +71,11 @@ static void reads_among_writes_fail_with_them(void **state)
 	fixture_say(f, fd, "put a 2\nget a\nput a 3\nget a\n");
 	for (unsigned k = 0; k < 4; k++)
 		fixture_expect_start(f, fd, "ERR no_quorum ");
-	assert_in_range(fixture_now_ms() - begin, 950, 1500); /* not twice 1000 */
+	assert_in_range(fixture_now_ms() - begin, 950, 1500); /* all requests fail within a single timeout */
 	close(fd);
 }
 
-/* The leader refuses the write once, and answers the read after it. */
+/* The leader refuses the write once, but answers the read that follows it. */
 static void a_read_that_is_asked_again_waits_for_the_writes_before_it(void **state)
 {
 	struct fixture *f = *state;
@@ -95,7 +95,7 @@ static void pump(struct fixture *f, unsigned ms)
 		fixture_pump(f, 5);
 }
 
-/* The first read is still to be sent when the second one is answered. */
+/* The second read is answered while the first read still awaits its retry. */
 static void a_read_shows_no_older_value_than_the_one_before_it(void **state)
 {
 	struct fixture *f = *state;
@@ -116,7 +116,7 @@ static void a_read_shows_no_older_value_than_the_one_before_it(void **state)
 	close(other);
 }
 
-/* Two reads wait for the status, and the second one has the older value. */
+/* Two reads queue up after a slow status request, and the second read was answered before the first. */
 static void a_read_that_is_outdated_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -137,7 +137,7 @@ static void a_read_that_is_outdated_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The first leader answers only the last read, and the next one loses the answer to the second, which fails. A write follows. */
+/* The first leader answers only the third read. The next leader loses its answer to the second read, which therefore fails. */
 static void a_read_after_a_failed_one_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -152,14 +152,14 @@ static void a_read_after_a_failed_one_does_not_see_a_later_write(void **state)
 	fixture_close_member(f, 0);
 	fixture_expect(f, fd, "VALUE 2 1");
 	fixture_expect_start(f, fd, "ERR ");
-	char *line = fixture_read_line(f, fd, NULL); /* it may fail with the one before it */
+	char *line = fixture_read_line(f, fd, NULL); /* the third read may fail together with the second */
 	assert_true(strcmp(line, "VALUE 2 1") == 0 || strncmp(line, "ERR no_quorum ", 14) == 0);
 	free(line);
 	fixture_expect(f, fd, "OK 3");
 	close(fd);
 }
 
-/* The first read is answered last, by another leader, while the status is still open. */
+/* A new leader answers the first read after the second read, while the status request is still pending. */
 static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -181,7 +181,7 @@ static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The second read is answered first, and is asked again: the first one may have shown a newer state. A write of another key follows. */
+/* The second read is answered first, so the bridge repeats it to avoid returning an older state. A write to another key follows. */
 static void a_write_follows_a_read_that_is_asked_again(void **state)
 {
 	struct fixture *f = *state;
@@ -204,7 +204,7 @@ static void a_write_follows_a_read_that_is_asked_again(void **state)
 	close(fd);
 }
 
-/* No request waits for another, and no read takes an entry of the log. */
+/* Reads and writes of different keys are in flight together, and the reads add no log entries. */
 static void reads_and_writes_of_other_keys_are_under_way_together(void **state)
 {
 	struct fixture *f = *state;
@@ -214,7 +214,7 @@ static void reads_and_writes_of_other_keys_are_under_way_together(void **state)
 	leader->loses_replies = true;
 	fixture_say(f, fd, "put b 1\nget a\nput c 1\nget b\nput d 1\nget c\nput a 2\n");
 	fixture_await_write(f, n_writes);
-	assert_int_equal(leader->n_writes, n_writes + 3); /* the last put waits for the read of its key */
+	assert_int_equal(leader->n_writes, n_writes + 3); /* the last put waits for `get a` */
 	assert_int_equal(leader->n_ordered, 3);
 	assert_int_equal(f->index, index + 3);
 	leader->loses_replies = false;
@@ -228,7 +228,7 @@ static void reads_and_writes_of_other_keys_are_under_way_together(void **state)
 	close(fd);
 }
 
-/* The bridge takes values for small until the first answer comes. It has not seen how this one grew. */
+/* The bridge expects small values, because it has not seen "big" grow. Its memory must stay bounded while the client does not read. */
 static void a_pipeline_of_writes_and_large_values_is_read_late(void **state)
 {
 	enum { PAIRS = 520 };
@@ -269,7 +269,7 @@ static int start_with_metrics(void **state)
 	return fixture_start(state, keys);
 }
 
-/* What the bridge tells Prometheus. */
+/* Asserts that the bridge's Prometheus metrics contain `expected`. */
 static void expect_metric(struct fixture *f, const char *expected)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -290,7 +290,7 @@ static void expect_metric(struct fixture *f, const char *expected)
 	close(fd);
 }
 
-/* The read waits for the write, whose outcome stays unknown. */
+/* A read that waits for a write with an unknown outcome is not itself counted as unknown. */
 static void a_read_that_is_answered_does_not_count_as_unknown(void **state)
 {
 	struct fixture *f = *state;
@@ -303,14 +303,14 @@ static void a_read_that_is_answered_does_not_count_as_unknown(void **state)
 	close(fd);
 }
 
-/* All of it is sent before anything is refused. */
+/* The bridge sends the whole pipeline before the leader refuses the first write. */
 static void reads_among_writes_that_fail_are_answered(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");
 	fixture_expect(f, fd, "OK 2");
-	fixture_say(f, fd, "get a\n"); /* from now on it knows that values are small */
+	fixture_say(f, fd, "get a\n"); /* makes the bridge expect small values */
 	fixture_expect(f, fd, "VALUE 2 1");
 	f->disk_full = true;
 	fixture_say(f, fd, "put a 2\nget a\nget b\nput a 3\nttl a\nstatus\nput b 1\nget a\n");
@@ -327,7 +327,7 @@ static void reads_among_writes_that_fail_are_answered(void **state)
 	close(fd);
 }
 
-/* The read fails where the writes do not. The later write waits until then. */
+/* The leader refuses reads but accepts writes. The second put must wait until the get has failed. */
 static void a_read_that_failed_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -356,7 +356,7 @@ static void a_leader_that_does_not_order_reads_gets_them_after_the_writes(void *
 	close(fd);
 }
 
-/* The first copy is lost, and the second one is refused: the cluster's level is too low for it. */
+/* The first attempt of the write gets no answer. The retry is refused because the cluster's feature level is too low. */
 static void a_refused_write_with_a_copy_in_doubt_holds_up_no_other(void **state)
 {
 	struct fixture *f = *state;
@@ -382,7 +382,7 @@ static void holds_that_wait_for_each_other_fail_together(void **state)
 		fixture_say(f, fd, "hold lock me\n");
 	for (unsigned k = 0; k < 20; k++)
 		fixture_expect_start(f, fd, "ERR no_quorum ");
-	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* not 20 times 300 */
+	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* the 20 timeouts must not add up */
 	close(fd);
 }
 

@@ -1,4 +1,4 @@
-/* raft-bridge as a process: how much time requests have that wait for each other, and for a leader. */
+/* Tests with a real raft-bridge process the timeouts of requests that wait for each other or for a leader. */
 #include "tests/unit/bridge_fixture.h"
 
 #include <setjmp.h>
@@ -30,7 +30,7 @@ static void say_pairs(struct fixture *f, int fd, unsigned n)
 		fixture_say(f, fd, "put a 1\nget a\n");
 }
 
-/* From now on there is no leader. */
+/* Connects a client, then leaves the cluster without a leader. */
 static int connect_and_depose(struct fixture *f, int64_t *ret_begin)
 {
 	int fd = fixture_connect(f);
@@ -41,7 +41,7 @@ static int connect_and_depose(struct fixture *f, int64_t *ret_begin)
 	return fd;
 }
 
-/* A read waits for the writes before it on its connection and the reverse, but not for the time of each in turn. */
+/* Reads and writes on a connection wait for each other, but their timeouts must not add up. */
 static void requests_that_wait_for_each_other_fail_together(void **state)
 {
 	struct fixture *f = *state;
@@ -50,7 +50,7 @@ static void requests_that_wait_for_each_other_fail_together(void **state)
 	say_pairs(f, fd, 10);
 	for (unsigned k = 0; k < 20; k++)
 		fixture_expect_start(f, fd, "ERR no_quorum ");
-	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* not 20 times 300 */
+	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* the 20 timeouts must not add up */
 	fixture_elect(f, 0);
 	f->members[0].busy_every = 1;
 	begin = fixture_now_ms();
@@ -59,11 +59,11 @@ static void requests_that_wait_for_each_other_fail_together(void **state)
 		fixture_expect_start(f, fd, "ERR busy ");
 		fixture_expect(f, fd, "VALUE 2 1");
 	}
-	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* not 10 times 300 */
+	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* the 10 timeouts must not add up */
 	close(fd);
 }
 
-/* The same for requests that are sent while the connection already waits. */
+/* Requests that arrive while earlier requests wait for a leader must not get a second timeout period. */
 static void what_is_sent_meanwhile_fails_with_the_others(void **state)
 {
 	struct fixture *f = *state;
@@ -75,7 +75,7 @@ static void what_is_sent_meanwhile_fails_with_the_others(void **state)
 	say_pairs(f, fd, 10);
 	for (unsigned k = 0; k < 22; k++)
 		fixture_expect_start(f, fd, "ERR no_quorum ");
-	assert_in_range(fixture_now_ms() - begin, 2900, 5500); /* not twice 3000 */
+	assert_in_range(fixture_now_ms() - begin, 2900, 5500); /* all requests fail within a single timeout */
 	close(fd);
 }
 
@@ -85,14 +85,14 @@ static void a_long_pipeline_that_gets_on_does_not_fail(void **state)
 	int fd = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");
 	fixture_expect(f, fd, "OK 2");
-	f->members[0].busy_every = 3; /* after a refusal, all that follow are sent again after some milliseconds */
+	f->members[0].busy_every = 3; /* each refusal delays the later requests by some milliseconds */
 	int64_t begin = fixture_now_ms();
 	say_pairs(f, fd, 250);
 	for (unsigned k = 0; k < 250; k++) {
 		fixture_expect_start(f, fd, "OK ");
 		fixture_expect_start(f, fd, "VALUE ");
 	}
-	assert_true(fixture_now_ms() > begin + 1000); /* longer than any one of them may take */
+	assert_true(fixture_now_ms() > begin + 1000); /* the pipeline outlasted the request timeout */
 	close(fd);
 }
 
@@ -102,7 +102,7 @@ static bool is_answered(int fd)
 	return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
 }
 
-/* Takes what the bridge sends only every 20 ms, until the client has an answer. Returns the longest time that it took. */
+/* Lets the fake members answer only every 20 ms, until the client has a reply. Returns the longest interval that occurred. */
 static int64_t answer_slowly(struct fixture *f, int fd)
 {
 	int64_t longest = 0;
@@ -116,7 +116,7 @@ static int64_t answer_slowly(struct fixture *f, int fd)
 	return longest;
 }
 
-/* A copy that is still under way at the deadline leaves the write in doubt. So none is sent that can have no answer by then. */
+/* A retry that is in flight at the timeout makes the outcome unknown. So the bridge sends no retry that cannot be answered in time. */
 static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **state)
 {
 	struct fixture *f = *state;
@@ -127,17 +127,17 @@ static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **st
 		fixture_expect_start(f, fd, "OK ");
 		f->members[0].busy_every = 1;
 		fixture_say(f, fd, "put a 2\nput a 3\n");
-		bool is_slower = answer_slowly(f, fd) > 40; /* the machine is busy */
+		bool is_slower = answer_slowly(f, fd) > 40; /* the test machine was overloaded */
 		for (unsigned n = 0; n < 2; n++)
 			fixture_expect_start(f, fd, is_slower ? "ERR " : "ERR busy ");
 	}
 	close(fd);
 }
 
-/* It was read long before its turn came, and there was no leader then. Since then others are answered, so its own answer may take its time. */
+/* A get is queued while there is no leader. When its turn comes, another client has been answered, so the get must not fail early. */
 static void what_waited_without_a_leader_has_its_time_when_others_are_answered(void **state)
 {
-	enum { STATUSES = 6 }; /* one after the other, 500 ms each */
+	enum { STATUSES = 6 }; /* each status request takes 500 ms, in sequence */
 	struct fixture *f = *state;
 	int fd = fixture_connect(f), other = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");
@@ -169,8 +169,8 @@ static void pump_until(struct fixture *f, int64_t until)
 		fixture_pump(f, 5);
 }
 
-/* Clients of Redis repeat a request soon, so what is sent later must not delay an answer. The other client's write is later than the first
- * one's. */
+/* Redis clients retry quickly, so new requests must not delay the errors for earlier requests. The first client's errors must arrive
+ * before the second client's error. */
 static void a_client_that_keeps_sending_is_not_answered_later(void **state)
 {
 	struct fixture *f = *state;

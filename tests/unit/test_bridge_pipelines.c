@@ -1,7 +1,8 @@
 /*
- * raft-bridge as a process: clients pipeline random requests on keys of their own while the members refuse, lose and forget what they are
- * asked. Every request has one answer, in order, and every answer fits the writes before it and none after. KV_TEST_SEED=N repeats the choices, not
- * the times.
+ * Random test of a real raft-bridge process. Clients pipeline requests on separate keys, while the members refuse requests and lose
+ * answers. Each request must get exactly one answer, in order, that reflects all earlier writes and no later write.
+ *
+ * KV_TEST_SEED=N repeats the random choices, but not the timing.
  */
 #include "tests/unit/bridge_fixture.h"
 
@@ -34,7 +35,7 @@ struct op {
 	unsigned value;
 };
 
-/* What a key may hold: the last value that is certain, and those of later writes with an unknown outcome, in their order. 0: no value. */
+/* The possible values of a key: the last certain value, then the values of later writes with an unknown outcome. 0 means absent. */
 struct model {
 	unsigned values[VALUES_MAX];
 	unsigned n;
@@ -43,14 +44,14 @@ struct model {
 struct client {
 	int fd;
 	bool redis;
-	unsigned name; /* of its keys: a new connection has new ones */
+	unsigned name; /* key prefix, unique for each connection */
 	unsigned padding;
 	unsigned last_value;
 	struct model keys[KEYS];
 	struct op ops[OPS_MAX];
 	unsigned first, end;
-	unsigned n_lines; /* of the answer that is being read */
-	bool seen[KEYS];  /* in this answer */
+	unsigned n_lines; /* lines read of the current answer */
+	bool seen[KEYS];  /* keys found in the current answer */
 	char *out;
 	size_t out_size;
 	char *in;
@@ -81,7 +82,7 @@ static void may_have_written(struct model *model, unsigned value)
 	model->values[model->n++] = value;
 }
 
-/* Values before this one do not come back, but for stale reads. */
+/* Checks a value that was read against the model. Unless the read was stale, older values may not appear again. */
 static void read_value(const struct client *client, unsigned key, unsigned value)
 {
 	struct model *model = (struct model *)&client->keys[key];
@@ -188,7 +189,7 @@ static void ask(struct client *client)
 
 /* Answers ------------------------------------------------------------------------------------------------ */
 
-/* The number at the front of a value, whose other bytes are as many as they were written. */
+/* Parses the number at the start of a value, and checks the length of the padding after it. */
 static unsigned take_number(const struct client *client, const char *text)
 {
 	char *end;
@@ -223,7 +224,7 @@ static void not_seen(struct client *client)
 	}
 }
 
-/* "KEY 17 c1/2 5xxx", or "KEY 0 c1/2". Others end the answer. */
+/* Parses a line like "KEY 17 c1/2 5xxx" or "KEY 0 c1/2". Returns false for any other line. */
 static bool take_key(struct client *client, const char *line)
 {
 	unsigned name, key;
@@ -242,7 +243,7 @@ static bool take_key(struct client *client, const char *line)
 			fail_msg("seed %llu: the answer to a request of kind %u is %.80s", seed, op->kind, line);      \
 	} while (0)
 
-/* True: that was the last line of the answer. */
+/* Checks a reply line against the model. Returns true if it is the last line of the answer. */
 static bool take_line(struct client *client, const struct op *op, const char *line)
 {
 	if (strncmp(line, "ERR ", 4) == 0) {
@@ -262,7 +263,7 @@ static bool take_line(struct client *client, const struct op *op, const char *li
 		wrote(&client->keys[op->key], 0);
 		return true;
 	case OP_GET:
-	case OP_STALE: /* all members have one store */
+	case OP_STALE: /* the fake members share a store, so no read is really stale */
 		EXPECT(none || strncmp(line, "VALUE ", 6) == 0);
 		read_value(client, op->key, none ? 0 : take_number(client, strchr(line + 6, ' ') + 1));
 		return true;
@@ -297,7 +298,7 @@ static bool take_line(struct client *client, const struct op *op, const char *li
 	return true;
 }
 
-/* The same for one of Redis's lines: a value is the line after its size. */
+/* Checks a line of a Redis reply against the model. Returns true if it is the last line of the reply. */
 static bool take_redis_line(struct client *client, const struct op *op, const char *line)
 {
 	bool is_value = client->n_lines > 0 && line[0] != '$';
@@ -368,7 +369,7 @@ static void take_answers(struct client *client)
 	memmove(client->in, line, client->in_size);
 }
 
-/* Sends and receives as much as the socket takes. */
+/* Sends pending output and processes available input without blocking. */
 static void exchange(struct client *client)
 {
 	ssize_t n = client->out_size > 0 ? send(client->fd, client->out, client->out_size, MSG_NOSIGNAL) : 0;

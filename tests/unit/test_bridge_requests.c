@@ -1,4 +1,4 @@
-/* raft-bridge as a process: ranges, deadlines and transactions in the line protocol. */
+/* Tests ranges, key deadlines and transactions in the line protocol, with a real raft-bridge process. */
 #include "tests/unit/bridge_fixture.h"
 
 #include <limits.h>
@@ -21,7 +21,7 @@ static int start_impatient(void **state)
 	return fixture_start(state, "request_timeout_ms = 300\n");
 }
 
-/* Lines that begin with "> " are sent, the others are expected. */
+/* Sends each line that begins with "> ", and expects each other line as a reply. */
 static void converse(struct fixture *f, int fd, const char *const *lines, size_t n)
 {
 	char text[400];
@@ -50,7 +50,7 @@ static void ranges_are_read_page_by_page(void **state)
 	CONVERSE(f, fd, "> scan nothing", "OK 5", "> count s/", "COUNT 5 3", "> count -s \"\"", "COUNT 5 4");
 	CONVERSE(f, fd, "> range s/b t", "KEY 3 s/b \"two words\"", "KEY 4 s/c \"\"", "OK 5");
 	CONVERSE(f, fd, "> range -k -a s/b s/a \"\" 1", "KEY 4 s/c", "MORE 5 s/c");
-	CONVERSE(f, fd, "> range -a a s/c t", "KEY 4 s/c \"\"", "OK 5"); /* it begins at s/c, not after a */
+	CONVERSE(f, fd, "> range -a a s/c t", "KEY 4 s/c \"\"", "OK 5"); /* -a before the start of the range has no effect */
 	CONVERSE(f, fd, "> put -key v", "OK 6", "> scan -- -key", "KEY 6 -key v", "OK 6");
 	close(fd);
 }
@@ -66,8 +66,8 @@ static void keys_have_deadlines(void **state)
 	CONVERSE(f, fd, "> expire k never", "OK 2", "> ttl k", "TTL 2 never");
 	CONVERSE(f, fd, "> expire none 5", "NOT_FOUND", "> ttl none", "NOT_FOUND");
 	CONVERSE(f, fd, "> put -t 500ms k w", "OK 6", "> put k x", "OK 7", "> ttl k", "TTL 7 never");
-	CONVERSE(f, fd, "> put -t @5000 k y", "OK 8", "> ttl k", "TTL 8 3000"); /* as raftctl dump prints it */
-	CONVERSE(f, fd, "> put -t 30", "OK 9", "> get -t", "VALUE 9 30");	/* three words are a put as ever */
+	CONVERSE(f, fd, "> put -t @5000 k y", "OK 8", "> ttl k", "TTL 8 3000"); /* an absolute time, as raftctl dump prints it */
+	CONVERSE(f, fd, "> put -t 30", "OK 9", "> get -t", "VALUE 9 30");	/* with only three words, "-t" is the key */
 	close(fd);
 }
 
@@ -85,9 +85,9 @@ static void transactions_do_all_or_nothing(void **state)
 	close(fd);
 }
 
-#define N_LARGE 66u /* values of nearly 1 MiB: more than one transaction can change */
+#define N_LARGE 66u /* 66 values of 1 MiB exceed what a transaction may change */
 
-/* What was not executed is an error, although the rest was, and the values that were read are told. */
+/* If some steps exceed the size limit, the reply has the values that were read, and an error that lists the skipped steps. */
 static void steps_that_were_left_out_are_an_error(void **state)
 {
 	struct fixture *f = *state;
@@ -125,7 +125,7 @@ static void a_prefix_is_deleted_before_what_follows(void **state)
 			for (unsigned j = 0; j < 500; j++)
 				fixture_expect_start(f, fd, "OK ");
 	}
-	/* The put must not be overtaken by the later steps of the delete. */
+	/* The prefix delete takes several log entries, and must not remove the p/new that is put afterwards. */
 	fixture_say(f, fd, "put q v\ndelete -p p/\nput p/new v\nscan -k \"\"\ndelete -p none\n");
 	fixture_expect_start(f, fd, "OK ");
 	fixture_expect(f, fd, "COUNT 2505 2500");
@@ -181,7 +181,7 @@ static void old_members_are_named_as_the_reason(void **state)
 	close(fd);
 }
 
-/* A leader that has just been elected may not have applied yet that all members know transactions. */
+/* A new leader may refuse a transaction because it has not yet applied the entry that raised the feature level. */
 static void a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown(void **state)
 {
 	struct fixture *f = *state;
@@ -198,7 +198,7 @@ static void a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown
 	close(fd);
 }
 
-/* Many pages at once, read slowly: none is lost, and the order stays. */
+/* A client requests many large pages before it reads any. All pages must arrive, in order. */
 static void large_pages_wait_for_their_reader(void **state)
 {
 	struct fixture *f = *state;
@@ -233,7 +233,8 @@ static bool has_key(const struct fixture *f, const char *key)
 	return kv_store_get(f->store, (const uint8_t *)key, strlen(key), &value);
 }
 
-/* Each connection sends a transaction that returns the value of this key, while no answer comes. Returns how many of them are sent. */
+/* Each connection sends a write transaction that returns the value of `key`, while the leader drops all answers. Returns how many
+ * transactions reach the leader. */
 static unsigned count_in_flight(struct fixture *f, const int *fds, const char *key)
 {
 	char text[64];
@@ -244,7 +245,7 @@ static unsigned count_in_flight(struct fixture *f, const int *fds, const char *k
 		snprintf(text, sizeof text, "txn get %s put %s/%u 1\n", key, key, k);
 		fixture_say(f, fds[k], text);
 	}
-	/* Nobody else waits. The bridge has read all of them when it answers the last ping. */
+	/* Other clients are not blocked. After three pings the bridge has read all the transactions. */
 	for (unsigned k = 0; k < 3; k++) {
 		fixture_say(f, other, "ping\n");
 		fixture_expect(f, other, "PONG");
@@ -268,7 +269,7 @@ static unsigned count_in_flight(struct fixture *f, const int *fds, const char *k
 	return n;
 }
 
-/* The members keep the values that a write returns, and have 64 MiB for those of all bridges. */
+/* The bridge limits writes that return values, because members keep at most 64 MiB of such results for all bridges. */
 static void few_writes_that_return_values_are_in_flight(void **state)
 {
 	struct fixture *f = *state;
@@ -282,7 +283,7 @@ static void few_writes_that_return_values_are_in_flight(void **state)
 	fixture_expect_start(f, fds[0], "OK ");
 	fixture_expect_start(f, fds[0], "OK ");
 	assert_int_equal(count_in_flight(f, fds, "big"), 16);
-	for (unsigned k = 0; k < 400; k++) { /* the values become small */
+	for (unsigned k = 0; k < 400; k++) { /* makes the bridge expect small results */
 		fixture_say(f, fds[0], "txn get small put k 1\n");
 		fixture_expect_start(f, fds[0], "KEY ");
 		fixture_expect_start(f, fds[0], "OK ");
@@ -293,7 +294,7 @@ static void few_writes_that_return_values_are_in_flight(void **state)
 	free(text);
 }
 
-/* Those that were sent time out, and those that waited for them do not wait for ever. */
+/* Both the writes in flight and the writes that are queued in the bridge time out. */
 static void writes_that_return_values_time_out_together(void **state)
 {
 	struct fixture *f = *state;

@@ -1,5 +1,5 @@
 /*
- * Requests that wait for changes (daemon/changes.h), at a leader that has just been elected.
+ * Tests watch requests that wait for changes (daemon/changes.h).
  */
 #include "daemon/changes.c"
 
@@ -7,7 +7,7 @@
 
 #define ENTRIES_MAX 8u
 
-/* A log, and how much of it a member has applied. */
+/* A member's log, and its store with the entries applied so far. */
 struct member {
 	struct kv_store *store;
 	struct raft_entry log[ENTRIES_MAX + 1];
@@ -25,7 +25,7 @@ static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entr
 	return 0;
 }
 
-/* Two keys in one transaction. */
+/* Appends a transaction that puts two keys. */
 static void append_pair(struct member *member, const char *first, const char *second)
 {
 	const struct kv_step steps[] = {STEP(KV_STEP_PUT, first, ARGUMENT("1")),
@@ -56,7 +56,7 @@ static struct changes_source source_of(struct member *member, uint64_t applied)
 		.store = member->store, .first_index = 1, .applied = applied, .read_log = read_log, .arg = member};
 }
 
-/* The keys of all answers, one after the other. */
+/* Appends the keys of the answer's events to the string `arg`. */
 static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *data, size_t size)
 {
 	char *told = arg;
@@ -70,7 +70,7 @@ static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *
 		(void)strncat(told, (const char *)event.key, event.key_size);
 }
 
-/* The former leader's page ended between two changes of an entry that this one has in its log, and has not applied yet. */
+/* The old leader's last page ended in the middle of a transaction, which the new leader has not applied yet. */
 static void a_new_leader_tells_no_change_again(void **state)
 {
 	struct member member = {.store = kv_store_new()};
@@ -107,7 +107,7 @@ static void count_answer(void *arg, uint64_t client, uint64_t id, const uint8_t 
 	((unsigned *)arg)[id]++;
 }
 
-/* The most requests with the most prefixes. Only the last change is wanted. */
+/* Uses the maximum number of watchers and prefixes. Only the last change matches, and each call must do bounded work. */
 static void many_watchers_take_many_short_calls(void **state)
 {
 	static unsigned answers[CHANGES_WAITS_MAX];

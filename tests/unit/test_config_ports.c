@@ -1,5 +1,5 @@
 /*
- * Which endpoints use keys: keyed_ports of raft.conf, and what holds without it.
+ * Tests which endpoints use keys: the setting keyed_ports of raft.conf, and its default.
  */
 #include "daemon/config/config.h"
 
@@ -53,7 +53,7 @@ static void keep_line(void *arg, const char *line)
 	(void)snprintf(fixture->line, sizeof(fixture->line), "%s", line);
 }
 
-/* A cluster with this line in [cluster], and these more lines for its member. Returns the number of mistakes. */
+/* Parses a file with `line` added to [cluster] and `more` added to [member 1]. Returns the number of errors. */
 static int read_lines(struct fixture *fixture, const char *line, const char *more)
 {
 	FILE *file = fopen(fixture->path, "w");
@@ -121,7 +121,7 @@ static void test_without_the_key_the_file_of_keys_decides(void **state)
 	expect_valid(fixture, "");
 	assert_false(fixture->config.keyed_ports.is_given);
 	assert_false(is_keyed(fixture, "tcp://host:7401"));
-	/* Even one that leads nowhere: a lost file must not open the store. */
+	/* Even a dangling symlink turns keys on, because a lost file must not disable authentication. */
 	assert_int_equal(symlink("/nonexistent/authorized_keys", fixture->keys), 0);
 	expect_valid(fixture, "");
 	assert_false(fixture->config.keyed_ports.is_given);
@@ -188,7 +188,7 @@ static void test_a_reload_notices_a_new_file_of_keys(void **state)
 	config_compare(&before, &fixture->config, count, &n);
 	assert_int_equal(n, 1);
 	before = fixture->config;
-	expect_valid(fixture, "keyed_ports = all"); /* says what holds anyhow */
+	expect_valid(fixture, "keyed_ports = all"); /* equals the default, so it is no change */
 	config_compare(&before, &fixture->config, count, &n);
 	assert_int_equal(n, 1);
 }

@@ -1,5 +1,5 @@
 /*
- * Sections [socket NAME] of raft.conf: what they may hold, what they get by default, and how two files differ in them.
+ * Tests the [socket NAME] sections of raft.conf: valid settings, defaults, and the comparison of two files.
  */
 #include "tests/unit/config_text.h"
 
@@ -17,7 +17,7 @@
 #define BASE                                                                                                           \
 	"[cluster]\nname = c\n[member 1]\npeer = tcp://127.0.0.1:7401\nclient = tcp://127.0.0.1:7501\n" /* 5 lines */
 
-/* The text follows a valid file. */
+/* Parses BASE followed by `text`. Returns the number of errors. */
 static int read_text(struct config_text *file, const char *text)
 {
 	char whole[4096];

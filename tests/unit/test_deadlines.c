@@ -1,4 +1,4 @@
-/* The wheel of deadlines: any order, any distance, none forgotten, none early. */
+/* Tests the timer wheel: every deadline fires, and never early, whatever the order of insertion. */
 #include "bridge/engine/deadlines.h"
 
 #include <setjmp.h>
@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #define N 300u
-#define START_MS UINT64_C(123456789) /* a machine is never at 0 */
+#define START_MS UINT64_C(123456789) /* a real clock never starts at 0 */
 
 static void deadlines_pass_in_their_order_not_in_that_of_arrival(void **state)
 {
@@ -63,7 +63,7 @@ static void none_is_forgotten_and_none_is_early(void **state)
 	free(deadlines);
 }
 
-/* A client that writes one key after the other sets and clears thousands: nobody must be woken for each. */
+/* A busy client sets and clears thousands of deadlines. They must not cause a wakeup each. */
 static void those_that_were_cleared_wake_nobody(void **state)
 {
 	struct deadlines *deadlines = malloc(sizeof *deadlines);

@@ -1,8 +1,8 @@
 /*
- * Writing past the page cache: the files hold what was written, in whatever way it came there, and failures are what they always were.
+ * Tests direct I/O (O_DIRECT): file contents and error handling must be the same as with buffered writes.
  *
- * The calls that write this way go through this file, which counts them and lets some fail.  Other file systems than ext4 and XFS
- * are never written this way: there, only the contents are compared.  KV_TEST_SEED=N repeats the choices.
+ * This file replaces pwritev() to count direct writes and to inject failures. Only ext4 and XFS get direct writes, so on other file
+ * systems only the contents are checked. KV_TEST_SEED=N repeats the random choices.
  */
 #include "daemon/storage/disk.h"
 #include "tests/unit/log_fixture.h"
@@ -37,8 +37,7 @@ enum failure { NONE, REFUSED, IN_PART, BROKEN };
 static atomic_int next_failure;
 static atomic_uint n_direct;
 
-/* In the place of the library's.  Memory that does not begin with a page is an error, as with dm-crypt on Linux 6.18 when its sectors have
- * 4096 bytes. */
+/* Replaces libc's pwritev(). Buffers that are not page-aligned fail, as they do on Linux 6.18 with dm-crypt and 4096-byte sectors. */
 ssize_t pwritev(int fd, const struct iovec *parts, int n_parts, off_t offset)
 {
 	for (int i = 0; i < n_parts; i++)
@@ -142,8 +141,8 @@ static void start_choices(void)
 	srand48(seed);
 }
 
-/* As the log writes: from any sector to the end of a page, the next one from where the last record ended; now and then something else comes
- * between, as a restart that writes the end of the log again, or a header that lies anywhere in memory. */
+/* Writes as the log does: each write starts where the last record ended, and is padded to a page boundary. Some writes are synchronous,
+ * as after a restart, and some use unaligned buffers. */
 static void write_like_a_log(struct fixture *f, uint8_t *expected, unsigned n_writes)
 {
 	uint8_t *memory = aligned_alloc(PAGE, 16 * PAGE);
@@ -169,7 +168,7 @@ static void write_like_a_log(struct fixture *f, uint8_t *expected, unsigned n_wr
 			assert_int_equal(write_log(f, offset, buf, size), 0);
 		}
 		if (below(20) == 0)
-			check_contents(f, expected); /* and the pages are in the cache */
+			check_contents(f, expected); /* also fills the page cache */
 		offset += length;
 	}
 	free(memory);
@@ -193,7 +192,7 @@ static void files_hold_what_was_written(void **state)
 	free(expected);
 }
 
-/* A disk that wants other addresses, or no room for all: everything is written as usual, this time and from then on. */
+/* After EINVAL or a short direct write, the disk falls back to buffered writes for good. */
 static void a_refusal_is_no_failure(void **state)
 {
 	struct fixture *f = *state;
@@ -228,7 +227,7 @@ static void a_failure_is_final(void **state)
 	assert_int_equal(n_direct, 2);
 }
 
-/* All descriptors are taken, and the lane has to open its file again, since a name has changed: its own one is enough. */
+/* The writer must reopen its file after a rename. That must work even when the process has no spare file descriptors. */
 static void a_write_needs_one_descriptor(void **state)
 {
 	struct fixture *f = *state;
@@ -257,7 +256,7 @@ static void a_write_needs_one_descriptor(void **state)
 	assert_int_equal(ended, 1);
 }
 
-/* Records of all lengths: memory lies in its pages as the record does in those of the file. */
+/* For records of any length, the log's buffer has the same page alignment as the file offset. */
 static void the_log_gives_whole_pages_of_memory(void **state)
 {
 	struct fixture *f = *state;
@@ -278,7 +277,7 @@ static void the_log_gives_whole_pages_of_memory(void **state)
 		}
 	}
 	assert_true(!f->is_direct || n_direct >= 40);
-	storage_free(storage); /* and closes the disk */
+	storage_free(storage); /* also closes the disk */
 	free(model);
 	assert_int_equal(disk_posix_open(f->directory, &f->disk), 0);
 }

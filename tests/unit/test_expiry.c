@@ -1,5 +1,5 @@
 /*
- * When a leader proposes to remove keys (daemon/expiry.h).
+ * Tests when a leader proposes the removal of expired keys (daemon/expiry.h).
  */
 #include "daemon/expiry.c"
 
@@ -124,7 +124,7 @@ static void the_leader_steps_only_forward_and_only_without_deadlines(void **stat
 	status.majority_ahead_ms = 60000;
 	add_keys(&bench, 1, 50);
 	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
-	expiry_proposed(&expiry, REPLICATOR_E_BUSY, NOW + 3600000); /* and then the time was set back */
+	expiry_proposed(&expiry, REPLICATOR_E_BUSY, NOW + 3600000); /* simulates a clock that is set back afterwards */
 	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
 	bench_free(&bench);
 }

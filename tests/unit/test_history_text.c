@@ -1,5 +1,5 @@
 /*
- * Histories as text, with operations of several steps, ranges and deadlines: malformed lines are named, and what is written can be read.
+ * Tests the text format of histories with transactions, ranges and deadlines: errors for malformed lines, and the round trip.
  */
 #include "tests/unit/history_files.h"
 
@@ -14,7 +14,7 @@
 static void malformed_lines_are_named(void **state)
 {
 	(void)state;
-	/* While client 1 scans, 2 counts, 3 asks for a ttl, 4 runs a transaction of a check, a get and a put. */
+	/* Each line is parsed while four calls are pending: scan (client 1), count (2), ttl (3) and a transaction (4). */
 	static const char *const lines[] = {
 		"1 9 call txn",
 		"1 9 call txn get",

@@ -1,6 +1,6 @@
 /*
- * Keys that clients hold (bridge/engine/holds.c): what clients are told, in which order, and what becomes of keys that nobody holds any more.
- * The writes go to a real store. The test takes the place of the session and of the watches.
+ * Tests locks that clients hold through the bridge (bridge/engine/holds.c): the answers, their order, and the removal of abandoned keys.
+ * The writes go to a real store. The test replaces the bridge's session and watches with fakes.
  */
 #define session_submit take_write
 #define watch_open open_fake_watch
@@ -15,19 +15,19 @@
 
 struct client {
 	struct stream *stream;
-	enum answer_kind answer; /* to the last request */
+	enum answer_kind answer; /* the answer to the last request */
 	uint64_t number;
 	char value[32];
 	bool lost;
 };
 
-/* One bridge, and a store whose changes it hears of when the test says so. */
+/* A bridge and a store. The test decides when the bridge is notified of changes in the store. */
 struct world {
 	struct bench bench;
 	struct pool pool;
 	struct engine *engine;
 	struct client clients[CLIENTS];
-	struct request *writes[WRITES_MAX]; /* handed over, and not executed */
+	struct request *writes[WRITES_MAX]; /* submitted, but not yet executed */
 	unsigned n_writes;
 	unsigned watched;
 	uint64_t remembered;
@@ -113,7 +113,7 @@ static void begin_watch(struct world *world, uint64_t index)
 	on_position(key_k(world), index);
 }
 
-/* Executes the oldest write. Before its answer arrives, `change` may happen and the watch begin. */
+/* Executes the oldest pending write. If `change` is given, it is applied and the watch begins before the write's answer arrives. */
 static void execute_and(struct world *world, const struct kv_step *change)
 {
 	struct request *request = world->writes[0];
@@ -148,7 +148,7 @@ static void turn(struct world *world)
 	holds_turn(world->engine->holds, world->now_ms);
 }
 
-/* Runs until there is nothing left to do at this time. */
+/* Runs the bridge and executes its writes until nothing is pending. The clock does not advance. */
 static void settle(struct world *world)
 {
 	for (turn(world); world->n_writes > 0; turn(world))
@@ -163,7 +163,7 @@ static void pass(struct world *world, uint64_t ms)
 	settle(world);
 }
 
-/* Without a value, the key is released. */
+/* Requests a lock for client `number`, or releases the lock if `value` is NULL. */
 static void ask(struct world *world, unsigned number, const char *key, const char *value, uint64_t wait_ms)
 {
 	struct client *client = &world->clients[number];
@@ -274,7 +274,7 @@ static void who_waits_hears_that_the_key_is_free(void **state)
 	teardown(&world);
 }
 
-/* `txn put k … delete k`: two changes of one entry. */
+/* A transaction that puts and then deletes a key yields two events with the same index. */
 static void who_waits_hears_of_the_last_change_of_an_entry(void **state)
 {
 	struct world world;
@@ -318,12 +318,12 @@ static void clients_are_told_before_the_lease_can_end(void **state)
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
 	world.now_ms += 7999;
-	turn(&world); /* renewals are handed over, and nobody answers */
+	turn(&world); /* submits renewals, which stay unanswered */
 	assert_false(world.clients[0].lost);
 	world.now_ms += 1;
 	turn(&world);
 	assert_true(world.clients[0].lost);
-	settle(&world); /* the members answer again: the client still has two seconds to stop its work */
+	settle(&world); /* the members answer again, but the key stays for two more seconds */
 	world.bench.time_ms += 1000;
 	expire(&world.bench);
 	assert_string_equal(get(&world.bench, "k"), "v");
@@ -342,7 +342,7 @@ static void who_waits_tries_again_when_the_watch_begins(void **state)
 	put(&world.bench, "k", "theirs");
 	ask(&world, 0, "k", "v", 60000);
 	settle(&world);
-	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k")); /* nobody tells */
+	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k")); /* the bridge is not notified */
 	begin_watch(&world, world.bench.index);
 	settle(&world);
 	assert_int_equal(world.clients[0].answer, ANSWER_OK);
@@ -380,14 +380,14 @@ static void a_key_that_somebody_changed_is_lost_at_once(void **state)
 	setup(&world);
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
-	tell_change(&world, KV_EVENT_PUT, world.clients[0].number); /* its own */
+	tell_change(&world, KV_EVENT_PUT, world.clients[0].number); /* the holder's own write */
 	(void)run(&world.bench, STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_AFTER, .time = 90000));
 	tell_change(&world, KV_EVENT_TIME, world.bench.index);
 	assert_false(world.clients[0].lost);
 	(void)run(&world.bench, STEP(KV_STEP_APPEND, "k", ARGUMENT("x")));
 	tell_change(&world, KV_EVENT_PUT, world.bench.index);
 	assert_true(world.clients[0].lost);
-	settle(&world); /* the value is still on the lease of this host: it goes */
+	settle(&world); /* the bridge deletes the key, which still has its lease */
 	assert_string_equal(get(&world.bench, "k"), "");
 	teardown(&world);
 }
@@ -426,7 +426,7 @@ static void an_answer_from_before_the_watch_does_not_hide_a_change(void **state)
 	teardown(&world);
 }
 
-/* The entries of a cluster that was founded anew have small indexes again. */
+/* In a newly bootstrapped cluster, log indexes start low again. */
 static void who_waits_hears_of_changes_in_a_new_cluster(void **state)
 {
 	struct world world;
@@ -446,7 +446,7 @@ static void who_waits_hears_of_changes_in_a_new_cluster(void **state)
 	teardown(&world);
 }
 
-/* A key is watched from some moment after it was asked for: a change between the two is found by looking. */
+/* The watch on a key begins some time after the lock request. The bridge rereads the key to find changes in that gap. */
 static void a_change_from_before_the_watch_is_found(void **state)
 {
 	struct world world;

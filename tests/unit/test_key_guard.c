@@ -1,4 +1,4 @@
-/* Which refused connections are reported: each key once in a while, and no more than a few. */
+/* Tests the rate limit on reports of refused connections, both per key and in total. */
 #include "daemon/keys/guard.h"
 #include "daemon/keys/reports.h"
 
@@ -40,13 +40,13 @@ static struct key_guard *make_guard(void)
 	return guard;
 }
 
-/* A connection with this key is refused, and perhaps reported. */
+/* Asserts that a key filled with `byte` is refused. Returns true if the refusal is reported. */
 static bool refuses_and_reports(struct key_guard *guard, uint8_t byte, uint64_t now_us)
 {
 	struct key_refused refused;
 	struct key key;
 	memset(key.bytes, byte, sizeof key.bytes);
-	assert_false(key_guard_take_refused(guard, now_us, &refused)); /* as in every turn of the event loop */
+	assert_false(key_guard_take_refused(guard, now_us, &refused)); /* the event loop polls like this, too */
 	assert_false(key_guard_allows(guard, &key, "10.0.0.9"));
 	if (!key_guard_take_refused(guard, now_us, &refused))
 		return false;
@@ -83,7 +83,7 @@ static void test_few_of_many_keys_are_reported(void **state)
 	assert_null(key_guard_free(guard));
 }
 
-/* While one host tries again and again, the next one is named all the same. */
+/* A host that keeps retrying must not suppress the report about another refused key. */
 static void test_a_reported_key_hides_no_other(void **state)
 {
 	(void)state;

@@ -1,4 +1,4 @@
-/* A connection's key space: whole keys in every kind of request, the client's names in every kind of answer, and rights. */
+/* Tests a connection's key prefix: it is added to every request and stripped from every answer. Also tests access rights. */
 #include "bridge/base/key_space.h"
 #include "bridge/line/line_protocol.h"
 #include "bridge/engine/request.h"
@@ -41,7 +41,7 @@ static int stop(void **state)
 	return 0;
 }
 
-/* Reads the line in world->text, which has room for its newline. */
+/* Parses the line in world->text, which must have room for a newline. */
 static bool read_call(struct world *world, size_t size, struct request_call *ret_call)
 {
 	struct codec_input input = {0};
@@ -51,7 +51,7 @@ static bool read_call(struct world *world, size_t size, struct request_call *ret
 	return r == CODEC_CALL;
 }
 
-/* NULL: it was refused, and world->problem says why. */
+/* Returns NULL and sets world->problem if the request is refused. */
 static struct request *ask(struct world *world, const char *text)
 {
 	struct request_call call;
@@ -279,7 +279,7 @@ static void a_transaction_must_fit_with_all_prefixes(void **state)
 		{.operation = KV_STEP_GET, .key = (const uint8_t *)"k", .key_size = 1}};
 	struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = steps, .n_steps = 2};
 	size_t rest = KV_STEPS_SIZE_MAX - kv_step_size(&steps[0]) - kv_step_size(&steps[1]) - 2 * 4;
-	assert_true(rest > KV_VALUE_SIZE_MAX); /* so two large values are needed */
+	assert_true(rest > KV_VALUE_SIZE_MAX); /* a single value cannot fill the transaction */
 	steps[1] = steps[0];
 	steps[0].argument_size = KV_VALUE_SIZE_MAX / 2;
 	steps[1].argument_size = (uint32_t)(rest - KV_VALUE_SIZE_MAX / 2);
@@ -291,7 +291,7 @@ static void a_transaction_must_fit_with_all_prefixes(void **state)
 	assert_true(key_space_allows(&key_space_all, &call, &world->problem));
 }
 
-/* What the request can touch lies in the space: each key of steps, and all between the ends of a range. */
+/* Asserts that every key and range of the request lies within the connection's prefix. */
 static void check_request(const struct key_space *space, const struct request *request)
 {
 	const uint8_t *prefix = space->prefix;

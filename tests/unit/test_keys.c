@@ -1,5 +1,5 @@
 /*
- * Keys as text, the file authorized_keys, and the files of private keys: what they take, what they refuse, in which words.
+ * Tests the parsing of keys, authorized_keys and private key files, including the error messages.
  */
 #include "daemon/keys/keys.h"
 #include "daemon/transport/curve.h"
@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-/* Keys of one repeated byte. */
+/* Each of these keys repeats a single byte. */
 #define KEY_A "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE="
 #define KEY_B "AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI="
 #define KEY_C "AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM="
@@ -30,7 +30,7 @@ static struct key key_of(uint8_t byte)
 	return key;
 }
 
-/* The folder of one test, with the files that it writes. */
+/* A temporary directory for the files of a test. */
 struct folder {
 	char path[64];
 	char config[96];
@@ -79,15 +79,15 @@ static void test_a_key_has_one_text(void **state)
 
 	for (unsigned k = 0; k < KEY_SIZE; k++)
 		key.bytes[k] = (uint8_t)(k * 37 + 200);
-	/* base64 of coreutils writes the same. */
+	/* The expected text was made with coreutils' base64. */
 	assert_string_equal(key_format(&key, text), "yO0SN1yBpsvwFTpfhKnO8xg9Yoes0fYbQGWKr9T5HkM=");
 	assert_true(key_parse(text, 44, &again));
 	assert_true(key_equal(&key, &again));
-	assert_true(key_parse(text, 43, &again)); /* a double click leaves '=' out */
+	assert_true(key_parse(text, 43, &again)); /* selecting by double click omits the '=' */
 	assert_true(key_equal(&key, &again));
 	again = key_of(9);
 	assert_false(key_parse(text, 42, &again));
-	assert_false(key_parse("yO0SN1yBpsvwFTpfhKnO8xg9Yoes0fYbQGWKr9T5HkN=", 44, &again)); /* other unused bits */
+	assert_false(key_parse("yO0SN1yBpsvwFTpfhKnO8xg9Yoes0fYbQGWKr9T5HkN=", 44, &again)); /* nonzero padding bits */
 	assert_false(key_parse("yO0SN1yBpsvwFTpfhKnO8xg9Yoes0fYbQGWKr9T5Hk==", 44, &again));
 	assert_false(key_parse("yO0SN1yBpsvwFTpf_KnO8xg9Yoes0fYbQGWKr9T5HkM=", 44, &again));
 	assert_false(key_parse("", 0, &again));
@@ -111,7 +111,7 @@ static void test_a_new_pair_fits_together(void **state)
 
 struct report {
 	unsigned n;
-	char text[4000]; /* every line, without the path, with a newline */
+	char text[4000]; /* all error lines, without the file's path */
 };
 
 static void take_line(void *arg, const char *line)
@@ -197,7 +197,7 @@ static void test_a_file_may_look_as_editors_save_it(void **state)
 	assert_int_equal(keyring_at(ring, 2)->line, 5);
 	assert_string_equal(keyring_at(ring, 2)->comment, "b");
 	assert_null(keyring_free(ring));
-	ring = expect_ring(*state, "cluster " KEY_D "\rclient " KEY_A "\r"); /* line ends of old editors */
+	ring = expect_ring(*state, "cluster " KEY_D "\rclient " KEY_A "\r"); /* lines that end in CR only */
 	assert_int_equal(keyring_size(ring), 2);
 	assert_null(keyring_free(ring));
 }
@@ -250,13 +250,13 @@ static void test_a_file_of_another_kind_is_one_mistake(void **state)
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(keyring_read(path, &ring, take_line, &report), 1);
 	assert_string_equal(report.text, ": cannot read it: No such file or directory\n");
-	assert_int_equal(mkfifo(path, 0600), 0); /* opening one would wait for a writer */
+	assert_int_equal(mkfifo(path, 0600), 0); /* opening a FIFO must not block */
 	report = (struct report){0};
 	assert_int_equal(keyring_read(path, &ring, take_line, &report), 1);
 	assert_string_equal(report.text, ": cannot read it: it is no file\n");
 }
 
-/* Every key is found, and none that is not there, however alike they are. */
+/* Lookups stay exact among many nearly identical keys. */
 static void test_a_large_file(void **state)
 {
 	enum { KEYS = 10000 };
@@ -266,7 +266,7 @@ static void test_a_large_file(void **state)
 	assert_non_null(text);
 	int len = snprintf(text, 100, CLUSTER);
 	for (uint32_t k = 1; k <= KEYS; k++) {
-		memcpy(key.bytes + 8, &k, sizeof k); /* all begin with the same bytes in the same place of the table */
+		memcpy(key.bytes + 8, &k, sizeof k); /* similar keys, to cause hash collisions */
 		memcpy(key.bytes, &(uint32_t){k * 16}, sizeof k);
 		len += snprintf(text + len, 64, "client %s\n", key_format(&key, word));
 	}
@@ -364,7 +364,7 @@ static void test_a_credential_decides_and_an_empty_one_is_no_key(void **state)
 	make_private(folder);
 	write_file(folder, "private/cluster.key", KEY_A, 44, 0600);
 	write_file(folder, "private/bridge.key", KEY_B, 44, 0600);
-	write_file(folder, "cluster.key", KEY_C, 44, 0644); /* systemd guards the folder, whatever the mode */
+	write_file(folder, "cluster.key", KEY_C, 44, 0644); /* a systemd credential may have any mode */
 	assert_int_equal(setenv("CREDENTIALS_DIRECTORY", folder->path, 1), 0);
 	expect_private(folder, "cluster.key", 3);
 	expect_private(folder, "bridge.key", 2);
@@ -391,7 +391,7 @@ static struct keyring *ring_with_notes(const struct folder *folder)
 	return ring;
 }
 
-/* The line of the second note was deleted with an editor: the note must not pass to the next key. */
+/* The file has a "#:added" note whose key was deleted by hand. That note must not be attached to the next key. */
 static void test_notes_and_names_survive_the_log(void **state)
 {
 	struct keyring *file = ring_with_notes(*state), *ring = NULL;
@@ -416,7 +416,7 @@ static void test_a_list_has_one_encoding(void **state)
 	uint8_t bytes[512], again[512];
 	size_t size = keyring_encoded_size(file);
 	unsigned n_refused = 0;
-	for (size_t k = 0; k < size * 9; k++) { /* each bit flipped, then each length */
+	for (size_t k = 0; k < size * 9; k++) { /* flip each bit, then try each truncation */
 		struct keyring *ring = NULL;
 		size_t len = k < size * 8 ? size : k - size * 8;
 		keyring_encode(file, bytes);

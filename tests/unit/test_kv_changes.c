@@ -1,6 +1,6 @@
 /*
- * Changes that are read from the log and the store's notes (kv/store/changes.h), checked against the store itself: a copy of the keys that is
- * kept up to date by events alone is the same as the store after every entry.
+ * Tests the change events that are derived from the log (kv/store/changes.h). A copy of the keys is updated from events alone, and must
+ * equal the store after every entry.
  */
 #include "kv/protocol/watch.h"
 #include "daemon/base/bytes.h"
@@ -10,25 +10,25 @@
 
 #include <limits.h>
 
-#define KEYS 12u /* "a" … */
+#define KEYS 12u /* the keys are "a" to "l" */
 #define STEPS 5u
 #define ENTRIES 400u
 
-/* What events and the last look at the store said of each key. */
+/* A copy of the store's keys, built from events. */
 struct copy {
 	struct copied {
 		bool exists;
-		bool touched; /* by an event since the last look */
+		bool touched; /* had an event since the last comparison */
 		uint64_t revision;
-		uint64_t deadline; /* by the store */
+		uint64_t deadline; /* taken from the store at the last comparison */
 		uint8_t value[2048];
 		uint32_t size;
 	} keys[KEYS];
 	unsigned events;
-	uint64_t last; /* index of the event before */
+	uint64_t last; /* log index of the previous event */
 };
 
-/* A store, its log, and the copy. */
+/* A store, its log, and a copy of its keys that is built from events. */
 struct trial {
 	struct kv_store *store;
 	struct copy copy;
@@ -47,7 +47,7 @@ static unsigned pick(struct trial *trial, unsigned below)
 	return (unsigned)((trial->seed >> 20) % below);
 }
 
-/* Each event changes something: none says what the copy has already. */
+/* Applies an event to the copy, and asserts that only existing keys are deleted or get a deadline. */
 static bool follow(void *arg, const struct kv_event *event)
 {
 	struct copy *copy = arg;
@@ -236,7 +236,7 @@ static void every_change_is_told_in_order(void **state)
 			assert_same(trial);
 		}
 		assert_int_equal(kv_changes_begin(trial->store), 0);
-		/* From the beginning the same comes out. */
+		/* Replaying all events from the start of the log gives the same copy. */
 		*again = (struct copy){.events = 0};
 		visit(trial, 0, trial->index, again);
 		assert_int_equal(again->events, trial->copy.events);
@@ -248,7 +248,7 @@ static void every_change_is_told_in_order(void **state)
 	free(trial);
 }
 
-/* Kind, cause, key and value of each event of the last entry. */
+/* Appends the event's kind, cause, key and value to the string `arg`. */
 static bool write_event(void *arg, const struct kv_event *event)
 {
 	static const char *const kinds[] = {"?", "put", "delete", "expire", "time", "timeless"};
@@ -304,7 +304,7 @@ static void an_event_says_what_was_done(void **state)
 	free(trial);
 }
 
-/* The page of a watcher of one key, over the entries after `after`. */
+/* Returns the page of events that a watcher of key `name` gets for the entries after index `after`. */
 static struct kv_watch_page page_of(struct trial *trial, uint8_t name, uint64_t after)
 {
 	static uint8_t data[KV_WATCH_DATA_SIZE_MAX];
@@ -356,7 +356,7 @@ static void large_values_end_only_the_history_of_their_key(void **state)
 	free(trial);
 }
 
-/* Notes fill the memory: history then begins later, and what is left is whole. */
+/* When the change history reaches its memory limit, the oldest entries are dropped and the rest stays readable. */
 static void the_memory_of_notes_is_bounded(void **state)
 {
 	struct trial *trial = malloc(sizeof(*trial));
@@ -370,7 +370,7 @@ static void the_memory_of_notes_is_bounded(void **state)
 		begin_before = kv_changes_begin(trial->store);
 		assert_true(begin_before < trial->index);
 	}
-	assert_in_range(begin_before, 201 - 102, 201 - 20); /* the notes of an entry have 320 KiB */
+	assert_in_range(begin_before, 201 - 102, 201 - 20); /* each entry adds 320 KiB of history */
 	assert_true(page_of(trial, 'a', begin_before).count > 0);
 	end(trial);
 	free(trial);

@@ -1,5 +1,5 @@
 /*
- * Deadlines of keys: what sets and removes them, which keys the command KV_EXPIRE removes, and that snapshots have them.
+ * Tests key deadlines: how they are set and cleared, which keys KV_EXPIRE removes, and their place in snapshots.
  */
 #include "tests/unit/kv_steps.h"
 
@@ -12,7 +12,7 @@ static struct kv_step expire_step(const char *key, uint8_t deadline, uint64_t ti
 	return STEP(KV_STEP_EXPIRE, key, .deadline = deadline, .time = time, .flags = (uint8_t)flags);
 }
 
-/* The deadline of the key; 0: none; -1: no such key. */
+/* Returns the key's deadline, 0 if it has no deadline, or -1 if the key does not exist. */
 static int64_t deadline_of(struct bench *bench, const char *key)
 {
 	struct kv_result result = run(bench, STEP(KV_STEP_GET, key));
@@ -72,12 +72,12 @@ static void expire_changes_the_deadline_only(void **state)
 	bench_free(&bench);
 }
 
-/* No deadline counts as later than all. */
+/* A key without a deadline counts as expiring later than any time. */
 static void rules_compare_deadlines_as_redis_does(void **state)
 {
 	static const struct {
 		uint64_t flags;
-		uint64_t old, new; /* after NOW; 0: none */
+		uint64_t old, new; /* deadlines in ms after NOW; 0: none */
 		bool sets;
 	} cases[] = {
 		{KV_STEP_IF_NO_DEADLINE, 0, 5, true},
@@ -138,7 +138,7 @@ static void a_deadline_that_is_not_in_the_future_removes_the_key(void **state)
 	bench_free(&bench);
 }
 
-/* Reads and ordinary entries look at no clock. */
+/* An expired key stays visible to reads and writes until a KV_EXPIRE entry removes it. */
 static void only_the_command_removes_keys_that_are_due(void **state)
 {
 	struct bench bench = bench_new();
@@ -171,7 +171,7 @@ static void the_earliest_are_removed_first_and_at_most_a_thousand(void **state)
 	char key[16];
 
 	(void)state;
-	for (unsigned i = 0; i < 2500; i++) { /* the later half is due first */
+	for (unsigned i = 0; i < 2500; i++) { /* the second half of the keys expires first */
 		(void)snprintf(key, sizeof(key), "k%04u", i);
 		(void)run(&bench, STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = i < 1250 ? 20 : 10));
 	}
@@ -248,7 +248,7 @@ static int load(const uint8_t *bytes, size_t size, struct kv_store **ret_store)
 	return r;
 }
 
-/* A key with a deadline, and a session that keeps the results of one transaction. */
+/* Builds a store with a key that has a deadline, and a session that keeps a transaction's results. */
 static struct bench known_state(void)
 {
 	struct bench bench = bench_new();
@@ -287,8 +287,8 @@ static const uint8_t
 			0,	 0,    0,    0,	  1, 0, 0, 0, 1,  0,	0,   0, /* header */
 			3,	 0,    0,    0,	  0, 0, 0, 0, 1,  0,	0,   0,	  0, 0, 0,   0,	  1, 0, 0, 0,
 			0,	 0,    0,    0,	  4, 0, 0, 0, 0,  0,	0,   0, /* session */
-			0,	 0,    0,    0,	  0, 0, 0, 0,			/* its nonce */
-			KV_DONE, 4,    0,    0,	  0, 0, 0, 0,			/* its reply */
+			0,	 0,    0,    0,	  0, 0, 0, 0,			/* session nonce */
+			KV_DONE, 4,    0,    0,	  0, 0, 0, 0,			/* session reply */
 			4,	 0,    0,    0,	  0, 0, 0, 0, 32, 0,	0,   0, /* results of entry 4 */
 			0x40,	 0x42, 0x0f, 0,	  0, 0, 0, 0,			/* time */
 			0,	 0,    0,    0,	  0, 0, 0, 0, 2,  0,	0,   0,	  0, 0, 0,   0,	  8, 7, 6, 5,
@@ -312,7 +312,7 @@ static void snapshot_has_the_documented_bytes(void **state)
 	bench_free(&bench);
 }
 
-/* Part of the replicated state: it never changes without a version. */
+/* Members compare this hash, so it may change only with a new format version. */
 static void hash_of_the_known_state_never_changes(void **state)
 {
 	struct bench bench = known_state();
@@ -361,15 +361,15 @@ static void what_no_store_writes_is_refused(void **state)
 		int result;
 	} forgeries[] = {
 		{HEADER + 28, 4, KV_LOAD_COUNTS},  /* more results than entries */
-		{HEADER + 28, 0, KV_LOAD_RECORD},  /* none, and then keys */
+		{HEADER + 28, 0, KV_LOAD_RECORD},  /* no results declared, so they are parsed as keys */
 		{HEADER + 4, 2, KV_LOAD_RESERVED}, /* a version without results */
 		{REPLY, KV_RESULTS_GONE, KV_LOAD_REPLY},
-		{REPLY, KV_OK, KV_LOAD_RESULTS}, /* nothing needs the results */
+		{REPLY, KV_OK, KV_LOAD_RESULTS}, /* results that no reply refers to */
 		{REPLY + 1, 3, KV_LOAD_RESULTS},
-		{RESULTS, 5, KV_LOAD_RESULTS}, /* of a later entry */
+		{RESULTS, 5, KV_LOAD_RESULTS}, /* results with a future index */
 		{RESULTS, 0, KV_LOAD_RESULTS},
-		{RESULTS + 8, 31, KV_LOAD_RESULTS}, /* a part of a result */
-		{RESULTS + 11, 1, KV_LOAD_RESULTS}, /* too long */
+		{RESULTS + 8, 31, KV_LOAD_RESULTS}, /* a truncated result */
+		{RESULTS + 11, 1, KV_LOAD_RESULTS}, /* oversized results */
 		{RESULTS + 20, 7, KV_LOAD_RESULTS}, /* an unknown status */
 		{A + 13, 0x40, KV_LOAD_RECORD},	    /* the reserved bit */
 		{B + 23, 0x80, KV_LOAD_RECORD},	    /* a deadline out of range */
@@ -400,7 +400,7 @@ static void what_no_store_writes_is_refused(void **state)
 	bench_free(&bench);
 }
 
-/* A state in which nothing of it is left has the bytes that it had before there were transactions. */
+/* A state without deadlines or transaction results is written in snapshot format 1, with the same hash as before. */
 static void unused_features_leave_no_trace(void **state)
 {
 	struct bench bench = bench_new(), plain = bench_new();
@@ -445,7 +445,7 @@ static void moving_changes_every_deadline_once_and_nothing_else(void **state)
 		(void)run(&bench, STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = i, ARGUMENT("v")));
 	}
 	uint64_t revision = run(&bench, STEP(KV_STEP_GET, "7")).revision;
-	struct kv_snapshot *snapshot = kv_store_snapshot(bench.store); /* records are shared, so they are copied */
+	struct kv_snapshot *snapshot = kv_store_snapshot(bench.store); /* forces copy-on-write of the records */
 	move_deadlines(&bench, 100);
 	kv_snapshot_free(snapshot);
 	move_deadlines(&bench, -30);

@@ -1,6 +1,6 @@
 /*
- * The prices of the store's commands (kv_store_effort) against their instructions, which callgrind counts. Every command and every step runs
- * with small arguments, with the longest keys and with the largest values. No clock is involved.
+ * Compares the estimated cost of each store command (kv_store_effort) with the instructions that callgrind counts. Every command and
+ * step runs with small arguments, the longest keys and large values. No clock is involved.
  *
  * The test starts itself under valgrind with the argument "count". PRICES=1 prints the table.
  */
@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #define KEYS 2000U
-#define STEPS 200U     /* of a transaction with small values */
-#define LARGE_STEPS 2U /* with large ones */
+#define STEPS 200U     /* steps per transaction with small values */
+#define LARGE_STEPS 2U /* steps per transaction with large values */
 #define LARGE_VALUE_SIZE (256U * 1024U)
 #define CASES_MAX 256U
 #define MEDIANS_MAX 4U
@@ -25,8 +25,8 @@ static uint8_t digits[LARGE_VALUE_SIZE];
 struct trial {
 	struct bench bench;
 	enum shape shape;
-	unsigned n;	     /* keys that a case uses */
-	uint32_t value_size; /* of these */
+	unsigned n;	     /* number of keys that a case uses */
+	uint32_t value_size;
 	uint64_t session, sequence, lease;
 	char keys[2 * STEPS][KV_KEY_SIZE_MAX + 1];
 };
@@ -68,7 +68,7 @@ static void count_command(struct trial *trial, const char *name, struct kv_comma
 	free(bytes);
 }
 
-/* With a deadline and a lease: every write then changes both indexes. */
+/* The put has a deadline and a lease, so that it updates both the deadline index and the lease index. */
 static struct kv_step put_step(const struct trial *trial, const char *key, uint32_t size)
 {
 	return STEP(KV_STEP_PUT, key, .argument = digits, .argument_size = size, .deadline = KV_DEADLINE_AFTER,
@@ -204,7 +204,7 @@ static void count_shape(enum shape shape)
 
 static const char *program;
 
-/* Of the file that callgrind wrote after that call. Removes the file. */
+/* Returns the instruction count from callgrind's dump number `call`, and removes that file. */
 static uint64_t take_instructions(const char *directory, unsigned call)
 {
 	char path[128], line[1024];
@@ -238,10 +238,10 @@ static void no_command_takes_much_more_than_its_price(void **state)
 
 	(void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__) || !defined(__OPTIMIZE__)
-	skip(); /* the instructions are not those of the product */
+	skip(); /* instruction counts would differ from a release build */
 #endif
 	assert_non_null(mkdtemp(directory));
-	/* valgrind would count an instruction that repeats once for each byte. */
+	/* Disable glibc's `rep movsb` and `rep stosb`, which valgrind counts as an instruction per byte. */
 	(void)snprintf(command, sizeof command,
 		       "LD_BIND_NOW=1 "
 		       "GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu.x86_rep_stosb_threshold="

@@ -1,5 +1,5 @@
 /*
- * What each step of a transaction does to the store (kv/store/execute.c), as clients of Redis and of the line protocol rely on it.
+ * Tests the effect of each kind of transaction step on the store (kv/store/execute.c).
  */
 #include "kv/store/growth.h"
 #include "tests/unit/kv_steps.h"
@@ -51,7 +51,7 @@ static void operations_see_what_came_before_and_fail_alone(void **state)
 	bench_free(&bench);
 }
 
-/* For each condition: whether it holds for the absent key, for the value "abc", for "abd". */
+/* Each condition is tried on an absent key, on the value "abc" and on the value "abd". */
 static void each_condition_holds_when_it_should(void **state)
 {
 	const uint64_t digest = XXH3_64bits("abc", 3);
@@ -253,7 +253,7 @@ static void keys_with_a_prefix_are_removed_in_steps(void **state)
 	struct kv_result result = bench_next(&bench);
 	assert_true(result.number == 700 && result.more);
 	result = bench_next(&bench);
-	assert_true(result.number == 300 && result.more); /* so many of one entry */
+	assert_true(result.number == 300 && result.more); /* an entry removes at most 1000 keys */
 	assert_string_equal(get(&bench, "p0999"), "");
 	assert_string_equal(get(&bench, "p1000"), "x");
 	result = run(&bench, STEP(KV_STEP_CLEAR, "p", .first = KV_REMOVED_KEYS_MAX));
@@ -292,7 +292,7 @@ static void limits_of_a_transaction_are_exact(void **state)
 		copies[i] = STEP(KV_STEP_COPY, keys[i], ARGUMENT("big"));
 	}
 	assert_int_equal(bench_steps(&bench, copies, 40).status, KV_DONE);
-	for (unsigned i = 0; i < 40; i++) /* each touches two values */
+	for (unsigned i = 0; i < 40; i++) /* each copy counts 2 MiB against the limit of 64 MiB */
 		assert_int_equal(bench_next(&bench).status, i < 32 ? KV_STEP_OK : KV_STEP_LIMIT);
 	bench_free(&bench);
 }
@@ -332,7 +332,7 @@ static struct kv_command transaction(const uint8_t *bytes, size_t size, uint64_t
 				   .nonce = 77};
 }
 
-/* A repeated transaction gets its first results, also from a member that loaded a snapshot in between. */
+/* A retried transaction returns its original results and is not executed again. */
 static void a_repeated_transaction_takes_effect_once(void **state)
 {
 	struct bench bench = bench_new();
@@ -387,7 +387,7 @@ static void the_oldest_results_make_room_for_new_ones(void **state)
 		assert_int_equal(bench_apply(&bench, &command).status, KV_DONE);
 	}
 	assert_true(kv_store_memory(bench.store) < 70u * KV_VALUE_SIZE_MAX);
-	for (unsigned i = 1; i <= 70; i++) { /* each takes a little more than 1 MiB */
+	for (unsigned i = 1; i <= 70; i++) { /* only 63 results of slightly over 1 MiB fit in 64 MiB */
 		struct kv_command command = transaction(bytes, size, session, i);
 
 		assert_int_equal(bench_apply(&bench, &command).status, i <= 7 ? KV_RESULTS_GONE : KV_DONE);
@@ -402,7 +402,7 @@ static void the_oldest_results_make_room_for_new_ones(void **state)
 	bench_free(&bench);
 }
 
-/* A store that is full takes no transaction that adds to it, whatever the keys before it were. */
+/* Writing a key again after moving it away counts as growth, so a full store refuses the transaction. */
 static void a_key_that_is_moved_and_written_again_adds_to_the_store(void **state)
 {
 	struct bench bench = bench_new();

@@ -1,5 +1,5 @@
 /*
- * Leases: how their time passes, which keys go with them and when, and that snapshots have them.
+ * Tests leases: how their time runs out, when their keys are removed, and their place in snapshots.
  */
 #include "tests/unit/kv_steps.h"
 
@@ -83,7 +83,7 @@ static void an_outage_costs_a_lease_a_second(void **state)
 	pass(&bench, 3600000);
 	pass(&bench, 3600000);
 	assert_string_equal(get(&bench, "k"), "mine");
-	bench.time_ms -= 3600000; /* a clock that was set back costs nothing */
+	bench.time_ms -= 3600000; /* setting the clock back does not shorten the lease */
 	expire(&bench);
 	assert_string_equal(get(&bench, "k"), "mine");
 	pass(&bench, 500);
@@ -208,7 +208,7 @@ static void the_number_of_leases_is_limited(void **state)
 	bench_free(&bench);
 }
 
-/* A copy of the store, through the bytes of a snapshot. */
+/* Copies the store by writing and loading a snapshot. */
 static struct kv_store *copy_of(struct kv_store *store, size_t *ret_size, uint8_t ret_header[8])
 {
 	struct kv_snapshot *snapshot = kv_store_snapshot(store);
@@ -264,7 +264,7 @@ static void snapshots_have_leases_and_those_without_have_the_old_bytes(void **st
 	bench_free(&bench);
 }
 
-/* A store with one lease and one key of it: header, lease, record, end. */
+/* The snapshot under test has a header, a lease, a key with that lease, and a trailer. */
 static void forged_leases_are_refused(void **state)
 {
 	enum { LEASES = 32, LEASE = 56, RECORD = 72, KEY_LEASE = RECORD + 14 + 2 };

@@ -1,5 +1,5 @@
 /*
- * What the store does with its memory between commands: packing (kv/store/pack.h) and freeing piece by piece (kv/store/garbage.h).
+ * Tests the store's memory upkeep between commands: defragmentation (kv/store/pack.h) and incremental freeing (kv/store/garbage.h).
  */
 #include "kv/store/garbage.h"
 #include "kv/store/pack.h"

@@ -1,5 +1,5 @@
 /*
- * Numbers as text (kv/store/number.h): which texts are numbers, and sums to the last digit.
+ * Tests the parsing of integers and decimals, and exact decimal addition (kv/store/number.h).
  */
 #include "kv/store/number.h"
 
@@ -66,7 +66,7 @@ static void other_texts_are_no_integers(void **state)
 	assert_false(kv_integer_parse((const uint8_t *)"1\0", 2, &number));
 }
 
-/* The sum as text, or "" when one is no number or the sum is out of range. */
+/* Returns the sum as text, or "" if an operand is not a number or the sum is out of range. */
 static const char *add(const char *a, const char *b)
 {
 	static char text[KV_DECIMAL_TEXT_MAX + 1];

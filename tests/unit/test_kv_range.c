@@ -1,4 +1,4 @@
-/* Pages of ranges: against a plain walk through all keys, at the limits, and what malformed bytes do. */
+/* Tests paged range reads: their contents, their size limits, and malformed input. */
 #include "kv/store/range.h"
 #include "kv/protocol/request.h"
 
@@ -33,7 +33,7 @@ static void apply(struct kv_store *store, uint64_t index, uint8_t operation, con
 	free(bytes);
 }
 
-/* A page as a client gets it; its bytes are to be freed. */
+/* Reads a page through the wire encoding. The caller frees *ret_bytes. */
 static struct kv_range_page ask(const struct kv_store *store, const struct kv_range *range, uint8_t **ret_bytes)
 {
 	uint8_t body[KV_RANGE_BODY_SIZE_MAX];
@@ -68,7 +68,7 @@ static void name_of(unsigned key, char name[8])
 	(void)snprintf(name, 8, "%04u", key);
 }
 
-/* Every key of the range, page by page, with `limit` keys each. */
+/* Reads the range in pages of `limit` keys, and asserts that exactly the present keys appear. */
 static void expect_range(const struct kv_store *store, const bool *present, unsigned from, unsigned end, uint32_t limit)
 {
 	char first[8], last[8], key[8];
@@ -129,11 +129,11 @@ static void pages_have_all_keys_of_a_range(void **state)
 	(void)kv_store_free(store);
 }
 
-/* Keys come, change their size and go, in a tree of three levels that a snapshot shares. */
+/* Randomly adds, resizes and deletes keys in a three-level tree that is shared with a snapshot. */
 static void usage_follows_every_change(void **state)
 {
 	(void)state;
-	enum { N = 10000, RECORD = 32 /* a key of 4 bytes without a value */ };
+	enum { N = 10000, RECORD = 32 /* bytes for a 4-byte key with an empty value */ };
 	static const char value[160];
 	static uint64_t bytes[N];
 	struct kv_store *store = kv_store_new();
@@ -240,9 +240,9 @@ static void malformed_bytes_are_refused(void **state)
 	kv_range_encode(body, &range);
 	size_t size = KV_RANGE_BODY_SIZE(1, 1);
 	assert_false(kv_range_decode(body, KV_RANGE_HEADER_SIZE - 1, &decoded));
-	assert_false(kv_range_decode(body, KV_RANGE_HEADER_SIZE, &decoded)); /* without its first key */
+	assert_false(kv_range_decode(body, KV_RANGE_HEADER_SIZE, &decoded)); /* the start key is missing */
 	assert_false(kv_range_decode(body, sizeof body, &decoded));
-	for (unsigned k = 0; k < 3; k++) { /* flags, reserved, size of the first key */
+	for (unsigned k = 0; k < 3; k++) { /* corrupt flags, reserved byte, start key size */
 		uint8_t before = body[k];
 		body[k] = 0xf0;
 		assert_false(kv_range_decode(body, size, &decoded));

@@ -1,6 +1,6 @@
 /*
- * Backups that earlier versions wrote (tests/data): the same state gives the same bytes, and a request that a client repeats gets the
- * answer that it got then. tests/e2e/test_stored_data.py opens them, and data directories, with the programs.
+ * Loads backups of earlier versions (tests/data). Each must be written back byte for byte, and a retried request must get its original
+ * answer. tests/e2e/test_stored_data.py opens these backups with the real programs.
  */
 #include "kv/protocol/backup.h"
 
@@ -9,7 +9,7 @@
 
 #include <glob.h>
 
-/* Where a snapshot of versions 2 and 3 has the one session of the state: see kv/README.md. */
+/* Offset of the first session in a snapshot of format 2 or 3 (see kv/README.md). */
 #define SESSION_AT 32u
 #define SESSION_FACTS 5u /* id, last, acknowledged, used, nonce */
 
@@ -48,7 +48,7 @@ static void states_are_written_as_they_were(void **state)
 	globfree(&found);
 }
 
-/* The bridge of 0.3 died before it could acknowledge its last transaction. */
+/* In the backup from 0.3, the bridge died before it acknowledged its last transaction. */
 static void repeated_transaction_gets_the_results_of_then(void **state)
 {
 	struct bytes written = read_backup("tests/data/0.3/backup");
@@ -77,7 +77,7 @@ static void repeated_transaction_gets_the_results_of_then(void **state)
 				     .value_size = (uint32_t)size};
 	assert_true(command.nonce != 0);
 	assert_int_equal(bench_apply(&bench, &command).status, KV_DONE);
-	assert_int_equal(bench.reply.revision, stats.applied); /* that of the first time */
+	assert_int_equal(bench.reply.revision, stats.applied); /* the revision of the original execution */
 	assert_true(kv_results_next(&bench.results, &result));
 	assert_int_equal(result.value_size, 3000);
 	assert_true(kv_results_next(&bench.results, &result));

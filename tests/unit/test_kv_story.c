@@ -1,6 +1,6 @@
 /*
- * The recent events of a cluster (kv/protocol/story.h): what members tell one another survives no truncation, and an event that several have seen
- * stands once.
+ * Tests the list of recent cluster events (kv/protocol/story.h). Truncated input is refused, and an event that several members report
+ * appears once.
  */
 #include "kv/protocol/story.h"
 
@@ -33,7 +33,7 @@ static void note(struct kv_story *story, const char *name, uint64_t at_ms, uint6
 static bool merge(struct kv_story *story, uint64_t member, const uint8_t *bytes, size_t size, uint64_t *newest)
 {
 	uint8_t *copy =
-		malloc(size > 0 ? size : 1); /* ends where its block ends, so that a sanitizer sees a read beyond it */
+		malloc(size > 0 ? size : 1); /* exact size, so that ASan detects overreads */
 	assert_non_null(copy);
 	memcpy(copy, bytes, size);
 	bool good = kv_story_merge(story, member, copy, size, NOW_MS, newest);
@@ -41,7 +41,7 @@ static bool merge(struct kv_story *story, uint64_t member, const uint8_t *bytes,
 	return good;
 }
 
-/* Both lists use one clock here. */
+/* Encodes the events of `from` after number `after`, and merges them into `to`. Returns the newest event number. */
 static uint64_t tell(struct kv_story *to, const struct kv_story *from, uint64_t member, uint64_t after)
 {
 	static uint8_t bytes[64 * 1024];
@@ -81,7 +81,7 @@ static void test_a_list_travels_whole_or_from_a_number_on(void **state)
 	assert_int_equal(viewer.events[0].term, 7);
 	assert_int_equal(viewer.events[0].level, 5);
 	assert_int_equal(tell(&viewer, &member, 3, 102), 102);
-	assert_int_equal(tell(&viewer, &member, 3, 0), 102); /* the same once more */
+	assert_int_equal(tell(&viewer, &member, 3, 0), 102); /* merging again adds no duplicates */
 	assert_int_equal(viewer.count, 2);
 }
 
@@ -97,19 +97,19 @@ static void test_no_malformed_bytes_are_taken(void **state)
 	kv_story_encode(bytes, &member, 0, NOW_MS);
 	for (size_t cut = 0; cut < size; cut++)
 		assert_false(merge(&viewer, 3, bytes, cut, &newest));
-	for (size_t k = 0; k < size; k++) { /* whatever a byte is, nothing beyond the end is read */
+	for (size_t k = 0; k < size; k++) { /* no corrupt byte may cause an overread */
 		uint8_t before = bytes[k];
 		bytes[k] = 0xff;
 		(void)merge(&viewer, 3, bytes, size, &newest);
 		bytes[k] = before;
 	}
 	viewer.count = 0;
-	bytes[size - 1] = '\033'; /* it would reach a terminal */
+	bytes[size - 1] = '\033'; /* an escape character must never reach a terminal */
 	assert_false(merge(&viewer, 3, bytes, size, &newest));
 	assert_int_equal(viewer.count, 0);
 }
 
-/* Three followers and the leader tell of one election; the leader was asked last. */
+/* Three followers and then the leader report the same election. */
 static void test_an_election_stands_once_with_its_time(void **state)
 {
 	struct kv_story followers[3] = {{0}}, leader = {0}, viewer = {0};
@@ -117,7 +117,7 @@ static void test_an_election_stands_once_with_its_time(void **state)
 	for (uint64_t k = 0; k < 3; k++) {
 		note(&followers[k], "no-leader", 800000 + k, k + 1, 0);
 		note(&followers[k], "peer-down", 800001 + k, k + 1, 5);
-		note(&followers[k], "follower", 800100 + 50000 * k, k + 1, 4); /* the last one joined late */
+		note(&followers[k], "follower", 800100 + 50000 * k, k + 1, 4); /* the followers notice the leader at different times */
 		(void)tell(&viewer, &followers[k], k + 1, 0);
 	}
 	assert_int_equal(viewer.count, 3);
@@ -141,7 +141,7 @@ static void test_the_oldest_event_makes_room(void **state)
 	assert_int_equal(story.count, KV_STORY_EVENTS_MAX);
 	for (uint32_t k = 0; k < story.count; k++)
 		assert_int_equal(story.events[k].at_ms, 2 * KV_STORY_EVENTS_MAX + k);
-	note(&story, "disk-stalled", 1, 1, 0); /* older than all */
+	note(&story, "disk-stalled", 1, 1, 0); /* older than every kept event, so it is dropped */
 	assert_int_equal(story.events[0].at_ms, 2 * KV_STORY_EVENTS_MAX);
 }
 

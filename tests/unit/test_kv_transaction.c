@@ -1,6 +1,6 @@
 /*
- * Steps and results as bytes (kv/store/transaction.h): the golden bytes of kv/README.md, what the decoder refuses, and that no bytes make it
- * read outside of what it was given.
+ * Tests the encoding of transaction steps and results (kv/store/transaction.h) against the bytes in kv/README.md. The decoder must
+ * refuse malformed input and never read out of bounds.
  */
 #include "kv/store/transaction.h"
 
@@ -92,7 +92,7 @@ static void decoded_steps_equal_the_encoded(void **state)
 	assert_false(kv_steps_next(&reader, &step));
 }
 
-/* Checks a copy that ends where the heap block ends, so that a sanitizer sees a read beyond it. */
+/* Validates an exactly sized heap copy, so that ASan detects overreads. */
 static bool valid_copy(const uint8_t *bytes, size_t size)
 {
 	uint8_t *copy = malloc(size > 0 ? size : 1);
@@ -114,7 +114,7 @@ static void truncated_steps_are_refused(void **state)
 		assert_true(valid_copy(golden_steps, size) == (size == second || size == third));
 }
 
-/* No bit pattern is read beyond its end, and what is valid is encoded to the same bytes. */
+/* No corrupt byte may cause an overread. Input that is still valid must re-encode to the same bytes. */
 static void every_changed_byte_is_refused_or_read_as_it_stands(void **state)
 {
 	(void)state;
@@ -152,7 +152,7 @@ static bool is_valid(const struct kv_step *step)
 	return valid;
 }
 
-/* A step of the operation with the parts that it needs. */
+/* Returns a minimal valid step for the operation. */
 static struct kv_step plain(unsigned operation)
 {
 	struct kv_step step = {.operation = (uint8_t)operation, .key = TEXT("k"), .key_size = 1};

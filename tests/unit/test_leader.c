@@ -1,4 +1,4 @@
-/* Looking for the leader: whom to ask, when, and whose claim counts. */
+/* Tests the client's search for the leader: which members are asked, how often, and which answer is believed. */
 #include "bridge/engine/members.c"
 
 #include <setjmp.h>
@@ -38,7 +38,7 @@ static void the_claim_of_the_highest_term_counts(void **state)
 	assert_int_equal(search.leader, 0);
 	assert_true(claim(&search, 2, 6, 100));
 	assert_int_equal(search.leader, 2);
-	assert_false(claim(&search, 2, 7, 100)); /* the same leader, elected again */
+	assert_false(claim(&search, 2, 7, 100)); /* a re-election is not a change of leader */
 	assert_int_equal(search.term, 7);
 }
 
@@ -47,12 +47,12 @@ static void a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second(v
 	(void)state;
 	struct leader_search search = begin();
 	assert_true(claim(&search, 0, 5, 10000));
-	assert_false(refuse(&search, 1, 9, 10000)); /* not from the leader: changes nothing */
+	assert_false(refuse(&search, 1, 9, 10000)); /* a refusal from a non-leader is ignored */
 	assert_int_equal(search.leader, 0);
 	assert_false(refuse(&search, 0, 5, 10000));
 	assert_int_equal(search.leader, MEMBERS_NONE);
 	assert_false(claim(&search, 1, 4, 10999));
-	assert_true(claim(&search, 1, 4, 11000)); /* the cluster was founded again */
+	assert_true(claim(&search, 1, 4, 11000)); /* a lower term is believed after a second */
 	leader_search_deny(&search, 1, 12000);
 	assert_true(claim(&search, 2, 4, 12000));
 }
@@ -85,7 +85,7 @@ static void a_stopped_member_is_asked_rarely(void **state)
 	assert_int_equal(asked, 3 + 2);
 	assert_false(leader_search_may_ask(&search, 3, 13000));
 	assert_true(leader_search_may_ask(&search, 2, 13000));
-	leader_search_forget(&search, 3, 13000); /* a new connection */
+	leader_search_forget(&search, 3, 13000); /* as after a reconnect */
 	assert_true(leader_search_may_ask(&search, 3, 13000));
 }
 

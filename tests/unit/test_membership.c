@@ -1,4 +1,4 @@
-/* Who the members are: what a member tells, and what a configuration file says. */
+/* Tests reading the membership from a member's answer and from the configuration file. */
 #include "bridge/common/membership.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /*
- * What people are shown: events with their entries of the catalogue, the document of the page, text that fits a terminal.
+ * Tests output for operators: explanations from the journal catalog, the status page's JSON, and line wrapping.
  */
 #include "bridge/raftctl/terminal.h"
 #include "daemon/page/catalogue.h"
@@ -27,7 +27,7 @@ static void test_events_are_explained_with_their_numbers(void **state)
 	assert_string_equal(entry.title, "Over: A member has the data from before the cluster was recovered");
 	assert_string_equal(entry.advice, "");
 	event.text[0] = '\0';
-	(void)snprintf(event.name, sizeof event.name, "%s", "connections-cut"); /* the last entry of the file */
+	(void)snprintf(event.name, sizeof event.name, "%s", "connections-cut"); /* the last entry of the catalog */
 	catalogue_explain(&event, &entry);
 	assert_non_null(strchr(entry.advice, '.'));
 	assert_null(strstr(entry.advice, "Subject"));
@@ -37,7 +37,7 @@ static void test_events_are_explained_with_their_numbers(void **state)
 	assert_string_equal(entry.advice, "");
 }
 
-/* An entry that does not fit would lose the end of what is to be done. */
+/* Even the longest catalog entries must fit the buffer, or their advice would be truncated. */
 static void test_no_entry_is_cut(void **state)
 {
 	static const char *const longest[] = {
@@ -86,7 +86,7 @@ static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 	assert_non_null(strstr(text, "\"text\":\"</script><b>\\u0009\\\"\""));
 	assert_non_null(strstr(text, "\"led_by\":{\"member\":1,"));
 	assert_non_null(strstr(text, "\"name\":\"disk_full\""));
-	assert_non_null(strstr(text, "Free some space")); /* of the journal's event with that name */
+	assert_non_null(strstr(text, "Free some space")); /* advice from the catalog entry "disk-full" */
 	assert_null(write_page(&member, 1, 1000));
 }
 

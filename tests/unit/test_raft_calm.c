@@ -1,4 +1,4 @@
-/* An idle leader's heartbeats: less often, and no election comes sooner, or later, for it. Through raft.h only. */
+/* Tests that an idle leader sends heartbeats less often, and that elections are neither triggered nor delayed by this. */
 #include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
@@ -25,7 +25,7 @@ static int end(void **state)
 	return 0;
 }
 
-/* How long it takes the leader to send the next append, after one that is lost. */
+/* Drops the pending appends to node 2, and returns the time until the leader sends another append. */
 static uint64_t silence_us(void)
 {
 	uint64_t sent_us = c.now_us;
@@ -44,7 +44,7 @@ static void test_calm_heartbeats_come_less_often(void **state)
 	begin((struct rc_options){.n_nodes = 3, .seed = 1});
 	(void)silence_us();
 	assert_int_equal(silence_us(), RC_CALM_US);
-	/* Neither was answered. */
+	/* After two unanswered heartbeats, the leader returns to the normal interval. */
 	assert_int_equal(silence_us(), RC_HEARTBEAT_US);
 }
 
@@ -97,7 +97,7 @@ static void test_an_older_program_gets_heartbeats_as_usual(void **state)
 	assert_int_equal(silence_us(), RC_HEARTBEAT_US);
 }
 
-/* Cuts the leader off a moment after a heartbeat that the others have. When does the first one ask for votes? */
+/* Isolates the leader just after a heartbeat was delivered. Returns the time until a follower starts an election. */
 static uint64_t first_question_us(uint64_t seed)
 {
 	begin((struct rc_options){.n_nodes = 5, .seed = seed});
@@ -117,15 +117,16 @@ static void test_an_election_waits_for_a_late_heartbeat_and_not_longer_than_befo
 {
 	(void)state;
 	for (uint64_t seed = 1; seed <= 200; seed++) {
-		/* The next heartbeat was due after a longer interval, and may be late by what is left of the shortest timeout. */
+		/* A follower waits for the longer idle interval, plus the usual margin between heartbeat interval and minimum election
+		 * timeout. */
 		assert_in_range(first_question_us(seed), RC_CALM_US + (RC_TIMEOUT_MIN_US - RC_HEARTBEAT_US) - 6 * RC_MS,
 				RC_TIMEOUT_MAX_US);
 		rc_fini(&c);
 	}
-	begin((struct rc_options){.n_nodes = 3, .seed = 5}); /* for the end */
+	begin((struct rc_options){.n_nodes = 3, .seed = 5}); /* the teardown needs a cluster to free */
 }
 
-/* The leader is cut off when nothing has happened for long. How many terms do the others need to elect one of them? */
+/* Isolates the leader of an idle cluster. Returns the number of terms until a new leader is elected. */
 static uint64_t terms_needed(uint64_t seed, uint64_t delay_us)
 {
 	begin((struct rc_options){.n_nodes = 5, .seed = seed});
@@ -144,7 +145,7 @@ static uint64_t terms_needed(uint64_t seed, uint64_t delay_us)
 	return 0;
 }
 
-/* Timeouts that end close together split the votes of members that hear of one another late. */
+/* With high network latency, election timeouts that expire close together would split the vote. */
 static void test_members_far_apart_agree_on_a_leader_in_few_terms(void **state)
 {
 	unsigned n_terms = 0;
@@ -154,7 +155,7 @@ static void test_members_far_apart_agree_on_a_leader_in_few_terms(void **state)
 		n_terms += (unsigned)terms_needed(seed, 20 * RC_MS);
 		rc_fini(&c);
 	}
-	begin((struct rc_options){.n_nodes = 3, .seed = 6}); /* for the end */
+	begin((struct rc_options){.n_nodes = 3, .seed = 6}); /* the teardown needs a cluster to free */
 	assert_in_range(n_terms, 100, 150);
 }
 

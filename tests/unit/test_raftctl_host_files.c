@@ -1,6 +1,6 @@
 /*
- * The files that raftctl init writes when no member of the cluster is on this host. No address is looked up and nothing is connected: the
- * test says itself which hosts are others.
+ * Tests the files that `raftctl init` writes when no member is on this host. The test declares which hosts are remote, so it needs no
+ * network.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-/* These parts of raftctl are not linked to unit tests. */
+/* These sources of raftctl are included because unit tests do not link them. */
 #include "bridge/raftctl/fail.c"
 #include "bridge/raftctl/files.c"
 #include "bridge/raftctl/places.c"
@@ -40,7 +40,7 @@ static void teardown(struct fixture *f)
 	assert_int_equal(system(command), 0);
 }
 
-/* A cluster of one member, on this host or on another one. */
+/* Writes the files of a single-member cluster. `here` puts the member on this host. */
 static int write_new(struct fixture *f, bool here)
 {
 	struct places places = {.n = 1,
@@ -48,7 +48,7 @@ static int write_new(struct fixture *f, bool here)
 	return host_files_write_cluster(&f->files, &places);
 }
 
-/* In place of key_list.c, which asks members: the list is the file. */
+/* Replaces the function from key_list.c. It edits the local file instead of contacting members. */
 int key_list_change(struct key_list *list, const struct key_change *change)
 {
 	for (size_t k = 0; k < change->n_added; k++)
@@ -92,15 +92,15 @@ static void test_the_key_of_a_former_cluster_is_put_aside(void **state)
 	assert_int_equal(keyfiles_read_pair(f.config, "cluster.key.old", &kept, &found), CTL_OK);
 	assert_true(found);
 	assert_memory_equal(&kept, &former, sizeof kept);
-	assert_int_equal(add_member_host(&f), CTL_FAILED); /* there is no key to give */
+	assert_int_equal(add_member_host(&f), CTL_FAILED); /* this host has no cluster key to hand out */
 
 	copy(f.old_key, f.cluster_key);
-	assert_int_equal(write_new(&f, false), CTL_FAILED); /* one of the two would be lost */
+	assert_int_equal(write_new(&f, false), CTL_FAILED); /* cluster.key.old would be overwritten */
 	assert_int_equal(access(f.cluster_key, F_OK), 0);
 	teardown(&f);
 }
 
-/* An earlier raftctl left it there. */
+/* An older raftctl may have left the former cluster's key in place. */
 static void test_a_new_member_never_gets_the_key_of_a_former_cluster(void **state)
 {
 	struct fixture f;

@@ -1,20 +1,20 @@
-/* Members without a state load a snapshot into their state machine while they receive it. */
+/* Tests that a member without state loads a snapshot into its state machine while it is still receiving it. */
 #include "daemon/storage/snapshots.h"
 #include "tests/unit/replica_cluster.h"
 
-#define FILLING (16u * 1024u * 1024u) /* several times what is under way and in buffers */
+#define FILLING (16u * 1024u * 1024u) /* snapshot size, far larger than all transfer buffers */
 
 static void write_snapshots(struct replica_cluster *cluster)
 {
 	for (unsigned k = 0; k < 2; k++) {
-		for (unsigned n = 0; n < 100; n++) /* more than a segment */
+		for (unsigned n = 0; n < 100; n++) /* fills more than a log segment */
 			cluster_write(cluster, 1, 4, 500);
 		assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
 		cluster_run_ms(cluster, 3000);
 	}
 }
 
-/* Member 1 leads, its log begins after a snapshot of this size, and member 3 starts with an empty directory. */
+/* Member 1 leads and has compacted its log into a large snapshot. Member 3 starts with an empty directory. */
 static struct replica_cluster *one_is_empty(void)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -26,7 +26,7 @@ static struct replica_cluster *one_is_empty(void)
 	return cluster;
 }
 
-/* Until the state machine of member 3 has some of a snapshot, of which its disk does not have all. */
+/* Runs until member 3 has loaded a quarter of the snapshot, but has not stored all of it. */
 static void run_to_the_middle(struct replica_cluster *cluster)
 {
 	struct node *node = cluster_node(cluster, 3);
@@ -59,7 +59,7 @@ static void state_is_loaded_once(void **state)
 	cluster_free(cluster);
 }
 
-/* The next leader still has the whole log, and member 3 applies that instead. */
+/* Leadership moves during the transfer. The new leader still has the whole log, so member 3 applies that instead of the snapshot. */
 static void log_is_applied_instead(void **state)
 {
 	struct replica_cluster *cluster = one_is_empty();
@@ -74,14 +74,14 @@ static void log_is_applied_instead(void **state)
 	cluster_free(cluster);
 }
 
-/* The state machine refuses what it gets while receiving: installing says so, and the directory stays as it is. */
+/* The state machine refuses the snapshot during the transfer. The member logs this at installation and keeps its data directory. */
 static void refused_state_is_reported_once_it_is_there(void **state)
 {
 	struct replica_cluster *cluster = one_is_empty();
 	struct node *node = cluster_node(cluster, 3);
 	(void)state;
 	run_to_the_middle(cluster);
-	cluster->filling = 0; /* now there are too many bytes */
+	cluster->filling = 0; /* makes the state machine reject the snapshot's size */
 	cluster_run_ms(cluster, 1000);
 	assert_true(cluster_journal_has(cluster, 3, "snapshot-refused"));
 	assert_int_equal(node->n_restored, 0);
@@ -91,7 +91,7 @@ static void refused_state_is_reported_once_it_is_there(void **state)
 	cluster_free(cluster);
 }
 
-/* The member is cut off in the middle. When it is back, the leader has a newer snapshot, and no longer the other one. */
+/* The member is cut off during the transfer. Meanwhile the leader replaces its snapshot with a newer snapshot. */
 static void newer_snapshot_takes_its_place(void **state)
 {
 	struct replica_cluster *cluster = one_is_empty();

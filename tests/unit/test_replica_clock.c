@@ -1,5 +1,5 @@
 /*
- * The time that entries carry, in clusters whose members have wrong wall clocks.
+ * Tests the timestamps of log entries in clusters whose members have wrong wall clocks.
  */
 #include "tests/unit/replica_cluster.h"
 
@@ -19,7 +19,7 @@ static struct replica_cluster *start_at(unsigned level_max)
 	return cluster;
 }
 
-/* Writes an entry, and returns by how much its time is ahead of the right clock. */
+/* Writes an entry, and returns how far its timestamp is ahead of the true time. */
 static int64_t ahead_ms(struct replica_cluster *cluster)
 {
 	unsigned leader = cluster_leader(cluster);
@@ -46,14 +46,14 @@ static void wall_clock_of_a_leader_does_not_count(void **state)
 	for (unsigned id = 1; id <= 3; id++)
 		cluster_node(cluster, id)->wall_offset_ms = id % 2 == 0 ? -HOUR_MS : WRONG_MS;
 	for (unsigned k = 0; k < 3; k++) {
-		cluster_run_ms(cluster, 3000); /* without an entry: only heartbeats tell the time */
+		cluster_run_ms(cluster, 3000); /* no entries, so only heartbeats carry the time */
 		kill_leader(cluster);
 		assert_in_range(ahead_ms(cluster) + 1000, 0, 2000);
 	}
 	cluster_free(cluster);
 }
 
-/* An append that comes late or once more, and the leader that could put it right is gone. */
+/* A delayed append with an old time arrives after the leader has died, so no later append corrects it. */
 static void an_old_append_does_not_set_the_clock_back(void **state)
 {
 	(void)state;
@@ -75,7 +75,7 @@ static void an_old_append_does_not_set_the_clock_back(void **state)
 	cluster_free(cluster);
 }
 
-/* All start again, and nobody has heard of the time: the log may be older than the clocks, and never newer. */
+/* After all members restart, the cluster's time is the later of the wall clock and the last entry's timestamp. */
 static void after_a_restart_of_all_the_wall_clock_counts_if_it_is_later(void **state)
 {
 	(void)state;
@@ -93,7 +93,7 @@ static void after_a_restart_of_all_the_wall_clock_counts_if_it_is_later(void **s
 	}
 }
 
-/* Level 2 is dated into the next century by a clock that was wrong for a moment, and stays there. Level 3 puts it right. */
+/* At feature level 2, a briefly wrong clock moves the cluster's time forward for good. Raising the level to 3 resets the time. */
 static void level_3_sets_the_clock_anew(void **state)
 {
 	(void)state;
@@ -119,7 +119,7 @@ static void level_3_sets_the_clock_anew(void **state)
 	cluster_free(cluster);
 }
 
-/* From level 5 on ---------------------------------------------------------------------------------------- */
+/* Feature level 5 and later ------------------------------------------------------------------------------ */
 
 static void set_clocks(struct replica_cluster *cluster, int64_t first_ms, int64_t second_ms, int64_t third_ms)
 {
@@ -128,7 +128,7 @@ static void set_clocks(struct replica_cluster *cluster, int64_t first_ms, int64_
 	cluster_node(cluster, 3)->wall_offset_ms = third_ms;
 }
 
-/* Once the leader takes commands. */
+/* Waits until the leader accepts commands, then asserts that its time is `expected_ms` ahead of the true time. */
 static void expect_ahead(struct replica_cluster *cluster, int64_t expected_ms)
 {
 	for (unsigned ms = 0; ms < 5000; ms++) {
@@ -157,7 +157,7 @@ static void the_founder_does_not_decide(void **state)
 	}
 }
 
-/* Whichever member is elected; and the time of the outage counts. */
+/* After a full restart, the time is right whichever member is elected, and it includes the outage. */
 static void after_a_restart_of_all_a_majority_decides(void **state)
 {
 	(void)state;
@@ -189,7 +189,7 @@ static void two_wrong_clocks_of_the_three_that_run_are_no_majority_of_five(void 
 	cluster_free(cluster);
 }
 
-/* A key that is written in that time would go as soon as the time steps forward. */
+/* A key written before the leader knows the time would expire as soon as the time jumps forward. */
 static void a_leader_without_the_time_takes_no_commands(void **state)
 {
 	(void)state;
@@ -204,7 +204,7 @@ static void a_leader_without_the_time_takes_no_commands(void **state)
 	cluster_free(cluster);
 }
 
-/* The clocks were set forward. Only an operator knows whether that time has passed. */
+/* All wall clocks jump forward. The cluster's time must not follow, because only an operator knows whether that hour really passed. */
 static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(void **state)
 {
 	(void)state;
@@ -212,11 +212,11 @@ static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(v
 	set_clocks(cluster, HOUR_MS, HOUR_MS, HOUR_MS);
 	cluster_kill(cluster, 3);
 	cluster_run_ms(cluster, 5000);
-	cluster_node(cluster, 2)->cut = true; /* so only the first has the newest entry, and can be elected */
+	cluster_node(cluster, 2)->cut = true; /* only member 1 gets the next entry, so only it can win */
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	cluster_run_ms(cluster, 20);
 	cluster_kill(cluster, 1);
-	cluster_run_ms(cluster, 500); /* an entry that is seconds old would make the second forget its time */
+	cluster_run_ms(cluster, 500); /* after a longer gap, the entry would reset member 2's time */
 	assert_int_equal(cluster_start(cluster, 1), 0);
 	cluster_node(cluster, 2)->cut = false;
 	expect_ahead(cluster, 0);
@@ -224,7 +224,7 @@ static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(v
 	cluster_free(cluster);
 }
 
-/* The monotonic clock of the second has leapt, as after a sleep with a wrong hardware clock. */
+/* A follower reports a time an hour ahead, as if its monotonic clock had jumped during a suspend. */
 static void the_time_that_one_member_knows_does_not_pass_the_clocks(void **state)
 {
 	(void)state;
@@ -293,7 +293,7 @@ static int step(struct replica_cluster *cluster, unsigned id, int64_t step_ms)
 				 cluster->now_us, cluster_right_ms(cluster));
 }
 
-/* The log was idle for longer than the step, so the entry itself does not go back. The leader dies before it tells the new time. */
+/* The time is set back by less than the log was idle, so timestamps still increase. The leader dies before it announces the new time. */
 static void a_step_back_is_not_undone_by_the_next_leader(void **state)
 {
 	(void)state;
@@ -306,7 +306,7 @@ static void a_step_back_is_not_undone_by_the_next_leader(void **state)
 	cluster_free(cluster);
 }
 
-/* The others hear heartbeats but never get the entry, so no deadline has moved. */
+/* The followers get heartbeats but never the entry that changes the time, so their time must stay unchanged. */
 static void a_step_that_is_lost_leaves_no_trace(void **state)
 {
 	(void)state;
@@ -341,7 +341,7 @@ static void a_step_needs_level_5_and_a_date(void **state)
 	cluster_free(cluster);
 }
 
-/* The others cannot be asked. The new member is elected, because it alone has the newest entry. */
+/* Older members cannot be asked for their clocks. The upgraded member wins the election because only it has the newest entry. */
 static void among_older_members_a_leader_goes_by_its_own_clock(void **state)
 {
 	(void)state;

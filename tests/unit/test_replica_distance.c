@@ -1,5 +1,5 @@
 /*
- * Members that are too far apart for the election timeouts: the leader says so while there is one, the others why there is none any more.
+ * Tests the warnings for network latency that is too high for the election timeouts, both with and without a leader.
  */
 #include "tests/unit/replica_cluster.h"
 
@@ -14,7 +14,7 @@ static unsigned count(const struct node *node, const char *text)
 static struct replica_cluster *led_from_afar(unsigned distance_ms)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
-	/* Farther at once would look like a leader that was cut off. */
+	/* Raise the latency gradually, because a sudden jump would look like a network partition. */
 	cluster->distance_ms = distance_ms < 90 ? distance_ms : 90;
 	for (; cluster->distance_ms < distance_ms; cluster->distance_ms++)
 		cluster_run_ms(cluster, 10);
@@ -49,7 +49,7 @@ static void near_members_are_not_named(void **state)
 	cluster_free(cluster);
 }
 
-/* And with the timeouts that are named they elect one. */
+/* Members without a leader report late votes. With longer timeouts they elect a leader. */
 static void without_a_leader_late_votes_tell_why(void **state)
 {
 	(void)state;

@@ -1,8 +1,8 @@
-/* Two processes that run as the same member are named; a member that connects again is not taken for two. */
+/* Tests that two processes with the same member id are reported, and that a reconnecting member is not. */
 #include "daemon/replicator/turn.h"
 #include "tests/unit/replica_cluster.h"
 
-/* Frames of member 2 that reach member 1 over these connections, every 100 ms for so long. */
+/* For `ms` milliseconds, member 1 gets a frame from member 2 on each of these connections every 100 ms. */
 static void send_over(struct replica_cluster *cluster, const uint64_t *connections, unsigned n, unsigned ms)
 {
 	for (unsigned k = 0; k < ms / 100; k++) {

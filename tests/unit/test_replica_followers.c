@@ -1,5 +1,5 @@
 /*
- * What a leader sees of its followers, when it warns, and how a follower learns that its answers get lost.
+ * Tests the leader's warnings about its followers, and how a follower notices that its answers get lost.
  */
 #include "tests/unit/replica_cluster.h"
 
@@ -103,7 +103,7 @@ static void restarts_pauses_and_steady_writes_warn_nobody(void **state)
 		assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 		cluster_run_ms(cluster, 10);
 	}
-	cluster_node(cluster, 2)->deaf = true; /* three announcements wait for it */
+	cluster_node(cluster, 2)->deaf = true; /* simulates a pause: frames queue up unread */
 	cluster_run_ms(cluster, 3500);
 	cluster_node(cluster, 2)->deaf = false;
 	cluster_run_ms(cluster, 6000);

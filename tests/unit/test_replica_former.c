@@ -1,4 +1,4 @@
-/* Whole members that come back with the data from before `raftctl recover`, and are a majority of the former cluster. */
+/* Tests members that return with their data from before `raftctl recover` and form a majority of the old cluster. */
 #include "tests/unit/replica_cluster.h"
 
 #include "daemon/replicator/snapshot_meta.h"
@@ -42,7 +42,7 @@ static void write_state(struct node *node, struct storage *storage, uint64_t ind
 	assert_int_equal(progress.result, 0);
 }
 
-/* What `raftctl recover` makes of the directory: the member is the only one of a cluster that goes on from its state. */
+/* Imitates `raftctl recover`: the member keeps its state and becomes the only member of a new cluster. */
 static void recover(struct replica_cluster *cluster, unsigned id)
 {
 	struct node *node = cluster_node(cluster, id);
@@ -77,7 +77,7 @@ static struct replica_cluster *recovered_while_others_were_away(void)
 	recover(cluster, 1);
 	cluster_run_ms(cluster, 1000);
 	assert_int_equal(cluster_status(cluster, 1).role, RAFT_LEADER);
-	/* The others went on meanwhile. */
+	/* Meanwhile members 2 and 3 keep committing entries in the old cluster. */
 	unsigned leader = cluster_status(cluster, 2).role == RAFT_LEADER ? 2 : 3;
 	assert_int_equal(cluster_propose(cluster, leader, 50, 100), 0);
 	cluster_run_ms(cluster, 1000);
@@ -94,7 +94,7 @@ static void expect_former(struct replica_cluster *cluster, unsigned id)
 	assert_int_equal(replica_read(replica, 1, cluster->now_us), REPLICATOR_E_NOT_LEADER);
 }
 
-/* They are the majority, and the recovered cluster takes writes all the time. */
+/* The recovered cluster keeps accepting writes although the old majority is reachable again. */
 static void recovered_cluster_serves_beside_the_majority(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
@@ -115,7 +115,7 @@ static void recovered_cluster_serves_beside_the_majority(void **state)
 	cluster_free(cluster);
 }
 
-/* The operator has brought the file up to date: it does not name the lost members any more. */
+/* The old members are stopped even if the configuration file no longer lists them. */
 static void former_members_that_no_file_names(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
@@ -132,7 +132,7 @@ static void former_members_that_no_file_names(void **state)
 	cluster_free(cluster);
 }
 
-/* Started again, and without a leader: each of them is told all the same. */
+/* An old member that restarts without a leader also learns that the cluster was recovered. */
 static void former_member_that_comes_back_alone(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
@@ -147,7 +147,7 @@ static void former_member_that_comes_back_alone(void **state)
 	cluster_free(cluster);
 }
 
-/* As the journal says: with an empty directory, and then added. */
+/* Old members can rejoin as the log message advises: start with an empty directory, then get added. */
 static void former_members_join_with_empty_directories(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
@@ -167,7 +167,7 @@ static void former_members_join_with_empty_directories(void **state)
 	cluster_free(cluster);
 }
 
-/* The operator adds it too early: it is told all the same. */
+/* An old member that is added before its directory was emptied still learns that its data is obsolete. */
 static void former_member_that_is_added_with_its_data(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
@@ -184,7 +184,7 @@ static void former_member_that_is_added_with_its_data(void **state)
 	cluster_free(cluster);
 }
 
-/* A member with the same directory that was away for long is none of them. */
+/* A single member's claim that the cluster was recovered must not stop a healthy member. */
 static void one_claim_makes_no_former_member(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);

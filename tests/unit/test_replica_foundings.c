@@ -1,4 +1,4 @@
-/* Whole members of a cluster that was founded more than once: a backup was restored on each of them, or an operator founded it on several. */
+/* Tests a cluster that was bootstrapped more than once, for example by restoring a backup on each member. */
 #include "tests/unit/replica_cluster.h"
 
 static void found_apart(struct replica_cluster *cluster, unsigned id, unsigned n_writes)
@@ -17,7 +17,7 @@ static void connect_all(struct replica_cluster *cluster)
 		cluster_node(cluster, id)->cut = false;
 }
 
-/* None of them has a majority: nothing is acknowledged that vanishes with one of them. */
+/* Asserts that all members refuse reads and writes, because no bootstrapped history has a majority. */
 static void expect_all_yield(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id <= cluster->n; id++) {
@@ -42,12 +42,12 @@ static void restored_on_every_member(void **state)
 	connect_all(cluster);
 	cluster_run_ms(cluster, 5000);
 	expect_all_yield(cluster);
-	/* One is in a later term: the others follow it, and cannot take its log. */
+	/* Member 2 restarts into a later term. The other members follow it, but cannot accept its log. */
 	cluster_kill(cluster, 2);
 	assert_int_equal(cluster_start(cluster, 2), 0);
 	cluster_run_ms(cluster, 20000);
 	expect_all_yield(cluster);
-	/* The operator keeps that one. */
+	/* The operator keeps member 2 and empties the other directories. */
 	cluster_start_empty(cluster, 1);
 	cluster_start_empty(cluster, 3);
 	cluster_run_ms(cluster, 20000);
@@ -58,7 +58,7 @@ static void restored_on_every_member(void **state)
 	cluster_free(cluster);
 }
 
-/* The majority goes on, and says what the third one is. */
+/* The majority keeps working, and reports that member 3 was bootstrapped separately. */
 static void founded_again_on_one_member(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -82,7 +82,7 @@ static void founded_again_on_one_member(void **state)
 	cluster_free(cluster);
 }
 
-/* Their configurations name only themselves, as after `raftctl recover`: no leader sends entries to the other one. */
+/* Each member's configuration lists only itself, as after `raftctl recover`, so no entries are sent between them. */
 static void recovered_on_two_members(void **state)
 {
 	struct replica_cluster *cluster = cluster_new(2);
@@ -100,7 +100,7 @@ static void recovered_on_two_members(void **state)
 	cluster_free(cluster);
 }
 
-/* One message that contradicts what is committed, from wherever, changes nothing. */
+/* A single append that contradicts the leader is not taken as proof of a second bootstrap. */
 static void one_contradiction_is_no_founding(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);

@@ -1,9 +1,9 @@
 /*
- * A member of five that is in the wrong hands: it has a valid key, and says whatever it likes in its own name. Raft trusts its members, so
- * data may be lost, and members may be told to leave. But none may crash or hang, and when the key was removed, the others must go on, or
- * say what is wrong.
+ * Tests a cluster of five in which a compromised member with a valid key sends random messages. Raft trusts its members, so data may be
+ * lost and members may be removed. But no member may crash or hang. After the key is revoked, the cluster must continue or log why it
+ * cannot.
  *
- *     test_replica_rogue [SEED [N]]
+ * Usage: test_replica_rogue [SEED [N]]
  */
 #include "tests/unit/replica_cluster.h"
 
@@ -16,12 +16,12 @@
 #define RUNS 30u
 
 static uint64_t seed_first = 1, seed_count = RUNS;
-static unsigned n_well; /* runs after which the cluster went on with all of its members */
+static unsigned n_well; /* runs after which all honest members still worked */
 
 struct rogue {
 	struct replica_cluster *cluster;
 	uint64_t random;
-	uint64_t incarnation; /* of its data directory, which the others know */
+	uint64_t incarnation; /* the id of the rogue member's real data directory */
 	struct raft_entry entries[4];
 	uint8_t config[RAFT_CONFIG_SIZE_MAX];
 	uint8_t bytes[64];
@@ -35,7 +35,7 @@ static uint64_t below(struct rogue *rogue, uint64_t n)
 	return rogue->random % n;
 }
 
-/* A number that could be right, or is a little wrong. */
+/* Returns `number` or a value close to it. */
 static uint64_t near(struct rogue *rogue, uint64_t number)
 {
 	uint64_t more = below(rogue, 8);
@@ -45,7 +45,7 @@ static uint64_t near(struct rogue *rogue, uint64_t number)
 			   : number - (number > 0);
 }
 
-/* The configuration without one of its members. False: it has none to spare. */
+/* Makes `entry` a configuration with a random member removed. Returns false if there are too few members. */
 static bool draw_config(struct rogue *rogue, unsigned to, struct raft_entry *entry)
 {
 	uint64_t index = 0;
@@ -77,7 +77,7 @@ static void draw_entries(struct rogue *rogue, struct wire_message *message, cons
 			*entry = (struct raft_entry){.term = message->term, .type = RAFT_ENTRY_NOOP};
 	}
 	if (with_config && message->append.n_entries > 0)
-		(void)draw_config(rogue, (unsigned)message->to, &rogue->entries[0]); /* if not, it is a command */
+		(void)draw_config(rogue, (unsigned)message->to, &rogue->entries[0]); /* on failure the entry stays a command */
 	message->append.prev_index = near(rogue, below(rogue, 2) == 0 ? status->last_index : status->commit);
 	message->append.prev_term = near(rogue, status->term);
 	if (message->append.prev_term > message->term)
@@ -89,8 +89,8 @@ static void draw_entries(struct rogue *rogue, struct wire_message *message, cons
 static void draw_submission(struct rogue *rogue, struct wire_message *message, const struct replicator_status *status)
 {
 	memset(rogue->bytes, 0, sizeof rogue->bytes);
-	rogue->bytes[0] = (uint8_t)below(rogue, 40); /* the run */
-	rogue->bytes[8] = (uint8_t)near(rogue, 1);   /* the command's number */
+	rogue->bytes[0] = (uint8_t)below(rogue, 40); /* id of the submitting process */
+	rogue->bytes[8] = (uint8_t)near(rogue, 1);   /* sequence number of the command */
 	for (unsigned k = 0; k < 2; k++)
 		rogue->entries[k] =
 			(struct raft_entry){.term = 1,
@@ -103,7 +103,7 @@ static void draw_submission(struct rogue *rogue, struct wire_message *message, c
 	message->submit.entries = rogue->entries;
 }
 
-/* One message of any type to one member. */
+/* Generates a random message for member `to`. */
 static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 {
 	struct replicator_status status = cluster_status(rogue->cluster, to);
@@ -222,10 +222,10 @@ static void write_something(struct replica_cluster *cluster)
 {
 	unsigned leader = cluster_leader(cluster);
 	if (leader != 0)
-		(void)cluster_propose(cluster, leader, 1, 100); /* it may be refused */
+		(void)cluster_propose(cluster, leader, 1, 100); /* the proposal may be refused */
 }
 
-/* A member stops only when it was told that it is none any more. It is started again, as an operator would. */
+/* Restarts stopped members, as an operator would. A member may stop only because it was told that it was removed. */
 static void start_stopped(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id < ROGUE; id++) {
@@ -238,7 +238,7 @@ static void start_stopped(struct replica_cluster *cluster)
 	}
 }
 
-/* All have applied a new command. */
+/* Returns true if all honest members apply a new command. */
 static bool is_well(struct replica_cluster *cluster)
 {
 	unsigned leader = cluster_leader(cluster);
@@ -254,8 +254,7 @@ static bool is_well(struct replica_cluster *cluster)
 	return true;
 }
 
-/* A member that cannot start again says why; others write a line that calls for an operator: two members have committed different
- * entries, or a snapshot holds another state. */
+/* Returns true if a member has stopped as removed, or has logged a critical message. */
 static bool is_told(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id < ROGUE; id++)
@@ -273,7 +272,7 @@ static void run(uint64_t seed)
 	cluster->options.snapshot_log_bytes = 20000;
 	cluster_start_all(cluster);
 	assert_int_not_equal(cluster_elect(cluster), 0);
-	cluster_run_ms(cluster, 2000); /* all have been promoted */
+	cluster_run_ms(cluster, 2000); /* lets all members become voters */
 	rogue.incarnation = cluster_status(cluster, ROGUE).incarnation;
 	cluster_kill(cluster, ROGUE);
 	cluster->forger = ROGUE;
@@ -285,7 +284,7 @@ static void run(uint64_t seed)
 		start_stopped(cluster);
 		cluster_run_ms(cluster, 1);
 	}
-	cluster_run_ms(cluster, 10000); /* its key was removed */
+	cluster_run_ms(cluster, 10000); /* the rogue member is silent from here on */
 	start_stopped(cluster);
 	cluster_run_ms(cluster, 2000);
 	bool well = is_well(cluster);
@@ -301,7 +300,7 @@ static void test_a_member_in_wrong_hands_crashes_nobody(void **state)
 	for (uint64_t seed = seed_first; seed < seed_first + seed_count; seed++)
 		run(seed);
 	if (seed_count == RUNS)
-		assert_in_range(n_well, RUNS / 4, RUNS - 1); /* it does harm, and not always the same */
+		assert_in_range(n_well, RUNS / 4, RUNS - 1); /* some runs must do harm, but not all */
 }
 
 int main(int argc, char **argv)

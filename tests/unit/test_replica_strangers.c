@@ -1,5 +1,5 @@
 /*
- * Whole members with keys: a member's key speaks for that member only.
+ * Tests that a member cannot use its key to send messages in another member's name.
  */
 #include "tests/unit/replica_cluster.h"
 
@@ -38,7 +38,7 @@ static void test_a_key_speaks_for_its_member_only(void **state)
 	unsigned victim = leader % 3 + 1, forger = victim % 3 + 1;
 	uint64_t term = cluster_status(cluster, victim).term;
 	cluster->forger = forger;
-	/* In the leader's name: a leadership transfer would make the victim vote at once. */
+	/* Forge a vote request from the leader. Its transfer flag would make the victim vote at once. */
 	struct wire_message message = vote_request(leader, victim, term + 1);
 	message.vote_request.transfer = true;
 	cluster_arrives(cluster, message);

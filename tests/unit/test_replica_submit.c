@@ -1,4 +1,4 @@
-/* Commands and reads on any member, in situations that the simulator reaches seldom or cannot time. */
+/* Tests commands and reads that are submitted on any member, in situations that the simulator rarely reaches. */
 #include "tests/unit/replica_cluster.h"
 
 #include <endian.h>
@@ -19,7 +19,7 @@ static int submit_bytes(struct replica_cluster *cluster, unsigned id, uint32_t s
 	return replica_submit(cluster_node(cluster, id)->replica, &command, 1, cluster->next_ticket++, cluster->now_us);
 }
 
-/* Returns the ticket. */
+/* Submits a small command and returns its ticket. */
 static uint64_t submit(struct replica_cluster *cluster, unsigned id)
 {
 	assert_int_equal(submit_bytes(cluster, id, 10), 0);
@@ -33,7 +33,7 @@ static void expect_applied(struct replica_cluster *cluster, uint64_t n)
 			assert_int_equal(cluster_node(cluster, id)->n_applied, n);
 }
 
-/* Heartbeats are 50 ms apart. */
+/* Commands and reads on a follower finish within 10 ms, although heartbeats are 50 ms apart. */
 static void a_follower_does_not_wait_for_a_heartbeat(void **state)
 {
 	(void)state;
@@ -63,7 +63,7 @@ static void a_follower_does_not_wait_for_a_heartbeat(void **state)
 	}
 }
 
-/* A round for reads goes to a quorum only, so it does not bring every member the commit index. */
+/* The leader confirms reads with a quorum only, so the remaining members do not learn the commit index that way. */
 static void a_read_outside_the_quorum_does_not_wait_for_a_heartbeat(void **state)
 {
 	struct replica_cluster *cluster = founded();
@@ -81,7 +81,7 @@ static void a_read_outside_the_quorum_does_not_wait_for_a_heartbeat(void **state
 	cluster_free(cluster);
 }
 
-/* The leader dies before the command arrives, after it has appended it, after it has committed it … */
+/* The leader dies at each stage of a forwarded command. The command must be applied exactly once. */
 static void a_command_outlives_its_leader_once(void **state)
 {
 	(void)state;
@@ -106,7 +106,7 @@ static void only_a_command_that_has_left_is_unknown(void **state)
 	node->cut = true;
 	submit(cluster, 2);
 	cluster_run_ms(cluster, 2000);
-	submit(cluster, 2); /* it knows no leader by now */
+	submit(cluster, 2); /* member 2 has no leader now, so this command is never sent */
 	cluster_run_ms(cluster, 3100);
 	assert_int_equal(node->n_dropped, 1);
 	assert_int_equal(node->last_dropped, REPLICATOR_E_UNKNOWN);
@@ -121,7 +121,7 @@ static void only_a_command_that_has_left_is_unknown(void **state)
 	cluster_free(cluster);
 }
 
-/* A program asks at once after its start, and its member needs a snapshot first. */
+/* A command is submitted right after a restart, while the member still needs a snapshot. */
 static void a_member_that_is_behind_sends_nothing_yet(void **state)
 {
 	struct replica_cluster *cluster = founded();
@@ -143,7 +143,7 @@ static void a_member_that_is_behind_sends_nothing_yet(void **state)
 	cluster_free(cluster);
 }
 
-/* The first command of a run of member 2 reaches the leader. */
+/* Delivers to the leader the first command of a process of member 2. `run` identifies that process. */
 static void arrives(struct replica_cluster *cluster, uint64_t term, uint64_t run, uint64_t applied)
 {
 	const uint64_t tag[2] = {htole64(run), htole64(1)};
@@ -160,7 +160,7 @@ static void arrives(struct replica_cluster *cluster, uint64_t term, uint64_t run
 	cluster_run_ms(cluster, 20);
 }
 
-/* A member starts more often in one term than the leader has slots, and then all of its frames arrive again. */
+/* A member restarts more often in a term than the leader can track. Replaying all its frames must not duplicate commands. */
 static void old_frames_of_forgotten_runs_add_nothing(void **state)
 {
 	struct replica_cluster *cluster = founded();
@@ -175,7 +175,7 @@ static void old_frames_of_forgotten_runs_add_nothing(void **state)
 	cluster_free(cluster);
 }
 
-/* The same member leads again, and has forgotten the runs of its earlier term. */
+/* A re-elected leader has lost its deduplication state, so it must ignore commands that were sent for its earlier term. */
 static void a_frame_for_an_earlier_term_adds_nothing(void **state)
 {
 	struct replica_cluster *cluster = founded();
@@ -193,7 +193,7 @@ static void a_frame_for_an_earlier_term_adds_nothing(void **state)
 	cluster_free(cluster);
 }
 
-/* Member 2 submits a command that reaches the leader, and then one that does not. It hears nothing of either. */
+/* Member 2 submits two commands and is cut off, so that only the first reaches the leader. Returns the second ticket. */
 static uint64_t submit_two_and_cut(struct replica_cluster *cluster)
 {
 	replica_set_submit_timeout(cluster_node(cluster, 2)->replica, 0);
@@ -203,7 +203,7 @@ static uint64_t submit_two_and_cut(struct replica_cluster *cluster)
 	return submit(cluster, 2);
 }
 
-/* Adds three commands. Afterwards member 2 needs a snapshot from either of the others. */
+/* Adds three commands and compacts the logs of members 1 and 3, so that member 2 needs a snapshot. */
 static void compact_others(struct replica_cluster *cluster)
 {
 	for (unsigned k = 0; k < 3; k++) {
@@ -223,7 +223,7 @@ static void a_snapshot_says_which_commands_are_applied(void **state)
 		struct node *node = cluster_node(cluster, 2);
 		uint64_t ticket = submit_two_and_cut(cluster);
 		compact_others(cluster);
-		if (restart) { /* the next snapshots know it only from the ones that were loaded */
+		if (restart) { /* the record of applied commands must survive loading a snapshot */
 			for (unsigned id = 1; id <= 3; id += 2) {
 				cluster_kill(cluster, id);
 				assert_int_equal(cluster_start(cluster, id), 0);
@@ -245,7 +245,7 @@ static void a_snapshot_says_which_commands_are_applied(void **state)
 	}
 }
 
-/* A snapshot has room for 64 runs. */
+/* A snapshot records the applied commands of at most 64 submitting processes. */
 static void a_snapshot_that_has_forgotten_the_run_repeats_nothing(void **state)
 {
 	(void)state;
@@ -267,7 +267,7 @@ static void a_snapshot_that_has_forgotten_the_run_repeats_nothing(void **state)
 	}
 }
 
-/* The followers' disks hang, and the leader has as much uncommitted as it may. Returns how many commands that is. */
+/* Stalls the followers' disks and fills the leader's limit of uncommitted entries. Returns the number of commands proposed. */
 static unsigned make_busy(struct replica_cluster *cluster)
 {
 	unsigned n = 0;
@@ -285,7 +285,7 @@ static void end_busy(struct replica_cluster *cluster)
 	cluster_run_ms(cluster, 2000);
 }
 
-/* The first command is in the log before the leader is busy, and the last one still has time afterwards. */
+/* Command 1 is appended before the leader gets busy, command 2 times out, and command 3 succeeds afterwards. */
 static void a_busy_leader_refuses_what_it_has_not_appended(void **state)
 {
 	struct replica_cluster *cluster = founded();
@@ -323,7 +323,7 @@ static void a_late_copy_of_a_refused_frame_adds_nothing(void **state)
 	cluster_free(cluster);
 }
 
-/* All disks are full, so the leader cannot hand over. Then one follower gets room. */
+/* All disks fill up, so the leader cannot transfer leadership. Then a follower gets space and submits a command. */
 static void a_full_leader_refuses(void **state)
 {
 	struct replica_cluster *cluster = founded();
@@ -437,7 +437,7 @@ static void comparing_every_entry_names_the_first_difference(void **state)
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
 		assert_int_equal(replica_compare_every_entry(cluster_node(cluster, id)->replica), 0);
-	for (unsigned k = 0; k < 1100; k++) { /* more entries than hashes are kept */
+	for (unsigned k = 0; k < 1100; k++) { /* enough entries to wrap the buffer of hashes */
 		assert_int_equal(cluster_propose(cluster, 1, 64, 1), 0);
 		cluster_run_ms(cluster, 2);
 	}

@@ -1,5 +1,5 @@
 /*
- * A state machine whose commands take long ends the turn after each: heartbeats go out in between, and nothing is left out.
+ * Tests that a slow state machine applies a single command per loop iteration, so that heartbeats still go out.
  */
 #include "tests/unit/replica_cluster.h"
 
@@ -22,7 +22,7 @@ static void a_slow_machine_applies_one_command_a_turn(void **state)
 		cluster_run_ms(cluster, 1);
 		assert_true(leader->n_applied <= applied + 1);
 	}
-	cluster_write(cluster, 1, COMMANDS, 10); /* the others, too */
+	cluster_write(cluster, 1, COMMANDS, 10); /* the followers apply every command, too */
 	assert_int_equal(cluster_leader(cluster), 1);
 	cluster_free(cluster);
 }

@@ -1,4 +1,4 @@
-/* Redis's protocol: requests that come in pieces, mistakes, limits, and the parts of replies. */
+/* Tests the Redis protocol's parser and writer: fragmented requests, protocol errors, limits, and reply types. */
 #include "bridge/resp/protocol.h"
 
 #include <setjmp.h>
@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-/* What one read of a copy, of exactly its size, gives. */
+/* The result of a call to resp_read(). */
 struct outcome {
 	int result;
 	size_t taken;
@@ -135,7 +135,7 @@ static void numbers_and_lines_have_an_end(void **state)
 			    "ERR Protocol error: too big bulk count string");
 }
 
-/* Feeds so many bytes 'x' and returns the last result. None may be left to keep. */
+/* Feeds `n` bytes and asserts that the reader consumes them all. Returns the last result. */
 static int feed(struct resp_reader *reader, size_t n)
 {
 	static char text[4096];
@@ -192,7 +192,7 @@ static void a_stranger_may_send_little(void **state)
 			    "ERR Protocol error: unauthenticated bulk length");
 }
 
-/* What a reply looks like. */
+/* A reply writer with its output buffer. */
 struct page {
 	struct pool pool;
 	struct buffer buffer;

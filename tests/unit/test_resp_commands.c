@@ -1,4 +1,4 @@
-/* Redis's commands: what a client sends, and every byte of what it gets. A store answers at once. redis-server 7.0 gives the same replies. */
+/* Tests Redis commands byte for byte against an in-memory store. redis-server 7.0 gives the same replies. */
 #include "tests/unit/resp_world.h"
 
 #include "bridge/resp/scripts.h"
@@ -27,7 +27,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* replies: NULL: any */
+/* Sends the requests and asserts the replies. With NULL, any reply is accepted. */
 static void expect(struct resp_world *world, const char *requests, const char *replies)
 {
 	resp_world_feed(world, requests, strlen(requests));
@@ -129,7 +129,7 @@ static void expect_no_word(struct resp_world *world, const char *request, const 
 	}
 }
 
-/* Clients repeat a request, or a whole pipeline, by themselves after these words. */
+/* Errors must avoid these prefixes, because client libraries then retry the request or the whole pipeline. */
 static void no_problem_makes_a_client_repeat(void **state)
 {
 	static const char *const words[] = {"LOADING",	  "READONLY", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN",
@@ -137,7 +137,7 @@ static void no_problem_makes_a_client_repeat(void **state)
 	expect_no_word(*state, "SET a 1\r\n", words, sizeof words / sizeof words[0]);
 }
 
-/* After these words phpredis throws no exception: it returns false, as for a missing key. */
+/* Errors must avoid these prefixes, because phpredis then returns false, as for a missing key, instead of throwing. */
 static void no_problem_looks_like_a_missing_key(void **state)
 {
 	static const char *const words[] = {"ERR",	 "NOQUORUM",  "NOGOODSLAVE", "NOSCRIPT",
@@ -150,7 +150,7 @@ static void no_problem_looks_like_a_missing_key(void **state)
 		expect_no_word(*state, requests[k], words, sizeof words / sizeof words[0]);
 }
 
-/* django-redis would use GET and SET after every other error, and lose the counts of others. */
+/* After any error but LOADING, django-redis would fall back to GET and SET, and lose concurrent increments. */
 static void counters_of_django_have_an_error_of_their_own(void **state)
 {
 	static const char request[] = "EVAL \"return redis.call('INCRBY', KEYS[1], ARGV[1])\" 1 n 5\r\n";
@@ -165,7 +165,6 @@ static void counters_of_django_have_an_error_of_their_own(void **state)
 	}
 }
 
-/* Every page begins with the cursor; it is read from there. */
 static void a_scan_returns_every_key_once(void **state)
 {
 	struct resp_world *world = *state;
@@ -192,13 +191,13 @@ static void locks_compare_tokens(void **state)
 	       "EVAL \"return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])\" 1 lock a 1000\r\n"
 	       "EVAL \"return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])\" 1 lock b 1000\r\n",
 	       "+OK\r\n$-1\r\n");
-	/* A time beyond the end of all time, as in SET. */
+	/* An expiry time that overflows is refused, as in SET. */
 	expect(*state,
 	       "EVAL \"return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])\" 1 late a "
 	       "9223372036854775807\r\n"
 	       "EXISTS late\r\n",
 	       "-ERR invalid expire time in script\r\n:0\r\n");
-	/* Comments, blanks and the case of letters do not matter. */
+	/* Scripts are recognized regardless of comments, whitespace and letter case. */
 	expect(*state,
 	       "EVAL \"if redis.call('GET',KEYS[1])==ARGV[1] then -- mine\\n return redis.call('DEL',KEYS[1]) else "
 	       "return 0 end\" 1 "
@@ -228,7 +227,7 @@ static void info_has_only_what_is_asked_and_known(void **state)
 		"uptime_in_seconds:90\r\n\r\n",
 		108 + strlen(RAFT_KV_VERSION), RAFT_KV_VERSION);
 	expect(world, "INFO server\r\n", server);
-	/* This bridge knows no leader. */
+	/* The replication section is empty, because this bridge knows no leader. */
 	expect(world, "INFO replication\r\nINFO commandstats\r\n", "$15\r\n# Replication\r\n\r\n$0\r\n\r\n");
 	world->speaker.space = &part;
 	expect(world, "INFO keyspace memory\r\n",
@@ -247,7 +246,7 @@ static void info_counts_values_that_were_there(void **state)
 	       "keyspace_hits:3\r\nkeyspace_misses:4\r\nevicted_keys:0\r\n\r\n");
 }
 
-/* A socket that shows a part of the keys, and a transaction, know no limit: "0" would say that there is none. */
+/* CONFIG GET omits maxmemory inside MULTI and on a socket with a key prefix. Replying "0" would mean unlimited. */
 static void config_has_the_memory_limit_of_info(void **state)
 {
 	static const struct key_space part = {
@@ -303,9 +302,9 @@ static void a_key_space_is_not_seen(void **state)
 	resp_world_fini(&world);
 }
 
-#define N_LARGE 70u /* values of 1 MiB: more than one request can change */
+#define N_LARGE 70u /* 70 values of 1 MiB exceed what a request may change */
 
-/* The command with so many keys, and then the end. */
+/* Sends `command`, then `format` for each of the N_LARGE keys, then `end`. */
 static void feed_large(struct resp_world *world, const char *command, const char *format, const char *end)
 {
 	char text[4096];
@@ -316,7 +315,7 @@ static void feed_large(struct resp_world *world, const char *command, const char
 	resp_world_feed(world, text, strlen(text));
 }
 
-/* Feeds a SET of a value with so many bytes. */
+/* Sends a SET with a value of `value_size` bytes. */
 static void feed_set(struct resp_world *world, const char *key, uint32_t value_size)
 {
 	char *text = malloc(value_size + 64);
@@ -360,7 +359,7 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 #define LIMIT_TEXT                                                                                                     \
 	"a request changes at most 64 MiB of values, old and new, and returns at most 1 MiB; use several requests\r\n"
 
-/* The last step of each request is done, and does not speak for the others. */
+/* A request with skipped steps must fail even though its last step succeeds. */
 static void writes_that_were_left_out_are_an_error(void **state)
 {
 	struct resp_world *world = *state;
@@ -382,7 +381,7 @@ static void writes_that_were_left_out_are_an_error(void **state)
 
 #define VALUES_TEXT "-LIMIT the values have more than 1 MiB together; ask for fewer keys in one request\r\n"
 
-/* One error: client libraries would return errors within the list as values. */
+/* The whole reply is an error, because client libraries would return an error inside an array as a value. */
 static void values_that_were_left_out_are_an_error(void **state)
 {
 	struct resp_world *world = *state;
@@ -412,7 +411,7 @@ static void a_connection_is_described_with_all_fields(void **state)
 
 static void subcommands_of_redis_are_refused_as_such(void **state)
 {
-	/* All of redis-server 7.0 that raft-kv does not have. */
+	/* These are all subcommands of redis-server 7.0 that raft-kv lacks. */
 	static const char *const names[] = {
 		"CLIENT CACHING",
 		"CLIENT GETREDIR",
@@ -445,7 +444,8 @@ static void subcommands_of_redis_are_refused_as_such(void **state)
 		int size = snprintf(request, sizeof request, "%s x\r\n", names[k]);
 		resp_world_feed(world, request, (size_t)size);
 		assert_memory_equal(world->out.bytes + world->out.at, "-ERR unknown subcommand '", 25);
-		assert_null(memmem(world->out.bytes + world->out.at, world->out.len, "HELP", 4)); /* a hint instead */
+		/* the error gives specific advice instead */
+		assert_null(memmem(world->out.bytes + world->out.at, world->out.len, "HELP", 4));
 		buffer_release(&world->pool, &world->out);
 	}
 	expect(world, "Client Tracking ON\r\n",
@@ -470,7 +470,7 @@ static void every_command_is_found(void **state)
 		assert_int_equal(found, strchr(names[k], '|') == NULL);
 		buffer_release(&world->pool, &world->out);
 	}
-	resp_world_feed(world, "*1\r\n$2\r\n\0a\r\n", 12); /* no name of a command */
+	resp_world_feed(world, "*1\r\n$2\r\n\0a\r\n", 12); /* a command name with a NUL byte */
 	expect(world, "", "-ERR unknown command '', with args beginning with: \r\n");
 	expect(world, "LPUSH a b\r\n",
 	       "-UNSUPPORTED 'lpush' is not supported: raft-kv has no lists; use a key for each element, or a value "
@@ -478,7 +478,7 @@ static void every_command_is_found(void **state)
 	       "of them\r\n");
 }
 
-/* The bridge has no memory for the unfinished request, and skips it. Then `rest` comes, in pieces of so many bytes. */
+/* Sends `begin` and skips that unfinished request, as the bridge does without memory. Then sends `rest` in chunks of `piece` bytes. */
 static void expect_skipped(const char *begin, const char *rest, size_t piece, const char *replies)
 {
 	struct resp_world world;
@@ -508,7 +508,7 @@ static void a_skipped_request_ends_where_it_ends(void **state)
 	}
 }
 
-/* The connection has an unanswered request when this one comes. */
+/* Asserts that the request waits while an earlier request of the connection is unanswered. */
 static void expect_waits(struct resp_world *world, const char *request, const char *reply)
 {
 	unsigned n_waits = world->n_waits;
@@ -524,7 +524,7 @@ static void a_line_that_waits_keeps_its_words(void **state)
 	expect_waits(*state, "UNSUBSCRIBE one\r\n", "*3\r\n$11\r\nunsubscribe\r\n$3\r\none\r\n:1\r\n");
 }
 
-/* An event of the entry with this index. Returns the effort. */
+/* Delivers a change event to the subscribers. Returns the cost that resp_changed() reports. */
 static uint64_t tell(struct resp_world *world, uint64_t index, enum kv_event_kind kind, const char *key,
 		     const char *value)
 {
@@ -566,7 +566,7 @@ static void changes_have_revision_and_value(void **state)
 	expect(world, "SET a \"x y\"\r\nEXPIRE a 9\r\nDEL a\r\nPUBLISH __changes__:a forged\r\n",
 	       ">3\r\n$7\r\nmessage\r\n$13\r\n__changes__:a\r\n$9\r\nput 1 x y\r\n+OK\r\n:1\r\n"
 	       ">3\r\n$7\r\nmessage\r\n$13\r\n__changes__:a\r\n$8\r\ndelete 3\r\n:1\r\n:0\r\n");
-	/* A pattern that does not name the channel of changes gets what Redis sends, and no more. */
+	/* A pattern without the __changes__ prefix gets only the notifications that Redis would send. */
 	expect(world, "SET a_ 1\r\n",
 	       ">4\r\n$8\r\npmessage\r\n$4\r\n*:a_\r\n$17\r\n__keyspace@0__:a_\r\n$3\r\nset\r\n+OK\r\n");
 }
@@ -601,7 +601,7 @@ static void exec_publishes_what_it_did(void **state)
 	expect(world, "EXEC\r\n", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*2\r\n+OK\r\n:1\r\n");
 	expect(world, "MULTI\r\nPUBLISH a x\r\nEXEC\r\n",
 	       "+OK\r\n+QUEUED\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*1\r\n:1\r\n");
-	/* Nothing is done, now or by the next one. */
+	/* An aborted or failed EXEC publishes nothing, and leaves no message for the next EXEC. */
 	expect(world, "WATCH k\r\nSET k 2\r\nMULTI\r\nPUBLISH a x\r\nEXEC\r\n",
 	       "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n_\r\n");
 	expect(world, "MULTI\r\nSET k 1\r\nPUBLISH a x\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
@@ -622,7 +622,7 @@ static void replies_of_a_transaction_have_a_limit(void **state)
 	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written, use several\r\n");
 }
 
-/* Who reads the replies only later must not get a hundred thousand errors. */
+/* A pipelining client gets a single error for an oversized transaction, not an error for each further command. */
 static void a_transaction_that_is_too_long_has_one_error(void **state)
 {
 	struct resp_world *world = *state;
@@ -672,7 +672,7 @@ static void patterns_find_what_they_describe(void **state)
 	expect(*state, "SUBSCRIBE \"\"\r\nPUBSUB CHANNELS *\r\nUNSUBSCRIBE\r\nRESET\r\n",
 	       ">3\r\n$9\r\nsubscribe\r\n$0\r\n\r\n:1\r\n*0\r\n>3\r\n$11\r\nunsubscribe\r\n$0\r\n\r\n:0\r\n+RESET\r\n");
 	static const struct {
-		const char *pattern, *matches, *others; /* keys, in bytewise order */
+		const char *pattern, *matches, *others; /* space-separated keys, in bytewise order */
 	} cases[] = {
 		{"a?c*", "abc abcd", "ab ac"},
 		{"*b", "ab abb b bab", "ba a"},
@@ -726,7 +726,7 @@ static void who_monitors_sees_commands(void **state)
 	       "-ERR Replica can't interact with the keyspace\r\n+OK\r\n+RESET\r\n$1\r\na\r\n");
 }
 
-/* What a connection at another socket is answered, as text that ends at the next call. */
+/* Sends the request on a new connection with another key space. Returns the reply in a static buffer. */
 static const char *ask_at(struct resp_world *world, const struct key_space *space, const char *request)
 {
 	static char text[256];
@@ -758,7 +758,7 @@ static void sockets_with_the_same_keys_hear_each_other(void **state)
 	assert_string_equal(ask_at(*state, &reader, "PUBLISH a x\r\n"), ":0\r\n");
 }
 
-/* The more patterns a message is compared with, the longer it takes. A transaction of such messages would take too long. */
+/* PUBLISH costs more with every subscribed pattern. A transaction with too many such messages is refused. */
 static void others_get_their_turn_after_a_long_publish(void **state)
 {
 	struct resp_world *world = *state;

@@ -1,6 +1,6 @@
 /*
- * The linearizability checker on operations of several steps, ranges and deadlines: known good and bad histories, its verdict
- * beside that of trying every order, and large histories.
+ * Tests the linearizability checker on transactions, ranges and deadlines. It runs on known good and bad histories, against a
+ * brute-force checker, and on large histories.
  */
 #include "tests/unit/every_order.h"
 #include "tests/unit/history_files.h"
@@ -70,7 +70,7 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 					      .ttl = histories_random(2) == 0 ? 0 : 50,
 					      .unknown_max = EVERY_ORDER_OPS_MAX};
 		histories_draw(ops, n, &shape);
-		for (size_t k = 0; k < n && seed % 3 == 0; k++) /* not everybody tells the revision */
+		for (size_t k = 0; k < n && seed % 3 == 0; k++) /* hide the revisions of some answers */
 			if (histories_random(2) == 0)
 				histories_conceal(&ops[k]);
 		assert_int_equal(compare_with_every_order(ops, n, seed), LIN_LINEARIZABLE);
@@ -81,12 +81,12 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 			violations += compare_with_every_order(ops, n, seed) == LIN_VIOLATION;
 		}
 	}
-	assert_in_range(violations, 3000, 29000); /* both verdicts were compared often */
+	assert_in_range(violations, 3000, 29000); /* both verdicts must occur often */
 }
 
 #define LARGE 50000u
 
-/* A tenth of the puts has a deadline, and a hundred writes are not answered. */
+/* Generates a history in which a tenth of the puts have a deadline, and up to 100 writes get no answer. */
 static struct history_op *large_history(size_t n, bool revisions)
 {
 	struct history_op *ops = calloc(n, sizeof *ops);
@@ -108,7 +108,7 @@ static void large_histories_are_linearizable(void **state)
 	for (int revisions = 0; revisions < 2; revisions++) {
 		size_t n = revisions ? LARGE : LARGE / 5;
 		struct history_op *ops = large_history(n, revisions != 0);
-		/* Whole, and again and again while it grows. */
+		/* Check the history at once (window 0), and also incrementally. */
 		for (size_t window = 0; window <= n / 2; window += n / 2) {
 			struct lin_options options = {.window = window, .has_steps = true};
 			struct lin_checker *checker = histories_feed(ops, n, &options);
@@ -121,7 +121,7 @@ static void large_histories_are_linearizable(void **state)
 	}
 }
 
-/* A read late in the history that saw one key as another read did long before. */
+/* Corrupts a late scan with a key's state from an early scan. The checker must find this violation. */
 static void one_mixed_read_in_a_large_history_is_found(void **state)
 {
 	(void)state;

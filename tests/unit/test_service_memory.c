@@ -1,4 +1,4 @@
-/* How much memory a process may use: the machine's, or what control groups leave of it. */
+/* Tests how a process finds its memory limit from the machine's memory and its cgroups. */
 #include "daemon/service/memory.h"
 
 #include <setjmp.h>
@@ -71,7 +71,7 @@ static void a_machine_is_shared(void **state)
 	(void)state;
 	assert_true(memory("0::/user.scope\n", 1) == 8000 * MIB);
 	assert_true(memory("0::/user.scope\n", 5) == 1600 * MIB);
-	assert_true(memory("4:memory:/elsewhere\n", 2) == 4000 * MIB); /* version 1 only */
+	assert_true(memory("4:memory:/elsewhere\n", 2) == 4000 * MIB); /* cgroup v1 is ignored */
 	assert_true(memory("", 2) == 4000 * MIB);
 	assert_true(memory("0::/gone\n", 2) == 4000 * MIB);
 }
@@ -86,7 +86,7 @@ static void a_unit_has_its_own_limit_and_shares_that_of_its_slice(void **state)
 	assert_true(memory("0::/raft.slice/raft@2.service\n", 2) == 2000 * MIB);
 }
 
-/* Seen from within, the group of a container is the topmost one. */
+/* Inside a container, the container's cgroup appears as the root. */
 static void a_container_is_shared(void **state)
 {
 	(void)state;

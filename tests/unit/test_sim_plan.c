@@ -1,4 +1,4 @@
-/* The simulator's plans: a failure is repeated from its file, so the file must hold the plan as it was drawn. */
+/* Tests that a simulator plan survives writing and reading, because failures are reproduced from the plan's file. */
 #include "tests/sim/plan.h"
 
 #include <setjmp.h>
@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define SEEDS 3000u /* every kind of trial is among them many times */
+#define SEEDS 3000u /* enough to cover every kind of plan many times */
 #define SPAN_US 20000000u
 
 static void write_plan(const struct sim_plan *plan, const char *path)

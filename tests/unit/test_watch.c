@@ -1,6 +1,6 @@
 /*
- * Subscribers of the bridge (bridge/engine/watch.h) beside members that are slow, forget their logs and change their leader: each is told every change
- * of its keys once and in order, or that changes are missing.
+ * Tests the bridge's watches (bridge/engine/watch.h) against members that lag, compact their logs and change leader. Each subscriber
+ * must get every change of its keys once and in order, or an error.
  */
 #include "bridge/engine/watch.c"
 #include "daemon/changes.c"
@@ -31,13 +31,13 @@ struct subscriber {
 	struct watch *watch;
 	char prefix[4];
 	bool lists, started, blocked;
-	uint64_t opened;   /* newest entry then */
-	uint64_t at;	   /* everything up to here was told */
-	size_t next;	   /* in the list of all changes */
-	char copy[100][8]; /* of one that lists: the value of each key */
+	uint64_t opened;   /* last log index when the watch was opened */
+	uint64_t at;	   /* all changes up to this index were delivered */
+	size_t next;	   /* position in world->told */
+	char copy[100][8]; /* each key's value; used only if `lists` is set */
 };
 
-/* A request on its way, then its answer. */
+/* A request in flight to a member. */
 struct flight {
 	unsigned member;
 	uint64_t id, due_ms;
@@ -64,9 +64,9 @@ struct world {
 	struct subscriber subscribers[SUBSCRIBERS];
 	unsigned compacted;
 	bool calm;
-	bool replaced; /* by another cluster, whose members have not been heard yet */
+	bool replaced; /* a new cluster has replaced the old, and has not answered yet */
 };
-static struct world *world; /* for the functions of members.h */
+static struct world *world; /* global, because the fakes of members.h need it */
 
 static unsigned pick(unsigned below)
 {
@@ -147,7 +147,7 @@ int members_send(struct members *members, unsigned member, uint64_t now_ms)
 	assert_int_equal(world->added, 1);
 	world->added = 0;
 	world->flights[world->n_flights].due_ms = now_ms + 1 + pick(6);
-	if (world->calm || pick(30) > 0) /* else it is lost */
+	if (world->calm || pick(30) > 0) /* otherwise the request is lost */
 		world->n_flights++;
 	return 0;
 }
@@ -168,7 +168,7 @@ static void reply(const struct flight *flight, const struct kv_answer_body *answ
 	watches_reply(world->watches, flight->member, flight->id, answer, world->now_ms);
 }
 
-/* False: it waits for a change. */
+/* Returns false if the request stays pending until a key changes. */
 static bool answer_flight(const struct flight *flight)
 {
 	static uint8_t page[KV_RANGE_DATA_SIZE_MAX + KV_WATCH_DATA_SIZE_MAX];
@@ -249,7 +249,7 @@ static void append(const struct kv_command *command)
 	assert_true(kv_changes_visit(&reader, world->last, bytes, entry->size, note_told, NULL));
 }
 
-/* One key, or some in a transaction, which does not fit one page. */
+/* Writes a single key, or a transaction whose events may not fit in a page. */
 static void write_something(void)
 {
 	uint8_t steps[1200];
@@ -286,7 +286,7 @@ static bool wants_key(const struct subscriber *subscriber, const char *key)
 	return strncmp(subscriber->prefix, key, strlen(subscriber->prefix)) == 0;
 }
 
-/* The next change that it must be told. */
+/* Returns the next change that the subscriber must receive, or NULL. */
 static const struct told *next_told(struct subscriber *subscriber)
 {
 	while (subscriber->next < world->n_told && (world->told[subscriber->next].index <= subscriber->at ||
@@ -327,7 +327,7 @@ static void take_at(void *arg, uint64_t index)
 	struct subscriber *subscriber = arg;
 	assert_true(index >= subscriber->at);
 	if (!subscriber->started && subscriber->at == 0 && !subscriber->lists)
-		assert_true(index >= subscriber->opened); /* it begins now */
+		assert_true(index >= subscriber->opened); /* a new watch starts at the present */
 	else if (!subscriber->lists)
 		assert_true(next_told(subscriber) == NULL || next_told(subscriber)->index > index);
 	subscriber->started = true;
@@ -361,7 +361,7 @@ static void subscribe(struct subscriber *subscriber)
 		(void)snprintf(subscriber->prefix, sizeof subscriber->prefix, "%.3s", prefixes[pick(7)]);
 	for (unsigned k = 0; at == 0 && k < 100; k++)
 		subscriber->copy[k][0] = '-';
-	subscriber->next = 0; /* what was told after the last AT comes again */
+	subscriber->next = 0; /* events after the last reported position are delivered again */
 	subscriber->opened = world->last;
 	const struct watch_wish wish = {.events = &events,
 					.arg = subscriber,
@@ -395,7 +395,7 @@ static void tend_subscriber(struct subscriber *subscriber)
 static void disturb(void)
 {
 	unsigned k = pick(MEMBERS);
-	if (pick(300) == 0) { /* another leader, or none */
+	if (pick(300) == 0) { /* change the leader, or leave the cluster without a leader */
 		world->leader = pick(4) == 0 ? MEMBERS_NONE : (int)k;
 		world->generation++;
 		world->members[k].up = true;
@@ -503,7 +503,7 @@ static void every_change_is_told_once_and_in_order(void **state)
 	assert_in_range(n_compacted, 1, 60 * SUBSCRIBERS);
 }
 
-/* The members come back with another log, shorter or longer than the one before. */
+/* Replaces the cluster with a new cluster whose log has `entries` entries. */
 static void found_anew(unsigned entries)
 {
 	forget_log();
@@ -532,7 +532,7 @@ static void a_new_founding_ends_what_has_begun(void **state)
 			step();
 		world->calm = true;
 		found_anew(seed % 2 == 0 ? 20 : 800);
-		for (unsigned k = 0; k < 5; k++) /* nothing is asked before it is known which cluster this is */
+		for (unsigned k = 0; k < 5; k++) /* no request is sent until the cluster is identified */
 			watches_turn(world->watches, world->now_ms += 300);
 		assert_int_equal(world->n_flights, 0);
 		struct watches_stats before = watches_get_stats(world->watches);
@@ -568,7 +568,7 @@ static bool has_always_room(void *arg)
 	return true;
 }
 
-/* All of them read, and yet not all can be told a large value at once: the others read it by themselves. */
+/* Only a few subscribers get a large value at once. The rest are marked as lagging and fetch it separately. */
 static void a_large_value_is_told_to_few_at_once(void **state)
 {
 	enum { READERS = 200 };
@@ -615,7 +615,7 @@ static void few_prefixes_cover_all(void **state)
 		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
 		assert_true(watch_cover_has(cover, (const uint8_t *)name, (size_t)size));
 	}
-	/* Not all keys: both begin with a word of their own. */
+	/* The merged prefixes must not degenerate to "all keys". */
 	assert_false(watch_cover_has(cover, (const uint8_t *)"red/service-1", 13));
 	for (unsigned k = 0; k < 1000; k++)
 		watch_index_remove(&index, &watches[k]);

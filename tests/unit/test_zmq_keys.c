@@ -1,5 +1,5 @@
 /*
- * ZeroMQ sockets with keys: who is let in, who is not and learns why, and whose key a message comes with.
+ * Tests ZeroMQ sockets with CURVE keys: which clients are admitted, why others are refused, and the sender's key on each message.
  */
 #include "daemon/keys/guard.h"
 #include "daemon/transport/curve.h"
@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-/* A ROUTER with keys, in a context of its own: the two ends share nothing but the port. */
+/* A ROUTER socket with keys. It has its own context, so it shares no state with the clients. */
 struct server {
 	struct zmq_context *context;
 	struct zmq_socket *router;
@@ -22,7 +22,7 @@ static void fail_with(void *arg, const char *line)
 	fail_msg("%s", line);
 }
 
-/* authorized_keys with one cluster key, and up to two lines more. */
+/* Builds a keyring from the cluster key and further `lines` of authorized_keys. */
 static struct keyring *make_ring(const struct key *cluster, const char *lines)
 {
 	char path[] = "/tmp/test_zmq_keys.XXXXXX", text[KEY_TEXT_SIZE];
@@ -47,7 +47,7 @@ static void server_bind(struct server *server, bool keyed)
 		assert_true(now_ms() < deadline);
 }
 
-/* lines: who may connect as a member. */
+/* `lines` are the authorized_keys lines of the allowed clients. */
 static void server_open(struct server *server, const char *lines)
 {
 	struct transport_keys keys = {.serves = true};
@@ -71,7 +71,7 @@ struct client {
 	struct zmq_context *context;
 	struct zmq_socket *dealer;
 	struct transport_keys keys;
-	char line[80]; /* of authorized_keys, as member 1 */
+	char line[80]; /* this client's line for authorized_keys, as member 1 */
 };
 
 static void client_new(struct client *client)
@@ -107,7 +107,7 @@ static const struct key *take_key(struct zmq_socket *router, const char *text)
 	return zmq_socket_sender_key(router);
 }
 
-/* Skips refusals until there is a link. */
+/* Waits until the connection is up, ignoring refusals. */
 static void wait_up(struct zmq_socket *dealer)
 {
 	enum zmq_socket_link event;
@@ -185,7 +185,7 @@ static void test_a_key_of_another_role_is_refused(void **state)
 	server_close(&server);
 }
 
-/* What is read after the removal, was sent before it or after it. */
+/* A message that is read after its key was removed is unauthorized, whenever it was sent. */
 static void test_a_removed_key_loses_its_connection(void **state)
 {
 	(void)state;
@@ -227,7 +227,7 @@ static void test_both_ends_use_keys_or_neither(void **state)
 	}
 }
 
-/* On its way from plain ports to ports with keys a member has both. */
+/* While a cluster migrates to keys, a member listens on ports with and without keys. */
 static void test_one_socket_serves_ports_with_and_without_keys(void **state)
 {
 	(void)state;
@@ -250,7 +250,7 @@ static void test_one_socket_serves_ports_with_and_without_keys(void **state)
 	assert_int_equal(send_text(plain.dealer, NULL, "without"), 0);
 	assert_null(take_key(server.router, "without"));
 	(void)snprintf(server.endpoint, sizeof server.endpoint, "tcp://127.0.0.1:%u", free_port(AF_INET));
-	assert_int_equal(zmq_socket_bind_also(server.router, server.endpoint, true), 0); /* and back */
+	assert_int_equal(zmq_socket_bind_also(server.router, server.endpoint, true), 0); /* the next port uses keys again */
 	plain.dealer = zmq_socket_free(plain.dealer);
 	client_connect(&plain, &server, false);
 	assert_int_equal(wait_link(plain.dealer), ZMQ_LINK_REFUSED);
@@ -259,7 +259,7 @@ static void test_one_socket_serves_ports_with_and_without_keys(void **state)
 	server_close(&server);
 }
 
-/* The handshake carries properties that a client makes up. None of them can be the key that it did not prove. */
+/* A client without keys can put any User-Id into its handshake. The server must not take that for a proven key. */
 static void test_a_plain_connection_cannot_claim_a_key(void **state)
 {
 	(void)state;
@@ -284,7 +284,7 @@ static void test_a_plain_connection_cannot_claim_a_key(void **state)
 	server_close(&server);
 }
 
-/* While the cluster's key is replaced, some members have the old one and some the new one. */
+/* During a rotation of the cluster key, some members have the old key and some have the new key. */
 static void test_a_client_finds_the_cluster_key_that_fits(void **state)
 {
 	(void)state;
@@ -342,7 +342,7 @@ static void test_without_keys_a_port_with_keys_is_an_error(void **state)
 	assert_null(zmq_context_free(context));
 }
 
-/* libzmq has ended processes in such moments: connections in each state of their handshake, while the server goes away. */
+/* Closes the server while connections are at every stage of the handshake. libzmq has aborted the process in such cases. */
 static void test_a_server_may_stop_among_handshakes(void **state)
 {
 	(void)state;
