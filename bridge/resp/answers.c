@@ -1,4 +1,4 @@
-/* Answers of the members in Redis's words. A form says how the results of a command's steps are written. */
+/* Translates the cluster's answers into Redis replies. The request's enum resp_form selects the format. */
 #include "bridge/resp/internal.h"
 
 #include "daemon/base/assert.h"
@@ -9,15 +9,15 @@
 #include <stdio.h>
 #include <string.h>
 
-#define EMBEDDED_SIZE_MAX 44u /* of a value that Redis calls embstr */
-#define RECORD_OVERHEAD 50u   /* bytes that a key takes beside its name and value, about */
+#define EMBEDDED_SIZE_MAX 44u /* Redis reports values up to this size as "embstr" */
+#define RECORD_OVERHEAD 50u   /* approximate bytes per key, besides name and value */
 
-/* Problems ------------------------------------------------------------------------------------------------- */
+/* Errors --------------------------------------------------------------------------------------------------- */
 
-/* The first word of an error decides what clients do; README.md has the rules. */
+/* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
 static void put_problem(const struct answer *answer, struct resp_writer *writer, const char *code, const char *text)
 {
-	/* django-redis answers most errors with a GET and a SET, which lose the counts of others. It gives up at LOADING. */
+	/* After any error but LOADING, django-redis falls back to GET and SET, which loses concurrent increments. */
 	if ((answer->form & (uint8_t)~RESP_FORM_3) == FORM_COUNTER)
 		code = "LOADING";
 	resp_put_error(writer, "%s %s", code, text);
@@ -91,7 +91,7 @@ bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct k
 	case KV_STEP_OK:
 	case KV_STEP_NOT_FOUND:
 	case KV_STEP_MISMATCH:
-	case KV_STEP_LIMIT: /* write_left_out() has looked */
+	case KV_STEP_LIMIT: /* already handled by write_left_out() */
 		return false;
 	case KV_STEP_NO_NUMBER:
 		resp_put_error(writer, form == FORM_DECIMAL ? "ERR value is not a valid float"
@@ -139,7 +139,7 @@ static const char *encoding_of(const struct kv_result *size, const struct kv_res
 	return size->number <= EMBEDDED_SIZE_MAX ? "embstr" : "raw";
 }
 
-/* One result. The count is written after the last one. */
+/* Writes the reply for a single step's result. */
 static void write_result(struct resp_writer *writer, uint8_t form, const struct kv_result *result, uint64_t time_ms)
 {
 	bool done = result->status == KV_STEP_OK;
@@ -312,7 +312,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_DBSIZE:
 	case FORM_INFO:
 	case FORM_CONFIG:
-		raft_assert(false); /* not written result by result */
+		raft_assert(false); /* these forms are written by other functions */
 	}
 }
 
@@ -327,7 +327,7 @@ static void write_encoding(struct resp_writer *writer, struct kv_results *result
 		resp_put_null(writer);
 }
 
-/* Of keys that have one; 0: none has. Null: one of them is another's. */
+/* Writes the lowest PTTL of the keys, or 0 if no key expires. Writes null if a key lacks the lock token. */
 static void write_shortest_ttl(struct resp_writer *writer, struct kv_results *results, uint32_t n)
 {
 	struct kv_result result;
@@ -345,8 +345,8 @@ static void write_shortest_ttl(struct resp_writer *writer, struct kv_results *re
 		resp_put_null(writer);
 }
 
-/* True: the store left out some of the next `n` steps, and that is written instead of their results. Client libraries would hand errors
- * within a list of values to the program as values. */
+/* If the store skipped any of the next `n` steps, writes a single error instead of their results and returns true. Client libraries
+ * would return an error inside an array as a value. */
 static bool write_left_out(struct resp_writer *writer, uint8_t form, struct kv_results *results, uint32_t n)
 {
 	struct kv_results rest = *results;
@@ -364,7 +364,7 @@ static bool write_left_out(struct resp_writer *writer, uint8_t form, struct kv_r
 	return true;
 }
 
-/* For INFO. GET and MGET, and writes that return the old value. */
+/* Counts keyspace hits and misses for INFO: GET, MGET, and writes that return the old value. */
 static void count_value(struct resp *resp, uint8_t form, bool is_hit)
 {
 	if (form != FORM_VALUE && form != FORM_VALUES)
@@ -373,7 +373,7 @@ static void count_value(struct resp *resp, uint8_t form, bool is_hit)
 	resp->n_misses += !is_hit;
 }
 
-/* Takes the next `n` results, which one command has. */
+/* Consumes the `n` results of a command and writes its reply. */
 static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t form, struct kv_results *results,
 			  uint32_t n)
 {
@@ -427,7 +427,7 @@ static void write_failed_check(const struct speaker *speaker, uint8_t form, cons
 		resp_put_integer(writer, 0);
 }
 
-/* The reply to one command whose checks hold. The answer has only this command's steps and notes. */
+/* Writes the reply to a command whose checks passed. `answer` must cover only this command. */
 static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results,
 			  struct resp_writer *writer)
 {
@@ -459,7 +459,7 @@ static void write_command(struct speaker *speaker, const struct answer *answer, 
 	}
 }
 
-/* Takes the steps and results of one command of an EXEC, and writes its reply. `part` has its form and notes. */
+/* Consumes the steps and results of a command inside EXEC, and writes that command's reply. */
 static void write_queued(struct speaker *speaker, struct answer *part, const struct resp_note *note,
 			 struct kv_steps *steps, struct kv_results *results, struct resp_writer *writer)
 {
@@ -494,7 +494,7 @@ static void write_exec(struct speaker *speaker, const struct answer *answer, str
 	struct resp_note note;
 	uint32_t n;
 	while (kv_steps_next(&rest, &step) && step.operation == KV_STEP_CHECK)
-		steps = rest; /* checks that hold have no results */
+		steps = rest; /* skip the checks, which have no results when they pass */
 	memcpy(&n, notes, sizeof n);
 	resp_put_array(writer, n);
 	for (notes += sizeof n; notes < end; notes += sizeof note + note.size) {
@@ -514,7 +514,7 @@ static void write_transaction(struct speaker *speaker, const struct answer *answ
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_results results;
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
-	raft_assert(valid); /* the session has looked */
+	raft_assert(valid); /* the session has validated the answer */
 	if (answer->kind == ANSWER_CHECK_FAILED) {
 		struct kv_result result = {0};
 		(void)kv_results_next(&results, &result);
@@ -548,7 +548,7 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 	if (form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) {
 		struct resp_client *client = speaker->state;
 		client->subscribing = false;
-		if (answer->notes_size > 0) { /* else the bridge has refused the request itself */
+		if (answer->notes_size > 0) { /* without names, the bridge itself refused the request */
 			resp_begin_subscriptions(speaker->codec->arg, client, answer, &writer);
 			return;
 		}
@@ -575,7 +575,7 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 			resp_write_raft_pair(&writer, true, answer->number, NULL, 0);
 		else if (form == FORM_COUNT)
 			resp_put_integer(&writer, 1);
-		else if (form != FORM_RAFT_WATCH) /* a number here would be taken for the reply to the next command */
+		else if (form != FORM_RAFT_WATCH) /* clients would take this for the next command's reply */
 			resp_put_simple(&writer, "OK");
 		break;
 	case ANSWER_NOT_FOUND:
@@ -605,7 +605,7 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 		else
 			resp_put_verbatim(&writer, answer->data, answer->size);
 		break;
-	case ANSWER_MISMATCH: /* no command is a cas */
+	case ANSWER_MISMATCH: /* no Redis command uses KV_CAS */
 	case ANSWER_NONE:
 		raft_assert(false);
 	}

@@ -1,5 +1,5 @@
 /*
- * Redis's protocol as a codec: takes a request from the bytes, looks up its command and makes a call of it. Reading order: read_request,
+ * The Redis codec parses a request, runs its command, and turns the result into a request to the cluster. Reading order: read_request,
  * dispatch, resp_run, resp_finish.
  */
 #include "bridge/resp/internal.h"
@@ -12,13 +12,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SHOWN_WORDS_MAX 128u /* bytes of a request's words in an error, as in Redis */
-#define EFFORT_PER_WORK 250u /* nanoseconds in a unit of work */
-#define EXEC_EFFORT_MAX 50000000u /* of all commands of one transaction */
+#define SHOWN_WORDS_MAX 128u	  /* bytes of a request that an error quotes, as in Redis */
+#define EFFORT_PER_WORK 250u	  /* nanoseconds per unit of codec_input.work */
+#define EXEC_EFFORT_MAX 50000000u /* nanoseconds for all commands of a transaction */
 
 static const char no_memory_text[] = "OVERLOADED the bridge is short of memory; nothing was written, try again";
 
-/* Parts of a call ------------------------------------------------------------------------------------------ */
+/* Helpers for command handlers ----------------------------------------------------------------------------- */
 
 static struct kv_step *new_step(struct resp *resp)
 {
@@ -43,7 +43,7 @@ void resp_check_key(struct resp_call *call, const struct line_word *key)
 
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key)
 {
-	static struct kv_step nowhere; /* what is written there is not used */
+	static struct kv_step nowhere; /* a dummy that spares callers a NULL check */
 	struct resp *resp = call->resp;
 	struct kv_step *step = resp->n_steps < KV_STEPS_MAX ? new_step(resp) : NULL;
 	resp_check_key(call, key);
@@ -94,7 +94,7 @@ uint8_t *resp_scratch(struct resp_call *call, size_t size)
 	return scratch->bytes;
 }
 
-/* What the last request's steps pointed to. */
+/* Frees the memory that the previous request's steps pointed to. */
 static void free_parts(struct resp *resp)
 {
 	resp_free_spent(resp);
@@ -147,9 +147,9 @@ void resp_syntax_error(struct resp_call *call)
 	resp_put_error(&call->reply, "ERR syntax error");
 }
 
-/* From a command to a call --------------------------------------------------------------------------------- */
+/* From a command to a cluster request ---------------------------------------------------------------------- */
 
-/* Single puts, gets and deletes are cheaper than transactions. */
+/* Turns a single step into a plain put, get or delete, which is cheaper than a transaction. Returns false if that is impossible. */
 static bool finish_simple(const struct resp_call *call, const struct kv_step *step, struct request_call *ret_call)
 {
 	if (step->condition != KV_IF_ANY || step->deadline != KV_DEADLINE_NONE)
@@ -217,7 +217,7 @@ void resp_finish(struct resp_call *call, struct codec_input *ret_input)
 	}
 }
 
-/* Whether all steps fit an entry of the log. */
+/* Returns true if all steps fit into a log entry. */
 static bool fits(const struct resp *resp)
 {
 	size_t size = 0;
@@ -237,9 +237,9 @@ void resp_run(struct resp_call *call)
 		call->problem = "LIMIT this command has at most 1000 words; use several requests";
 	else
 		call->command->run(call);
-	if (call->problem == NULL && !call->in_exec && !fits(resp)) /* EXEC counts the steps of its commands */
+	if (call->problem == NULL && !call->in_exec && !fits(resp)) /* EXEC checks the size for all its commands */
 		call->problem = "LIMIT the request has more than 1 MiB; nothing was written, use several requests";
-	/* A mistake was found after some of the steps were made. */
+	/* On an error, discard the steps that the handler has already added. */
 	if (call->problem != NULL || resp->reply.len > reply_size) {
 		resp->n_steps = n_steps;
 		call->has_range = false;
@@ -276,16 +276,16 @@ bool resp_has_arity(const struct resp_command *command, uint32_t n)
 	return command->arity >= 0 ? n == (uint32_t)command->arity : n >= (uint32_t)-command->arity;
 }
 
-/* The command cannot be used now. The reply is the error; EXEC gives up the transaction for it. `error` begins with its code. */
+/* Replies with `error` and makes an open transaction fail. A rejected EXEC discards the transaction at once. */
 static void reject(struct resp_call *call, const char *error)
 {
 	struct resp_client *client = call->client;
 	if (call->command->run != resp_exec) {
 		resp_put_error(&call->reply, "%s", error);
-		client->abort |= client->in_multi;
+		client->multi_failed |= client->in_multi;
 		return;
 	}
-	call->waits = client->watches > 0; /* their answers would come after the transaction */
+	call->waits = client->pending_watches > 0; /* wait until all WATCH commands are answered */
 	if (call->waits)
 		return;
 	resp_put_error(&call->reply, "EXECABORT Transaction discarded because of: %s",
@@ -294,7 +294,7 @@ static void reject(struct resp_call *call, const char *error)
 	resp_forget_watched(client);
 }
 
-/* Clients know by the first words that they can go on without it. */
+/* Refuses a subcommand. The error begins as in Redis, so that clients know they can continue without the subcommand. */
 static void refuse_part(struct resp_call *call, const struct resp_command *command)
 {
 	const struct line_word *part = &call->words[1];
@@ -312,7 +312,7 @@ static void refuse_part(struct resp_call *call, const struct resp_command *comma
 		       name);
 }
 
-/* False: there is no such command, or it is used wrongly; the reply is written. */
+/* Sets call->command. For an unknown command, a wrong arity or HELP, writes the reply and returns false. */
 static bool look_up(struct resp_call *call)
 {
 	const struct line_word *words = call->words;
@@ -343,7 +343,7 @@ static bool look_up(struct resp_call *call)
 	return false;
 }
 
-/* A browser that was led here by a web page: it gets no answer. */
+/* Detects an HTTP request, which a malicious web page can make a browser send. The connection is closed without a reply. */
 static bool is_browser(const struct resp_call *call)
 {
 	return resp_is(&call->words[0], "post") || resp_is(&call->words[0], "host:");
@@ -371,10 +371,10 @@ static void dispatch(struct resp_call *call)
 		return;
 	}
 	if (!look_up(call)) {
-		client->abort |= client->in_multi;
+		client->multi_failed |= client->in_multi;
 		return;
 	}
-	if (client->stranger && (call->command->flags & RESP_NO_AUTH) == 0) {
+	if (client->needs_auth && (call->command->flags & RESP_NO_AUTH) == 0) {
 		reject(call, "NOAUTH Authentication required.");
 		return;
 	}
@@ -391,7 +391,7 @@ static void dispatch(struct resp_call *call)
 		reject(call, "ERR Replica can't interact with the keyspace");
 		return;
 	}
-	if (client->in_multi && (call->command->flags & RESP_NOW) == 0)
+	if (client->in_multi && (call->command->flags & RESP_NOT_QUEUED) == 0)
 		resp_enqueue(call);
 	else
 		resp_run(call);
@@ -433,7 +433,7 @@ static struct resp_client *client_of(struct speaker *speaker)
 	client->speaker = speaker;
 	client->version = 2;
 	TAILQ_INIT(&client->subscriptions);
-	client->stranger = client->reader.stranger = resp_needs_password(resp, speaker);
+	client->needs_auth = client->reader.needs_auth = resp_needs_password(resp, speaker);
 	client->id = ++resp->last_id;
 	client->since_us = resp->options.time_us();
 	TAILQ_INSERT_TAIL(&resp->clients, client, entry);
@@ -450,8 +450,8 @@ static int answered(struct resp *resp, struct codec_input *ret_input)
 	return CODEC_ANSWERED;
 }
 
-/* A command that waits is read again later, and the words of a line are decoded in place. So a line that may have to wait is copied
- * first, if it is complete. False: no memory. */
+/* Saves a complete inline request, because parsing modifies it in place and a deferred command is parsed again. Returns false if out of
+ * memory. */
 static bool keep_line(struct resp *resp, const struct resp_client *client, const uint8_t *bytes, size_t len)
 {
 	struct output output = {.pool = resp->options.pool, .buffer = &resp->line};
@@ -484,7 +484,7 @@ static int execute(struct resp *resp, struct resp_client *client, struct resp_wr
 	return CODEC_CALL;
 }
 
-/* Drops the rest of a line. */
+/* Discards the rest of an inline request. */
 static int skip_line(struct speaker *speaker, const uint8_t *bytes, size_t len, size_t *ret_taken)
 {
 	const uint8_t *newline = memchr(bytes, '\n', len);
@@ -493,7 +493,7 @@ static int skip_line(struct speaker *speaker, const uint8_t *bytes, size_t len, 
 	return newline != NULL ? CODEC_EMPTY : CODEC_MORE;
 }
 
-/* skip() was given the beginning of a string's length. Here is the rest of it. RESP_MORE: cut_size is 0 if it is complete. */
+/* Completes a "$length" line whose beginning skip() saved in client->cut. Resets cut_size once the line is complete. */
 static int join_cut(struct resp *resp, struct resp_client *client, const uint8_t *bytes, size_t len, size_t *ret_taken,
 		    struct resp_problem *ret_problem)
 {
@@ -535,7 +535,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	if (speaker->skipping && !client->reader.in_array)
 		return skip_line(speaker, bytes, len, &ret_input->taken);
 	if (!keep_line(resp, client, bytes, len))
-		return CODEC_WAIT; /* until nothing is unanswered */
+		return CODEC_WAIT; /* out of memory: retry when earlier requests are answered */
 	bool skipped = speaker->skipping, was_cut = client->cut_size > 0;
 	int r = was_cut ? join_cut(resp, client, bytes, len, &ret_input->taken, &problem)
 			: resp_read(&client->reader, bytes, len, &resp->words, &ret_input->taken, &problem);
@@ -547,7 +547,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	if (r == RESP_REQUEST)
 		return resp->words.n == 0 ? CODEC_EMPTY : execute(resp, client, reply, bytes, ret_input);
 	if (r == RESP_TOO_BIG) {
-		client->abort |= client->in_multi;
+		client->multi_failed |= client->in_multi;
 		resp_put_error(&reply, "LIMIT the request is too big; a value has at most 1048576 bytes");
 		return answered(resp, ret_input);
 	}
@@ -559,7 +559,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	return answered(resp, ret_input);
 }
 
-/* Muted messages come before the reply. */
+/* Writes a reply. The request's unreplicated Pub/Sub messages are delivered first. */
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
 	struct resp *resp = speaker->codec->arg;
@@ -577,7 +577,7 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 			      output->buffer->bytes[output->buffer->at + before] == '-';
 }
 
-/* The caller forgets all of these bytes. */
+/* Starts discarding an incomplete request. The caller drops all `len` bytes afterwards. */
 static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
 {
 	struct resp *resp = speaker->codec->arg;
@@ -585,14 +585,14 @@ static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
 	struct resp_reader *reader = &client->reader;
 	struct resp_problem problem;
 	size_t taken = len;
-	client->abort |= client->in_multi;
+	client->multi_failed |= client->in_multi;
 	speaker->skipping = true;
 	if (reader->in_array) {
 		reader->too_big = true;
 		if (resp_read(reader, bytes, len, &resp->words, &taken, &problem) != RESP_MORE)
-			taken = len; /* it is broken; so is what follows */
+			taken = len; /* the request is malformed, so keep nothing of it */
 	} else if (bytes[0] == '*') {
-		reader->in_array = reader->too_big = true; /* no valid count is this long: the rest is malformed */
+		reader->in_array = reader->too_big = true; /* no valid array length is this long */
 		reader->left = 1;
 	}
 	reader->at = 0;
@@ -600,7 +600,7 @@ static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
 	memcpy(client->cut, bytes + taken, client->cut_size);
 }
 
-/* Life ----------------------------------------------------------------------------------------------------- */
+/* Creation and teardown ------------------------------------------------------------------------------------ */
 
 static void end(struct speaker *speaker)
 {

@@ -1,4 +1,4 @@
-/* The table of commands (commands.def), how one is found, and what COMMAND says of it. */
+/* The command table (commands.def), the lookup of commands, and the COMMAND command. */
 #include "bridge/resp/internal.h"
 
 #include "kv/store/number.h"
@@ -13,7 +13,7 @@ const struct resp_command resp_commands[] = {
 #undef COMMAND
 #define N_COMMANDS (sizeof resp_commands / sizeof resp_commands[0])
 
-/* Commands of Redis 7.0 that this store does not have, and what to use instead. A space stands around each name. */
+/* Redis 7.0 commands that raft-kv lacks, with advice on what to use instead. Each name is surrounded by spaces. */
 static const struct {
 	const char *names;
 	const char *text;
@@ -73,7 +73,7 @@ static const struct {
 };
 #define N_REFUSED (sizeof refused / sizeof refused[0])
 
-/* Redis's categories for ACLs: the commands with a flag, and those that are named. A space stands around each name. */
+/* Redis's ACL categories. A command belongs to a category if it has the flag or is listed. Each name is surrounded by spaces. */
 static const struct {
 	const char *name;
 	uint16_t flag;
@@ -100,13 +100,13 @@ static const struct {
 	{"write", RESP_WRITE, ""},
 };
 #define N_CATEGORIES (sizeof categories / sizeof categories[0])
-#define COMMAND_EFFORT 2000u /* for describing one command, about in nanoseconds */
+#define COMMAND_EFFORT 2000u /* estimated nanoseconds to describe a command */
 #define NAME_SIZE_MAX 32u
 #define WHOLE_NAME_SIZE_MAX (2u * NAME_SIZE_MAX + 1u)
 
-/* Finding -------------------------------------------------------------------------------------------------- */
+/* Lookup --------------------------------------------------------------------------------------------------- */
 
-/* In small letters. 0: it is too long for a name, or has a blank or a zero byte. */
+/* Copies the word in lowercase and returns its size. Returns 0 if the word is too long or contains a space or control character. */
 static size_t lower(const struct line_word *word, char *buf, size_t capacity)
 {
 	if (word->size == 0 || word->size >= capacity)
@@ -137,7 +137,7 @@ static const struct resp_command *find(const char *name)
 	return NULL;
 }
 
-/* The name as the tables have it; part: or NULL. False: no command has such a name. */
+/* Builds the lookup key "name" or "name|part" in lowercase. Returns false if the words cannot be a command's name. */
 static bool whole_name(const struct line_word *name, const struct line_word *part, char text[WHOLE_NAME_SIZE_MAX])
 {
 	size_t size = lower(name, text, NAME_SIZE_MAX);
@@ -155,7 +155,7 @@ const struct resp_command *resp_command_find(const struct line_word *name, const
 	return whole_name(name, part, text) ? find(text) : NULL;
 }
 
-/* names: with a space around each. */
+/* Each name in `names` must be surrounded by spaces. */
 static bool is_among(const char *names, const char *name)
 {
 	size_t size = strlen(name);
@@ -165,7 +165,7 @@ static bool is_among(const char *names, const char *name)
 	return false;
 }
 
-/* The text for a name in small letters; NULL: it is not refused. */
+/* Returns the advice for an unsupported command, or NULL. `name` must be lowercase. */
 static const char *find_refused(const char *name)
 {
 	for (size_t k = 0; k < N_REFUSED; k++)
@@ -174,7 +174,7 @@ static const char *find_refused(const char *name)
 	return NULL;
 }
 
-/* Words that a person types who means the line protocol. */
+/* Returns true for a command of the bridge's line protocol that a user may have typed here by mistake. */
 static bool is_line_command(const char *name)
 {
 	static const char *const names[] = {"put", "delete", "cas",   "status", "help",
@@ -237,8 +237,8 @@ static void write_flags(struct resp_writer *reply, uint16_t flags)
 		uint16_t flag;
 		const char *name;
 	} names[] = {
-		{RESP_WRITE, "write"},	 {RESP_READ, "readonly"},   {RESP_FAST, "fast"},      {RESP_ADMIN, "admin"},
-		{RESP_PUBSUB, "pubsub"}, {RESP_NO_AUTH, "no_auth"}, {RESP_ALONE, "no_multi"},
+		{RESP_WRITE, "write"},	 {RESP_READ, "readonly"},   {RESP_FAST, "fast"},	 {RESP_ADMIN, "admin"},
+		{RESP_PUBSUB, "pubsub"}, {RESP_NO_AUTH, "no_auth"}, {RESP_NO_MULTI, "no_multi"},
 	};
 	size_t n = 0;
 	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
@@ -249,7 +249,7 @@ static void write_flags(struct resp_writer *reply, uint16_t flags)
 			resp_put_simple(reply, names[k].name);
 }
 
-/* How many commands of a container stand behind it. */
+/* Returns the number of subcommands, which directly follow the command in the table. */
 static size_t count_parts(const struct resp_command *command)
 {
 	size_t size = strlen(command->name), n = 0;
@@ -280,9 +280,9 @@ static void write_command(struct resp_writer *reply, const struct resp_command *
 	resp_put_integer(reply, command->first_key);
 	resp_put_integer(reply, command->last_key);
 	resp_put_integer(reply, command->key_step);
-	resp_put_set(reply, 0);	  /* categories for ACLs */
-	resp_put_array(reply, 0); /* hints */
-	resp_put_array(reply, 0); /* further keys */
+	resp_put_set(reply, 0);	  /* ACL categories */
+	resp_put_array(reply, 0); /* command tips */
+	resp_put_array(reply, 0); /* key specifications */
 	write_parts(reply, command);
 }
 
@@ -344,7 +344,7 @@ static bool has_category(const struct resp_command *command, const struct line_w
 	return false;
 }
 
-/* filter: the two words after FILTERBY, or NULL. */
+/* `filter` points to the two arguments after FILTERBY, or is NULL. */
 static bool is_shown(struct resp *resp, const struct resp_command *command, const struct line_word *filter)
 {
 	if (filter == NULL)
@@ -355,7 +355,7 @@ static bool is_shown(struct resp *resp, const struct resp_command *command, cons
 	       resp_glob_matches(&resp->glob, (const uint8_t *)command->name, strlen(command->name));
 }
 
-/* False: the reply is written. */
+/* Validates the FILTERBY arguments. On failure, writes the error reply and returns false. */
 static bool check_filter(struct resp_call *call)
 {
 	const struct line_word *words = call->words;
@@ -387,7 +387,7 @@ void resp_command_list(struct resp_call *call)
 			resp_put_text(&call->reply, resp_commands[k].name);
 }
 
-/* For commands whose word `at` says how many keys follow it, each with `step` words. */
+/* Lists the keys of a command whose argument `at` is the number of keys. The keys follow it, `step` words apart. */
 static void write_counted_keys(struct resp_call *call, const struct line_word *words, uint32_t n, uint32_t at,
 			       uint32_t step)
 {

@@ -1,4 +1,4 @@
-/* Commands on the connection itself: HELLO, AUTH, CLIENT, SELECT, PING and their like. */
+/* Commands that concern the connection: HELLO, AUTH, CLIENT, SELECT, PING and a few more. */
 #include "bridge/resp/internal.h"
 
 #include "bridge/base/memory.h"
@@ -45,7 +45,7 @@ static bool check_client_name(struct resp_call *call, const struct line_word *wo
 
 /* HELLO, AUTH ---------------------------------------------------------------------------------------------- */
 
-/* Takes the same time whatever the word is. */
+/* Compares in constant time, so that timing does not reveal the password. */
 static bool is_password(const char *password, const struct line_word *word)
 {
 	size_t size = strlen(password);
@@ -55,13 +55,13 @@ static bool is_password(const char *password, const struct line_word *word)
 	return difference == 0;
 }
 
-/* There is one user, default. Without a password it may give any with its name. False: the reply is written. */
+/* Authenticates the only user, "default". If no password is configured, any password is accepted. On failure, writes the error reply. */
 static bool log_in(struct resp_call *call, const struct line_word *name, const struct line_word *word)
 {
 	const char *password = call->resp->options.password;
 	bool known = name->size == 7 && memcmp(name->data, "default", 7) == 0;
 	if (known && (password[0] == '\0' || is_password(password, word))) {
-		call->client->stranger = call->client->reader.stranger = false;
+		call->client->needs_auth = call->client->reader.needs_auth = false;
 		return true;
 	}
 	resp_put_error(&call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
@@ -131,7 +131,7 @@ void resp_hello(struct resp_call *call)
 			return;
 		}
 	}
-	if (call->client->stranger) {
+	if (call->client->needs_auth) {
 		resp_put_error(&call->reply,
 			       "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
 			       "HELLO AUTH <user> <pass> option can be used to authenticate the client and "
@@ -185,7 +185,7 @@ void resp_client_setinfo(struct resp_call *call)
 	resp_put_simple(&call->reply, "OK");
 }
 
-/* NO-EVICT, NO-TOUCH: nothing is evicted or touched here. */
+/* CLIENT NO-EVICT and NO-TOUCH have no effect, because raft-kv never evicts keys. */
 void resp_client_ignored(struct resp_call *call)
 {
 	if (resp_is(&call->words[2], "on") || resp_is(&call->words[2], "off"))
@@ -194,7 +194,8 @@ void resp_client_ignored(struct resp_call *call)
 		resp_syntax_error(call);
 }
 
-/* All fields of Redis 7.0 in its order, because client libraries rely on them, and two of 7.2. What the bridge does not count is 0. */
+/* Formats a line of CLIENT LIST. Client libraries rely on all fields of Redis 7.0 in their order, so untracked fields are 0. lib-name
+ * and lib-ver are from 7.2. */
 static size_t describe(const struct resp_call *call, const struct resp_client *client, char *text)
 {
 	const struct resp_options *options = &call->resp->options;
@@ -232,7 +233,7 @@ static int compare_ids(const void *a, const void *b)
 	return (left > right) - (left < right);
 }
 
-/* TYPE and ID of CLIENT LIST. The ids are returned in ascending order. False: the reply is written. */
+/* Validates the TYPE or ID filter of CLIENT LIST, and sorts the ids. On failure, writes the error reply and returns false. */
 static bool check_filter(struct resp_call *call, int64_t ret_ids[RESP_SHORT_WORDS_MAX])
 {
 	const struct line_word *words = call->words;
@@ -268,7 +269,7 @@ static bool is_listed(const struct resp_call *call, const int64_t *ids, const st
 	return bsearch(&id, ids, call->n - 3, sizeof *ids, compare_ids) != NULL;
 }
 
-/* The connections of the same socket: nobody sees who uses another one. */
+/* Lists only connections of the caller's socket, so that applications cannot see each other's clients. */
 void resp_client_list(struct resp_call *call)
 {
 	struct buffer list = {0};
@@ -288,9 +289,9 @@ void resp_client_list(struct resp_call *call)
 	buffer_release(call->resp->options.pool, &list);
 }
 
-/* The others ----------------------------------------------------------------------------------------------- */
+/* Other commands ------------------------------------------------------------------------------------------- */
 
-/* A listener of version 2 expects arrays only. */
+/* A RESP2 client in subscribe mode expects every reply to be an array. */
 static void pong_to_listener(struct resp_call *call)
 {
 	resp_put_array(&call->reply, 2);
@@ -329,7 +330,7 @@ void resp_select(struct resp_call *call)
 		resp_put_simple(&call->reply, "OK");
 }
 
-/* Reads of this connection may be stale from now on, and come from any member. */
+/* After READONLY, any member may answer this connection's reads, so they may be stale. */
 void resp_readonly(struct resp_call *call)
 {
 	call->client->stale = true;
@@ -351,7 +352,7 @@ void resp_quit(struct resp_call *call)
 void resp_reset(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
-	call->waits = client->watches > 0;
+	call->waits = client->pending_watches > 0;
 	if (call->waits)
 		return;
 	resp_forget_subscriptions(call->resp, client);
@@ -361,6 +362,6 @@ void resp_reset(struct resp_call *call)
 	set_name(client, NAME_CLIENT, &(struct line_word){0});
 	client->version = 2;
 	client->stale = false;
-	client->stranger = client->reader.stranger = resp_needs_password(call->resp, client->speaker);
+	client->needs_auth = client->reader.needs_auth = resp_needs_password(call->resp, client->speaker);
 	resp_put_simple(&call->reply, "RESET");
 }

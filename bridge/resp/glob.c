@@ -1,12 +1,12 @@
 /*
- * Patterns of KEYS, SCAN and PSUBSCRIBE: * ? [a-z] [^a] \x, as Redis reads them. Stars divide a pattern into parts. A part consists of tokens,
- * each of which matches one byte. A pattern is compiled once. Then the time for a text grows with its size only, whatever the pattern is.
+ * Redis's glob patterns for KEYS, SCAN and PSUBSCRIBE: * ? [a-z] [^a] \x. Stars divide a pattern into parts. A part consists of tokens,
+ * each of which matches a single byte. Once a pattern is compiled, matching takes time linear in the size of the text.
  */
 #include "bridge/resp/internal.h"
 
 #include <string.h>
 
-#define PART_TOKENS_MAX 64u /* between two stars */
+#define PART_TOKENS_MAX 64u /* limit for the tokens between two stars */
 
 static uint8_t fold(const struct resp_glob *glob, uint8_t c)
 {
@@ -15,7 +15,7 @@ static uint8_t fold(const struct resp_glob *glob, uint8_t c)
 
 /* Compiling ------------------------------------------------------------------------------------------- */
 
-/* Lets the newest token match the bytes from `first` to `last`, in either order. */
+/* Makes the last token match the byte range from `first` to `last`. The bounds may be in either order. */
 static void add_bytes(struct resp_glob *glob, uint8_t first, uint8_t last)
 {
 	size_t token = glob->n_tokens - 1;
@@ -30,7 +30,7 @@ static void invert(struct resp_glob *glob)
 	glob->rows[(glob->n_tokens - 1) / 64].inverted |= UINT64_C(1) << (glob->n_tokens - 1) % 64;
 }
 
-/* Reads the set after its opening bracket, and returns the place of the closing one. A set without an end ends with the pattern. */
+/* Parses a character class after its '[', and returns the position of the ']'. An unterminated class extends to the end of the pattern. */
 static size_t add_set(struct resp_glob *glob, const uint8_t *bytes, size_t size, size_t at)
 {
 	if (at < size && bytes[at] == '^') {
@@ -85,7 +85,7 @@ static uint64_t matching(const struct resp_glob_row *row, uint8_t c)
 	return row->masks[c] ^ row->inverted;
 }
 
-/* Whether the tokens from `first` up to `end` match the first bytes of the text. */
+/* Returns true if the tokens [first, end) match the start of the text. */
 static bool begins(const struct resp_glob *glob, size_t first, size_t end, const uint8_t *text)
 {
 	for (size_t token = first; token < end; token++)
@@ -94,8 +94,8 @@ static bool begins(const struct resp_glob *glob, size_t first, size_t end, const
 	return true;
 }
 
-/* Finds the first place where the n tokens from `first` on match, and returns its end, or NULL. Bit k of `found` says that the first k + 1
- * of these tokens match the bytes up to here. */
+/* Finds the first match of the `n` tokens from `first` on (shift-and algorithm). Returns the end of the match, or NULL. Bit k of `found`
+ * is set if the first k + 1 tokens match the latest bytes. */
 static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t n, const uint8_t *text,
 			     const uint8_t *end)
 {
@@ -111,7 +111,7 @@ static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t 
 	return NULL;
 }
 
-/* Each part between two stars is taken where it is found first, because that leaves the most for the other parts. */
+/* Each part between two stars takes its leftmost match, which leaves the most text for later parts. So no backtracking is needed. */
 bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size)
 {
 	glob->effort += 10 + 10 * size;
@@ -120,7 +120,7 @@ bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size)
 	if (glob->n_stars == 0)
 		return glob->n_tokens == size && begins(glob, 0, size, text);
 	if (size == 0)
-		return false; /* as in Redis, not even a star matches the empty name of a channel */
+		return false; /* as in Redis, "*" does not match an empty channel name */
 	size_t head = glob->stars[0], tail = glob->stars[glob->n_stars - 1];
 	const uint8_t *end = text + size - (glob->n_tokens - tail);
 	if (!begins(glob, 0, head, text) || !begins(glob, tail, glob->n_tokens, end))
@@ -157,7 +157,7 @@ bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZ
 	size_t at = 0, n = 0;
 	for (; at < pattern->size && bytes[at] != '*'; at++) {
 		bool is_single = bytes[at] == '[' && at + 2 < pattern->size && bytes[at + 2] == ']' &&
-				 !is_one_of(bytes[at + 1], "]^\\"); /* [x] is how some programs quote x */
+				 !is_one_of(bytes[at + 1], "]^\\"); /* some programs escape x as [x] */
 		if (n == KV_KEY_SIZE_MAX || (!is_single && is_one_of(bytes[at], "?[\\")))
 			return false;
 		buf[n++] = bytes[at + is_single];

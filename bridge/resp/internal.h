@@ -1,5 +1,5 @@
 /*
- * What the files of this folder share. Nobody else includes this. README.md says which file does what.
+ * Private declarations of the Redis codec. README.md says which file does what.
  */
 #ifndef RAFT_KV_BRIDGE_RESP_INTERNAL_H
 #define RAFT_KV_BRIDGE_RESP_INTERNAL_H
@@ -12,67 +12,67 @@
 
 #include <sys/queue.h>
 
-#define RESP_VERSION "7.2.4"		   /* of Redis: what clients are told */
-#define RESP_TIMEOUT_MS 1500u		   /* clients that wait longer send the request again */
-#define RESP_KEPT_BUFFER_MAX (64u * 1024u) /* a larger one is given back after the request */
+#define RESP_VERSION "7.2.4"		   /* the Redis version reported to clients */
+#define RESP_TIMEOUT_MS 1500u		   /* shorter than the time after which clients retry */
+#define RESP_KEPT_BUFFER_MAX (64u * 1024u) /* larger buffers are freed after the request */
 #define RESP_NO_DATABASE                                                                                               \
 	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
 #define RESP_SHORT_WORDS_MAX 1000u
 #define RESP_CHANNEL_SIZE_MAX 4096u
-#define RESP_NAME_MAX 64u /* of what CLIENT SETNAME and SETINFO keep */
+#define RESP_NAME_MAX 64u /* size limit for CLIENT SETNAME and SETINFO */
 
-/* How a result is written. The form of a request has RESP_FORM_3 in addition if the connection spoke version 3. */
+/* The format of a command's reply. RESP_FORM_3 is ORed in if the connection used RESP3 when the request arrived. */
 enum resp_form {
 	FORM_OK,	  /* +OK */
-	FORM_SET,	  /* the same, or null: the condition did not hold */
+	FORM_SET,	  /* +OK, or null if the condition failed */
 	FORM_VALUE,	  /* the value, or null */
-	FORM_VALUES,	  /* an array of these */
-	FORM_NUMBER,	  /* the step's number */
-	FORM_COUNT,	  /* how many steps were done */
-	FORM_FLAG,	  /* 1: the step was done */
-	FORM_FLAG_SOURCE, /* the same, and an error if there is no such key */
-	FORM_ALL,	  /* 1: all was done; 0: a check failed */
-	FORM_TTL,	  /* in seconds */
-	FORM_PTTL,	  /* in milliseconds */
-	FORM_TIME,	  /* the deadline, in seconds */
-	FORM_PTIME,	  /* in milliseconds */
+	FORM_VALUES,	  /* an array of values or nulls */
+	FORM_NUMBER,	  /* the integer result of the operation */
+	FORM_COUNT,	  /* the number of operations that succeeded */
+	FORM_FLAG,	  /* 1 if the operation succeeded, else 0 */
+	FORM_FLAG_SOURCE, /* like FORM_FLAG, but an error if the source key is missing */
+	FORM_ALL,	  /* 1 if all keys were written, 0 if a check failed */
+	FORM_TTL,	  /* time to live in seconds */
+	FORM_PTTL,	  /* time to live in milliseconds */
+	FORM_TIME,	  /* expiry as Unix time in seconds */
+	FORM_PTIME,	  /* expiry as Unix time in milliseconds */
 	FORM_TYPE,
-	FORM_GETEX_REFUSED,    /* null, or an error if there is such a key: its time is not possible */
-	FORM_GETEX_NO_TIME,    /* the same: its time is no integer */
-	FORM_EXTEND_NO_TIME,   /* 0, or an error if the key has the token: the time is no integer */
-	FORM_EXTEND_REFUSED,   /* the same: the time is not possible */
-	FORM_PART,	       /* the value, or an empty one */
-	FORM_DECIMAL,	       /* the value, which is a decimal fraction */
-	FORM_RENAME,	       /* +OK, or an error if there is no such key */
-	FORM_ENCODING,	       /* of OBJECT ENCODING: size and first bytes */
-	FORM_COUNTER,	       /* the step's number, or null: there is no such key. A counter of django-redis */
-	FORM_TRUE,	       /* 1, or null: true and false of a script */
-	FORM_VALUE_PTTL,       /* the value or null, and the time in milliseconds */
-	FORM_ARGUMENT_REFUSED, /* null, or an error if the condition holds: the script's argument is not possible */
-	FORM_FLAG_OR_MISSING,  /* 1, 0, or -1: there is no such key */
+	FORM_GETEX_REFUSED,    /* "invalid expire time" if the key exists, else null */
+	FORM_GETEX_NO_TIME,    /* "not an integer" if the key exists, else null */
+	FORM_EXTEND_NO_TIME,   /* "not an integer" if the lock token matches, else 0 */
+	FORM_EXTEND_REFUSED,   /* "invalid expire time" if the lock token matches, else 0 */
+	FORM_PART,	       /* a substring; empty if the key is missing */
+	FORM_DECIMAL,	       /* the result of INCRBYFLOAT */
+	FORM_RENAME,	       /* +OK, or an error if the key is missing */
+	FORM_ENCODING,	       /* OBJECT ENCODING: int, embstr or raw */
+	FORM_COUNTER,	       /* django-redis incr: the new count, or null if the key is missing */
+	FORM_TRUE,	       /* a Lua boolean: 1 or null */
+	FORM_VALUE_PTTL,       /* [value or null, time to live in milliseconds] */
+	FORM_ARGUMENT_REFUSED, /* "invalid argument" error if the script's condition holds, else null */
+	FORM_FLAG_OR_MISSING,  /* 1 on success, 0 on a mismatch, -1 if the key is missing */
 	FORM_OK_OR_ZERO,
-	FORM_SIGN,	   /* 1, or -1: the condition did not hold */
-	FORM_OWN_TAKEN,	   /* +OK. These three have an error if the condition did not hold */
-	FORM_OWN_RELEASED, /* 1, or +OK: there is no such key */
-	FORM_OWN_TTL,	   /* in seconds */
-	FORM_LIMITER,	   /* the notes say how: script_counters.c */
-	FORM_CLEARED,	   /* how many keys a request that repeats has deleted */
-	FORM_HELD,	   /* +OK, or an error: the check failed */
-	FORM_SHORTEST_TTL, /* in milliseconds, or null: a check failed */
-	FORM_DIGEST,	   /* of the value */
-	FORM_PRESENT,	   /* 0, or null: there is no such key */
-	FORM_FREQUENCY,	   /* an error, or null: there is no such key */
-	FORM_MEMORY,	   /* of MEMORY USAGE */
-	FORM_NOTED,	   /* the int64_t in the notes, or null: a check failed */
-	FORM_RAFT_GET,	   /* revision and value, or null */
-	FORM_RAFT_CAS,	   /* whether it was done, and the revision */
+	FORM_SIGN,	   /* 1 on success, -1 if the condition failed */
+	FORM_OWN_TAKEN,	   /* aioredlock: +OK, or an error if the token differs */
+	FORM_OWN_RELEASED, /* aioredlock: 1, +OK if the key is missing, or an error */
+	FORM_OWN_TTL,	   /* aioredlock: time to live in seconds, or an error */
+	FORM_LIMITER,	   /* a rate limiter's reply; see script_counters.c */
+	FORM_CLEARED,	   /* the number of keys that a prefix delete removed */
+	FORM_HELD,	   /* +OK, or an error if the lock was lost */
+	FORM_SHORTEST_TTL, /* the keys' lowest PTTL, or null if a check failed */
+	FORM_DIGEST,	   /* the value's hash in hex */
+	FORM_PRESENT,	   /* 0 if the key exists, else null */
+	FORM_FREQUENCY,	   /* OBJECT FREQ: an error if the key exists, else null */
+	FORM_MEMORY,	   /* the size for MEMORY USAGE */
+	FORM_NOTED,	   /* an int64_t saved with resp_add_note(), or null if a check failed */
+	FORM_RAFT_GET,	   /* [revision, value], or null */
+	FORM_RAFT_CAS,	   /* [1 or 0 for success, revision] */
 	FORM_RAFT_TXN,
 	FORM_RAFT_SCAN,
 	FORM_HOLD,
 	FORM_RAFT_WATCH,
-	FORM_EXEC, /* the notes say how */
+	FORM_EXEC, /* an array; a struct resp_note describes each element */
 	FORM_WATCH,
-	FORM_SUBSCRIBE, /* the notes have the names */
+	FORM_SUBSCRIBE, /* the channel names are saved with resp_add_note() */
 	FORM_PSUBSCRIBE,
 	FORM_SCAN,
 	FORM_KEYS,
@@ -89,96 +89,97 @@ enum resp_flag {
 	RESP_WRITE = 1,
 	RESP_READ = 2,
 	RESP_FAST = 4,
-	RESP_NO_AUTH = 8,     /* before AUTH, too */
-	RESP_NOW = 16,	      /* between MULTI and EXEC it is not put off */
-	RESP_ALONE = 32,      /* it cannot stand between MULTI and EXEC */
-	RESP_LISTENING = 64,  /* also for RESP2 connections with subscriptions */
-	RESP_CONTAINER = 128, /* the second word is part of the name */
+	RESP_NO_AUTH = 8,     /* allowed before AUTH */
+	RESP_NOT_QUEUED = 16, /* runs at once inside MULTI */
+	RESP_NO_MULTI = 32,   /* not allowed inside MULTI */
+	RESP_LISTENING = 64,  /* allowed on a RESP2 connection with subscriptions */
+	RESP_CONTAINER = 128, /* has subcommands */
 	RESP_ADMIN = 256,
 	RESP_PUBSUB = 512,
-	RESP_SHORT = 1024, /* each word takes long, so it may have RESP_SHORT_WORDS_MAX at most */
+	RESP_SHORT = 1024, /* accepts at most RESP_SHORT_WORDS_MAX arguments, as each is costly */
 };
 
 struct resp_call;
 struct resp_command {
-	const char *name; /* in small letters; client|id is CLIENT ID */
+	const char *name; /* lowercase; "client|id" is CLIENT ID */
 	void (*run)(struct resp_call *call);
-	int8_t arity; /* words, the name included; -2: two or more */
+	int8_t arity; /* counts the name too; -2: at least two */
 	uint16_t flags;
-	int8_t first_key, last_key, key_step; /* which words are keys, as COMMAND has it */
+	int8_t first_key, last_key, key_step; /* key positions, as COMMAND reports them */
 };
 extern const struct resp_command resp_commands[];
 bool resp_has_arity(const struct resp_command *command, uint32_t n);
 const struct resp_command *resp_command_find(const struct line_word *name,
-					     const struct line_word *part); /* part: or NULL */
+					     const struct line_word *part); /* the subcommand, or NULL */
 
 /* Connections -------------------------------------------------------------------------------------------- */
 
-/* A key of WATCH, as it was. */
+/* The state of a key at the time of WATCH. */
 struct resp_watched {
 	struct resp_watched *next;
-	uint64_t revision, deadline; /* 0: there was none */
+	uint64_t revision, deadline; /* 0: the key, or its deadline, did not exist */
 	uint16_t key_size;
 	uint8_t key[];
 };
 
 struct resp_client {
 	TAILQ_ENTRY(resp_client) entry;
-	TAILQ_ENTRY(resp_client) monitor; /* if it monitors */
+	TAILQ_ENTRY(resp_client) monitor; /* link in resp->monitors */
 	struct resp_subscriptions subscriptions;
-	uint32_t n_subscriptions; /* channels and patterns */
+	uint32_t n_subscriptions; /* counts both channels and patterns */
 	uint32_t n_patterns;
-	uint32_t kept_size; /* of subscriptions and watched keys */
+	uint32_t kept_size; /* bytes used by subscriptions and watched keys */
 	struct speaker *speaker;
 	struct resp_reader reader;
-	uint8_t cut[24]; /* of a request that is skipped: the beginning of a string's length */
+	uint8_t cut[24]; /* an incomplete "$length" line of a discarded request */
 	uint8_t cut_size;
 	uint64_t id;
 	uint64_t since_us;
-	uint8_t version; /* 2 or 3 */
-	bool stranger;	 /* it has not given the password yet */
-	bool stale;	 /* after READONLY */
+	uint8_t version; /* RESP version, 2 or 3 */
+	bool needs_auth;
+	bool stale; /* set by READONLY: reads may be stale */
 	bool monitors;
-	bool subscribing; /* a SUBSCRIBE is not answered yet: later commands wait */
+	bool subscribing; /* a SUBSCRIBE is in flight, so later commands wait */
 	bool in_multi;
-	bool abort;	  /* a command was refused since MULTI */
-	bool watch_lost;  /* a WATCH was not answered: EXEC must not be done */
-	uint32_t watches; /* not answered yet */
+	bool multi_failed;	  /* a command was refused since MULTI */
+	bool watch_lost;	  /* a WATCH failed, so EXEC must abort */
+	uint32_t pending_watches; /* WATCH commands in flight */
 	uint32_t n_watched;
-	uint32_t n_queued;	/* commands since MULTI */
-	bool has_held;		/* one of them is RAFT.HELD */
-	struct buffer queue;	/* these */
+	uint32_t n_queued;   /* commands queued since MULTI */
+	bool has_held;	     /* the queue contains a RAFT.HELD */
+	struct buffer queue; /* the commands queued since MULTI */
 	struct resp_watched *watched;
 	const struct resp_command *last_command; /* NULL: none yet */
-	char *names[3];				 /* enum resp_name; NULL: none */
+	char *names[3];				 /* indexed by enum resp_name; NULL: not set */
 };
 enum resp_name { NAME_CLIENT, NAME_LIBRARY, NAME_LIBRARY_VERSION };
 
 struct resp_cursor {
-	uint64_t number; /* 0: none */
+	uint64_t number; /* 0: unused slot */
 	const struct key_space *space;
-	uint8_t *key; /* owned */
+	uint8_t *key; /* the last key that SCAN returned; owned */
 	uint16_t key_size;
 };
 #define RESP_CURSORS 1024u
 
-/* A script that was seen, by the SHA-1 of its text. */
+/* An entry of the script cache for EVALSHA. `name` is the script's SHA-1 in hex. */
 struct resp_script {
-	uint8_t script; /* 0: none */
+	uint8_t script; /* enum script; 0: unused slot */
 	char name[41];
 };
 #define RESP_SCRIPTS 64u
 
-/* A compiled pattern. */
+/* A compiled glob pattern. */
 struct resp_glob {
 	bool any_case;
 	size_t n_tokens, n_stars;
-	uint64_t effort;			   /* of compiling and matching so far, about in nanoseconds */
-	uint16_t stars[RESP_CHANNEL_SIZE_MAX + 1]; /* how many tokens stand before each star */
-	/* A row has one bit for each of 64 tokens. No text is longer than a channel, so a pattern with more tokens matches nothing. */
+	uint64_t effort;			   /* estimated nanoseconds spent on compiling and matching */
+	uint16_t stars[RESP_CHANNEL_SIZE_MAX + 1]; /* the position of each '*', counted in tokens */
+	/* Each row covers 64 single-byte tokens of the pattern, a bit for each. No text is longer than a channel name, so a pattern with
+	 * more tokens never matches. */
 	struct resp_glob_row {
-		uint64_t masks[256]; /* for each byte, the tokens that name it */
-		uint64_t inverted;   /* the tokens that match the bytes which they do not name */
+		uint64_t masks[256]; /* for each byte value, the tokens that list it */
+		uint64_t inverted;   /* tokens that are negated, like [^a] */
 	} rows[RESP_CHANNEL_SIZE_MAX / 64 + 1];
 };
 
@@ -188,105 +189,106 @@ struct resp {
 	TAILQ_HEAD(, resp_client) clients;
 	TAILQ_HEAD(, resp_client) monitors;
 	struct resp_topics topics;
-	uint64_t first_after;		  /* as resp_wish.after */
-	uint8_t renamed[KV_KEY_SIZE_MAX]; /* a key that a rename has just written */
-	uint16_t renamed_size;		  /* 0: none */
-	struct buffer message;		  /* for a client that did not ask for it now */
-	struct resp_client *answered;	  /* its reply is being written: messages for it go there, too. NULL: none */
+	uint64_t first_after;		  /* log index at which the first subscription began */
+	uint8_t renamed[KV_KEY_SIZE_MAX]; /* the new name of the key that is being renamed */
+	uint16_t renamed_size;		  /* 0: no rename in progress */
+	struct buffer message;		  /* holds a push message while it is sent */
+	struct resp_client *answered;	  /* if set, push messages for this client go to `answer` */
 	struct output *answer;
 	uint64_t last_id;
-	uint64_t n_commands; /* executed since CONFIG RESETSTAT */
-	uint64_t n_hits;     /* values that clients were given since then … */
-	uint64_t n_misses;   /* … and those that were not there */
+	uint64_t n_commands; /* commands executed since CONFIG RESETSTAT */
+	uint64_t n_hits;     /* keyspace_hits of INFO */
+	uint64_t n_misses;   /* keyspace_misses of INFO */
 	struct resp_stats stats;
-	size_t queued_bytes;  /* of all connections between MULTI and EXEC */
-	size_t kept_bytes;    /* of all connections: kept_size */
-	uint64_t effort;      /* of the request that is being read: see resp_spend */
+	size_t queued_bytes; /* total size of all MULTI queues */
+	size_t kept_bytes;   /* sum of all clients' kept_size */
+	uint64_t effort;     /* estimated nanoseconds spent on the current request */
 	struct resp_cursor cursors[RESP_CURSORS];
 	uint64_t last_cursor;
 	struct resp_script scripts[RESP_SCRIPTS];
-	uint32_t n_scripts; /* seen so far */
+	uint32_t n_scripts; /* scripts cached so far; picks the next slot */
 
-	struct buffer spent_queue; /* of the last EXEC, until the next request */
+	struct buffer spent_queue; /* the last EXEC's queue; freed at the next request */
 	struct resp_watched *spent_watched;
 
-	/* Of the request that is being read. */
+	/* The remaining fields belong to the request that is being read. */
 	struct resp_words words;
-	struct resp_words queued; /* of one command after the other, at EXEC */
-	struct buffer line;	  /* a copy of it, if it is a line and may have to wait */
-	struct buffer reply;	  /* what the bridge answers itself */
+	struct resp_words queued; /* during EXEC, the words of the current queued command */
+	struct buffer line;	  /* copy of an inline request that may be parsed again */
+	struct buffer reply;	  /* a reply that the bridge gives without asking the cluster */
 	struct buffer notes;
 	struct resp_scratch *scratch;
 	struct kv_step *steps;
 	size_t n_steps, steps_capacity;
-	bool overflow; /* there was no room for all of it: nothing of it may be done */
+	bool overflow; /* the request hit a limit, so no part of it may run */
 	struct kv_range range;
 	uint8_t range_from[KV_KEY_SIZE_MAX], range_end[KV_KEY_SIZE_MAX];
-	struct resp_glob glob; /* the pattern that was compiled last */
+	struct resp_glob glob; /* the most recently compiled pattern */
 };
 
-/* Whether a new connection must give a password. */
+/* Returns true if a new connection must authenticate. */
 static inline bool resp_needs_password(const struct resp *resp, const struct speaker *speaker)
 {
 	return speaker->guarded && resp->options.password[0] != '\0';
 }
 
-/* A command under way. It either writes the reply, or adds steps, or sets a range. */
+/* A command that is being executed. Its handler writes the reply, adds transaction steps, or sets a key range to read. */
 struct resp_call {
 	struct resp *resp;
 	struct resp_client *client;
 	const struct resp_command *command;
-	const struct line_word *words; /* with its name */
+	const struct line_word *words; /* the command's name and arguments */
 	uint32_t n;
 	bool in_exec;
 
-	struct resp_writer reply; /* its version is that of the connection when the request came */
-	const char *problem;	  /* instead of everything else */
+	struct resp_writer reply; /* uses the RESP version in effect when the request arrived */
+	const char *problem;	  /* if set, this error replaces the reply and the steps */
 	uint8_t form;
 	bool has_range;
-	uint8_t holds; /* KV_PUT: the first key is held, with the next word as its value; KV_DELETE: it is given back */
-	uint64_t wait_ms; /* for a key that somebody else holds */
-	bool asks_status; /* the facts of the store */
-	bool watches;	  /* the range: changes of its keys are told until the next request */
-	bool lists;	  /* after the present keys */
-	bool has_after;	  /* after the entry `after` */
+	uint8_t holds;	  /* KV_PUT: take a lock (RAFT.HOLD); KV_DELETE: release it */
+	uint64_t wait_ms; /* how long to wait for a taken lock */
+	bool asks_status; /* the reply needs the store's statistics */
+	bool watches;	  /* stream changes of the key range (RAFT.WATCH) */
+	bool lists;	  /* RAFT.WATCH LIST: send the existing keys first */
+	bool has_after;	  /* RAFT.WATCH AFTER: start after revision `after` */
 	uint64_t after;
 	bool repeats;
-	bool stale;   /* any member may answer */
-	bool fresh;   /* the leader answers, even after READONLY */
-	bool last;    /* the connection ends */
-	bool waits;   /* for answers before it */
+	bool stale; /* any member may answer, not only the leader */
+	bool fresh; /* the leader must answer, even after READONLY */
+	bool last;  /* close the connection after the reply */
+	bool waits; /* run the command again when earlier requests are answered */
 };
 
-/* A step with this key. Valid until the next one. The result is written by call->form. */
+/* Adds a step on `key` to the command's transaction. The pointer is valid until the next step is added. */
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
-/* The same with a prefix of keys, which may be empty. */
+/* Like resp_step(), but for a key prefix, which may be empty. */
 struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
 				 const struct line_word *prefix);
-void resp_check_key(struct resp_call *call, const struct line_word *key); /* that there can be such a key */
+void resp_check_key(struct resp_call *call, const struct line_word *key); /* sets call->problem if empty or too long */
 void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value);
-/* Bytes that steps may point to, until the next request is read. NULL: no memory, and the call has its problem. */
+/* Allocates memory that lives until the next request is read. On failure, sets call->problem and returns NULL. */
 uint8_t *resp_scratch(struct resp_call *call, size_t size);
-void resp_add_note(struct resp_call *call, const void *bytes, size_t size); /* for writing the answer */
-/* The command took about so many nanoseconds. Other connections get their turn after a long one, and a long transaction is refused. */
+void resp_add_note(struct resp_call *call, const void *bytes, size_t size); /* saves data for writing the reply */
+/* Records that the command took about `effort` nanoseconds. A costly command yields to other connections, and a costly transaction is
+ * refused. */
 void resp_spend(struct resp_call *call, uint64_t effort);
-/* A whole range: all keys that begin with the prefix. */
+/* Makes the command read all keys that begin with the prefix. */
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size);
 
-bool resp_is(const struct line_word *word, const char *text); /* whatever its case; text is in small letters */
-/* False: the reply is written. */
+bool resp_is(const struct line_word *word, const char *text); /* ignores case; `text` is lowercase */
+/* Parses an integer argument. On failure, writes the error reply and returns false. */
 bool resp_integer(struct resp_call *call, const struct line_word *word, int64_t *ret_number);
 void resp_syntax_error(struct resp_call *call);
 
-void resp_write_help(struct resp_writer *reply, const struct resp_command *command); /* CLIENT HELP */
-/* commands.c: a command of Redis that this store does not have. False: it is unknown. */
+void resp_write_help(struct resp_writer *reply, const struct resp_command *command); /* answers the HELP subcommand */
+/* Writes an error with advice for a Redis command that raft-kv lacks. Returns false if the command is unknown to Redis, too. */
 bool resp_refuse(struct resp_call *call);
-/* The same for a subcommand: what to use instead. NULL: it is unknown. */
+/* Returns advice for a Redis subcommand that raft-kv lacks, or NULL if the subcommand is unknown. */
 const char *resp_missing_part(const struct line_word *name, const struct line_word *part);
 
-/* codec.c: runs a command that was looked up. */
+/* Runs the handler of call->command. On an error, discards the steps that the handler added. */
 void resp_run(struct resp_call *call);
-/* The call that the steps or the range make. */
+/* Turns the command's steps or key range into a request to the cluster. */
 void resp_finish(struct resp_call *call, struct codec_input *ret_input);
 
 /* transactions.c */
@@ -298,27 +300,28 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer);
 struct resp_note {
 	uint8_t form;
 	uint16_t n_steps;
-	uint16_t n_checks; /* the first steps were checks. They guard only this command's other steps */
-	uint32_t size;	   /* of what follows: the command's own notes, or its reply if it has no steps */
+	uint16_t n_checks; /* the leading steps that guard this command's other steps */
+	uint32_t size;	   /* bytes that follow: the command's saved data, or its finished reply */
 };
 
-/* codec.c: what the connection makes the bridge keep, apart from answers. */
+/* Adds `size` bytes, which may be negative, to the memory that is accounted to the connection. */
 static inline void resp_keep(struct resp *resp, struct resp_client *client, int64_t size)
 {
 	client->kept_size = (uint32_t)(client->kept_size + size);
 	resp->kept_bytes = (size_t)((int64_t)resp->kept_bytes + size);
 }
 
-void resp_empty(struct resp *resp, struct buffer *buffer); /* a large one is given back */
-/* For a client that did not ask for it now. The output is in resp->message. */
+void resp_empty(struct resp *resp, struct buffer *buffer); /* also frees the buffer if it is large */
+/* Sends the push message in resp->message to the client. `output` is the writer that filled that buffer. */
 void resp_push(struct resp *resp, struct resp_client *client, const struct output *output);
 
-/* monitor.c: shows a command that was executed to those who monitor. There are some. */
+/* Shows an executed command to the MONITOR clients. */
 void resp_show(const struct resp_call *call);
 void resp_forget_monitor(struct resp *resp, struct resp_client *client);
 
 /* subscriptions.c */
-/* Messages come between the replies. A connection of version 2 cannot tell them from replies, so none may be missing before them. */
+/* Defers the command and returns true while earlier requests are unanswered. In RESP2, a push message could otherwise be mistaken for
+ * their reply. */
 bool resp_waits_for_replies(struct resp_call *call);
 void resp_forget_subscriptions(struct resp *resp, struct resp_client *client);
 /* Adds the subscriptions of an answered SUBSCRIBE or PSUBSCRIBE, and writes the confirmations. */
@@ -326,14 +329,14 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 			      struct resp_writer *writer);
 
 /* messages.c */
-extern const struct line_word resp_message_key; /* of steps that need a key and do not care which */
+extern const struct line_word resp_message_key; /* a dummy key for steps that need some key */
 void resp_add_message(struct resp_call *call, const struct line_word *channel,
-		      const struct line_word *text); /* as a step */
-/* The steps of the answer were executed: sends their muted messages. */
+		      const struct line_word *text); /* adds a PUBLISH step */
+/* Delivers to local subscribers the messages of a finished transaction that were not replicated ("muted"). */
 void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer);
 
 /* raft.c */
-void resp_add_held_check(struct resp_call *call, const struct line_word *words); /* the words of a RAFT.HELD */
+void resp_add_held_check(struct resp_call *call, const struct line_word *words); /* `words` is a RAFT.HELD command */
 void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
 			  struct resp_writer *writer);
 void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
@@ -342,56 +345,56 @@ void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_ste
 			      const struct kv_result *result, struct resp_writer *writer);
 void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
 		       struct output *output);
-/* The error for steps that the store left out (KV_STEP_LIMIT): `n_left_out` of the `n` of a command. */
+/* Writes the error for a command of which the store skipped `n_left_out` of `n` steps because of a size limit. */
 void resp_put_left_out(struct resp_writer *writer, uint32_t n_left_out, uint32_t n);
-/* The same for a request that only reads. */
+/* Writes the error for a read whose values exceed the size limit of a reply. */
 void resp_put_too_many_values(struct resp_writer *writer);
 void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revision, const uint8_t *value,
 			  uint32_t size);
 
 /* glob.c */
-/* False: more than 64 tokens stand between two stars, and the pattern cannot be used. */
+/* Returns false if the pattern has more than 64 single-byte tokens between two stars. */
 bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, bool any_case);
 bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size);
-/* Whether exactly the texts with some prefix match. That prefix is then in `buf`. */
+/* Returns true if the pattern has the form "prefix*", and copies the prefix to `buf`. */
 bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size);
-/* What every text that matches begins with. */
+/* Copies the pattern's literal start, up to the first wildcard, to `buf`. Returns its size. */
 size_t resp_glob_prefix(const uint8_t *pattern, size_t size, uint8_t *buf, size_t max);
 
-/* keys.c: deletes all keys with the prefix. The empty prefix needs redis_flush. */
+/* Deletes all keys with the prefix. An empty prefix needs redis_flush = yes in raft.conf. */
 void resp_clear(struct resp_call *call, const struct line_word *prefix, enum resp_form form);
 
 /* script_counters.c */
 void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer);
 
 /* scan.c */
-/* Compiles the pattern into resp->glob. False: the reply is written. */
+/* Compiles the pattern into resp->glob. On failure, writes the error reply and returns false. */
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
 void resp_write_page(struct resp *resp, const struct speaker *speaker, const struct answer *answer,
 		     struct resp_writer *writer);
-/* The same for the result of a KV_STEP_KEYS. */
+/* Writes the reply of SCAN, KEYS, RANDOMKEY or DBSIZE inside MULTI, from the result of a KV_STEP_KEYS. */
 void resp_write_listed(const struct speaker *speaker, const struct answer *answer, const struct kv_result *result,
 		       struct resp_writer *writer);
 void resp_free_cursors(struct resp *resp);
 
 /* server.c */
-/* What members know of the store, or of the keys that the socket shows. */
+/* Statistics of the store for INFO. A socket with a key prefix gets only the number of its own keys. */
 struct resp_store {
-	bool has_keys, has_memory; /* false: nobody told */
+	bool has_keys, has_memory; /* false: these numbers are unknown */
 	uint64_t keys, deadline_keys, bytes, bytes_max;
 };
-/* The reply to INFO or CONFIG GET, as the answer's form says. */
+/* Writes the reply to INFO or CONFIG GET, depending on answer->form. */
 void resp_write_server(struct resp *resp, const struct answer *answer, const struct resp_store *store,
 		       struct resp_writer *writer);
 
 /* answers.c */
-/* True: the step failed, and that is written. Missing keys and conditions that do not hold are for the caller. */
+/* Writes the error reply and returns true if the step failed. A missing key or an unmet condition is not a failure here. */
 bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result);
-/* How long the key of a KV_STEP_GET still lives, or when it ends, as the form says. */
+/* Returns the reply to TTL, PTTL, EXPIRETIME or PEXPIRETIME, selected by `form`, from the result of a KV_STEP_GET. */
 int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time_ms);
 void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output);
 
-/* The functions of the table. */
+/* Declares the handler of every command in commands.def. */
 #define COMMAND(name, run, arity, flags, first_key, last_key, key_step) void run(struct resp_call *call);
 #include "bridge/resp/commands.def"
 #undef COMMAND

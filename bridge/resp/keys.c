@@ -1,11 +1,11 @@
-/* Commands on keys, whatever their values: DEL, EXPIRE, TTL, RENAME and their family. */
+/* Generic key commands: DEL, EXISTS, EXPIRE, TTL, RENAME, FLUSHDB, OBJECT and their relatives. */
 #include "bridge/resp/options.h"
 
 #include "kv/store/number.h"
 
 #include <string.h>
 
-/* Which keys there are ------------------------------------------------------------------------------------- */
+/* DEL, EXISTS, TYPE ---------------------------------------------------------------------------------------- */
 
 void resp_del(struct resp_call *call)
 {
@@ -60,7 +60,7 @@ void resp_persist(struct resp_call *call)
 	call->form = FORM_FLAG;
 }
 
-/* NX, XX, GT, LT as flags of a step. False: the reply is written. */
+/* Converts the options NX, XX, GT and LT to step flags. On failure, writes the error reply and returns false. */
 static bool read_rules(struct resp_call *call, uint8_t *ret_flags)
 {
 	uint8_t flags = 0;
@@ -107,7 +107,7 @@ static void expire(struct resp_call *call, enum resp_time unit)
 	struct kv_step *step = resp_step(call, KV_STEP_EXPIRE, &call->words[1]);
 	step->flags = flags;
 	step->deadline = relative && time >= 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_AT;
-	step->time = time >= 0 ? (uint64_t)time : 0; /* in the past: the key ends at once */
+	step->time = time >= 0 ? (uint64_t)time : 0; /* a negative time deletes the key at once */
 	call->form = FORM_FLAG;
 }
 
@@ -131,9 +131,9 @@ void resp_pexpireat(struct resp_call *call)
 	expire(call, RESP_PXAT);
 }
 
-/* Two keys ------------------------------------------------------------------------------------------------- */
+/* RENAME, COPY, FLUSHDB ------------------------------------------------------------------------------------ */
 
-/* The first word is the source, as in Redis. */
+/* Adds a move or copy step. The first argument is the source and the second is the destination. */
 static struct kv_step *move(struct resp_call *call, enum kv_step_operation operation)
 {
 	struct kv_step *step = resp_step(call, operation, &call->words[2]);
@@ -184,7 +184,7 @@ void resp_copy(struct resp_call *call)
 	call->form = FORM_FLAG;
 }
 
-/* As many transactions as it takes, a thousand keys each. */
+/* The request repeats until no key is left, and deletes up to 1000 keys per transaction. */
 void resp_clear(struct resp_call *call, const struct line_word *prefix, enum resp_form form)
 {
 	const struct speaker *speaker = call->client->speaker;
@@ -202,7 +202,7 @@ void resp_clear(struct resp_call *call, const struct line_word *prefix, enum res
 	call->form = (uint8_t)form;
 }
 
-/* FLUSHALL, FLUSHDB */
+/* Handles both FLUSHALL and FLUSHDB. */
 void resp_flush(struct resp_call *call)
 {
 	if (call->n > 2 || (call->n == 2 && !resp_is(&call->words[1], "async") && !resp_is(&call->words[1], "sync")))
@@ -211,7 +211,7 @@ void resp_flush(struct resp_call *call)
 		resp_clear(call, &(struct line_word){.size = 0}, FORM_OK);
 }
 
-/* What Redis tells of the memory of a key ------------------------------------------------------------------ */
+/* OBJECT, MEMORY USAGE ------------------------------------------------------------------------------------- */
 
 void resp_object_encoding(struct resp_call *call)
 {
@@ -220,7 +220,7 @@ void resp_object_encoding(struct resp_call *call)
 	call->form = FORM_ENCODING;
 }
 
-/* Uses of keys are not recorded, since nothing is evicted. */
+/* raft-kv never evicts keys, so it does not track how often they are used. */
 void resp_object_freq(struct resp_call *call)
 {
 	(void)resp_step(call, KV_STEP_GET, &call->words[2]);

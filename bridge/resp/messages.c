@@ -1,9 +1,10 @@
 /*
- * PUBLISH, and all that subscribers are sent: published messages, Redis's notifications of keys, and changes with revision and value. All three
- * are events of the log, so every host sends them once and in the same order.
+ * PUBLISH, and delivery to subscribers of published messages, keyspace notifications, and key changes with revision and value. All three
+ * come from the Raft log, so every host delivers them once and in the same order.
  *
- * A message is a KV_STEP_PUBLISH: the size of the channel u16, the channel, the text. A muted message (kv/store/transaction.h) is no event. It
- * reaches only the subscribers of this bridge, when its request is answered. The session mutes messages that an older cluster refuses.
+ * A published message is a KV_STEP_PUBLISH that holds a u16 channel size, the channel and the text. If the cluster is too old for that
+ * step, the session mutes the message (kv/store/transaction.h). A muted message reaches only this bridge's subscribers, when its request
+ * is answered.
  */
 #include "bridge/resp/internal.h"
 
@@ -14,8 +15,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define CHANNEL_AT sizeof(uint16_t) /* in a message */
-#define NOT_LOGGED UINT64_MAX	    /* as the index of a message: every subscription gets it */
+#define CHANNEL_AT sizeof(uint16_t) /* offset of the channel name in a message */
+#define NOT_LOGGED UINT64_MAX	    /* log index for local messages, which all subscriptions get */
 
 static const char keyspace_text[] = "__keyspace@0__:";
 static const char keyevent_text[] = "__keyevent@0__:";
@@ -27,14 +28,14 @@ const struct line_word resp_message_key = {(const uint8_t *)"!", 1};
 struct delivery {
 	struct resp *resp;
 	const struct resp_audience *audience;
-	uint64_t index;		      /* of the entry */
-	const struct key_space *only; /* the subscribers of this socket; NULL: all of the audience */
-	bool is_change;		      /* for topics with RESP_FROM_CHANGES, and no others */
-	bool only_counts;	      /* nothing is sent */
+	uint64_t index;		      /* log index of the event */
+	const struct key_space *only; /* if set, deliver only to subscribers on this socket */
+	bool is_change;		      /* deliver to RESP_FROM_CHANGES topics only */
+	bool only_counts;	      /* count the receivers, but send nothing */
 	struct line_word channel;
-	struct line_word heading, text; /* the message is both together */
+	struct line_word heading, text; /* concatenated to form the message */
 	int64_t n_reached;
-	uint64_t effort; /* about in nanoseconds */
+	uint64_t effort; /* estimated cost in nanoseconds */
 };
 
 static void send(const struct delivery *delivery, struct resp_client *client, const struct resp_topic *topic)
@@ -82,7 +83,7 @@ static void deliver(struct delivery *delivery, struct line_word channel, struct 
 
 /* Published messages --------------------------------------------------------------------------------------- */
 
-/* Any client of the members can put bytes into the log: what is no message is dropped. */
+/* Malformed messages are dropped, because any client of the cluster can write arbitrary bytes to the log. */
 static void deliver_message(struct delivery *delivery, const uint8_t *bytes, size_t size)
 {
 	size_t text_at = size >= CHANNEL_AT ? CHANNEL_AT + get_le16(bytes) : SIZE_MAX;
@@ -91,7 +92,7 @@ static void deliver_message(struct delivery *delivery, const uint8_t *bytes, siz
 			(struct line_word){bytes + text_at, size - text_at});
 }
 
-/* To the subscribers of this bridge. A client that may only read is heard at its own socket only. */
+/* Prepares a delivery to this bridge's subscribers only. Messages from a read-only socket reach only subscribers on that socket. */
 static struct delivery local_delivery(struct resp *resp, const struct key_space *from)
 {
 	return (struct delivery){.resp = resp,
@@ -126,7 +127,7 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 	step->wanted_size = (uint32_t)size;
 }
 
-/* The reply counts the subscribers of this bridge, as a node of Redis Cluster counts its own. */
+/* The reply counts only this bridge's subscribers, as a Redis Cluster node does. */
 void resp_publish(struct resp_call *call)
 {
 	struct delivery delivery = local_delivery(call->resp, call->client->speaker->space);
@@ -152,7 +153,7 @@ void resp_send_muted(struct resp *resp, const struct speaker *speaker, const str
 
 /* Changes of keys ------------------------------------------------------------------------------------------ */
 
-/* To the channel that has this start and this end. */
+/* Delivers `text` on the channel whose name is `start` followed by `end`. */
 static void deliver_at(struct delivery *delivery, const char *start, struct line_word end, struct line_word text)
 {
 	uint8_t channel[sizeof keyspace_text + KV_KEY_SIZE_MAX];
@@ -163,7 +164,7 @@ static void deliver_at(struct delivery *delivery, const char *start, struct line
 	delivery->channel = (struct line_word){.data = NULL};
 }
 
-/* Two messages: the event on the key's channel, and the key on the event's. */
+/* Sends both the __keyspace and the __keyevent notification for an event. */
 static void notify(struct delivery *delivery, struct line_word key, const char *event)
 {
 	const struct line_word name = {(const uint8_t *)event, strlen(event)};
@@ -171,7 +172,7 @@ static void notify(struct delivery *delivery, struct line_word key, const char *
 	deliver_at(delivery, keyevent_text, name, key);
 }
 
-/* Redis's name for the event. */
+/* Returns the event's name in Redis keyspace notifications. */
 static const char *name_of(const struct kv_event *event)
 {
 	static const char *const writes[] = {[KV_STEP_ADD] = "incrby",	  [KV_STEP_ADD_DECIMAL] = "incrbyfloat",
@@ -196,7 +197,7 @@ static const char *name_of(const struct kv_event *event)
 	return "set";
 }
 
-/* "put REVISION VALUE", "delete REVISION" or "expire REVISION". */
+/* Sends "put REVISION VALUE", "delete REVISION" or "expire REVISION" on the key's __changes__ channel. */
 static void tell_change(struct delivery *delivery, struct line_word key, const struct kv_event *event)
 {
 	static const char *const kinds[] = {
@@ -213,17 +214,17 @@ static void tell_change(struct delivery *delivery, struct line_word key, const s
 	delivery->effort = change.effort;
 }
 
-/* A RENAME writes the new key and then removes the old one. Redis tells of the old one first, so the new key waits in `resp`. */
+/* A RENAME logs the new key first, but Redis reports the old key first. So "rename_to" is deferred until the delete event. */
 static void tell_keyspace(struct delivery *delivery, struct line_word key, const struct kv_event *event)
 {
 	if (event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE)
 		return;
 	notify(delivery, key, name_of(event));
 	if (event->kind == KV_EVENT_PUT && event->timed)
-		notify(delivery, key, "expire"); /* SET with EX is two events */
+		notify(delivery, key, "expire"); /* SET with EX sends both "set" and "expire" */
 }
 
-/* Takes the audience's prefix off the key. False: the audience does not see this key. */
+/* Strips the audience's key prefix from `key`. Returns false if the key lacks that prefix. */
 static bool strip(const struct resp_audience *audience, struct line_word *key)
 {
 	const struct key_space *space = audience->space;
@@ -240,7 +241,7 @@ static void tell_audience(struct delivery *delivery, const struct kv_event *even
 	struct line_word key = {event->key, event->key_size}, renamed = {resp->renamed, resp->renamed_size};
 	bool sees = strip(delivery->audience, &key);
 	if (event->kind == KV_EVENT_MESSAGE) {
-		if (sees && key.size == resp_message_key.size) /* the publisher's socket has the same prefix */
+		if (sees && key.size == resp_message_key.size) /* the publisher has exactly this key prefix */
 			deliver_message(delivery, event->value, event->value_size);
 		return;
 	}

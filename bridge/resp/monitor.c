@@ -1,4 +1,4 @@
-/* MONITOR: a client is shown the commands of all connections that reach the same keys, as lines of text. */
+/* MONITOR shows a client the commands of all connections that have its key prefix. */
 #include "bridge/resp/internal.h"
 
 #include "bridge/base/key_space.h"
@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* In quotes, as redis-cli shows strings. */
+/* Appends the word quoted and escaped, as redis-cli prints strings. */
 static void add_quoted(struct output *output, const struct line_word *word)
 {
 	static const char named[] = "\n\r\t\a\b\"\\", names[] = "nrtab\"\\";
@@ -47,7 +47,7 @@ static void write_line(const struct resp_call *call, struct output *output)
 	output_add(output, "\r\n", 2);
 }
 
-/* Passwords are not shown, nor what other operators do. */
+/* Admin commands and commands that may contain a password are not shown. */
 void resp_show(const struct resp_call *call)
 {
 	struct resp *resp = call->resp;

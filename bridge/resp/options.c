@@ -1,4 +1,4 @@
-/* See options.h. The errors are those of Redis 7.0. */
+/* Parses integer and expiry arguments. The error texts match Redis 7.0. */
 #include "bridge/resp/options.h"
 
 #include "kv/store/number.h"
@@ -22,7 +22,7 @@ enum resp_time resp_time_option(const struct line_word *word)
 	return resp_is(word, "pxat") ? RESP_PXAT : RESP_TIME_NONE;
 }
 
-/* The milliseconds of a positive time that is not beyond the end of all time; otherwise 0. */
+/* Converts the time to milliseconds. Returns 0 if the time is not positive or the deadline would overflow. */
 static int64_t valid_ms(const struct resp_call *call, enum resp_time unit, int64_t time)
 {
 	int64_t now_ms = unit == RESP_EX || unit == RESP_PX ? (int64_t)(call->resp->options.time_us() / 1000) : 0;

@@ -1,4 +1,4 @@
-/* When a key ends, as the options of SET, GETEX and the commands of the EXPIRE family say it. */
+/* Parses the expiry options of SET, GETEX and the EXPIRE commands. */
 #ifndef RAFT_KV_BRIDGE_RESP_OPTIONS_H
 #define RAFT_KV_BRIDGE_RESP_OPTIONS_H
 
@@ -6,10 +6,10 @@
 
 enum resp_time { RESP_TIME_NONE, RESP_EX, RESP_PX, RESP_EXAT, RESP_PXAT };
 
-/* EX, PX, EXAT or PXAT; RESP_TIME_NONE: another word. */
+/* Returns the unit for EX, PX, EXAT or PXAT, and RESP_TIME_NONE for any other word. */
 enum resp_time resp_time_option(const struct line_word *word);
 bool resp_time_is_valid(const struct resp_call *call, enum resp_time unit, int64_t time);
-/* Sets the step's deadline to a time that must be positive. False: it is not, and the reply is written. */
+/* Sets the step's deadline from the argument. If the time is invalid or not positive, writes the error reply and returns false. */
 bool resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct line_word *word);
 
 #endif

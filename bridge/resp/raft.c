@@ -1,6 +1,6 @@
 /*
- * RAFT.*: what the line protocol has and Redis has not. Revisions are those of raft-kv(7): a key has the number of the entry that wrote it.
- * Answers with two outcomes are arrays that begin with 1, or 0 if nothing was done.
+ * The RAFT.* commands offer features that Redis lacks. A key's revision is the index of the log entry that wrote it (see raft-kv(7)). A
+ * conditional command replies with an array that begins with 1 on success, or 0 if nothing was done.
  */
 #include "bridge/resp/options.h"
 
@@ -27,8 +27,8 @@ void resp_raft_get(struct resp_call *call)
 	call->form = FORM_RAFT_GET;
 }
 
-/* The deadline of a put from word `k` on: EX, PX, EXAT or PXAT and a time, or KEEPTTL. Returns how many words it has. -1: the reply is
- * written. */
+/* Parses an optional EX, PX, EXAT, PXAT or KEEPTTL at word `k`. Returns the number of words consumed, or -1 after writing an error
+ * reply. */
 static int read_deadline(struct resp_call *call, struct kv_step *step, uint32_t k)
 {
 	enum resp_time unit = k + 1 < call->n ? resp_time_option(&call->words[k]) : RESP_TIME_NONE;
@@ -56,7 +56,7 @@ void resp_raft_cas(struct resp_call *call)
 	call->form = FORM_RAFT_CAS;
 }
 
-/* The step at word `k`. Returns how many words it has; 0: the reply is written. */
+/* Parses the RAFT.TXN step at word `k`. Returns the number of words consumed, or 0 after writing an error reply. */
 static uint32_t read_step(struct resp_call *call, uint32_t k)
 {
 	const struct line_word *words = call->words + k;
@@ -204,7 +204,7 @@ void resp_add_held_check(struct resp_call *call, const struct line_word *words)
 	call->fresh = true;
 }
 
-/* RAFT.HELD key token. In a transaction EXEC has made the check, which guards all commands. */
+/* RAFT.HELD key token. Inside MULTI, EXEC has already added this check, where it guards all commands. */
 void resp_raft_held(struct resp_call *call)
 {
 	if (call->in_exec)
@@ -252,7 +252,7 @@ void resp_write_raft_page(const struct speaker *speaker, const struct answer *an
 		resp_put_null(writer);
 }
 
-/* [0, revision, key] of the first check that fails. */
+/* Writes [0, revision, key] for the first check that failed. */
 void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check,
 			      const struct kv_result *result, struct resp_writer *writer)
 {
@@ -262,7 +262,7 @@ void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_ste
 	write_key(speaker, writer, check->key, check->key_size);
 }
 
-/* [1, revision, [[key, revision, value], …]]: a key for each GET. */
+/* Writes [1, revision, [[key, revision, value], …]], with an inner element for each GET. */
 void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
 			 struct resp_writer *writer)
 {
@@ -305,7 +305,8 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 	}
 }
 
-/* What RAFT.WATCH tells: "put", the revision, the key and its value; "delete" and "expire" without a value; "at" and a revision. */
+/* Writes a RAFT.WATCH push message: "put" with revision, key and value, or "delete" or "expire" with revision and key. Without an event,
+ * writes "at" and a revision. */
 void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
 		       struct output *output)
 {
@@ -326,7 +327,7 @@ void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_ev
 		resp_put_string(&writer, event->value, event->value_size);
 }
 
-/* Two numbers, and a value if there is one. */
+/* Writes [done, revision], or [done, revision, value] if `value` is not NULL. */
 void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revision, const uint8_t *value, uint32_t size)
 {
 	resp_put_array(writer, value != NULL ? 3 : 2);

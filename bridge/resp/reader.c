@@ -1,4 +1,4 @@
-/* See protocol.h: requests from bytes. The errors are those of Redis 7.0. */
+/* Parses RESP requests. The error texts match Redis 7.0. */
 #include "bridge/resp/protocol.h"
 
 #include "bridge/base/memory.h"
@@ -39,7 +39,7 @@ bool resp_words_add(struct resp_words *words, const uint8_t *data, size_t size)
 	return true;
 }
 
-/* Lines of words ------------------------------------------------------------------------------------------- */
+/* Inline commands ------------------------------------------------------------------------------------------ */
 
 static bool is_space(uint8_t c)
 {
@@ -55,7 +55,7 @@ static int hex_digit(uint8_t c)
 	return -1;
 }
 
-/* Decodes what stands after the backslash at text[at], in double quotes. Returns how many bytes it has with the backslash. */
+/* Decodes the escape sequence at text[at] inside double quotes. Returns its length, including the backslash. */
 static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t *ret_byte)
 {
 	static const char names[] = "nrtba", meanings[] = "\n\r\t\b\a";
@@ -68,7 +68,7 @@ static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t 
 	return 2;
 }
 
-/* The part in quotes whose opening quote is at text[*at]: decoded to text[*to]. False: it has no proper end. */
+/* Decodes the quoted string at text[*at] to text[*to]. Returns false if the closing quote is missing or not at the end of a word. */
 static bool read_quoted(uint8_t *text, size_t len, size_t *at, size_t *to)
 {
 	uint8_t quote = text[(*at)++];
@@ -88,7 +88,7 @@ static bool read_quoted(uint8_t *text, size_t len, size_t *at, size_t *to)
 	return *at == len || is_space(text[*at]);
 }
 
-/* False: the quotes are unbalanced, or memory is short. */
+/* Returns false if the quotes are unbalanced or memory runs out. */
 static bool split_line(uint8_t *text, size_t len, struct resp_words *words)
 {
 	size_t at = 0;
@@ -130,12 +130,12 @@ static int read_line(struct resp_reader *reader, uint8_t *bytes, size_t len, str
 
 /* Arrays --------------------------------------------------------------------------------------------------- */
 
-/* The number after the type at bytes[*at], up to CR LF. RESP_REQUEST: *at is behind it. */
+/* Parses a length line like "*3" or "$5" at bytes[*at]. On success, returns RESP_REQUEST and moves *at past the line. */
 static int read_number(const uint8_t *bytes, size_t len, size_t *at, int64_t *ret_number)
 {
 	const uint8_t *begin = bytes + *at + 1;
 	size_t left = len - *at - 1;
-	/* Nearly always it has few digits and no sign. */
+	/* Fast path for short unsigned numbers. */
 	size_t n = 0;
 	int64_t number = 0;
 	while (n < left && n < 9 && begin[n] >= '0' && begin[n] <= '9')
@@ -167,7 +167,7 @@ static int begin_array(struct resp_reader *reader, const uint8_t *bytes, size_t 
 		return RESP_MORE;
 	if (r != RESP_REQUEST || n > INT32_MAX)
 		return RESP_BROKEN;
-	if (reader->stranger && n > RESP_STRANGER_WORDS_MAX) {
+	if (reader->needs_auth && n > RESP_STRANGER_WORDS_MAX) {
 		*ret_problem = (struct resp_problem){.text = stranger_array_text};
 		return RESP_BROKEN;
 	}
@@ -177,7 +177,7 @@ static int begin_array(struct resp_reader *reader, const uint8_t *bytes, size_t 
 	return RESP_REQUEST;
 }
 
-/* The length of the string at reader->at. RESP_REQUEST: reader->at is behind it. */
+/* Parses the "$length" line at reader->at. On success, returns RESP_REQUEST and moves reader->at past the line. */
 static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t len, uint64_t *ret_size,
 			struct resp_problem *ret_problem)
 {
@@ -185,7 +185,7 @@ static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t
 	if (reader->at == len)
 		return RESP_MORE;
 	size_t at = reader->at;
-	/* An empty line has no number, and not even a type. */
+	/* An empty line is malformed, as it lacks even the type byte. */
 	int r = bytes[at] == '\r' && len - at > 1 ? RESP_BROKEN : read_number(bytes, len, &at, &size);
 	if (r == RESP_MORE)
 		return RESP_MORE;
@@ -196,7 +196,7 @@ static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t
 	}
 	if (r != RESP_REQUEST || size < 0 || (uint64_t)size > RESP_STRING_SIZE_MAX)
 		return RESP_BROKEN;
-	if (reader->stranger && size > RESP_STRANGER_STRING_MAX) {
+	if (reader->needs_auth && size > RESP_STRANGER_STRING_MAX) {
 		*ret_problem = (struct resp_problem){.text = stranger_string_text};
 		return RESP_BROKEN;
 	}
@@ -205,7 +205,7 @@ static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t
 	return RESP_REQUEST;
 }
 
-/* Drops the rest of a request, as far as it is there. */
+/* Discards as much of an oversized request as has arrived. */
 static int drop(struct resp_reader *reader, const uint8_t *bytes, size_t len, size_t *ret_taken,
 		struct resp_problem *ret_problem)
 {
@@ -231,7 +231,7 @@ static int drop(struct resp_reader *reader, const uint8_t *bytes, size_t len, si
 	return RESP_TOO_BIG;
 }
 
-/* Reads the strings that are there. Those that are complete are added to the words, if there are any. */
+/* Parses the bulk strings that have arrived completely, and adds them to `words` unless it is NULL. */
 static int read_strings(struct resp_reader *reader, const uint8_t *bytes, size_t len, struct resp_words *words,
 			struct resp_problem *ret_problem)
 {
@@ -273,7 +273,7 @@ static int read_array(struct resp_reader *reader, uint8_t *bytes, size_t len, st
 	if (r != RESP_REQUEST)
 		return r;
 	*ret_taken = reader->at;
-	*reader = (struct resp_reader){.stranger = reader->stranger};
+	*reader = (struct resp_reader){.needs_auth = reader->needs_auth};
 	return RESP_REQUEST;
 }
 
@@ -288,7 +288,7 @@ int resp_read(struct resp_reader *reader, uint8_t *bytes, size_t len, struct res
 		return read_line(reader, bytes, len, words, ret_taken, ret_problem);
 	bool resumed = reader->in_array;
 	int r = read_array(reader, bytes, len, words, ret_taken, ret_problem);
-	/* It came in several pieces. All are there: one more pass finds the words. */
+	/* A request that arrived in pieces is now complete, so parse it again to collect its words. */
 	if (r == RESP_REQUEST && resumed)
 		r = read_array(reader, bytes, *ret_taken, words, ret_taken, ret_problem);
 	return r;

@@ -1,6 +1,6 @@
 /*
- * Commands that go through the keys: SCAN, KEYS, DBSIZE, RANDOMKEY. A cursor of SCAN is a number that stands for the last key that was
- * returned. The table of cursors belongs to all connections, since clients with several connections use any of them for the next page.
+ * Commands that iterate over keys: SCAN, KEYS, DBSIZE, RANDOMKEY. A SCAN cursor is a number that maps to the last returned key. All
+ * connections share the cursor table, because a client with a connection pool may continue on any connection.
  */
 #include "bridge/resp/internal.h"
 
@@ -12,13 +12,13 @@
 
 #include <string.h>
 
-#define SCAN_COUNT 10u /* keys of a page, unless COUNT says otherwise */
+#define SCAN_COUNT 10u /* default for SCAN's COUNT */
 #define SCAN_COUNT_MAX 100000u
-#define RANDOM_KEYS 1000u /* RANDOMKEY chooses one of the first of these */
+#define RANDOM_KEYS 1000u /* RANDOMKEY picks among the first 1000 keys */
 
 /* Cursors -------------------------------------------------------------------------------------------------- */
 
-/* 0: no memory. */
+/* Saves the key and returns a new cursor for it, or 0 if out of memory. */
 static uint64_t add_cursor(struct resp *resp, const struct key_space *space, const uint8_t *key, size_t key_size)
 {
 	uint8_t *copy = memory_get(key_size + 1);
@@ -58,7 +58,7 @@ bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern,
 	return false;
 }
 
-/* The keys that can match the pattern, and the pattern in the notes. */
+/* Sets the key range to the pattern's literal prefix, and saves the pattern for filtering the answer. */
 static struct kv_range *set_pattern(struct resp_call *call, const struct line_word *pattern)
 {
 	struct resp *resp = call->resp;
@@ -73,13 +73,13 @@ static struct kv_range *set_pattern(struct resp_call *call, const struct line_wo
 	return range;
 }
 
-/* Inside MULTI a range request becomes a step of the transaction. All keys of the range begin with `prefix`. */
+/* Sets the reply format. Inside MULTI, also turns the range read into a step that lists the keys with `prefix`. */
 static void finish_range(struct resp_call *call, struct line_word prefix, enum resp_form form)
 {
 	const struct kv_range *range = &call->resp->range;
 	call->form = (uint8_t)form;
 	uint8_t *copy =
-		call->in_exec ? resp_scratch(call, prefix.size) : NULL; /* the next command has its own prefix */
+		call->in_exec ? resp_scratch(call, prefix.size) : NULL; /* the next command overwrites `prefix` */
 	if (copy == NULL)
 		return;
 	put_bytes(copy, prefix.data, prefix.size);
@@ -95,10 +95,10 @@ static void finish_range(struct resp_call *call, struct line_word prefix, enum r
 struct scan_options {
 	struct line_word pattern;
 	int64_t count;
-	bool other_type; /* TYPE asks for one that no key has */
+	bool other_type; /* TYPE is not "string", so no key matches */
 };
 
-/* False: the reply is written. */
+/* On failure, writes the error reply and returns false. */
 static bool read_scan_options(struct resp_call *call, struct scan_options *options)
 {
 	for (uint32_t k = 2; k < call->n; k += 2) {
@@ -178,14 +178,14 @@ void resp_dbsize(struct resp_call *call)
 
 /* Answers -------------------------------------------------------------------------------------------------- */
 
-/* The keys of a page, or of the result of a KV_STEP_KEYS. */
+/* An iterator over the keys of a range page or of a KV_STEP_KEYS result. */
 struct keys {
 	const struct key_space *space;
 	struct kv_range_page page;
-	bool is_result; /* the items of the page are the result's value */
+	bool is_result; /* page.items has the format of a KV_STEP_KEYS result */
 };
 
-/* Without the prefix of the socket. False: there are no more. */
+/* Gets the next key, without the socket's key prefix. Returns false after the last key. */
 static bool next_key(struct keys *keys, struct line_word *ret_key)
 {
 	struct kv_range_page *page = &keys->page;
@@ -206,7 +206,7 @@ static bool next_key(struct keys *keys, struct line_word *ret_key)
 	return true;
 }
 
-/* The keys that match the pattern in the notes, as an array. */
+/* Writes an array of the keys that match the request's pattern. */
 static void write_matching(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
 {
 	struct buffer list = {0};
@@ -293,7 +293,7 @@ void resp_write_page(struct resp *resp, const struct speaker *speaker, const str
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_range_page page;
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page);
-	raft_assert(valid); /* the session has looked */
+	raft_assert(valid); /* the session has validated the answer */
 	if (form == FORM_RAFT_SCAN)
 		resp_write_raft_page(speaker, answer, page, writer);
 	else if (form == FORM_INFO)

@@ -1,6 +1,6 @@
 /*
- * See scripts.h: the scripts of rate limiters. Each adds to a counter, gives it a time to live when its window begins, and reads what is left
- * of that time. They differ in the order of their arguments, and in how they find out that a window begins.
+ * Emulates the Lua scripts of rate limiters. Each script increments a counter, sets its TTL when a window starts, and reads the
+ * remaining TTL. The scripts differ in the order of their arguments, and in how they detect a new window.
  */
 #include "bridge/resp/scripts.h"
 
@@ -10,41 +10,41 @@
 
 #define LUA_INTEGER_MAX ((INT64_C(1) << 53) - 1)
 
-/* The window begins … */
+/* How a script detects that a new rate-limit window starts. */
 enum start {
 	START_NEVER,
-	START_WITHOUT_DEADLINE, /* when the counter has no deadline */
-	START_ANEW,		/* the same, and such a counter begins again at 0 */
-	START_AT_AMOUNT,	/* when the sum is the amount that was added */
+	START_WITHOUT_DEADLINE, /* the counter has no TTL */
+	START_AND_RESET,	/* the counter has no TTL, and is then reset to 0 */
+	START_AT_AMOUNT,	/* the new count equals the amount just added */
 };
 
 enum reply {
-	REPLY_COUNT,	 /* "NEX" if nothing was added */
-	REPLY_COUNT_TTL, /* both in an array; each reply below has more after them */
-	REPLY_BAN,	 /* true if the count is above the limit by more than `ban` */
-	REPLY_BLOCK,	 /* 1 if the second key exists, and its time to live */
+	REPLY_COUNT,	 /* the count, or "NEX" if the key is missing */
+	REPLY_COUNT_TTL, /* [count, TTL] */
+	REPLY_BAN,	 /* [count, TTL, whether the count exceeds limit + ban] */
+	REPLY_BLOCK,	 /* [count, TTL, whether KEYS[2] exists, its TTL] */
 };
 
-/* The numbers say which argument has a thing, from 1. 0: the script has none. */
+/* Describes each script. The fields from `window` on are positions in ARGV, starting at 1. 0 means that the script lacks that argument. */
 static const struct counter {
 	uint8_t start, reply;
 	bool in_seconds;
 	uint8_t window;
-	uint8_t amount;	 /* without: 1 */
-	uint8_t renews;	 /* "1": the window begins again with each count */
-	uint8_t limit;	 /* above it the next four apply */
-	uint8_t extends; /* "true": the window begins again with each count */
-	uint8_t doubles; /* "true": the same, and it is twice as long each time */
-	uint8_t ban;	 /* -1: there is no ban */
-	uint8_t block;	 /* the second key is set for so long */
+	uint8_t amount;	 /* the increment; 1 if the script lacks it */
+	uint8_t renews;	 /* if this argument is "1", every hit restarts the window */
+	uint8_t limit;	 /* the next four fields apply above this count */
+	uint8_t extends; /* if this argument is "true", every hit restarts the window */
+	uint8_t doubles; /* if this argument is "true", every hit doubles the window */
+	uint8_t ban;	 /* hits over the limit before a ban; -1: never ban */
+	uint8_t block;	 /* TTL of the blocking key, KEYS[2] */
 } counters[] = {
 	[SCRIPT_DECREMENT_PRESENT] = {.start = START_NEVER, .reply = REPLY_COUNT, .amount = 1},
 	[SCRIPT_LIMITS_INCREMENT] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1},
 	[SCRIPT_LIMITS_ADD] =
 		{.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1, .amount = 2},
 	[SCRIPT_EXPRESS_3] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
-	[SCRIPT_EXPRESS_4] = {.start = START_ANEW, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
-	[SCRIPT_EXPRESS_6] = {.start = START_ANEW, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_EXPRESS_4] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
+	[SCRIPT_EXPRESS_6] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .window = 1},
 	[SCRIPT_FLEXIBLE] = {.start = START_WITHOUT_DEADLINE,
 			     .reply = REPLY_COUNT_TTL,
 			     .in_seconds = true,
@@ -73,10 +73,10 @@ static const struct counter {
 		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_BLOCK, .window = 2, .limit = 3, .block = 4},
 };
 
-/* What the reply needs beside the results. */
+/* Data that is saved with the request for writing its reply. */
 struct counter_note {
 	int64_t reply;	      /* enum reply */
-	int64_t banned_above; /* REPLY_BAN */
+	int64_t banned_above; /* used for REPLY_BAN only */
 };
 
 /* Arguments ------------------------------------------------------------------------------------------------ */
@@ -95,7 +95,7 @@ static bool has_text(const struct script_words *words, uint8_t place, const char
 	return word->size == strlen(text) && memcmp(word->data, text, word->size) == 0;
 }
 
-/* Leaves the number as it is if the script has no such argument. False: the reply is written. */
+/* Reads ARGV[place], or leaves *number unchanged if `place` is 0. On failure, writes the error reply and returns false. */
 static bool read_number(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t *number)
 {
 	if (place > words->n_arguments) {
@@ -118,7 +118,7 @@ static bool read_time(struct resp_call *call, const struct script_words *words, 
 	return true;
 }
 
-/* JavaScript says "Infinity" for a limit that is never reached. */
+/* JavaScript clients send "Infinity" to mean no limit. */
 static bool read_limit(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t *limit)
 {
 	*limit = LUA_INTEGER_MAX;
@@ -162,7 +162,7 @@ static void set_above(struct kv_step *step, int64_t limit)
 	step->revision = (uint64_t)limit;
 }
 
-/* Moving a deadline by nothing removes a key that has none, or whose deadline has passed. */
+/* Extends the deadline by 0 ms, which deletes a key that has no deadline or has expired. */
 static void remove_unless_running(struct resp_call *call, const struct line_word *key)
 {
 	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;
@@ -171,7 +171,7 @@ static void remove_unless_running(struct resp_call *call, const struct line_word
 static void add_count(struct resp_call *call, const struct counter *counter, const struct line_word *key,
 		      const struct arguments *arguments)
 {
-	if (counter->start == START_ANEW)
+	if (counter->start == START_AND_RESET)
 		remove_unless_running(call, key);
 	resp_step(call, KV_STEP_ADD, key)->first = arguments->amount;
 	struct kv_step *start = expire(call, key, arguments->window_ms);
@@ -184,7 +184,7 @@ static void add_count(struct resp_call *call, const struct counter *counter, con
 	}
 }
 
-/* A doubling window has one step for each of its lengths, and the last step whose condition holds decides. */
+/* For a doubling window, adds a conditional EXPIRE for each possible length. The last step whose condition holds wins. */
 static void add_longer_windows(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
 {
 	int64_t limit = arguments->limit, ms = arguments->window_ms;
@@ -207,7 +207,7 @@ static void add_block(struct resp_call *call, const struct line_word *keys, cons
 	step->time = (uint64_t)arguments->block_ms;
 }
 
-/* Takes one off a counter above 0. */
+/* Decrements the counter if it is above 0. */
 static void add_refund(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
@@ -259,8 +259,8 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 /* The reply ------------------------------------------------------------------------------------------------ */
 
 struct outcome {
-	struct kv_result sum; /* of the ADD, or the value that a GET has read */
-	int64_t ttls[2];      /* of the keys that were read, as PTTL has them */
+	struct kv_result sum; /* the counter's value, from an ADD or a GET */
+	int64_t ttls[2];      /* PTTL of each key that was read */
 	unsigned n_ttls;
 };
 
@@ -275,7 +275,7 @@ static void take_result(struct outcome *outcome, const struct kv_step *step, con
 	*ttl = resp_time_of(FORM_PTTL, result, time_ms);
 	if ((step->flags & KV_STEP_VALUE) == 0)
 		return;
-	/* A script that only reports has zeros for what is missing. */
+	/* Scripts that only read or refund report 0 for a missing counter or TTL. */
 	*ttl = *ttl > 0 ? *ttl : 0;
 	outcome->sum = (struct kv_result){.status = KV_STEP_OK};
 	if (result->has_value && !kv_integer_parse(result->value, result->value_size, &outcome->sum.number))

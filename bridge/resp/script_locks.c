@@ -1,17 +1,17 @@
-/* See scripts.h: the scripts of locks and caches. Most compare the value of a key with a token. */
+/* Emulates the Lua scripts of lock and cache libraries. Most of them compare a key's value with a lock token. */
 #include "bridge/resp/scripts.h"
 
 #include "kv/store/number.h"
 
 #include <string.h>
 
-/* What a script is as steps. */
+/* Describes how each script translates into transaction steps. */
 static const struct plan {
 	uint8_t operation, condition, form;
-	uint8_t n_arguments; /* the token is the first, a time the last */
-	bool several;	     /* all keys; otherwise only the first */
-	bool all;	     /* if the condition holds for all */
-	uint8_t n_skipped;   /* arguments before the token */
+	uint8_t n_arguments; /* required arguments: the token first, any TTL last */
+	bool several;	     /* acts on all of KEYS, not only on KEYS[1] */
+	bool all;	     /* acts only if the condition holds for every key */
+	uint8_t n_skipped;   /* ignored arguments before the token */
 } plans[SCRIPT_FIRST_COUNTER] = {
 	[SCRIPT_TAKE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
 	[SCRIPT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
@@ -60,7 +60,7 @@ static void set_condition(struct kv_step *step, uint8_t condition, const struct 
 		return;
 	step->wanted = arguments[0].data;
 	step->wanted_size = (uint32_t)arguments[0].size;
-	/* The token is the first part of the value; its size is the second argument. */
+	/* Only a prefix of the value is the token. The second argument gives its length. */
 	if (kind == KV_IF_BEGINS && kv_integer_parse(arguments[1].data, arguments[1].size, &size) && size >= 0 &&
 	    (uint64_t)size < arguments[0].size)
 		step->wanted_size = (uint32_t)size;
@@ -70,7 +70,7 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 {
 	step->deadline = script == SCRIPT_EXTEND_BY ? KV_DEADLINE_LATER : KV_DEADLINE_AFTER;
 	step->time = (uint64_t)time;
-	if (time <= 0) { /* the key ends at once */
+	if (time <= 0) { /* deletes the key at once */
 		step->deadline = KV_DEADLINE_AT;
 		step->time = 0;
 	}
@@ -78,7 +78,7 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 		step->flags = KV_STEP_IF_DEADLINE;
 }
 
-/* A script looks at its time, or its number, only if its condition holds. */
+/* Handles an invalid TTL or number. The Lua script would fail on it only if its condition holds, so a read tests the condition. */
 static void refuse_argument(struct resp_call *call, const struct line_word *key, uint8_t condition,
 			    const struct line_word *token, enum resp_form form)
 {
@@ -100,7 +100,7 @@ static void run_count(struct resp_call *call, const struct plan *plan, const str
 	call->form = plan->form;
 }
 
-/* SET or SETEX after a condition of its own. */
+/* Emulates scripts that test a condition and then call SET or SETEX. */
 static void run_take(struct resp_call *call, enum script script, const struct line_word *key,
 		     const struct line_word *arguments, uint32_t n_arguments)
 {
@@ -187,7 +187,7 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 			set_time(step, script, time);
 		if (script == SCRIPT_SHOW)
 			step->flags = KV_STEP_VALUE;
-		/* redis-py's third argument: the time replaces the old one. */
+		/* In redis-py's script, a nonzero third argument replaces the TTL instead of adding to it. */
 		if (script == SCRIPT_EXTEND_BY && n_arguments > 2 && !resp_is(&arguments[2], "0"))
 			step->deadline = KV_DEADLINE_AFTER;
 	}

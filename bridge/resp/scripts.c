@@ -1,6 +1,6 @@
 /*
- * EVAL, EVALSHA, SCRIPT. There is no Lua here. The scripts of common libraries are known, each by a digest of its text
- * without comments, blanks and the case of letters: versions of a library differ in these. Each becomes one transaction.
+ * EVAL, EVALSHA and SCRIPT, without a Lua interpreter. The scripts of common libraries are recognised by a digest, and each is emulated
+ * by a transaction. The digest ignores comments, whitespace and letter case, because library versions differ in those.
  */
 #include "bridge/resp/scripts.h"
 
@@ -11,12 +11,12 @@
 
 #define SCRIPT_SIZE_MAX 4096u
 
-/* The first eight bytes of the SHA-1 of a text that `simplify` has made. */
+/* The known scripts. A digest is the first eight bytes of the SHA-1 of the text after simplify(). */
 static const struct {
 	uint64_t digest;
 	enum script script;
 } known[] = {
-	/* The release of the Redlock description, as copies of it have it. */
+	/* Widely copied variants of the scripts in Redis's Redlock documentation. */
 	{0x436c6eb9061c0fd6, SCRIPT_RELEASE},
 	{0x32d6fd580cdceb6f, SCRIPT_RELEASE},
 	{0x6860965434801599, SCRIPT_RELEASE},
@@ -109,13 +109,13 @@ static const struct {
 	/* the Redis storage of the NestJS throttler */
 	{0x3ba32f087df4f9e3, SCRIPT_NEST_COUNT},
 	{0x664da7333313c8a2, SCRIPT_NEST_BLOCK},
-	/* Redis Object Cache of WordPress, without its pattern */
+	/* WordPress's Redis Object Cache; the digest excludes the script's MATCH pattern */
 	{0xadba30c87d45490c, SCRIPT_CLEAR_QUOTED},
 };
 
 /* Recognising ---------------------------------------------------------------------------------------------- */
 
-/* Without comments, blanks and semicolons; small letters; one kind of quotes. */
+/* Normalises a script: strips comments, whitespace and semicolons, lowercases letters, and turns single quotes into double quotes. */
 static size_t simplify(const uint8_t *text, size_t size, uint8_t *buf)
 {
 	size_t n = 0;
@@ -133,7 +133,7 @@ static size_t simplify(const uint8_t *text, size_t size, uint8_t *buf)
 	return n;
 }
 
-/* The pattern of a SCAN that stands in the text, between its quotes. Without one, the empty end of the text. */
+/* Returns the literal after 'MATCH' in the script's text. If there is none, returns an empty word at the end of the text. */
 static struct line_word find_pattern(const struct line_word *text)
 {
 	static const char before[] = "'MATCH', '";
@@ -171,7 +171,7 @@ static void write_hex(const uint8_t *digest, char *buf)
 	buf[2 * SHA1_SIZE] = '\0';
 }
 
-/* Scripts that were seen are found by the SHA-1 of their text. */
+/* Looks up a script in the cache by its SHA-1 in hex. */
 static enum script find_seen(const struct resp *resp, const struct line_word *name)
 {
 	for (size_t k = 0; k < RESP_SCRIPTS; k++)
@@ -180,7 +180,7 @@ static enum script find_seen(const struct resp *resp, const struct line_word *na
 	return SCRIPT_NONE;
 }
 
-/* The script, whose SHA-1 is known from now on. SCRIPT_NONE: the reply is written. */
+/* Recognises a script and caches its SHA-1. For an unknown script, writes the error reply and returns SCRIPT_NONE. */
 static enum script learn(struct resp_call *call, const struct line_word *text, char *ret_name)
 {
 	struct resp *resp = call->resp;
@@ -195,7 +195,8 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 	}
 	sha1(text->data, text->size, digest);
 	write_hex(digest, ret_name);
-	/* The name of a script does not tell the pattern in its text. Clients send the text again after NOSCRIPT. */
+	/* A script with an embedded pattern is not cached, because EVALSHA would lack the pattern. Clients resend the text after
+	 * NOSCRIPT. */
 	if (script != SCRIPT_CLEAR_QUOTED &&
 	    find_seen(resp, &(struct line_word){(const uint8_t *)ret_name, strlen(ret_name)}) == SCRIPT_NONE) {
 		struct resp_script *seen = &resp->scripts[resp->n_scripts++ % RESP_SCRIPTS];
@@ -207,7 +208,7 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 
 /* Running -------------------------------------------------------------------------------------------------- */
 
-/* How many keys there are. False: that cannot be, and the reply is written. */
+/* Parses the numkeys argument. On failure, writes the error reply and returns false. */
 static bool read_n_keys(struct resp_call *call, uint32_t *ret_n)
 {
 	int64_t n;
@@ -223,7 +224,7 @@ static bool read_n_keys(struct resp_call *call, uint32_t *ret_n)
 	return false;
 }
 
-/* The store deletes by prefix, a thousand keys in each transaction. */
+/* Deletes the keys that match the pattern. Only "prefix*" is supported, because the store deletes by prefix. */
 static void clear(struct resp_call *call, const struct line_word *pattern)
 {
 	struct line_word prefix = {.data = call->resp->range_from};

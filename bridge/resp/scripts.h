@@ -1,4 +1,4 @@
-/* The scripts that EVAL knows. scripts.c recognises them; script_locks.c and script_counters.c make steps of them. */
+/* The Lua scripts that EVAL emulates. scripts.c recognises them, and script_locks.c and script_counters.c turn them into transactions. */
 #ifndef RAFT_KV_BRIDGE_RESP_SCRIPTS_H
 #define RAFT_KV_BRIDGE_RESP_SCRIPTS_H
 
@@ -7,48 +7,49 @@
 enum script {
 	SCRIPT_NONE,
 	SCRIPT_TAKE,		   /* SET key token NX PX time */
-	SCRIPT_TAKE_ALL,	   /* the same for several keys, all or none: how many */
-	SCRIPT_TAKE_AGAIN,	   /* the same, also if the value begins with the token */
-	SCRIPT_EXTEND,		   /* if the value is the token: another time, in milliseconds */
-	SCRIPT_EXTEND_SECONDS,	   /* in seconds */
-	SCRIPT_EXTEND_BY,	   /* so much more time */
-	SCRIPT_EXTEND_OR_TAKE,	   /* or if there is no such key */
-	SCRIPT_EXTEND_EACH,	   /* each key whose value is the token: how many */
-	SCRIPT_RENEW_ALL,	   /* if all values are the token: another time for all, how many */
-	SCRIPT_RELEASE,		   /* if the value is the token: DEL */
-	SCRIPT_RELEASE_OR_MISSING, /* the same, and -1 if there is no such key */
-	SCRIPT_RELEASE_EACH,	   /* each key whose value is the token: how many */
-	SCRIPT_RELEASE_ALL,	   /* all keys if all values are the token: OK or null */
-	SCRIPT_SHORTEST_TTL,	   /* if all values are the token */
-	SCRIPT_TAKE_SECONDS,	   /* SETEX if there is no such key */
-	SCRIPT_TAKE_OR_EXTEND, /* SET key token PX time, if the value is the token, or with "yes" if there is no such key */
-	SCRIPT_SHOW,	       /* the value and its time */
-	SCRIPT_COUNT,	       /* INCRBY */
-	SCRIPT_COUNT_PRESENT, /* the same, if there is such a key */
-	/* @sesamecare-oss/redlock has the number of a database before the token. Its scripts use the present one if there is no other. */
+	SCRIPT_TAKE_ALL,	   /* SET NX PX on all keys or none; returns the count */
+	SCRIPT_TAKE_AGAIN,	   /* SET PX on all keys if each is missing or starts with the token */
+	SCRIPT_EXTEND,		   /* PEXPIRE if the value equals the token */
+	SCRIPT_EXTEND_SECONDS,	   /* EXPIRE if the value equals the token */
+	SCRIPT_EXTEND_BY,	   /* adds to the TTL if the value equals the token */
+	SCRIPT_EXTEND_OR_TAKE,	   /* SET PX if the key is missing or equals the token */
+	SCRIPT_EXTEND_EACH,	   /* PEXPIRE on each key that equals the token; returns the count */
+	SCRIPT_RENEW_ALL,	   /* SET PX on all keys if all equal the token; returns the count */
+	SCRIPT_RELEASE,		   /* DEL if the value equals the token */
+	SCRIPT_RELEASE_OR_MISSING, /* like SCRIPT_RELEASE, but returns -1 for a missing key */
+	SCRIPT_RELEASE_EACH,	   /* DEL on each key that equals the token; returns the count */
+	SCRIPT_RELEASE_ALL,	   /* DEL on all keys if all equal the token; returns OK or null */
+	SCRIPT_SHORTEST_TTL,	   /* the lowest PTTL, if all keys equal the token */
+	SCRIPT_TAKE_SECONDS,	   /* SETEX if the key is missing */
+	SCRIPT_TAKE_OR_EXTEND,	   /* SET PX if the key equals the token, or is missing and ARGV[3] is "yes" */
+	SCRIPT_SHOW,		   /* GET and PTTL */
+	SCRIPT_COUNT,		   /* INCRBY */
+	SCRIPT_COUNT_PRESENT,	   /* INCRBY if the key exists */
+	/* The scripts of @sesamecare-oss/redlock take a database number before the token. It is ignored, as they fall back to the
+	 * current database. */
 	SCRIPT_SELECT_TAKE_ALL,
 	SCRIPT_SELECT_RENEW_ALL,
 	SCRIPT_SELECT_RELEASE_EACH,
-	/* Symfony has a time and then the token as arguments. Its locks are sorted sets for Redis. */
-	SCRIPT_SYMFONY_TIME, /* whether scripts may ask for the time */
+	/* Symfony's scripts take a timestamp before the token. In Redis its locks are sorted sets, but here they are strings. */
+	SCRIPT_SYMFONY_TIME, /* probes whether scripts may call TIME */
 	SCRIPT_SYMFONY_TAKE,
 	SCRIPT_SYMFONY_EXTEND,
 	SCRIPT_SYMFONY_TEST,
-	/* These reply true or false. */
+	/* The next three scripts return a Lua boolean. */
 	SCRIPT_TAKE_TRUE,
 	SCRIPT_EXTEND_TRUE,
 	SCRIPT_RELEASE_TRUE,
-	SCRIPT_RELEASE_AND_PUBLISH, /* publishes the key on the channel in the second argument */
-	SCRIPT_WARLOCK_TOUCH,	    /* time and token are passed as keys. OK or 0 */
-	SCRIPT_REDLOCK_NET_EXTEND,  /* as SCRIPT_EXTEND_OR_TAKE: 1 or -1 */
-	/* aioredlock's scripts reply with an error if the lock is another's. */
+	SCRIPT_RELEASE_AND_PUBLISH, /* also publishes the key's name on channel ARGV[2] */
+	SCRIPT_WARLOCK_TOUCH,	    /* takes TTL and token from KEYS; returns OK or 0 */
+	SCRIPT_REDLOCK_NET_EXTEND,  /* like SCRIPT_EXTEND_OR_TAKE, but returns 1 or -1 */
+	/* aioredlock's scripts return an error if another client holds the lock. */
 	SCRIPT_AIO_TAKE,
 	SCRIPT_AIO_RELEASE,
 	SCRIPT_AIO_TTL,
-	SCRIPT_SWAP,	     /* if the value is the first argument: SET to the second */
-	SCRIPT_DELETE_OTHER, /* if the value is not the token: DEL */
+	SCRIPT_SWAP,	     /* SET to ARGV[2] if the value equals ARGV[1] */
+	SCRIPT_DELETE_OTHER, /* DEL if the value differs from the token */
 
-	/* script_counters.c has their arguments. A number in the name is the first version with this script. */
+	/* Counters and rate limiters (script_counters.c). A number in the name is the first library version with that script. */
 	SCRIPT_DECREMENT_PRESENT,
 	SCRIPT_LIMITS_INCREMENT,
 	SCRIPT_LIMITS_ADD,
@@ -65,9 +66,9 @@ enum script {
 	SCRIPT_NEST_COUNT,
 	SCRIPT_NEST_BLOCK,
 
-	/* These delete the keys that match a pattern. */
-	SCRIPT_CLEAR_KEY,    /* the pattern is the first key */
-	SCRIPT_CLEAR_QUOTED, /* the pattern stands in the text of the script */
+	/* The next two scripts delete all keys that match a pattern. */
+	SCRIPT_CLEAR_KEY,    /* the pattern is KEYS[1] */
+	SCRIPT_CLEAR_QUOTED, /* the pattern is a literal in the script's text */
 };
 #define SCRIPT_FIRST_COUNTER SCRIPT_DECREMENT_PRESENT
 

@@ -1,4 +1,4 @@
-/* Commands on the server: INFO, CONFIG, TIME, CLUSTER. Clients ask them when they connect, tools now and then. */
+/* Server commands: INFO, CONFIG, TIME, CLUSTER, SLOWLOG and WAIT. */
 #include "bridge/resp/internal.h"
 
 #include "daemon/base/assert.h"
@@ -76,7 +76,7 @@ static void write_memory(struct text *text, const struct resp_store *store)
 	add_text(text, "maxmemory_policy:noeviction\r\n");
 }
 
-/* Clients expect more than one field. A socket that shows a part of the keys does not know how many of them have a deadline. */
+/* A socket with a key prefix cannot count its expiring keys. It reports subexpiry instead, because clients expect at least two fields. */
 static void write_keyspace(struct text *text, const struct resp_store *store)
 {
 	begin_section(text, "Keyspace");
@@ -87,7 +87,7 @@ static void write_keyspace(struct text *text, const struct resp_store *store)
 		add_text(text, "db0:keys=%llu,subexpiry=0\r\n", (unsigned long long)store->keys);
 }
 
-/* Only what is true: a field that nobody can tell is left out. */
+/* Writes the INFO reply. Fields with unknown values are omitted rather than invented. */
 static void write_info(struct resp *resp, struct resp_writer *writer, uint8_t sections, const struct resp_store *store)
 {
 	struct text text = {.size = 0};
@@ -121,7 +121,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint8_t se
 		add_number(&text, "evicted_keys", 0);
 	}
 	if ((sections & SECTION_REPLICATION) != 0) {
-		/* "slave" would keep some clients from writing for a minute after there is a leader again. */
+		/* Without a leader, omit the role. After "slave", some clients would avoid writing for a minute. */
 		begin_section(&text, "Replication");
 		add_text(&text, "%s", facts.has_leader ? "role:master\r\n" : "");
 	}
@@ -134,13 +134,13 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint8_t se
 	resp_put_verbatim(writer, text.bytes, text.size);
 }
 
-/* The status of the store is not for a socket that shows a part of it. */
+/* Only a socket without a key prefix may see statistics of the whole store. */
 static bool shows_all(const struct resp_call *call)
 {
 	return call->client->speaker->space->prefix_size == 0;
 }
 
-/* Members know the store. Without them the rest is shown. */
+/* Only the memory and keyspace sections need the cluster. If no member answers, the other sections are still shown. */
 void resp_info(struct resp_call *call)
 {
 	uint8_t sections = sections_of(call);
@@ -161,19 +161,19 @@ void resp_info(struct resp_call *call)
 
 /* CONFIG --------------------------------------------------------------------------------------------------- */
 
-/* What clients and tools ask for. */
+/* The settings that clients and tools commonly request with CONFIG GET. */
 static const char *const settings[][2] = {
 	{"appendfsync", "always"},
 	{"appendonly", "yes"},
 	{"databases", "1"},
-	{"maxmemory", NULL}, /* as in INFO */
+	{"maxmemory", NULL}, /* filled in from the store's limit */
 	{"maxmemory-policy", "noeviction"},
 	{"notify-keyspace-events", "AKE"},
 	{"proto-max-bulk-len", "1048576"},
-	{"redis_flush", "no"}, /* of raft.conf: one of these two */
+	{"redis_flush", "no"}, /* only the row that matches raft.conf is shown */
 	{"redis_flush", "yes"},
 	{"replica-read-only", "yes"},
-	{"requirepass", ""}, /* never the password */
+	{"requirepass", ""}, /* never reveal the password */
 	{"save", ""},
 	{"slave-read-only", "yes"},
 	{"timeout", "0"},
@@ -229,7 +229,7 @@ void resp_config_get(struct resp_call *call)
 
 void resp_config_set(struct resp_call *call)
 {
-	/* Clients that listen for expired keys set this. All notifications are there without it. */
+	/* Accept this setting, which clients send to learn of expired keys. All notifications are always enabled. */
 	if (call->n == 4 && resp_is(&call->words[2], "notify-keyspace-events"))
 		resp_put_simple(&call->reply, "OK");
 	else
@@ -259,7 +259,7 @@ void resp_write_server(struct resp *resp, const struct answer *answer, const str
 	write_settings(writer, wanted, store);
 }
 
-/* The others ----------------------------------------------------------------------------------------------- */
+/* Other commands ------------------------------------------------------------------------------------------- */
 
 void resp_time(struct resp_call *call)
 {
@@ -305,7 +305,7 @@ void resp_slowlog_get(struct resp_call *call)
 		resp_no_entries(call);
 }
 
-/* What was acknowledged is on a majority already: all but one of that count as replicas. */
+/* Acknowledged writes are already on a majority, so WAIT replies at once with the size of a majority minus the leader. */
 void resp_wait(struct resp_call *call)
 {
 	int64_t n, timeout;

@@ -1,4 +1,4 @@
-/* See sha1.h: FIPS 180-4, section 6.1. */
+/* SHA-1 as specified in FIPS 180-4, section 6.1. */
 #include "bridge/resp/sha1.h"
 
 #include <endian.h>

@@ -1,4 +1,4 @@
-/* SHA-1, by which clients name scripts. It protects nothing here. */
+/* SHA-1, used only to identify scripts for EVALSHA. No security depends on it. */
 #ifndef RAFT_KV_BRIDGE_RESP_SHA1_H
 #define RAFT_KV_BRIDGE_RESP_SHA1_H
 

@@ -1,4 +1,4 @@
-/* Commands on values: GET, SET, INCR and their family. */
+/* String commands: GET, SET, INCR and their relatives. */
 #include "bridge/resp/options.h"
 
 #include "kv/store/number.h"
@@ -37,7 +37,7 @@ void resp_getrange(struct resp_call *call)
 
 /* SET and its old forms ------------------------------------------------------------------------------------ */
 
-/* 16 hexadecimal digits, as DIGEST writes them. */
+/* Parses a digest of 16 hexadecimal digits, as DIGEST returns it. */
 static bool read_digest(const struct line_word *word, uint64_t *ret_digest)
 {
 	uint64_t digest = 0;
@@ -56,11 +56,11 @@ struct set_options {
 	enum resp_time unit;
 	const struct line_word *time;
 	const struct line_word *wanted;
-	bool keep; /* the deadline */
+	bool keep; /* KEEPTTL was given */
 	bool get;
 };
 
-/* The options from a word on. False: a syntax error. */
+/* Parses the options of SET, starting at word `first`. Returns false on a syntax error. */
 static bool read_set_options(const struct resp_call *call, uint32_t first, struct set_options *options)
 {
 	for (uint32_t k = first; k < call->n; k++) {
@@ -173,7 +173,7 @@ void resp_mset(struct resp_call *call)
 		(void)put(call, &call->words[k], &call->words[k + 1]);
 }
 
-/* All keys are checked before one is written. */
+/* All keys are checked before any key is written. */
 void resp_msetnx(struct resp_call *call)
 {
 	if (is_odd_count(call))
@@ -185,7 +185,7 @@ void resp_msetnx(struct resp_call *call)
 	call->form = FORM_ALL;
 }
 
-/* MSETEX number key value … [NX | XX] [time | KEEPTTL]. All keys are checked before one is written. */
+/* MSETEX numkeys key value … [NX | XX] [expiry | KEEPTTL]. All keys are checked before any key is written. */
 void resp_msetex(struct resp_call *call)
 {
 	struct set_options options = {.condition = KV_IF_ANY};
@@ -216,7 +216,7 @@ void resp_msetex(struct resp_call *call)
 
 /* Comparing ------------------------------------------------------------------------------------------------ */
 
-/* IFEQ, IFNE and a value, IFDEQ, IFDNE and its digest, as the condition of a step. False: it is none of these. */
+/* Sets the step's condition from IFEQ, IFNE, IFDEQ or IFDNE. Returns false for any other option or an invalid digest. */
 static bool set_comparison(struct kv_step *step, const struct line_word *name, const struct line_word *wanted)
 {
 	if (resp_is(name, "ifeq") || resp_is(name, "ifne")) {
@@ -258,7 +258,7 @@ void resp_getdel(struct resp_call *call)
 	call->form = FORM_VALUE;
 }
 
-/* As in Redis, a time that is not possible matters only if there is such a key. */
+/* As in Redis, GETEX reports an invalid expire time only if the key exists. */
 static void set_time_if_present(struct resp_call *call, struct kv_step *step, enum resp_time unit,
 				const struct line_word *word)
 {

@@ -1,8 +1,8 @@
 /*
- * SUBSCRIBE, PSUBSCRIBE and their opposites, and PUBSUB. messages.c sends what subscribers get.
+ * SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE, PUNSUBSCRIBE and PUBSUB. messages.c delivers the messages.
  *
- * SUBSCRIBE is a read, and the subscription begins when its answer is written. So the confirmation comes before every message, and the
- * revision of the read says which events of the log belong to the subscription.
+ * SUBSCRIBE sends a read to the leader, and the subscription begins when that read is answered. So the confirmation precedes every
+ * message. The subscription gets the log events after the read's revision.
  */
 #include "bridge/resp/internal.h"
 
@@ -11,7 +11,7 @@
 
 #include <string.h>
 
-#define SUBSCRIPTIONS_MAX 10000u /* of one connection */
+#define SUBSCRIPTIONS_MAX 10000u /* per connection */
 
 /* Subscriptions -------------------------------------------------------------------------------------------- */
 
@@ -21,7 +21,7 @@ static struct resp_topic *find_topic(const struct resp_call *call, const struct 
 	return resp_topic_find(topics, resp_audience_find(topics, call->client->speaker->space), name, is_pattern);
 }
 
-/* In the shorter one of both lists. NULL: the client does not listen to the topic. */
+/* Returns the client's subscription to the topic, or NULL. Searches the client's list or the topic's list, whichever is shorter. */
 static struct resp_subscription *find(const struct resp_client *client, const struct resp_topic *topic)
 {
 	struct resp_subscription *subscription;
@@ -43,7 +43,7 @@ static struct resp_subscription *find(const struct resp_client *client, const st
 	return NULL;
 }
 
-/* The memory that it takes, as if nobody else had this topic. */
+/* Returns the memory that is charged for a subscription, counting the topic in full even if it is shared. */
 static size_t size_of(const struct resp_subscription *subscription)
 {
 	return sizeof *subscription + sizeof *subscription->topic + subscription->topic->size;
@@ -88,7 +88,7 @@ struct resp_wish resp_get_wish(const struct resp *resp)
 
 /* Requests ------------------------------------------------------------------------------------------------- */
 
-/* "subscribe", the channel, how many subscriptions there are. */
+/* Writes a confirmation such as ["subscribe", channel, number of subscriptions]. */
 static void confirm(struct resp_call *call, const char *what, const struct line_word *channel)
 {
 	resp_put_push(&call->reply, 3);
@@ -100,7 +100,7 @@ static void confirm(struct resp_call *call, const char *what, const struct line_
 	resp_put_integer(&call->reply, call->client->n_subscriptions);
 }
 
-/* False: the reply is written. */
+/* Subscribes the client. On failure, writes the error reply and returns false. */
 static bool add(struct resp_call *call, const struct line_word *name, bool is_pattern, uint64_t after)
 {
 	struct resp *resp = call->resp;
@@ -138,7 +138,7 @@ bool resp_waits_for_replies(struct resp_call *call)
 	return call->waits;
 }
 
-/* The names wait in the notes, each as size u32 and bytes. */
+/* Saves the channel names, each as a u32 size and bytes, until the leader answers a dummy read. */
 static void subscribe(struct resp_call *call, enum resp_form form)
 {
 	if (resp_waits_for_replies(call))
@@ -164,7 +164,7 @@ void resp_psubscribe(struct resp_call *call)
 	subscribe(call, FORM_PSUBSCRIBE);
 }
 
-/* A read that failed subscribes, too: libraries do not try again, and messages come when there is a leader. */
+/* Subscribes even if the leader did not answer, because client libraries do not retry. Messages start once there is a leader. */
 void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer,
 			      struct resp_writer *writer)
 {
@@ -185,7 +185,7 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 	}
 }
 
-/* All of a kind. */
+/* Removes all of the client's patterns, or all of its channels. */
 static void unsubscribe_all(struct resp_call *call, const char *what, bool is_pattern)
 {
 	struct resp_subscription *next, *subscription = TAILQ_FIRST(&call->client->subscriptions);
@@ -233,7 +233,7 @@ void resp_punsubscribe(struct resp_call *call)
 
 /* PUBSUB --------------------------------------------------------------------------------------------------- */
 
-/* Channels that somebody listens to. A pattern does not match the channel with an empty name; without a pattern it is listed, too. */
+/* Lists the channels that have subscribers. The empty channel name is listed only if no pattern is given. */
 void resp_pubsub_channels(struct resp_call *call)
 {
 	static const struct line_word all = {(const uint8_t *)"*", 1};

@@ -1,4 +1,3 @@
-/* See topics.h. */
 #include "bridge/resp/internal.h"
 
 #include "bridge/base/memory.h"
@@ -62,7 +61,7 @@ struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struc
 	return topic;
 }
 
-/* False: there is no room for a single one. */
+/* Grows the hash table if it is full. Returns false only if the first allocation fails. */
 static bool grow(struct resp_topics *topics)
 {
 	struct resp_topics grown = *topics;
@@ -116,7 +115,7 @@ uint64_t resp_topics_match(struct resp *resp, const struct resp_audience *audien
 	return effort;
 }
 
-/* `start`: all of a channel's name, or the start of a pattern. */
+/* `start` is a channel's whole name, or a pattern's literal prefix. */
 static enum resp_source source_of(const uint8_t *start, size_t size, bool is_pattern)
 {
 	static const char keys[] = "__key", changes[] = RESP_CHANGES_CHANNEL;

@@ -1,6 +1,6 @@
 /*
- * Who listens to what: the channels and patterns of all connections, found by their names. Connections that reach the same keys hear each
- * other; they are an audience. messages.c sends the messages.
+ * The index of Pub/Sub subscriptions. A topic is a channel or a pattern. An audience is the set of connections that share a key prefix,
+ * and messages stay within their audience. messages.c sends the messages.
  */
 #ifndef RAFT_KV_BRIDGE_RESP_TOPICS_H
 #define RAFT_KV_BRIDGE_RESP_TOPICS_H
@@ -12,8 +12,8 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#define RESP_PATTERNS_MAX 16384u /* of all connections, each pattern counted once */
-/* A pattern is found by its start: the bytes before its first wildcard, cut to this size. */
+#define RESP_PATTERNS_MAX 16384u /* distinct patterns across all connections */
+/* Patterns are indexed by their literal start: the bytes before the first wildcard, truncated to this size. */
 #define RESP_START_SIZE_MAX 255u
 #define RESP_START_BUCKETS 8192u
 
@@ -22,30 +22,30 @@ struct resp_client;
 
 struct resp_audience {
 	LIST_ENTRY(resp_audience) entry;
-	const struct key_space *space; /* of one of its connections */
+	const struct key_space *space; /* the key prefix that the audience's connections share */
 	uint32_t n_topics;
 	uint32_t n_patterns;
 };
 
-#define RESP_CHANGES_CHANNEL "__changes__:" /* and a key */
+#define RESP_CHANGES_CHANNEL "__changes__:" /* followed by the key's name */
 
-/* What reaches a topic. */
+/* The kinds of message that a channel or pattern can receive. */
 enum resp_source {
 	RESP_FROM_PUBLISH,  /* published messages only */
-	RESP_FROM_KEYSPACE, /* these, and Redis's notifications of keys */
-	RESP_FROM_CHANGES,  /* only changes with revision and value: the name begins with RESP_CHANGES_CHANNEL */
+	RESP_FROM_KEYSPACE, /* published messages and keyspace notifications */
+	RESP_FROM_CHANGES,  /* only key changes with revision and value (RESP_CHANGES_CHANNEL) */
 	RESP_SOURCES,
 };
 
-/* A channel or a pattern that somebody listens to. */
+/* A channel or pattern that has subscribers. */
 struct resp_topic {
-	struct resp_topic *next;	 /* in its bucket */
-	LIST_ENTRY(resp_topic) of_start; /* of a pattern */
+	struct resp_topic *next;	 /* next topic in the hash bucket */
+	LIST_ENTRY(resp_topic) of_start; /* patterns only: link in resp_topics.starts */
 	struct resp_audience *audience;
 	TAILQ_HEAD(, resp_subscription) subscriptions;
-	uint32_t n; /* of these */
+	uint32_t n; /* number of subscriptions */
 	uint32_t size;
-	uint64_t start_hash; /* of a pattern */
+	uint64_t start_hash; /* patterns only: hash of the literal prefix */
 	uint8_t start_size;
 	uint8_t source; /* enum resp_source */
 	bool is_pattern;
@@ -57,35 +57,35 @@ struct resp_subscription {
 	TAILQ_ENTRY(resp_subscription) of_client;
 	struct resp_topic *topic;
 	struct resp_client *client;
-	uint64_t after; /* it gets the events after this entry of the log */
+	uint64_t after; /* only events after this log index are delivered */
 };
 TAILQ_HEAD(resp_subscriptions, resp_subscription);
 
 struct resp_topics {
 	LIST_HEAD(, resp_audience) audiences;
-	struct resp_topic **buckets; /* n_buckets: 0 or a power of two */
+	struct resp_topic **buckets; /* hash table; n_buckets is 0 or a power of two */
 	size_t n_buckets;
 	size_t n_topics;
 	size_t n_of_source[RESP_SOURCES];
 	uint32_t n_patterns;
 	uint16_t n_of_start_size[RESP_START_SIZE_MAX + 1];
-	LIST_HEAD(resp_patterns, resp_topic) * starts; /* RESP_START_BUCKETS; NULL: there never was a pattern */
+	LIST_HEAD(resp_patterns, resp_topic) * starts; /* patterns hashed by literal prefix; allocated lazily */
 };
 
-/* NULL: nobody listens. */
+/* Returns NULL if no connection with this key prefix has a subscription. */
 struct resp_audience *resp_audience_find(const struct resp_topics *topics, const struct key_space *space);
 struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience,
 				   const struct line_word *name, bool is_pattern);
-/* Calls `visit` for the channel's topic, then for each pattern that matches. Returns the effort of the search, about in nanoseconds. */
+/* Calls `visit` for the channel itself, then for each matching pattern. Returns the estimated cost in nanoseconds. */
 uint64_t resp_topics_match(struct resp *resp, const struct resp_audience *audience,
 			   const struct line_word *channel, void (*visit)(void *arg, const struct resp_topic *topic),
 			   void *arg);
-/* The topic, which is made if there is none. Somebody must join it. NULL: no memory, or too many patterns. */
+/* Finds or creates the topic, which the caller must then join. Returns NULL if out of memory or if there are too many patterns. */
 struct resp_topic *resp_topic_get(struct resp_topics *topics, const struct key_space *space,
 				  const struct line_word *name, bool is_pattern);
 void resp_topic_join(struct resp_topic *topic, struct resp_subscription *subscription);
-/* The topic ends with its last subscription. */
+/* Removes the subscription, and frees the topic if no other subscription remains. */
 void resp_topic_leave(struct resp_topics *topics, struct resp_subscription *subscription);
-void resp_topics_fini(struct resp_topics *topics); /* nobody listens any more */
+void resp_topics_fini(struct resp_topics *topics); /* all subscriptions must be gone */
 
 #endif

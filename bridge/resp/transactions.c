@@ -1,6 +1,7 @@
 /*
- * MULTI, EXEC, DISCARD, WATCH, UNWATCH. Between MULTI and EXEC the words of the commands are kept. EXEC makes one transaction of them: first
- * a check for each RAFT.HELD and each watched key, then the steps of all commands. The notes of the request say which results belong to which command.
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. Commands after MULTI are queued, and EXEC turns them into a single transaction. That begins
+ * with a check for each RAFT.HELD and each watched key, followed by the steps of all commands. A struct resp_note per command records
+ * which results belong to it.
  */
 #include "bridge/resp/internal.h"
 
@@ -10,10 +11,10 @@
 
 #include <string.h>
 
-#define QUEUE_SIZE_MAX (2u * 1024u * 1024u)    /* of one connection; a transaction has at most 1 MiB */
-#define QUEUES_SIZE_MAX (256u * 1024u * 1024u) /* of all connections */
+#define QUEUE_SIZE_MAX (2u * 1024u * 1024u)    /* per connection; a transaction has at most 1 MiB */
+#define QUEUES_SIZE_MAX (256u * 1024u * 1024u) /* total for all connections */
 #define WATCHED_MAX 1000u
-#define REPLIES_SIZE_MAX (4u * 1024u * 1024u) /* of commands in one transaction that the bridge answers itself */
+#define REPLIES_SIZE_MAX (4u * 1024u * 1024u) /* per transaction, for replies computed in the bridge */
 
 /* Commands that wait for EXEC ------------------------------------------------------------------------------ */
 
@@ -21,7 +22,7 @@ void resp_forget_queue(struct resp *resp, struct resp_client *client)
 {
 	resp->queued_bytes -= client->queue.capacity;
 	buffer_release(resp->options.pool, &client->queue);
-	client->in_multi = client->abort = client->has_held = false;
+	client->in_multi = client->multi_failed = client->has_held = false;
 	client->n_queued = 0;
 }
 
@@ -47,17 +48,17 @@ static bool keep_words(struct resp *resp, struct resp_client *client, const stru
 void resp_enqueue(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
-	if ((call->command->flags & RESP_ALONE) != 0) {
-		client->abort = true;
+	if ((call->command->flags & RESP_NO_MULTI) != 0) {
+		client->multi_failed = true;
 		resp_put_error(&call->reply, "ERR Command not allowed inside a transaction");
 		return;
 	}
-	if (client->abort) { /* EXEC will execute nothing, and a client that reads later must not drown in errors */
+	if (client->multi_failed) { /* EXEC will fail anyway, so spare a pipelining client more errors */
 		resp_put_simple(&call->reply, "QUEUED");
 		return;
 	}
 	if (client->n_queued == KV_STEPS_MAX || !keep_words(call->resp, client, call->words, call->n)) {
-		client->abort = true;
+		client->multi_failed = true;
 		resp_put_error(&call->reply, "LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB");
 		return;
 	}
@@ -66,7 +67,7 @@ void resp_enqueue(struct resp_call *call)
 	resp_put_simple(&call->reply, "QUEUED");
 }
 
-/* The words of the next command; *at is behind them. False: no memory. */
+/* Reads the queued command at offset *at into resp->queued, and advances *at. Returns false if out of memory. */
 static bool take_words(struct resp *resp, const struct resp_client *client, size_t *at)
 {
 	const uint8_t *bytes = client->queue.bytes + client->queue.at;
@@ -84,13 +85,13 @@ static bool take_words(struct resp *resp, const struct resp_client *client, size
 	return true;
 }
 
-/* A key that is watched counts as kept by the connection. */
+/* Adds (sign 1) or subtracts (sign -1) a watched key's size in the connection's memory account. */
 static void keep_watched(struct resp_client *client, const struct resp_watched *key, int sign)
 {
 	resp_keep(client->speaker->codec->arg, client, sign * (int64_t)(sizeof *key + key->key_size));
 }
 
-/* They go on without the connection. */
+/* Detaches the list of watched keys from the connection. The caller must free it. */
 static struct resp_watched *take_watched(struct resp_client *client)
 {
 	struct resp_watched *first = client->watched;
@@ -111,7 +112,7 @@ static void free_watched(struct resp_watched **first)
 
 /* EXEC ----------------------------------------------------------------------------------------------------- */
 
-/* Locks come first: a lost one is an error, which programs do not repeat as they do after a changed key. */
+/* Checks locks before watched keys, so that a lost lock yields an error. Programs would retry after the null reply for a changed key. */
 static void add_checks(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
@@ -129,7 +130,8 @@ static void add_checks(struct resp_call *call)
 	}
 }
 
-/* A check would end the whole transaction. The checks of one command become reads, and each of its steps depends on the one before. */
+/* Inside EXEC, a command's failed check must not abort the other commands. So its checks become conditional reads, and each of its steps
+ * runs only if the previous step succeeded. */
 static uint16_t chain_checks(struct kv_step *steps, size_t n)
 {
 	uint16_t n_checks = 0;
@@ -140,7 +142,7 @@ static uint16_t chain_checks(struct kv_step *steps, size_t n)
 	return n_checks;
 }
 
-/* Runs the next command of the queue: its steps are added to the others, or its reply to the notes. */
+/* Runs a queued command. Its steps join the transaction, or its immediate reply is saved in `notes`. */
 static void add_command(struct resp_call *call, struct output *notes)
 {
 	struct resp *resp = call->resp;
@@ -190,7 +192,7 @@ static void add_commands(struct resp_call *call)
 	call->form = FORM_EXEC;
 }
 
-/* No member is asked: all replies are there. */
+/* Writes the reply to an EXEC whose commands were all answered by the bridge itself. */
 static void write_notes(struct resp_call *call)
 {
 	const uint8_t *bytes = call->resp->notes.bytes;
@@ -204,7 +206,7 @@ static void write_notes(struct resp_call *call)
 	}
 }
 
-/* The steps point into the queue and the watched keys: both live until the next request is read. */
+/* Ends MULTI. The queue and the watched keys stay allocated until the next request, because the steps point into them. */
 static void end_multi(struct resp *resp, struct resp_client *client)
 {
 	resp->spent_queue = client->queue;
@@ -228,16 +230,16 @@ void resp_exec(struct resp_call *call)
 		resp_put_error(&call->reply, "ERR EXEC without MULTI");
 		return;
 	}
-	if (client->watches > 0) {
+	if (client->pending_watches > 0) {
 		call->waits = true;
 		return;
 	}
-	if (client->abort) {
+	if (client->multi_failed) {
 		resp_put_error(&call->reply, "EXECABORT Transaction discarded because of previous errors.");
 	} else if (client->watch_lost) {
 		resp_put_null_array(&call->reply);
 	} else {
-		client->in_multi = false; /* for the commands */
+		client->in_multi = false; /* the queued commands run as if outside MULTI */
 		add_commands(call);
 		if (call->resp->overflow) {
 			call->problem = "LIMIT the transaction is too big; nothing was written, use several";
@@ -248,7 +250,7 @@ void resp_exec(struct resp_call *call)
 	end_multi(call->resp, client);
 }
 
-/* The others ----------------------------------------------------------------------------------------------- */
+/* MULTI, DISCARD ------------------------------------------------------------------------------------------- */
 
 void resp_multi(struct resp_call *call)
 {
@@ -266,7 +268,7 @@ void resp_discard(struct resp_call *call)
 		resp_put_error(&call->reply, "ERR DISCARD without MULTI");
 		return;
 	}
-	call->waits = call->client->watches > 0;
+	call->waits = call->client->pending_watches > 0;
 	if (call->waits)
 		return;
 	resp_forget_queue(call->resp, call->client);
@@ -299,14 +301,14 @@ void resp_watch(struct resp_call *call)
 		(void)resp_step(call, KV_STEP_GET, &call->words[k]);
 	if (call->problem != NULL)
 		return;
-	call->client->watches++;
+	call->client->pending_watches++;
 	call->client->n_watched += call->n - 1;
 	call->form = FORM_WATCH;
 }
 
 void resp_unwatch(struct resp_call *call)
 {
-	call->waits = call->client->watches > 0;
+	call->waits = call->client->pending_watches > 0;
 	if (call->waits)
 		return;
 	if (!call->in_exec) /* EXEC ends all watches anyway */
@@ -314,7 +316,7 @@ void resp_unwatch(struct resp_call *call)
 	resp_put_simple(&call->reply, "OK");
 }
 
-/* The first WATCH of a key counts. */
+/* A key that is watched twice keeps its state from the first WATCH. */
 static bool is_watched(const struct resp_client *client, const uint8_t *key, size_t key_size)
 {
 	for (const struct resp_watched *other = client->watched; other != NULL; other = other->next)
@@ -329,8 +331,8 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer)
 	struct kv_results results;
 	struct kv_step step;
 	struct kv_result result;
-	raft_assert(client->watches > 0);
-	client->watches--;
+	raft_assert(client->pending_watches > 0);
+	client->pending_watches--;
 	if (answer->kind == ANSWER_PROBLEM || !kv_results_decode(answer->data, answer->size, &results)) {
 		client->watch_lost = true;
 		return;

@@ -1,4 +1,4 @@
-/* See protocol.h: the parts of replies. */
+/* Writes the elements of RESP2 and RESP3 replies. */
 #include "bridge/resp/protocol.h"
 
 #include "daemon/base/assert.h"
@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define HEADER_SIZE_MAX 24u /* of a string or a number: its type, the number, CR LF */
+#define HEADER_SIZE_MAX 24u /* a type byte, a 64-bit number and CRLF */
 
 static void end_line(uint8_t *buf)
 {
@@ -21,7 +21,7 @@ void resp_put_bytes(struct resp_writer *writer, const void *bytes, size_t size)
 	output_add(writer->output, bytes, size);
 }
 
-/* "$5\r\n", ":17\r\n": returns the length. */
+/* Formats a type byte, the number and CRLF into `buf`. Returns the length. */
 static size_t write_header(uint8_t *buf, char type, int64_t number)
 {
 	buf[0] = (uint8_t)type;

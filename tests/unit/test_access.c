@@ -457,7 +457,8 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 	uint8_t *hello = calloc(1, BYTES);
 	assert_non_null(hello);
 	memcpy(hello, header, sizeof header);
-	assert_int_equal(setenv("ASAN_OPTIONS", "quarantine_size_mb=4", 1), 0); /* by default ASan keeps 256 MB of freed memory */
+	/* By default ASan keeps 256 MB of freed memory. */
+	assert_int_equal(setenv("ASAN_OPTIONS", "quarantine_size_mb=4", 1), 0);
 	start_raftd(host);
 	assert_int_equal(unsetenv("ASAN_OPTIONS"), 0);
 	caller_open(host, CLIENT, true, &client);

@@ -50,7 +50,8 @@ static void ranges_are_read_page_by_page(void **state)
 	CONVERSE(f, fd, "> scan nothing", "OK 5", "> count s/", "COUNT 5 3", "> count -s \"\"", "COUNT 5 4");
 	CONVERSE(f, fd, "> range s/b t", "KEY 3 s/b \"two words\"", "KEY 4 s/c \"\"", "OK 5");
 	CONVERSE(f, fd, "> range -k -a s/b s/a \"\" 1", "KEY 4 s/c", "MORE 5 s/c");
-	CONVERSE(f, fd, "> range -a a s/c t", "KEY 4 s/c \"\"", "OK 5"); /* -a before the start of the range has no effect */
+	/* A key for -a that lies before the start of the range has no effect. */
+	CONVERSE(f, fd, "> range -a a s/c t", "KEY 4 s/c \"\"", "OK 5");
 	CONVERSE(f, fd, "> put -key v", "OK 6", "> scan -- -key", "KEY 6 -key v", "OK 6");
 	close(fd);
 }
@@ -66,8 +67,9 @@ static void keys_have_deadlines(void **state)
 	CONVERSE(f, fd, "> expire k never", "OK 2", "> ttl k", "TTL 2 never");
 	CONVERSE(f, fd, "> expire none 5", "NOT_FOUND", "> ttl none", "NOT_FOUND");
 	CONVERSE(f, fd, "> put -t 500ms k w", "OK 6", "> put k x", "OK 7", "> ttl k", "TTL 7 never");
-	CONVERSE(f, fd, "> put -t @5000 k y", "OK 8", "> ttl k", "TTL 8 3000"); /* an absolute time, as raftctl dump prints it */
-	CONVERSE(f, fd, "> put -t 30", "OK 9", "> get -t", "VALUE 9 30");	/* with only three words, "-t" is the key */
+	/* @ marks an absolute time, as raftctl dump prints it. */
+	CONVERSE(f, fd, "> put -t @5000 k y", "OK 8", "> ttl k", "TTL 8 3000");
+	CONVERSE(f, fd, "> put -t 30", "OK 9", "> get -t", "VALUE 9 30"); /* with only three words, "-t" is the key */
 	close(fd);
 }
 

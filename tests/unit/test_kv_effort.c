@@ -25,7 +25,7 @@ static uint8_t digits[LARGE_VALUE_SIZE];
 struct trial {
 	struct bench bench;
 	enum shape shape;
-	unsigned n;	     /* number of keys that a case uses */
+	unsigned n; /* number of keys that a case uses */
 	uint32_t value_size;
 	uint64_t session, sequence, lease;
 	char keys[2 * STEPS][KV_KEY_SIZE_MAX + 1];

@@ -32,8 +32,7 @@ static void note(struct kv_story *story, const char *name, uint64_t at_ms, uint6
 
 static bool merge(struct kv_story *story, uint64_t member, const uint8_t *bytes, size_t size, uint64_t *newest)
 {
-	uint8_t *copy =
-		malloc(size > 0 ? size : 1); /* exact size, so that ASan detects overreads */
+	uint8_t *copy = malloc(size > 0 ? size : 1); /* exact size, so that ASan detects overreads */
 	assert_non_null(copy);
 	memcpy(copy, bytes, size);
 	bool good = kv_story_merge(story, member, copy, size, NOW_MS, newest);
@@ -117,7 +116,8 @@ static void test_an_election_stands_once_with_its_time(void **state)
 	for (uint64_t k = 0; k < 3; k++) {
 		note(&followers[k], "no-leader", 800000 + k, k + 1, 0);
 		note(&followers[k], "peer-down", 800001 + k, k + 1, 5);
-		note(&followers[k], "follower", 800100 + 50000 * k, k + 1, 4); /* the followers notice the leader at different times */
+		/* The followers notice the leader at different times. */
+		note(&followers[k], "follower", 800100 + 50000 * k, k + 1, 4);
 		(void)tell(&viewer, &followers[k], k + 1, 0);
 	}
 	assert_int_equal(viewer.count, 3);

@@ -77,7 +77,8 @@ static void draw_entries(struct rogue *rogue, struct wire_message *message, cons
 			*entry = (struct raft_entry){.term = message->term, .type = RAFT_ENTRY_NOOP};
 	}
 	if (with_config && message->append.n_entries > 0)
-		(void)draw_config(rogue, (unsigned)message->to, &rogue->entries[0]); /* on failure the entry stays a command */
+		/* If draw_config() fails, the entry stays a command. */
+		(void)draw_config(rogue, (unsigned)message->to, &rogue->entries[0]);
 	message->append.prev_index = near(rogue, below(rogue, 2) == 0 ? status->last_index : status->commit);
 	message->append.prev_term = near(rogue, status->term);
 	if (message->append.prev_term > message->term)

@@ -181,13 +181,13 @@ static void an_array_that_is_too_long_is_dropped_as_it_comes(void **state)
 
 static void a_stranger_may_send_little(void **state)
 {
-	struct resp_reader reader = {.stranger = true};
+	struct resp_reader reader = {.needs_auth = true};
 	(void)state;
 	assert_int_equal(read_with(&reader, "*10\r\n", 5).result, RESP_MORE);
-	reader = (struct resp_reader){.stranger = true};
+	reader = (struct resp_reader){.needs_auth = true};
 	assert_string_equal(read_with(&reader, "*11\r\n", 5).problem.text,
 			    "ERR Protocol error: unauthenticated multibulk length");
-	reader = (struct resp_reader){.stranger = true};
+	reader = (struct resp_reader){.needs_auth = true};
 	assert_string_equal(read_with(&reader, "*1\r\n$16385\r\n", 12).problem.text,
 			    "ERR Protocol error: unauthenticated bulk length");
 }

@@ -250,7 +250,8 @@ static void test_one_socket_serves_ports_with_and_without_keys(void **state)
 	assert_int_equal(send_text(plain.dealer, NULL, "without"), 0);
 	assert_null(take_key(server.router, "without"));
 	(void)snprintf(server.endpoint, sizeof server.endpoint, "tcp://127.0.0.1:%u", free_port(AF_INET));
-	assert_int_equal(zmq_socket_bind_also(server.router, server.endpoint, true), 0); /* the next port uses keys again */
+	/* A port with keys can be added after a port without keys. */
+	assert_int_equal(zmq_socket_bind_also(server.router, server.endpoint, true), 0);
 	plain.dealer = zmq_socket_free(plain.dealer);
 	client_connect(&plain, &server, false);
 	assert_int_equal(wait_link(plain.dealer), ZMQ_LINK_REFUSED);
