@@ -127,7 +127,9 @@ def test_debian_packages(_env):
     assert run("dpkg-deb", "--info", packages["raft-kv"], "conffiles").stdout.split() == CONFFILES
     assert "libiniparser" not in run("dpkg-deb", "--field", packages["raft-kv"], "Depends").stdout, "Debian 12 and 13 have different ones"
     changes = next(folder.glob("*.changes"))
-    found = run("lintian", "--allow-root", "--pedantic", "--display-info", "--tag-display-limit", "0", changes)
+    # An override for either hint would be an error or a hint in the other one of Debian 12 and 13.
+    hints = "package-supports-alternative-init-but-no-init.d-script,out-of-date-standards-version"
+    found = run("lintian", "--allow-root", "--pedantic", "--display-info", "--tag-display-limit", "0", "--suppress-tags", hints, changes)
     assert found.stdout == "", found.stdout
 
 
