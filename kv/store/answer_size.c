@@ -1,10 +1,11 @@
 /*
- * How many bytes of stored values a command will return or rewrite: see kv_store_answer_size and kv_store_rewritten_size in store.h.
+ * Estimates how many bytes of stored values a command will return or rewrite, before the command is applied.
  */
 #include "kv/store/state.h"
 #include "kv/store/transaction.h"
 
-/* Of a value of that size. Places that are counted from different ends say nothing yet: then it is the whole value at most. */
+/* Returns an upper bound for the bytes that a KV_STEP_PART reads. If exactly one offset counts from the end, the bound is the whole
+ * value. */
 static uint64_t part_size(const struct kv_step *step, uint64_t size)
 {
 	uint64_t part;

@@ -1,10 +1,10 @@
 /*
- * Notes about entries, in blocks, the oldest first: see changes.h.
+ * Stores the change history for watchers. A note lists the changes of one log entry. Notes are packed into blocks, oldest first.
  *
  *     note    index u64, size of the events u32, number of the events u32, the events
- *     event   struct noted_event, then the bytes that the log does not have. For a large value: a pointer to it
+ *     event   struct noted_event, then the key and value unless the log has them. A large value is stored as a pointer
  *
- * Only this process reads them.
+ * This format exists only in memory.
  */
 #include "kv/store/changes.h"
 
@@ -19,13 +19,13 @@
 #define BLOCK_SIZE_MIN ((size_t)16 * 1024)
 #define NOT_IN_LOG UINT32_MAX
 #define KEPT_APART (UINT32_MAX - 1)
-#define NOTED_VALUE_SIZE_MAX 64u /* a larger one is kept apart */
-#define TIMED 0x80u /* flag of a noted kind */
+#define NOTED_VALUE_SIZE_MAX 64u /* larger values get their own allocation, so that they can be dropped before their notes */
+#define TIMED 0x80u /* bit in noted_event.kind: the put also set a deadline */
 
 struct kv_notes_block {
 	struct kv_notes_block *older, *newer;
-	uint64_t last_index; /* of its last note */
-	size_t last_at;	     /* where that begins */
+	uint64_t last_index; /* log index of the block's last note */
+	size_t last_at;	     /* offset of the last note in `bytes` */
 	size_t size, capacity;
 	uint8_t bytes[];
 };
@@ -44,7 +44,8 @@ struct note {
 };
 
 struct noted_event {
-	uint32_t key_at, value_at; /* in the value of the command; NOT_IN_LOG: the bytes follow; KEPT_APART: a pointer */
+	/* Offsets into the logged command's value. NOT_IN_LOG: the bytes follow this struct. KEPT_APART: a pointer to the value follows. */
+	uint32_t key_at, value_at;
 	uint32_t value_size;
 	uint16_t key_size;
 	uint8_t kind;
@@ -79,7 +80,8 @@ static void drop_oldest_value(struct kv_changes *changes)
 	free(value);
 }
 
-/* Drops the oldest values while they have more than half of the memory, else the oldest notes. Nothing of entry `index` is dropped. */
+/* Enforces KV_NOTES_SIZE_MAX. Drops the oldest large values while they use more than half of the limit, and otherwise the oldest notes.
+ * Nothing that belongs to entry `index` is dropped. */
 static void make_room(struct kv_changes *changes, uint64_t index)
 {
 	while (changes->memory > (size_t)KV_NOTES_SIZE_MAX) {
@@ -92,7 +94,7 @@ static void make_room(struct kv_changes *changes, uint64_t index)
 	}
 }
 
-/* Returns the copy. NULL: no memory. */
+/* Copies the event's value into its own allocation. Returns the copy, or NULL if out of memory. */
 static const uint8_t *keep_value(struct kv_changes *changes, const struct kv_event *event)
 {
 	struct kv_noted_value *value = malloc(sizeof(*value) + event->value_size);
@@ -120,7 +122,7 @@ void kv_changes_fini(struct kv_changes *changes)
 		drop_oldest(changes);
 }
 
-/* A new block with room for `size` bytes. NULL: no memory. */
+/* Appends a block with room for at least `size` bytes. Returns NULL if out of memory. */
 static struct kv_notes_block *add_block(struct kv_changes *changes, size_t size)
 {
 	size_t capacity = size < BLOCK_SIZE_MIN / 2 ? BLOCK_SIZE_MIN : 2 * size;
@@ -138,7 +140,7 @@ static struct kv_notes_block *add_block(struct kv_changes *changes, size_t size)
 	return block;
 }
 
-/* Moves the last note of the block before to the new one: a note is never divided. */
+/* Moves the last note of a full block to a new block, because a note must not span two blocks. */
 static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
 {
 	size_t size = from->size - from->last_at;
@@ -148,10 +150,10 @@ static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
 	to->last_at = 0;
 	to->last_index = from->last_index;
 	from->size = from->last_at;
-	from->last_index--; /* no entry between its last two notes has one */
+	from->last_index--; /* an upper bound for the index of the block's new last note is enough */
 }
 
-/* Room for `size` more bytes of the note about `index`, which may be new. NULL: no memory. */
+/* Appends `size` bytes to the note for entry `index`, and creates that note if needed. Returns the new bytes, or NULL if out of memory. */
 static uint8_t *extend(struct kv_changes *changes, uint64_t index, size_t size)
 {
 	struct kv_notes_block *block = changes->newest;
@@ -178,7 +180,7 @@ static uint8_t *extend(struct kv_changes *changes, uint64_t index, size_t size)
 	return block->bytes + block->size - size;
 }
 
-/* History begins after this entry. */
+/* Discards all notes, so that the history available to watchers starts after entry `index`. */
 static void begin_after(struct kv_changes *changes, uint64_t index)
 {
 	kv_changes_fini(changes);
@@ -191,7 +193,7 @@ void kv_changes_note_nothing(struct kv_changes *changes, uint64_t index)
 		begin_after(changes, index);
 }
 
-/* Where the bytes stand in the value of the command. */
+/* Returns the offset of `bytes` within the current command's value, or NOT_IN_LOG if they lie outside it. */
 static uint32_t place_in_log(const struct kv_changes *changes, const uint8_t *bytes, size_t size)
 {
 	uintptr_t begin = (uintptr_t)changes->command_value;
@@ -221,7 +223,7 @@ void kv_changes_note(struct kv_changes *changes, const struct kv_event *event)
 	uint8_t *at;
 
 	if (event->index <= changes->begin)
-		return; /* there was no memory for an earlier change of the same entry */
+		return; /* this entry's history was already discarded for lack of memory */
 	if (value_size > NOTED_VALUE_SIZE_MAX) {
 		kept = keep_value(changes, event);
 		noted.value_at = KEPT_APART;
@@ -264,7 +266,7 @@ uint64_t kv_changes_begin(const struct kv_store *store)
 uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index)
 {
 	const struct kv_changes *changes = &store->changes;
-	/* After a restore or a recovery the log goes on much later. The numbers between belong to entries that are lost. */
+	/* A restore or a recovery leaves a large gap in the log indexes. Indexes inside the gap may belong to lost entries. */
 	bool has_gap = changes->loaded_until - changes->loaded >= RAFT_RECOVERY_GAP;
 
 	if (index < changes->loaded || index >= changes->loaded_until || (has_gap && index > changes->loaded))
@@ -282,13 +284,13 @@ void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_cha
 	const struct kv_notes_block *block = store->changes.newest;
 
 	raft_assert(after >= store->changes.begin);
-	/* Most readers want the newest entries. */
+	/* Search from the newest block, because most watchers are nearly up to date. */
 	while (block != NULL && block->older != NULL && block->older->last_index > after)
 		block = block->older;
 	*ret_reader = (struct kv_changes_reader){.block = block, .values_begin = store->changes.values_begin};
 }
 
-/* The note about the entry. False: there is none. */
+/* Advances the reader to the note for entry `index`. Returns false if that entry has no note. */
 static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct note *ret_note)
 {
 	while (reader->block != NULL) {
@@ -307,7 +309,7 @@ static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct n
 	return false;
 }
 
-/* Decodes an event of a note, and returns what follows. */
+/* Decodes the event at `at`, and returns a pointer to the next event. */
 static const uint8_t *decode_event(const struct kv_changes_reader *reader, const uint8_t *at,
 				   const struct kv_command *command, struct kv_event *event)
 {
@@ -333,7 +335,8 @@ static const uint8_t *decode_event(const struct kv_changes_reader *reader, const
 	return at + (noted.value_at == NOT_IN_LOG ? noted.value_size : 0);
 }
 
-/* A command of one key that did what it says. */
+/* Reports the change made by an entry without a note. A successful put, cas or delete needs no note, because the command describes the
+ * change. */
 static bool tell_command(uint64_t index, const struct kv_command *command,
 			 bool (*visit)(void *arg, const struct kv_event *event), void *arg)
 {

@@ -1,13 +1,14 @@
 /*
- * Which keys an entry of the log changed. The log has almost all of it: what was written, and in which order. The store keeps the rest in
- * memory, as notes: which entries changed nothing although they look as if they did, and what transactions and expiry changed. A put that
- * takes effect needs no note.
+ * The change history for watchers: which keys each log entry changed.
  *
- * Notes are no part of the state: they have no hash and are in no snapshot. A member's history begins where its store was loaded, and
- * later when there are too many notes. kv_changes_begin returns where.
+ * Most of this is evident from the log. The store keeps the rest in memory, as "notes". They record the effects of transactions and
+ * expiry, and the commands that had no effect. A successful put needs no note.
  *
- * A short step can compute a large value. Such values are kept apart from their notes and are dropped first. Then the history of their
- * keys ends, and that of all other keys stays.
+ * Notes are not part of the replicated state, so they are neither hashed nor included in snapshots. A member's history starts where its
+ * store was loaded, or later once old notes have been dropped. kv_changes_begin() returns that start.
+ *
+ * A short step can compute a large value. Such values are stored apart from their notes, and are dropped first. That shortens the
+ * history only for the keys concerned.
  */
 #ifndef KV_CHANGES_H
 #define KV_CHANGES_H
@@ -18,77 +19,79 @@
 
 struct kv_store;
 
-/* Limit in bytes of all notes and their values. The notes of the newest entry are kept whatever their size. */
+/* Memory limit in bytes for the change history (notes and their values). The newest entry's note is kept even if it exceeds the limit. */
 #define KV_NOTES_SIZE_MAX (32u * 1024u * 1024u)
 
 enum kv_event_kind {
-	KV_EVENT_PUT = 1,      /* the key has this value */
+	KV_EVENT_PUT = 1,      /* the key was given a value */
 	KV_EVENT_DELETE = 2,   /* the key was removed */
-	KV_EVENT_EXPIRE = 3,   /* the same, because its deadline has passed */
-	KV_EVENT_TIME = 4,     /* only the deadline changed; value and revision stay */
-	KV_EVENT_TIMELESS = 5, /* only the deadline changed: the key has none */
-	KV_EVENT_MESSAGE = 6,  /* no key changed: the value is a message of KV_STEP_PUBLISH */
+	KV_EVENT_EXPIRE = 3,   /* the key was removed because its deadline passed */
+	KV_EVENT_TIME = 4,     /* the key got a new deadline; its value and revision are unchanged */
+	KV_EVENT_TIMELESS = 5, /* the key's deadline was removed; its value and revision are unchanged */
+	KV_EVENT_MESSAGE = 6,  /* a message was published with KV_STEP_PUBLISH; no key changed */
 };
 
 struct kv_event {
-	uint64_t index; /* of the entry that changed the key: its revision, if the kind is PUT */
+	uint64_t index; /* log index of the entry that made the change; for a put, also the key's new revision */
 	uint8_t kind;	/* enum kv_event_kind */
-	uint8_t cause;	/* enum kv_step_operation of the step that did it, 0: no transaction */
-	bool timed;	/* PUT: the same step gave the key a deadline */
-	bool value_is_lost; /* the member no longer has the value of this PUT */
+	uint8_t cause;	/* the enum kv_step_operation that made the change; 0 outside a transaction */
+	bool timed;	/* the put also set a deadline */
+	bool value_is_lost; /* the put's value has been dropped from the history */
 	uint16_t key_size;
 	uint32_t value_size; /* only PUT and MESSAGE have a value */
 	const uint8_t *key;
 	const uint8_t *value;
 };
 
-/* Writing notes, while an entry is applied -------------------------------------------------- */
+/* Recording changes while an entry is applied ----------------------------------------------- */
 
 struct kv_notes_block;
 struct kv_noted_value;
 
 struct kv_changes {
 	struct kv_notes_block *oldest, *newest;
-	uint64_t begin; /* entries after this one can be told */
-	/* The state that was loaded is of the first of these entries, and the snapshot of the second: nothing changed between them. */
+	uint64_t begin; /* changes are available for all entries after this log index */
+	/* The last applied index of the loaded state, and the log index of its snapshot. The entries between the two changed nothing. */
 	uint64_t loaded, loaded_until;
-	size_t memory; /* of notes and values */
+	size_t memory; /* bytes used by notes and large values */
 	struct kv_noted_value *oldest_value, *newest_value;
 	size_t values_memory;
-	uint64_t values_begin; /* entries after this one have all their values */
-	/* Value of the command that is being applied: the log keeps it, and notes refer to it. */
+	uint64_t values_begin; /* large values are available for all entries after this log index */
+	/* The value of the command being applied. Notes store offsets into it instead of copies, because the log keeps these bytes. */
 	const uint8_t *command_value;
 	size_t command_value_size;
 };
 
 void kv_changes_fini(struct kv_changes *changes);
-/* The entry changed nothing. */
+/* Records that the entry changed no key, so that watchers get no event for its command. */
 void kv_changes_note_nothing(struct kv_changes *changes, uint64_t index);
-/* The entry changed this key, after what was noted of it before. Call this before the bytes that the event points to change. */
+/* Records a change to a key. Call this before the bytes that the event points to are modified or freed. */
 void kv_changes_note(struct kv_changes *changes, const struct kv_event *event);
 
-/* The state was loaded from a snapshot of the log up to `index`. */
+/* Starts the change history of a store that was loaded from a snapshot at log index `index`. */
 void kv_changes_loaded(struct kv_store *store, uint64_t index);
 
 /* Reading ---------------------------------------------------------------------------------------------- */
 
-/* Entries after this one can be told, if the log still has them. */
+/* Returns the log index after which changes are available, provided that the log still holds those entries. */
 uint64_t kv_changes_begin(const struct kv_store *store);
-/* The last entry that has the state of entry `index`, as far as the loaded snapshot tells. Its log may begin there. */
+/* Returns the loaded snapshot's index if nothing changed between `index` and that snapshot, otherwise `index`. This lets a watch skip
+ * entries that are no longer in the log. */
 uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index);
-/* Bytes of notes. */
+/* Returns the bytes used by the change history. */
 size_t kv_changes_memory(const struct kv_store *store);
 
-/* Walks entries in the order of the log. Valid until the next kv_store_apply. */
+/* A cursor over the recorded changes, in log order. It is valid until the next kv_store_apply(). */
 struct kv_changes_reader {
 	const struct kv_notes_block *block;
 	size_t at;
 	uint64_t values_begin;
 };
-/* The first entry will be one after `after`, which is not before kv_changes_begin. */
+/* Positions a reader at the first entry after log index `after`, which must be at least kv_changes_begin(). */
 void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_changes_reader *ret_reader);
 
-/* Tells what an applied command did, key by key in order. Later calls have later entries. Returns false as soon as `visit` does. */
+/* Calls `visit` for each change that the applied command at `index` made. Successive calls must have increasing indexes. Stops and
+ * returns false if `visit` returns false. */
 bool kv_changes_visit(struct kv_changes_reader *reader, uint64_t index, const uint8_t *command, size_t size,
 		      bool (*visit)(void *arg, const struct kv_event *event), void *arg);
 

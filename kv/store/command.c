@@ -1,8 +1,7 @@
 /*
- * Encodes and decodes commands: see command.h for the bytes.
+ * Encodes and decodes the store's commands, in the format described in command.h.
  *
- * Knows nothing of the store that executes them. Every bit pattern decodes to the same result on every member:
- * nothing here depends on the process.
+ * This code knows nothing of the store. Decoding depends only on the input bytes, so that all members get identical results.
  */
 #include "kv/store/command.h"
 
@@ -94,7 +93,7 @@ void kv_command_encode(const struct kv_command *command, uint8_t *buf)
 	put_bytes(buf + KV_COMMAND_HEADER_SIZE + command->key_size, command->value, command->value_size);
 }
 
-/* Which parts an operation has is part of the format: a part that it has no use for must be absent. */
+/* Returns true if the command has exactly the fields that its operation uses. A command with an unused field set is malformed. */
 static bool parts_fit_operation(const struct kv_command *command)
 {
 	switch ((enum kv_operation)command->operation) {

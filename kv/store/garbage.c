@@ -1,13 +1,13 @@
-/* See garbage.h. */
+/* Frees large trees incrementally, so that the event loop does not stall. */
 #include "kv/store/garbage.h"
 
 #include "kv/store/reference.h"
 #include "kv/store/state.h"
 
-/* Few instructions, but each record is a cache miss. */
+/* Freeing this number of records counts as one unit of work. Each record takes few instructions, but causes a cache miss. */
 #define RECORDS_PER_EFFORT 8U
 
-/* Takes the reference. */
+/* Queues the node for freeing, and takes over the caller's reference. If the queue is full, the node is released at once. */
 static void add(struct kv_garbage *garbage, struct kv_node **node)
 {
 	if (*node != NULL && garbage->n < KV_GARBAGE_NODES_MAX)

@@ -1,28 +1,30 @@
 /*
- * Trees that are freed piece by piece. A snapshot of a million keys may be the last holder of all of them, and freeing those at once takes
- * as long as an election timeout.
+ * Frees large trees incrementally. A snapshot may hold the last references to a million keys, and freeing them at once would take as
+ * long as an election timeout.
  */
 #ifndef KV_GARBAGE_H
 #define KV_GARBAGE_H
 
 #include "kv/store/store.h"
 
-/* Enough for the paths of several trees. What does not fit is freed at once. */
+/* Capacity of the queue of nodes to free, enough for a depth-first walk of several trees. Nodes that do not fit are freed at once. */
 #define KV_GARBAGE_NODES_MAX 2048U
 
 struct kv_node;
 
-/* Zero-initialise. */
+/* A stack of tree nodes waiting to be freed. Zero-initialise it before use. */
 struct kv_garbage {
-	struct kv_node *nodes[KV_GARBAGE_NODES_MAX]; /* a reference to each */
+	struct kv_node *nodes[KV_GARBAGE_NODES_MAX]; /* each element owns one reference to its node */
 	unsigned n;
 };
 
-/* As kv_snapshot_free and kv_store_free, but the trees are left to kv_garbage_collect. Only on the thread of the store. */
+/* Like kv_snapshot_free() and kv_store_free(), but the trees are freed later by kv_garbage_collect(). Call these only on the store's
+ * thread. */
 void kv_snapshot_discard(struct kv_snapshot *snapshot, struct kv_garbage *garbage);
 void kv_store_discard(struct kv_store *store, struct kv_garbage *garbage);
 
-/* Frees until nothing is left, or the effort (kv_store_effort) has reached effort_max. Returns the effort. */
+/* Frees queued nodes until the queue is empty or the work reaches `effort_max`. Returns the work done, in the units of
+ * kv_store_effort(). */
 uint64_t kv_garbage_collect(struct kv_garbage *garbage, uint64_t effort_max);
 
 #endif

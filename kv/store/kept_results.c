@@ -1,5 +1,5 @@
 /*
- * Kept results of transactions: see kept_results.h.
+ * A size-limited cache of transaction results, used to answer retried requests.
  */
 #include "kv/store/kept_results.h"
 
@@ -44,7 +44,7 @@ void kv_kept_results_add(struct kv_kept_results *kept, uint64_t index, const uin
 	raft_assert(kv_kept_results_fit(1, size));
 	while (!kv_kept_results_fit((uint64_t)kept->count + 1, kept->bytes + size)) {
 		kv_tree_seek(kept->tree.root, NULL, 0, &path);
-		path.found = kv_path_settle(&path); /* the oldest */
+		path.found = kv_path_settle(&path); /* evict the oldest result */
 		remove_at(kept, &path);
 	}
 	kv_kept_results_key(index, key);

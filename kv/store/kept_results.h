@@ -1,8 +1,8 @@
 /*
- * The results of transactions that are kept, in case the request arrives again: by the index of the transaction's entry.
+ * Keeps the results of transactions, indexed by log index, in case a client retries its request.
  *
- * They are a tree, so that a snapshot shares them at no cost. Their size is limited; the oldest are dropped for new ones. Which
- * session needs which results, the session knows.
+ * The results are stored in a tree, so that a snapshot can share them without copying. At the size limit the oldest results are dropped.
+ * Each session tracks which results belong to it.
  */
 #ifndef KV_KEPT_RESULTS_H
 #define KV_KEPT_RESULTS_H
@@ -10,26 +10,26 @@
 #include "kv/store/limits.h"
 #include "kv/store/tree.h"
 
-/* Counted for each in addition to its bytes: about what the tree takes. */
+/* Bytes charged per result in addition to its size. This approximates the tree's overhead. */
 #define KV_KEPT_RESULTS_OVERHEAD 64u
 
 struct kv_kept_results {
 	struct kv_tree tree;
 	uint32_t count;
-	uint64_t bytes; /* of the results */
+	uint64_t bytes; /* total size of the results, without overhead */
 };
 
-/* The index is greater than every index before. */
+/* Stores a transaction's results, and evicts the oldest results if needed. `index` must be greater than all earlier indexes. */
 void kv_kept_results_add(struct kv_kept_results *kept, uint64_t index, const uint8_t *results, uint32_t size);
-/* False: they were dropped, or there never were any. The results live until the next change. */
+/* Returns false if no results are stored for `index`. The returned pointer is valid until the next add or remove. */
 bool kv_kept_results_find(const struct kv_kept_results *kept, uint64_t index, const uint8_t **ret_results,
 			  uint32_t *ret_size);
-void kv_kept_results_remove(struct kv_kept_results *kept, uint64_t index); /* if they are there */
-/* Whether the store keeps so many results of so many bytes. */
+void kv_kept_results_remove(struct kv_kept_results *kept, uint64_t index); /* does nothing if the results are missing */
+/* Returns true if `count` results with a total size of `bytes` stay within KV_KEPT_RESULTS_SIZE_MAX. */
 bool kv_kept_results_fit(uint64_t count, uint64_t bytes);
 void kv_kept_results_fini(struct kv_kept_results *kept);
 
-/* For snapshots: the key of the record, which is the index in bytes. */
+/* The tree key of a result is its log index in big-endian order. The snapshot code uses this key too. */
 #define KV_KEPT_RESULTS_KEY_SIZE 8u
 void kv_kept_results_key(uint64_t index, uint8_t ret_key[KV_KEPT_RESULTS_KEY_SIZE]);
 

@@ -1,37 +1,35 @@
 /*
- * The limits of the store, in one place, each with its reason. They are part of the replicated state machine:
- * every member must have the same, so they are constants and not configuration.
+ * The limits of the store. They are constants and not settings, because they affect the replicated state and must be equal on all
+ * members.
  */
 #ifndef KV_LIMITS_H
 #define KV_LIMITS_H
 
 #include <stdint.h>
 
-#define KV_KEY_SIZE_MAX 1024u		  /* a key is a name; longer ones belong in the value */
-#define KV_VALUE_SIZE_MAX (1024u * 1024u) /* one entry fits one flush and one frame with room to spare */
-#define KV_SESSIONS_MAX 4096u		  /* registered clients (bridges); beyond, the least recently used expires */
-#define KV_SESSION_WINDOW 65536u	  /* unacknowledged requests of one session whose replies are kept */
+#define KV_KEY_SIZE_MAX 1024u		  /* keys are names, so longer data belongs in the value */
+#define KV_VALUE_SIZE_MAX (1024u * 1024u) /* small enough for a log entry to fit easily into one disk write and one network frame */
+#define KV_SESSIONS_MAX 4096u		  /* one session per bridge; at the limit, the least recently used session expires */
+#define KV_SESSION_WINDOW 65536u	  /* maximum number of unacknowledged replies kept per session */
 
-/* Transactions: transaction.h. An entry of the log holds a whole transaction, whatever its steps. */
+/* Maximum number of steps in a transaction. The whole transaction must also fit into one log entry. */
 #define KV_STEPS_MAX 4096u
 #define KV_RETURNED_SIZE_MAX                                                                                           \
-	(1024u * 1024u + 4096u) /* values that one transaction returns: as much as an entry holds */
-/* Values that the operations of one transaction read whole, write or remove. Without this limit a short transaction could copy
- * gigabytes, and all members would stand still. */
+	(1024u * 1024u + 4096u) /* total bytes of values that one transaction may return */
+/* Total bytes of values that one transaction may read, write or remove. Without this limit, a short transaction could copy gigabytes and
+ * stall all members. */
 #define KV_TOUCHED_SIZE_MAX (64u * 1024u * 1024u)
-/* What one entry removes without naming it: so many keys, and no further key after so many bytes of values. No turn of a member's loop
- * takes long. */
+/* Limits on the keys and value bytes that one entry removes by expiry or by prefix. They keep the event loop responsive. */
 #define KV_REMOVED_KEYS_MAX 1000u
 #define KV_REMOVED_SIZE_MAX (16u * 1024u * 1024u)
-/* Results that are kept for repeated transactions, of all sessions. */
+/* Memory limit, shared by all sessions, for the results kept to answer retried transactions. */
 #define KV_KEPT_RESULTS_SIZE_MAX (64u * 1024u * 1024u)
 
-/* Leases: lease.h. */
-#define KV_LEASES_MAX 4096u	 /* as many as sessions: each bridge has one */
-#define KV_LEASE_MAX_MS 3600000u /* after an hour without a sign of life, nobody calls a client alive */
+#define KV_LEASES_MAX 4096u	 /* equal to KV_SESSIONS_MAX, because each bridge has one lease and one session */
+#define KV_LEASE_MAX_MS 3600000u /* a client that has been silent for an hour can safely be considered dead */
 #define KV_LEASE_TIME_MAX (UINT64_C(1) << 62)
 
-/* A revision is kept in 56 bits: at ten million entries a second that is enough for two centuries. */
+/* Revisions are stored in 56 bits, which lasts for two centuries at ten million entries per second. */
 #define KV_REVISION_MAX ((UINT64_C(1) << 56) - 1)
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * Numbers as text: see number.h.
+ * Parses, adds and formats integers and decimal fractions that are stored as text.
  */
 #include "kv/store/number.h"
 
@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#define EXPONENT_MAX 100000000 /* no text has as many digits */
+#define EXPONENT_MAX 100000000 /* exponents stop growing here, which is far beyond the digits of any valid number */
 
 /* Integers --------------------------------------------------------------------------------------------------- */
 
@@ -16,7 +16,7 @@ static bool is_digit(uint8_t character)
 	return character >= '0' && character <= '9';
 }
 
-/* Of a positive number. False: these are not its digits, or it is above 2^64 - 1. */
+/* Parses a positive decimal number of at most 19 digits, without leading zeros. Returns false for any other text. */
 static bool parse_magnitude(const uint8_t *text, size_t size, uint64_t *ret_magnitude)
 {
 	uint64_t magnitude = 0;
@@ -49,7 +49,7 @@ bool kv_integer_parse(const uint8_t *text, size_t size, int64_t *ret_number)
 	return true;
 }
 
-/* Returns the size. */
+/* Writes the number's decimal digits, and returns their count. */
 static size_t write_magnitude(uint64_t magnitude, uint8_t *ret_text)
 {
 	uint8_t reversed[KV_INTEGER_TEXT_MAX];
@@ -74,14 +74,14 @@ size_t kv_integer_write(int64_t number, uint8_t ret_text[KV_INTEGER_TEXT_MAX])
 
 /* Decimal fractions ------------------------------------------------------------------------------------------ */
 
-/* The parts of the text: digits with a point among them or not, and the exponent. */
+/* The result of splitting a number's text into mantissa and exponent. */
 struct parts {
-	size_t end;    /* of the digits */
-	int64_t whole; /* digits before the point */
+	size_t end;    /* length of the mantissa, including the decimal point */
+	int64_t whole; /* number of digits before the decimal point */
 	int64_t exponent;
 };
 
-/* What follows the e. */
+/* Parses the signed exponent that follows the "e". */
 static bool parse_exponent(const uint8_t *text, size_t size, int64_t *ret_exponent)
 {
 	bool negative = size > 0 && text[0] == '-';
@@ -121,7 +121,7 @@ static bool find_parts(const uint8_t *text, size_t size, struct parts *ret_parts
 	       parse_exponent(text + at + 1, size - at - 1, &ret_parts->exponent);
 }
 
-/* Adds 1 to the last digit. False: there are not enough digits. */
+/* Adds 1 to the least significant digit. Returns false on overflow. */
 static bool round_up(struct kv_decimal *decimal)
 {
 	unsigned place = KV_DECIMAL_DIGITS;
@@ -150,7 +150,7 @@ bool kv_decimal_parse(const uint8_t *text, size_t size, struct kv_decimal *ret_d
 
 	if (size > KV_DECIMAL_SIZE_MAX || !find_parts(text + sign, size - sign, &parts))
 		return false;
-	/* The place of the first digit. */
+	/* `place` is the index in decimal.digits that the next digit of the text goes to. */
 	int64_t place = (int64_t)KV_DECIMAL_WHOLE_DIGITS - parts.whole - parts.exponent;
 	for (size_t at = 0; at < parts.end; at++) {
 		uint8_t digit = (uint8_t)(text[sign + at] - '0');

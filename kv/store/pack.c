@@ -1,4 +1,4 @@
-/* See pack.h. */
+/* Defragments the heap by reallocating the store's records and tree nodes. */
 #include "kv/store/pack.h"
 
 #include "kv/store/reference.h"
@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The old blocks of a call are freed at its end. Else the allocator would hand out each of them again at once, and nothing would gather. */
+/* Limits for one batch of moves. Old blocks are freed only after the batch, because malloc would otherwise reuse them at once and
+ * nothing would be compacted. */
 #define BLOCKS_MAX 1024U
 #define BYTES_MAX ((size_t)2 * 1024 * 1024)
 #define BLOCKS_PER_EFFORT 2U
@@ -18,7 +19,7 @@ struct moves {
 	size_t bytes;
 };
 
-/* Returns the new block, or the old one if there is no memory. */
+/* Copies a block to a new allocation. Returns the new block, or the old block if out of memory. */
 static void *move_block(struct moves *moves, void *block, size_t size)
 {
 	void *copy = malloc(size);
@@ -44,7 +45,7 @@ static bool is_shared(const struct kv_path *path)
 	return false;
 }
 
-/* Moves the nodes that begin with the path's record, and the separator before them. */
+/* Reallocates each tree node whose first record is the path's current record, and that node's separator key in its parent. */
 static void move_nodes(struct moves *moves, struct kv_tree *tree, struct kv_path *path)
 {
 	for (unsigned depth = path->height; depth-- > 0 && path->steps[depth].slot == 0;) {
@@ -60,7 +61,7 @@ static void move_nodes(struct moves *moves, struct kv_tree *tree, struct kv_path
 	}
 }
 
-/* False: the tree has ended. */
+/* Moves the next batch of records. Returns false at the end of the tree. */
 static bool move_some(struct moves *moves, struct kv_tree *tree, struct kv_pack *pack)
 {
 	struct kv_path path;

@@ -1,22 +1,23 @@
 /*
- * Moves the store's records and nodes to new blocks of the heap, piece by piece. The state does not change.
+ * Defragments the heap incrementally, by reallocating the store's records and tree nodes. The store's contents do not change.
  *
- * After many small values were removed, the remaining ones keep their neighbours' free blocks from joining, and larger values find no room.
- * The allocator gives a moved record the smallest free block that fits. So records gather, and the places that they left join.
+ * After many small values are deleted, the survivors keep the free blocks between them from merging, and larger values do not fit. The
+ * allocator puts a moved record into the smallest free block that fits. So records end up close together, and their old blocks merge.
  */
 #ifndef KV_PACK_H
 #define KV_PACK_H
 
 #include "kv/store/store.h"
 
-/* The place of a pass over the store. Zero-initialise to begin one. */
+/* The progress of a defragmentation pass over the store. Zero-initialise it to start a pass. */
 struct kv_pack {
-	unsigned tree; /* 0: keys; then the indexes */
+	unsigned tree; /* the tree being processed: 0 keys, 1 deadline index, 2 lease index */
 	size_t key_size;
-	uint8_t key[KV_KEY_SIZE_MAX + sizeof(uint64_t)]; /* the next one to be moved */
+	uint8_t key[KV_KEY_SIZE_MAX + sizeof(uint64_t)]; /* the key of the next record to move */
 };
 
-/* Moves some hundred records, and adds that to kv_store_effort. What a snapshot shares stays in its place. False: the pass has ended. */
+/* Moves up to about a thousand records, and adds the work to kv_store_effort(). Records shared with a snapshot are skipped. Returns
+ * false when the pass is complete. */
 bool kv_store_pack(struct kv_store *store, struct kv_pack *pack);
 
 #endif

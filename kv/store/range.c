@@ -1,4 +1,4 @@
-/* See range.h. */
+/* Reads and counts ranges of keys, and encodes range requests and their replies. */
 #include "kv/store/range.h"
 
 #include "daemon/base/assert.h"
@@ -16,7 +16,7 @@ enum {
 	PAGE_OFFSET_RESERVED = 12,
 	PAGE_OFFSET_ITEMS = 16,
 	PAGE_FLAG_MORE = 1,
-	PAGE_FLAG_COUNT = 2, /* no items, whatever the count */
+	PAGE_FLAG_COUNT = 2, /* the page has a count but no items */
 	ITEM_OFFSET_REVISION = 0,
 	ITEM_OFFSET_VALUE_SIZE = 8,
 	ITEM_OFFSET_KEY_SIZE = 12,
@@ -61,7 +61,7 @@ void kv_item_encode(uint8_t *data, const struct kv_item *item)
 		put_le64(data, item->lease);
 }
 
-/* The deadline and the lease behind the item, if its flags say that there are any. False: malformed. */
+/* Decodes the optional deadline and lease that follow the item's value. Returns false if the item is malformed. */
 static bool take_numbers(const uint8_t *data, size_t size, size_t items_size, struct kv_item *item)
 {
 	uint16_t flags = get_le16(data + ITEM_OFFSET_FLAGS);
@@ -153,14 +153,14 @@ size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf)
 	return prefix_size;
 }
 
-/* The store ---------------------------------------------------------------------------------------------- */
+/* Reading the store -------------------------------------------------------------------------------------- */
 
 static bool is_inside(const struct kv_record *record, const struct kv_range *range)
 {
 	return range->end_size == 0 || kv_record_compare(record, range->end, range->end_size, 0) < 0;
 }
 
-/* False: the range has no key. */
+/* Positions the path at the first key of the range. Returns false if the range is empty. */
 static bool begin(const struct kv_store *store, const struct kv_range *range, struct kv_path *ret_path)
 {
 	bool more;
@@ -197,18 +197,18 @@ struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *pre
 	return kv_range_usage(store, &range);
 }
 
-/* Records that will be looked at soon: a range is mostly cache misses. */
+/* Number of records to prefetch during a range read, whose time is dominated by cache misses. */
 #define AHEAD 6u
 
 static void prefetch_record(const struct kv_record *record)
 {
 	const uint8_t *bytes = (const uint8_t *)record;
 
-	for (unsigned at = 0; at < 320; at += 64) /* a value of 256 bytes */
+	for (unsigned at = 0; at < 320; at += 64) /* enough cache lines for a record with a 256-byte value */
 		__builtin_prefetch(bytes + at);
 }
 
-/* The path has moved to a record. */
+/* Prefetches the records that follow the path's current record in its leaf. */
 static void prefetch_ahead(const struct kv_path *path)
 {
 	const struct kv_node *leaf = path->steps[path->height - 1].node;
@@ -218,7 +218,7 @@ static void prefetch_ahead(const struct kv_path *path)
 		prefetch_record(leaf->records[slot + k]);
 }
 
-/* Returns the bytes of the items. */
+/* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
 static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
 			 struct kv_range_page *page)
 {

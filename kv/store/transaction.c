@@ -1,7 +1,7 @@
 /*
- * Encodes and decodes transactions and their results: see transaction.h, and kv/README.md for the bytes.
+ * Encodes and decodes transactions and their results, in the format described in kv/README.md.
  *
- * Every bit pattern decodes to the same steps on every member: nothing here depends on the process.
+ * Decoding depends only on the input bytes, so that all members get identical steps.
  */
 #include "kv/store/transaction.h"
 
@@ -44,13 +44,13 @@ _Static_assert(RESULT_OFFSET_NUMBER + NUMBER_SIZE == KV_RESULT_HEADER_SIZE, "and
 #define FLAGS_EXPIRE                                                                                                   \
 	(KV_STEP_VALUE | KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
 
-/* Which parts an operation has is part of the format: a part that it does not use must be absent. */
+/* The fields that each operation may use. A step that sets any other field is malformed. */
 static const struct operation {
 	const char *name;
 	uint32_t argument_min, argument_max;
-	uint8_t flags;	   /* that it may have */
-	uint8_t deadlines; /* DEADLINE_BIT of those that it may have */
-	uint8_t numbers;   /* `first`, `last` */
+	uint8_t flags;	   /* mask of the allowed KV_STEP_* flags */
+	uint8_t deadlines; /* mask of the allowed deadline modes, made with DEADLINE_BIT() */
+	uint8_t numbers;   /* 0: no numeric argument, 1: uses `first`, 2: uses `first` and `last` */
 	bool writes;
 } operations[] = {
 	[KV_STEP_CHECK] = {"check", 0, 0, 0, 1, 0, false},
@@ -118,7 +118,7 @@ static bool has_wanted(uint8_t condition)
 	return condition == KV_IF_EQUAL || condition == KV_IF_DIFFERENT || condition == KV_IF_BEGINS;
 }
 
-/* The numbers of a step in the order of their bytes. Returns how many. */
+/* Lists pointers to the numeric fields that the step uses, in encoding order. Returns their count. */
 static unsigned list_numbers(struct kv_step *step, uint64_t *ret_numbers[NUMBERS_MAX])
 {
 	unsigned n = 0;
@@ -170,7 +170,7 @@ void kv_step_encode(const struct kv_step *step, uint8_t *buf)
 	put_bytes(buf + step->key_size + step->wanted_size, step->argument, step->argument_size);
 }
 
-/* Whether the step is one that kv_step_encode can have made of a sensible one: sizes are checked by the caller. */
+/* Returns true if the step's sizes, condition and flags are allowed for its operation. */
 static bool fits_operation(const struct kv_step *step)
 {
 	const struct operation *operation = &operations[step->operation];
@@ -184,7 +184,7 @@ static bool fits_operation(const struct kv_step *step)
 		return false;
 	if (condition > KV_IF_ABOVE || step->wanted_size > (has_wanted(condition) ? KV_VALUE_SIZE_MAX : 0))
 		return false;
-	/* A check without a condition checks nothing, and keys that are not named have none. */
+	/* A check must have a condition. Steps on a prefix or a channel must not have a condition. */
 	if (step->operation == KV_STEP_CHECK && step->condition == KV_IF_ANY)
 		return false;
 	if ((has_prefix || step->operation == KV_STEP_PUBLISH) && step->condition != KV_IF_ANY)
@@ -210,7 +210,7 @@ static bool numbers_in_range(const struct kv_step *step)
 	return true;
 }
 
-/* The fields of the header. False: no step begins with these. */
+/* Decodes the fixed-size header of a step. Returns false if the header is invalid. */
 static bool decode_header(const uint8_t *bytes, struct kv_step *ret_step)
 {
 	struct kv_step step = {
@@ -234,7 +234,7 @@ static bool decode_header(const uint8_t *bytes, struct kv_step *ret_step)
 	return true;
 }
 
-/* The first step of the bytes. Returns its size, 0: there is none. */
+/* Decodes the step at the start of `bytes`. Returns its size, or 0 if it is truncated or invalid. */
 static size_t decode_step(const uint8_t *bytes, size_t size, struct kv_step *ret_step)
 {
 	struct kv_step step;
@@ -308,7 +308,7 @@ bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step)
 	if (steps->size == 0)
 		return false;
 	step_size = decode_step(steps->cursor, steps->size, ret_step);
-	raft_assert(step_size > 0); /* kv_steps_valid has seen it */
+	raft_assert(step_size > 0); /* the caller has validated the steps with kv_steps_valid() */
 	steps->cursor += step_size;
 	steps->size -= step_size;
 	return true;
@@ -368,7 +368,7 @@ void kv_result_encode(const struct kv_result *result, uint8_t *buf)
 	put_le64(buf + RESULT_OFFSET_NUMBER, (uint64_t)result->number);
 }
 
-/* The first result of the bytes. Returns its size, 0: there is none. */
+/* Decodes the result at the start of `bytes`. Returns its size, or 0 if it is truncated or invalid. */
 static size_t decode_result(const uint8_t *bytes, size_t size, struct kv_result *ret_result)
 {
 	struct kv_result result;

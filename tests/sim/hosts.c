@@ -187,7 +187,7 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 	return text;
 }
 
-/* The limit is twice the request timeout, because the bridge restarts a request's timer once when similar requests succeed again. */
+/* The limit is twice the request timeout, because the bridge restarts a request's timer once when requests of its kind succeed again. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
 {
 	uint64_t waited_ms = (host->sim->now_us - socket->heard_us) / 1000;
