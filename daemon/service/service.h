@@ -4,6 +4,8 @@
  *
  * Outside systemd everything degrades: log lines go to stderr, notifications nowhere.
  *
+ * Only the main thread may call these functions, because their state is static. Other threads return errors as values.
+ *
  * What this must not know: anything of this project but that it has members, terms and roles to put in
  * journal fields.
  */
