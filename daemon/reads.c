@@ -164,14 +164,36 @@ static void answer_item(struct member *member, struct client *client, const stru
 
 /* Batches ---------------------------------------------------------------------------------------------- */
 
+/* Returns the read at offset *at of the batch's items, and moves *at behind it. */
+static struct read_item batch_item(const struct batch *batch, size_t *at)
+{
+	struct read_item item;
+	memcpy(&item, batch->items + *at, sizeof item);
+	item.bytes = batch->items + *at + sizeof item;
+	*at += sizeof item + item.size;
+	return item;
+}
+
+/* Tells the store the keys of the batch's next gets. */
+static void expect_keys(const struct kv_store *store, const struct batch *batch)
+{
+	struct kv_expected keys[KV_EXPECTED_MAX];
+	unsigned n = 0;
+	size_t at = batch->next;
+	for (uint32_t k = 0; k < batch->n && k < KV_EXPECTED_MAX; k++) {
+		struct read_item item = batch_item(batch, &at);
+		if (item.type == KV_REQUEST_GET)
+			keys[n++] = (struct kv_expected){item.bytes, item.size};
+	}
+	if (n > 1)
+		kv_store_expect_keys(store, keys, n);
+}
+
 /* Takes the next read out of the batch. */
 static struct read_item batch_next(struct reads *reads, struct batch *batch)
 {
-	struct read_item item;
 	raft_assert(batch->n > 0);
-	memcpy(&item, batch->items + batch->next, sizeof item);
-	item.bytes = batch->items + batch->next + sizeof item;
-	batch->next += sizeof item + item.size;
+	struct read_item item = batch_item(batch, &batch->next);
 	batch->n--;
 	batch->client->waiting--;
 	reads->waiting--;
@@ -191,7 +213,10 @@ static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work
 {
 	uint64_t *answered = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
 	timing_end(&reads->timing, batch->ticket, true);
-	while (batch->n > 0 && !batch->client->blocked && member_turn_work(reads->member) < work_end) {
+	for (unsigned k = 0; batch->n > 0 && !batch->client->blocked && member_turn_work(reads->member) < work_end;
+	     k++) {
+		if (k % KV_EXPECTED_MAX == 0)
+			expect_keys(reads->member->store, batch);
 		struct read_item item = batch_next(reads, batch);
 		answer_item(reads->member, batch->client, &item);
 		++*answered;

@@ -230,6 +230,18 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 /* A smaller tree is in the processor's cache. */
 #define TREE_TO_FETCH_MIN ((uint64_t)6 * 1024 * 1024)
 
+void kv_store_expect_keys(const struct kv_store *store, const struct kv_expected *keys, unsigned n)
+{
+	struct kv_prefetch_key wanted[KV_EXPECTED_MAX];
+
+	raft_assert(n <= KV_EXPECTED_MAX);
+	if (store->tree.memory < TREE_TO_FETCH_MIN)
+		return;
+	for (unsigned i = 0; i < n; i++)
+		wanted[i] = (struct kv_prefetch_key){keys[i].bytes, keys[i].size};
+	kv_tree_prefetch(store->tree.root, wanted, n);
+}
+
 void kv_store_expect(const struct kv_store *store, const struct kv_expected *commands, unsigned n)
 {
 	struct kv_prefetch_key keys[KV_EXPECTED_MAX];
@@ -241,7 +253,7 @@ void kv_store_expect(const struct kv_store *store, const struct kv_expected *com
 		return;
 	for (unsigned i = 0; i < n; i++) {
 		uint16_t size = 0;
-		if (!kv_command_peek_key(commands[i].command, commands[i].size, &keys[n_keys].bytes, &size))
+		if (!kv_command_peek_key(commands[i].bytes, commands[i].size, &keys[n_keys].bytes, &size))
 			continue;
 		keys[n_keys++].size = size;
 	}

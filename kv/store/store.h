@@ -59,13 +59,14 @@ kv_store_free(struct kv_store *store); /* snapshots may outlive the store; NULL 
 struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *command,
 			       size_t size);
 
-/* Some commands that are applied next, at most KV_EXPECTED_MAX: what they will read is fetched for all of them at once, not one cache miss after
- * another. Changes nothing, and may be left out. */
+/* Announces up to KV_EXPECTED_MAX commands that are applied next, or keys that are read next. Their memory is fetched at once, not one
+ * cache miss after another. These calls change nothing, and may be left out. */
 #define KV_EXPECTED_MAX 16u
 struct kv_expected {
-	const uint8_t *command;
+	const uint8_t *bytes;
 	size_t size;
 };
+void kv_store_expect_keys(const struct kv_store *store, const struct kv_expected *keys, unsigned n);
 void kv_store_expect(const struct kv_store *store, const struct kv_expected *commands, unsigned n);
 
 /* Runs the steps of a transaction that writes nothing, on the state as it is. The store changes only the memory of the results, which are

@@ -646,6 +646,7 @@ static void expected_commands_change_nothing(void **state)
 	uint64_t hash = kv_store_hash(log.store);
 	kv_store_expect(log.store, expected, sizeof expected / sizeof expected[0]);
 	kv_store_expect(log.store, expected, 0);
+	kv_store_expect_keys(log.store, expected, sizeof expected / sizeof expected[0]);
 	assert_int_equal(kv_store_hash(log.store), hash);
 	log_free(&log);
 }
