@@ -54,26 +54,27 @@ const char *line_result_text(int result)
 	return "not a result";
 }
 
-/* Not 0 when one of the eight bytes at p ends or spoils an unquoted word: a byte up to the space, a quote or DEL. */
-static inline uint64_t find_special(const uint8_t *p)
+typedef uint8_t block __attribute__((vector_size(16)));
+
+/* Skips whole blocks of text that have no byte up to the space, no quote, no DEL and no byte above `highest`. Returns the new offset. */
+static inline size_t skip_plain_blocks(const uint8_t *text, size_t len, size_t at, uint8_t highest)
 {
-	const uint64_t ones = UINT64_MAX / 255;
-	uint64_t x;
-	memcpy(&x, p, sizeof x);
-	uint64_t low = x & (ones * 0x7f); /* no sum below carries into the next byte */
-	uint64_t fine = (low + ones * (0x7f - ' ')) & ((low ^ (ones * '"')) + ones * 0x7f) & ~(low + ones);
-	return ~(fine | x) & (ones * 0x80);
+	for (; len - at >= sizeof(block); at += sizeof(block)) {
+		block bytes;
+		uint64_t halves[2];
+		memcpy(&bytes, text + at, sizeof bytes);
+		block special = (block)((bytes <= ' ') | (bytes == '"') | (bytes == 0x7f) | (bytes > highest));
+		memcpy(halves, &special, sizeof halves);
+		if ((halves[0] | halves[1]) != 0)
+			break;
+	}
+	return at;
 }
 
 static int split_plain(const uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
 {
-	size_t end = *at;
-	raft_assert(end < len);
-	for (const uint8_t *p = text + end; len - end >= 32; p += 32, end += 32) /* a value may be long */
-		if ((find_special(p) | find_special(p + 8) | find_special(p + 16) | find_special(p + 24)) != 0)
-			break;
-	while (len - end >= 8 && find_special(text + end) == 0)
-		end += 8;
+	raft_assert(*at < len);
+	size_t end = skip_plain_blocks(text, len, *at, UINT8_MAX);
 	while (end < len && text[end] > ' ' && text[end] != '"' && text[end] != 0x7f)
 		end++;
 	if (end < len && text[end] != ' ')
@@ -251,16 +252,6 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 
 /* Writing words --------------------------------------------------------------------------------------- */
 
-/* 0 when all eight bytes are printable ASCII other than the space and the quote. */
-static inline uint64_t find_unprintable(const uint8_t *p)
-{
-	const uint64_t ones = UINT64_MAX / 255;
-	uint64_t x;
-	memcpy(&x, p, sizeof x);
-	/* Only a byte that is found itself borrows from the next one, or carries into it. */
-	return ((x - ones * 0x21) | ((x ^ (ones * '"')) - ones) | (x + ones) | x) & (ones * 0x80);
-}
-
 /* Length of the well-formed UTF-8 sequence of two bytes and more at data, 0 if there is none (Unicode 15, table 3-7).
  * The control characters U+0080 to U+009F count as none: a terminal obeys them. */
 static size_t utf8_sequence(const uint8_t *data, size_t size)
@@ -292,21 +283,13 @@ static size_t utf8_sequence(const uint8_t *data, size_t size)
 
 bool line_is_plain(const uint8_t *data, size_t size)
 {
-	size_t at = 0;
-	for (const uint8_t *p = data; size - at >= 32; p += 32, at += 32) /* most values are plain */
-		if ((find_unprintable(p) | find_unprintable(p + 8) | find_unprintable(p + 16) |
-		     find_unprintable(p + 24)) != 0)
-			break;
+	size_t at = skip_plain_blocks(data, size, 0, 0x7e); /* most values are ASCII */
 	while (at < size) {
-		if (size - at >= 8 && find_unprintable(data + at) == 0) {
-			at += 8;
-			continue;
-		}
 		if (data[at] >= 0x80) {
 			size_t length = utf8_sequence(data + at, size - at);
 			if (length == 0)
 				return false;
-			at += length;
+			at = skip_plain_blocks(data, size, at + length, 0x7e);
 			continue;
 		}
 		if (data[at] <= ' ' || data[at] == '"' || data[at] == 0x7f)
