@@ -74,7 +74,8 @@ def test_descriptions_of_clients(env):
     with RedisServer() as redis, Cluster(env, n_members=1) as cluster, Connection(redis.socket) as old, Connection(cluster.socket) as new:
         for command in ("INFO", "LIST"):
             expected, actual = ([field.split(b"=")[0] for field in client.ask("CLIENT", command).content.split()] for client in (old, new))
-            assert actual == [*expected, b"lib-name", b"lib-ver"], (expected, actual)
+            in_7_0 = [field for field in expected if field not in (b"lib-name", b"lib-ver", b"watch", b"io-thread")]
+            assert actual == [*in_7_0, b"lib-name", b"lib-ver"], (expected, actual)
 
 
 def test_lists_of_commands(env):
@@ -84,6 +85,8 @@ def test_lists_of_commands(env):
             return {name.content for name in client.ask("COMMAND", "LIST", *words).content}
 
         both = names(old) & names(new)
+        if b"redis_version:7.0." not in old.ask("INFO", "server").content:
+            both.remove(b"wait")  # later versions also list it as blocking
         categories = [name.content.decode() for name in old.ask("ACL", "CAT").content]
         filters = [("ACLCAT", name) for name in [*categories, "STRING", "other"]]
         filters += [("PATTERN", pattern) for pattern in ("GE*", "client|*", "*[st]", "")] + [("MODULE", "json")]
@@ -224,6 +227,18 @@ def restart_with_password(cluster, **file):
     wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), 10, "the bridge to serve clients")
 
 
+def exchange(address, pieces):
+    """Returns all replies until the connection closes, without the server's version, modules and numbers. Each piece waits for a reply."""
+    with Connection(address, timeout=10) as client:
+        replies = []
+        for piece in pieces:
+            client.send(piece)
+            replies.append(client.receive())
+        while not client.closed:
+            replies.append(client.receive())
+    return [re.sub(rb"(?s)\d[.]\d+[.]\d+|\r\n[$][56]\r\n|:\d+|modules.*", b"", reply) for reply in replies]
+
+
 def test_a_password_guards_the_tcp_port(env):
     """Before AUTH, a TCP client gets the same replies as from Redis with requirepass. The Unix socket needs no password."""
     port = free_ports(1)[0]
@@ -241,14 +256,9 @@ def test_a_password_guards_the_tcp_port(env):
         assert "chmod 600" in cluster.bridge.log_since_start() and not listens(port)
         write_password(cluster)
         wait_for(lambda: listens(port), 10, "the TCP port")
-        for raw in [b"".join(encode([word.encode() for word in words]) for words in requests), *malformed]:
-            replies = []
-            for address in (redis.socket, ("127.0.0.1", port)):
-                with Connection(address, timeout=10) as client:
-                    client.send(raw)
-                    replies.append([])
-                    while not client.closed:
-                        replies[-1].append(re.sub(rb"7[.]0[.]15|7[.]2[.]4|\r\n[$][56]\r\n|:\d+", b"", client.receive()))
+        for pieces in [[encode([word.encode() for word in words]) for words in requests], *([raw] for raw in malformed)]:
+            # Redis 8 drops the reply to a wrong password in a pipeline, so only the bridge gets one.
+            replies = [exchange(redis.socket, pieces), exchange(("127.0.0.1", port), [b"".join(pieces)])]
             assert replies[0] == replies[1], replies
         with Connection(cluster.socket) as client:
             assert client.ask("GET", "a").content is None

@@ -44,8 +44,8 @@ def same_shape(expected, actual):
 
 
 def greeting(expected, actual):
-    """Compares HELLO replies, ignoring the server's version and the connection's id."""
-    own = {b"version", b"id"}
+    """Compares HELLO replies, ignoring the server's version and the connection's id. Redis 8 also lists a built-in module."""
+    own = {b"version", b"id"} | ({b"modules"} if "vectorset" in repr(expected) else set())
     if not same_shape(expected, actual):
         return False
     pairs = [list(zip(tree.content[0::2], tree.content[1::2])) for tree in (expected, actual)]
