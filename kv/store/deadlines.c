@@ -5,6 +5,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
+#include "kv/store/transaction.h"
 #include "kv/store/tree_build.h"
 
 #include <stdlib.h>
@@ -125,7 +126,8 @@ void kv_deadlines_remove(struct kv_deadlines *deadlines, uint64_t deadline, cons
 	seek_due(deadlines, &due, &path);
 	raft_assert(path.found);
 	kv_tree_remove(&deadlines->tree, &path);
-	deadlines->count--;
+	if (--deadlines->count == 0)
+		deadlines->shift = (struct kv_shift){.exists = false};
 }
 
 uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
@@ -146,7 +148,7 @@ uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
 		(void)kv_path_settle(&path);
 	}
 	raft_assert(kv_path_record(&path) != NULL);
-	return deadline_of(kv_path_record(&path));
+	return kv_shift_add(deadlines->shift, deadline_of(kv_path_record(&path)));
 }
 
 /* Copies the keys from the path on with a deadline up to `time`. */
@@ -172,7 +174,7 @@ unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t time,
 	struct kv_path path;
 
 	kv_tree_seek(deadlines->tree.root, NULL, 0, &path);
-	return list_from(&path, time, ret_keys);
+	return list_from(&path, kv_shift_remove(deadlines->shift, time), ret_keys);
 }
 
 unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t deadline,
@@ -185,19 +187,28 @@ unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t dea
 	return list_from(&path, deadline, ret_keys);
 }
 
-void kv_deadlines_visit(const struct kv_deadlines *deadlines,
-			void (*visit)(void *arg, const uint8_t *key, size_t key_size), void *arg)
+uint64_t kv_shift_add(struct kv_shift shift, uint64_t stored)
 {
-	struct kv_node *root = deadlines->tree.root != NULL ? kv_node_ref(deadlines->tree.root) : NULL;
-	struct kv_path path;
+	if (stored == 0 || !shift.exists)
+		return stored;
+	if (shift.ms < 0 && stored <= (uint64_t)-shift.ms)
+		return 1;
+	return stored > KV_TIME_MAX - (uint64_t)shift.ms ? KV_TIME_MAX : stored + (uint64_t)shift.ms;
+}
 
-	kv_tree_seek(root, NULL, 0, &path);
-	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
-		const struct kv_record *record = kv_path_record(&path);
+uint64_t kv_shift_remove(struct kv_shift shift, uint64_t time)
+{
+	return shift.ms > 0 && time <= (uint64_t)shift.ms ? 0 : time - (uint64_t)shift.ms;
+}
 
-		visit(arg, kv_record_key(record) + DEADLINE_SIZE, kv_record_key_size(record) - DEADLINE_SIZE);
-	}
-	kv_node_unref(root);
+void kv_deadlines_move(struct kv_deadlines *deadlines, int64_t step_ms)
+{
+	int64_t ms;
+
+	if (__builtin_add_overflow(deadlines->shift.ms, step_ms, &ms) || ms == INT64_MIN)
+		ms = step_ms > 0 ? INT64_MAX : -INT64_MAX;
+	if (deadlines->count > 0)
+		deadlines->shift = (struct kv_shift){.ms = ms, .exists = true};
 }
 
 bool kv_deadlines_has(const struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size)

@@ -13,10 +13,23 @@
 #include "kv/store/limits.h"
 #include "kv/store/tree.h"
 
+/* All deadlines move at once by changing one number. Records and the index hold deadlines without it. It ends with the last deadline. */
+struct kv_shift {
+	int64_t ms;
+	bool exists; /* also when moves have cancelled each other: records may still hold deadlines above KV_TIME_MAX */
+};
+
 struct kv_deadlines {
 	struct kv_tree tree;
 	uint64_t count;
+	struct kv_shift shift;
 };
+
+/* The deadline that a record's number stands for, within 1 to KV_TIME_MAX. 0 stays 0. */
+uint64_t kv_shift_add(struct kv_shift shift, uint64_t stored);
+/* The largest number in a record that is due at this time; 0: none is. */
+uint64_t kv_shift_remove(struct kv_shift shift, uint64_t time);
+void kv_deadlines_move(struct kv_deadlines *deadlines, int64_t step_ms);
 
 /* The pair is not there yet / is there. */
 void kv_deadlines_add(struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
@@ -42,9 +55,6 @@ unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t time,
 /* The same for the keys of one deadline. */
 unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t deadline,
 			      struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
-/* Visits the keys that are in the index at the call. The visitor may change the index. */
-void kv_deadlines_visit(const struct kv_deadlines *deadlines,
-			void (*visit)(void *arg, const uint8_t *key, size_t key_size), void *arg);
 bool kv_deadlines_has(const struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
 void kv_deadlines_fini(struct kv_deadlines *deadlines);
 

@@ -101,7 +101,7 @@ static bool has_digest(const struct kv_record *record, uint64_t digest)
 	return hash_bytes(kv_record_value(record), kv_record_value_size(record)) == digest;
 }
 
-static bool holds_for(const struct kv_record *record, const struct kv_step *step)
+static bool holds_for(const struct kv_store *store, const struct kv_record *record, const struct kv_step *step)
 {
 	uint32_t size = kv_record_value_size(record);
 	int64_t number;
@@ -116,7 +116,7 @@ static bool holds_for(const struct kv_record *record, const struct kv_step *step
 		return kv_record_revision(record) == step->revision;
 	case KV_IF_UNCHANGED:
 		return kv_record_revision(record) == step->revision &&
-		       kv_record_deadline(record) == step->wanted_deadline;
+		       kv_store_deadline(store, record) == step->wanted_deadline;
 	case KV_IF_EQUAL:
 		return value_equals(record, step, size);
 	case KV_IF_DIFFERENT:
@@ -159,7 +159,8 @@ static uint8_t test_condition(struct operation *operation)
 		return KV_STEP_LIMIT;
 	if (condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST)
 		operation->run->store->effort += old_size(operation) / KV_EFFORT_BYTES;
-	holds = operation->record != NULL ? holds_for(operation->record, step) : holds_for_absent(step);
+	holds = operation->record != NULL ? holds_for(operation->run->store, operation->record, step)
+					  : holds_for_absent(step);
 	return holds ? KV_STEP_OK : KV_STEP_MISMATCH;
 }
 
@@ -274,7 +275,7 @@ static void write_value(struct operation *operation, const uint8_t *value, uint3
 				     .value = value,
 				     .value_size = value_size,
 				     .revision = operation->run->index,
-				     .deadline = operation->record != NULL ? kv_record_deadline(operation->record) : 0,
+				     .deadline = operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0,
 				     .lease = old_lease(operation),
 			     });
 }
@@ -285,7 +286,7 @@ static uint8_t run_get(struct operation *operation)
 {
 	if (operation->record == NULL)
 		return KV_STEP_NOT_FOUND;
-	operation->result.number = (int64_t)kv_record_deadline(operation->record);
+	operation->result.number = (int64_t)kv_store_deadline(operation->run->store, operation->record);
 	return give_old(operation) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
@@ -324,7 +325,7 @@ static uint8_t run_part(struct operation *operation)
 static uint8_t run_put(struct operation *operation)
 {
 	const struct kv_step *step = operation->step;
-	uint64_t old = operation->record != NULL ? kv_record_deadline(operation->record) : 0;
+	uint64_t old = operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0;
 	uint64_t deadline = new_deadline(operation, old);
 	uint64_t lease = step->deadline == KV_DEADLINE_KEEP ? old_lease(operation) : 0;
 
@@ -454,7 +455,7 @@ static uint8_t run_expire(struct operation *operation)
 
 	if (record == NULL)
 		return KV_STEP_NOT_FOUND;
-	old = kv_record_deadline(record);
+	old = kv_store_deadline(operation->run->store, record);
 	deadline = new_deadline(operation, old);
 	operation->result.number = (int64_t)old;
 	if (!deadline_rules_hold(operation->step, old, deadline))
@@ -486,7 +487,7 @@ static uint8_t run_copy(struct operation *operation, const struct kv_record *oth
 	write_key(operation, &(struct kv_content){.value = kv_record_value(other),
 						  .value_size = kv_record_value_size(other),
 						  .revision = run->index,
-						  .deadline = kv_record_deadline(other)});
+						  .deadline = kv_store_deadline(operation->run->store, other)});
 	if (step->operation == KV_STEP_MOVE) {
 		kv_tree_seek(run->store->tree.root, step->argument, step->argument_size, &path);
 		remove_other(run, step, &path);

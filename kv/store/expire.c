@@ -1,8 +1,7 @@
-/* Removes keys whose deadline has passed and keys of leases that have ended, a bounded number with each KV_EXPIRE. Moves deadlines. */
+/* Removes keys whose deadline has passed and keys of leases that have ended, a bounded number with each KV_EXPIRE. */
 #include "kv/store/state.h"
 
 #include "daemon/base/assert.h"
-#include "kv/store/transaction.h"
 
 /* What one KV_EXPIRE may still remove. */
 struct removal {
@@ -71,37 +70,6 @@ void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms)
 	do
 		n = kv_deadlines_list(&store->deadlines, time_ms, keys);
 	while (n > 0 && remove_keys(&removal, keys, n) == n);
-}
-
-struct move {
-	struct kv_store *store;
-	int64_t step_ms;
-};
-
-static void move_deadline(void *arg, const uint8_t *key, size_t key_size)
-{
-	const struct move *move = arg;
-	struct kv_path path;
-	int64_t deadline;
-
-	kv_tree_seek(move->store->tree.root, key, key_size, &path);
-	raft_assert(path.found);
-	const struct kv_record *record = kv_path_record(&path);
-	if (__builtin_add_overflow((int64_t)kv_record_deadline(record), move->step_ms, &deadline))
-		deadline = (int64_t)KV_TIME_MAX;
-	kv_store_count_effort(move->store, kv_record_value_size(record));
-	kv_store_write(move->store, &path, key, key_size,
-		       &(struct kv_content){.value = kv_record_value(record),
-					    .value_size = kv_record_value_size(record),
-					    .revision = kv_record_revision(record),
-					    .deadline = deadline > 0 ? (uint64_t)deadline : 1,
-					    .lease = kv_record_lease(record)});
-}
-
-/* Each key has as much time left as before, so watchers are told nothing. */
-void kv_store_move_deadlines(struct kv_store *store, int64_t step_ms)
-{
-	kv_deadlines_visit(&store->deadlines, move_deadline, &(struct move){.store = store, .step_ms = step_ms});
 }
 
 uint64_t kv_store_lease_due(const struct kv_store *store)

@@ -85,7 +85,7 @@ static inline bool kv_record_has_deadline(const struct kv_record *record)
 {
 	return (kv_record_flags(record) & KV_RECORD_HAS_DEADLINE) != 0;
 }
-uint64_t kv_record_deadline(const struct kv_record *record); /* 0: it has none */
+uint64_t kv_record_deadline(const struct kv_record *record); /* without the shift of deadlines.h; 0: it has none */
 uint64_t kv_record_lease(const struct kv_record *record);    /* 0: it belongs to none */
 
 /* All that a record has besides its key. */

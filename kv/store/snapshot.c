@@ -39,6 +39,7 @@ struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 	snapshot->hash = kv_store_hash(store);
 	snapshot->keys = store->keys;
 	snapshot->deadlines = store->deadlines.count;
+	snapshot->shift = store->deadlines.shift;
 	snapshot->record_bytes = store->keys * KV_RECORD_IMAGE_OFFSET_KEY + store->key_bytes + store->value_bytes +
 				 (store->deadlines.count + store->leases.keys.count) * KV_RECORD_NUMBER_SIZE;
 	snapshot->kept_replies = 0;
@@ -95,7 +96,7 @@ void kv_snapshot_walk(const struct kv_snapshot *snapshot, const uint8_t *from, s
 			.value = kv_record_value(record),
 			.value_size = kv_record_value_size(record),
 			.revision = kv_record_revision(record),
-			.deadline = kv_record_deadline(record),
+			.deadline = kv_shift_add(snapshot->shift, kv_record_deadline(record)),
 			.lease = kv_record_lease(record),
 		};
 

@@ -11,6 +11,7 @@
 #define KV_SNAPSHOT_VERSION_NONCES 2u	    /* sessions have nonces */
 #define KV_SNAPSHOT_VERSION_TRANSACTIONS 3u /* and keys have deadlines, or replies have results */
 #define KV_SNAPSHOT_VERSION_LEASES 4u	    /* and there are leases */
+#define KV_SNAPSHOT_VERSION_SHIFT 5u	    /* deadlines were moved; there may be no leases */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,
@@ -35,12 +36,14 @@ enum {
 	KV_SNAPSHOT_RESULTS_OFFSET_SIZE = 8,
 	KV_SNAPSHOT_RESULTS_OFFSET_BYTES = 12,
 
-	/* In version 4, before the keys. */
+	/* From version 4 on, before the keys. */
 	KV_SNAPSHOT_LEASES_OFFSET_NOW = 0,
 	KV_SNAPSHOT_LEASES_OFFSET_TIME = 8,
 	KV_SNAPSHOT_LEASES_OFFSET_COUNT = 16,
 	KV_SNAPSHOT_LEASES_OFFSET_RESERVED = 20,
 	KV_SNAPSHOT_LEASES_SIZE = 24,
+	KV_SNAPSHOT_LEASES_OFFSET_SHIFT = 24, /* in version 5 */
+	KV_SNAPSHOT_LEASES_SIZE_SHIFT = 32,
 	KV_SNAPSHOT_LEASE_OFFSET_ID = 0,
 	KV_SNAPSHOT_LEASE_OFFSET_ENDS = 8,
 	KV_SNAPSHOT_LEASE_SIZE = 16,

@@ -101,8 +101,10 @@ static void expect_next_item(struct kv_store_loader *loader)
 								   : KV_SNAPSHOT_SESSION_SIZE_NONCE);
 	else if (loader->results_left > 0)
 		expect_item(loader, KV_SNAPSHOT_RESULTS, KV_SNAPSHOT_RESULTS_OFFSET_BYTES);
-	else if (loader->version == KV_SNAPSHOT_VERSION_LEASES && !loader->leases_read)
-		expect_item(loader, KV_SNAPSHOT_LEASES, KV_SNAPSHOT_LEASES_SIZE);
+	else if (loader->version >= KV_SNAPSHOT_VERSION_LEASES && !loader->leases_read)
+		expect_item(loader, KV_SNAPSHOT_LEASES,
+			    loader->version == KV_SNAPSHOT_VERSION_LEASES ? KV_SNAPSHOT_LEASES_SIZE
+									  : KV_SNAPSHOT_LEASES_SIZE_SHIFT);
 	else if (loader->leases_left > 0)
 		expect_item(loader, KV_SNAPSHOT_LEASE, KV_SNAPSHOT_LEASE_SIZE);
 	else if (loader->keys_left > 0)
@@ -124,7 +126,7 @@ static int take_header(struct kv_store_loader *loader)
 	if (memcmp(bytes + KV_SNAPSHOT_OFFSET_MAGIC, KV_SNAPSHOT_MAGIC, strlen(KV_SNAPSHOT_MAGIC)) != 0)
 		return KV_LOAD_MAGIC;
 	uint16_t version = get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
-	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_LEASES)
+	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_SHIFT)
 		return KV_LOAD_VERSION;
 	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 ||
 	    (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
@@ -275,6 +277,7 @@ static int take_results_bytes(struct kv_store_loader *loader)
 static int take_leases(struct kv_store_loader *loader)
 {
 	struct kv_leases *leases = &loader->store->leases;
+	struct kv_shift *shift = &loader->store->deadlines.shift;
 
 	if (get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_RESERVED) != 0)
 		return KV_LOAD_RESERVED;
@@ -282,9 +285,15 @@ static int take_leases(struct kv_store_loader *loader)
 	leases->time_ms = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_TIME);
 	loader->leases_left = get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT);
 	loader->leases_read = true;
-	if (loader->leases_left == 0 || loader->leases_left > KV_LEASES_MAX || leases->now > KV_LEASE_TIME_MAX)
+	shift->exists = loader->version == KV_SNAPSHOT_VERSION_SHIFT;
+	shift->ms = shift->exists ? (int64_t)get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT) : 0;
+	if (shift->ms == INT64_MIN)
+		return KV_LOAD_RECORD;
+	if (loader->leases_left == 0 && (!shift->exists || leases->now != 0 || leases->time_ms != 0))
 		return KV_LOAD_LEASE;
-	if (!kv_leases_reserve(leases, loader->leases_left))
+	if (loader->leases_left > KV_LEASES_MAX || leases->now > KV_LEASE_TIME_MAX)
+		return KV_LOAD_LEASE;
+	if (loader->leases_left > 0 && !kv_leases_reserve(leases, loader->leases_left))
 		return KV_LOAD_MEMORY;
 	expect_next_item(loader);
 	return KV_LOAD_OK;
@@ -304,7 +313,7 @@ static int take_lease(struct kv_store_loader *loader)
 
 static uint16_t flags_of_version(uint16_t version)
 {
-	if (version == KV_SNAPSHOT_VERSION_LEASES)
+	if (version >= KV_SNAPSHOT_VERSION_LEASES)
 		return KV_RECORD_HAS_DEADLINE | KV_RECORD_HAS_LEASE;
 	return version == KV_SNAPSHOT_VERSION_TRANSACTIONS ? KV_RECORD_HAS_DEADLINE : 0;
 }
@@ -353,7 +362,7 @@ static int take_record_bytes(struct kv_store_loader *loader)
 	    kv_record_compare(loader->last, kv_record_key(record), kv_record_key_size(record), 0) >= 0)
 		return KV_LOAD_KEY_ORDER;
 	if (kv_record_has_deadline(record) &&
-	    (kv_record_deadline(record) == 0 || kv_record_deadline(record) > KV_TIME_MAX))
+	    (kv_record_deadline(record) == 0 || kv_store_deadline(loader->store, record) > KV_TIME_MAX))
 		return KV_LOAD_RECORD;
 	if ((kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0 &&
 	    !kv_leases_know(&loader->store->leases, kv_record_lease(record)))

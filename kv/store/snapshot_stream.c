@@ -60,6 +60,8 @@ struct kv_snapshot_stream *kv_snapshot_stream_free(struct kv_snapshot_stream *st
 
 static uint16_t version_of(const struct kv_snapshot *snapshot)
 {
+	if (snapshot->shift.exists)
+		return KV_SNAPSHOT_VERSION_SHIFT;
 	if (snapshot->leases.count > 0)
 		return KV_SNAPSHOT_VERSION_LEASES;
 	if (snapshot->deadlines > 0 || snapshot->has_transactions)
@@ -72,11 +74,12 @@ static size_t session_size(const struct kv_snapshot *snapshot)
 	return version_of(snapshot) == KV_SNAPSHOT_VERSION ? KV_SNAPSHOT_SESSION_SIZE : KV_SNAPSHOT_SESSION_SIZE_NONCE;
 }
 
-static uint64_t leases_size(const struct kv_snapshot *snapshot)
+/* 0: the stream has no such part. */
+static size_t leases_header_size(const struct kv_snapshot *snapshot)
 {
-	uint32_t count = snapshot->leases.count;
-
-	return count > 0 ? KV_SNAPSHOT_LEASES_SIZE + (uint64_t)count * KV_SNAPSHOT_LEASE_SIZE : 0;
+	if (snapshot->shift.exists)
+		return KV_SNAPSHOT_LEASES_SIZE_SHIFT;
+	return snapshot->leases.count > 0 ? KV_SNAPSHOT_LEASES_SIZE : 0;
 }
 
 uint64_t kv_snapshot_stream_size(const struct kv_snapshot *snapshot)
@@ -84,7 +87,8 @@ uint64_t kv_snapshot_stream_size(const struct kv_snapshot *snapshot)
 	return KV_SNAPSHOT_HEADER_SIZE + (uint64_t)snapshot->session_count * session_size(snapshot) +
 	       snapshot->kept_replies * KV_SNAPSHOT_REPLY_SIZE +
 	       (uint64_t)snapshot->results.count * KV_SNAPSHOT_RESULTS_OFFSET_BYTES + snapshot->results.bytes +
-	       leases_size(snapshot) + snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
+	       leases_header_size(snapshot) + (uint64_t)snapshot->leases.count * KV_SNAPSHOT_LEASE_SIZE +
+	       snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
 }
 
 /* Each of these makes the next span, which may be empty, and says what comes after it. --------------------- */
@@ -119,7 +123,7 @@ static void begin_records(struct kv_snapshot_stream *stream)
 
 static void begin_leases(struct kv_snapshot_stream *stream)
 {
-	if (stream->snapshot->leases.count > 0)
+	if (leases_header_size(stream->snapshot) > 0)
 		stream->next = KV_SNAPSHOT_LEASES;
 	else
 		begin_records(stream);
@@ -194,12 +198,15 @@ static void write_leases(struct kv_snapshot_stream *stream)
 {
 	const struct kv_leases *leases = &stream->snapshot->leases;
 
-	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_NOW, leases->now);
-	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_TIME, leases->time_ms);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_NOW, leases->count > 0 ? leases->now : 0);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_TIME, leases->count > 0 ? leases->time_ms : 0);
 	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT, leases->count);
 	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_RESERVED, 0);
-	span_from_buf(stream, KV_SNAPSHOT_LEASES_SIZE);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT, (uint64_t)stream->snapshot->shift.ms);
+	span_from_buf(stream, leases_header_size(stream->snapshot));
 	stream->next = KV_SNAPSHOT_LEASE;
+	if (leases->count == 0)
+		begin_records(stream);
 }
 
 static void write_lease(struct kv_snapshot_stream *stream)

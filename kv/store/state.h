@@ -44,6 +44,7 @@ struct kv_snapshot {
 	uint64_t record_bytes;		/* images of all records */
 	uint64_t kept_replies;		/* of all sessions */
 	uint64_t deadlines;		/* keys that have one */
+	struct kv_shift shift;
 	struct kv_leases leases;	/* without the index of their keys */
 	bool has_nonces;		/* some session has one */
 	bool has_transactions;		/* among the kept replies */
@@ -59,6 +60,11 @@ static inline void kv_store_count(struct kv_store *store, const struct kv_record
 	store->key_bytes += kv_record_key_size(record);
 	store->value_bytes += kv_record_value_size(record);
 	store->hash += kv_record_hash(record);
+}
+
+static inline uint64_t kv_store_deadline(const struct kv_store *store, const struct kv_record *record)
+{
+	return kv_shift_add(store->deadlines.shift, kv_record_deadline(record));
 }
 
 /* Work on one key, and on so many bytes. */
@@ -80,6 +86,5 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 				  size_t size);
 /* expire.c */
 void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms);
-void kv_store_move_deadlines(struct kv_store *store, int64_t step_ms);
 
 #endif

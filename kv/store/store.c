@@ -7,9 +7,14 @@
 #include "kv/store/store.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
+#include "daemon/base/hash.h"
+#include "daemon/base/minmax.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>
+
+#define SHIFT_HASH_SEED 4u
 
 const char *kv_status_name(uint8_t status)
 {
@@ -97,10 +102,17 @@ static void discount(struct kv_store *store, const struct kv_record *record)
 void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
 		    const struct kv_content *content)
 {
+	struct kv_content shifted;
+
 	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES; /* copied and hashed */
 	count_index_effort(store, key_size, content->deadline, content->lease);
 	if (path->found)
 		discount(store, kv_path_record(path));
+	if (content->deadline != 0 && store->deadlines.shift.exists) {
+		shifted = *content;
+		shifted.deadline = max_u64(kv_shift_remove(store->deadlines.shift, content->deadline), 1);
+		content = &shifted;
+	}
 	kv_store_count(store, kv_tree_put(&store->tree, path, key, key_size, content));
 	if (content->deadline != 0)
 		kv_deadlines_add(&store->deadlines, content->deadline, key, key_size);
@@ -188,7 +200,7 @@ static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, u
 		kv_store_expire(store, index, time_ms);
 		return (struct kv_reply){.status = KV_OK};
 	case KV_MOVE_DEADLINES:
-		kv_store_move_deadlines(store, (int64_t)command->expected);
+		kv_deadlines_move(&store->deadlines, (int64_t)command->expected);
 		return (struct kv_reply){.status = KV_OK};
 	case KV_LEASE:
 		return apply_lease(store, index, time_ms, command);
@@ -278,7 +290,11 @@ bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_s
 
 uint64_t kv_store_hash(const struct kv_store *store)
 {
-	return store->hash + store->sessions.hash + kv_leases_hash(&store->leases);
+	uint64_t hash = store->hash + store->sessions.hash + kv_leases_hash(&store->leases);
+	uint8_t shift[8];
+
+	put_le64(shift, (uint64_t)store->deadlines.shift.ms);
+	return hash + (store->deadlines.shift.exists ? hash_seeded(shift, sizeof(shift), SHIFT_HASH_SEED) : 0);
 }
 
 uint64_t kv_store_kept_memory(const struct kv_store *store)
@@ -295,6 +311,8 @@ unsigned kv_store_level(const struct kv_store *store)
 {
 	bool newer = store->deadlines.count > 0;
 
+	if (store->deadlines.shift.exists)
+		return kv_command_level(&(struct kv_command){.operation = KV_MOVE_DEADLINES});
 	if (store->leases.count > 0)
 		return KV_COMMAND_LEVEL_LEASE;
 	for (const struct kv_session *i = store->sessions.oldest; i != NULL && !newer; i = i->newer)

@@ -445,10 +445,13 @@ static void moving_changes_every_deadline_once_and_nothing_else(void **state)
 		(void)run(&bench, STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = i, ARGUMENT("v")));
 	}
 	uint64_t revision = run(&bench, STEP(KV_STEP_GET, "7")).revision;
-	struct kv_snapshot *snapshot = kv_store_snapshot(bench.store); /* forces copy-on-write of the records */
+	uint64_t effort = kv_store_effort(bench.store), hash = kv_store_hash(bench.store);
 	move_deadlines(&bench, 100);
-	kv_snapshot_free(snapshot);
 	move_deadlines(&bench, -30);
+	assert_int_equal(kv_store_effort(bench.store), effort + 2); /* however many deadlines there are */
+	assert_true(kv_store_hash(bench.store) != hash);
+	assert_int_equal(kv_store_next_deadline(bench.store, 0), NOW + 71);
+	assert_int_equal(kv_store_level(bench.store), 5);
 	for (unsigned i = 1; i <= 500; i++) {
 		(void)snprintf(key, sizeof(key), "%u", i);
 		assert_int_equal(deadline_of(&bench, key), NOW + i + 70);
@@ -459,7 +462,38 @@ static void moving_changes_every_deadline_once_and_nothing_else(void **state)
 	move_deadlines(&bench, INT64_MAX);
 	assert_int_equal(deadline_of(&bench, "7"), KV_TIME_MAX);
 	move_deadlines(&bench, INT64_MIN);
+	move_deadlines(&bench, INT64_MIN);
 	assert_int_equal(deadline_of(&bench, "7"), 1);
+	bench_free(&bench);
+}
+
+static void deadlines_after_a_move_are_exact_and_survive_a_snapshot(void **state)
+{
+	struct bench bench = bench_new();
+	struct kv_store_loader *loader = kv_store_load_new();
+	size_t size;
+
+	(void)state;
+	(void)run(&bench, STEP(KV_STEP_PUT, "old", .deadline = KV_DEADLINE_AFTER, .time = 50));
+	move_deadlines(&bench, -30);
+	(void)run(&bench, STEP(KV_STEP_PUT, "new", .deadline = KV_DEADLINE_AFTER, .time = 25));
+	(void)run(&bench, STEP(KV_STEP_PUT, "last", .deadline = KV_DEADLINE_AT, .time = KV_TIME_MAX));
+	uint8_t *bytes = write_snapshot(bench.store, &size);
+	assert_int_equal(get_le16(bytes + 4), 5);
+	assert_true(all_zero(bytes + 32, 24) && (int64_t)get_le64(bytes + 56) == -30);
+	kv_store_free(bench.store);
+	assert_int_equal(kv_store_load_feed(loader, bytes, size), KV_LOAD_OK);
+	assert_int_equal(kv_store_load_finish(loader, &bench.store), KV_LOAD_OK);
+	assert_int_equal(deadline_of(&bench, "last"), KV_TIME_MAX);
+	bench.time_ms = NOW + 24;
+	expire(&bench);
+	assert_int_equal(deadline_of(&bench, "old"), -1);
+	assert_int_equal(deadline_of(&bench, "new"), NOW + 25);
+	put(&bench, "new", "");
+	put(&bench, "last", "");
+	assert_int_equal(kv_store_level(bench.store), RAFT_LEVEL_MIN); /* the shift has ended with the last deadline */
+	kv_store_load_free(loader);
+	free(bytes);
 	bench_free(&bench);
 }
 
@@ -479,6 +513,7 @@ int main(void)
 		cmocka_unit_test(what_no_store_writes_is_refused),
 		cmocka_unit_test(unused_features_leave_no_trace),
 		cmocka_unit_test(moving_changes_every_deadline_once_and_nothing_else),
+		cmocka_unit_test(deadlines_after_a_move_are_exact_and_survive_a_snapshot),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
