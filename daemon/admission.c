@@ -3,6 +3,7 @@
 
 #include "daemon/base/hash.h"
 #include "daemon/base/minmax.h"
+#include "kv/store/ring.h"
 
 /* A twentieth of store_max, and at most the size of two largest values. */
 #define MARGIN_PARTS 20U
@@ -19,13 +20,15 @@ static bool is_nothing(const struct kv_growth *growth)
 }
 
 /* An amount that is above its limit already stops only what adds to it. */
-static bool fits(const struct admission_limit *limit, struct kv_amount reserved, struct kv_amount added)
+static bool fits(const struct admission_limit *limit, const struct kv_growth *reserved, const struct kv_growth *growth)
 {
-	struct kv_amount total = sum(sum(limit->used, reserved), added);
+	const struct kv_amount *added = &growth->most;
+	struct kv_amount total = sum(sum(limit->used, reserved->most), *added);
 
-	return (added.keys == 0 || total.keys <= limit->max.keys) &&
-	       (added.bytes == 0 || total.bytes <= limit->max.bytes) &&
-	       (added.memory == 0 || total.memory <= limit->max.memory);
+	total.memory += kv_split_memory(limit->used_slots, reserved->slots + growth->slots);
+	return (added->keys == 0 || total.keys <= limit->max.keys) &&
+	       (added->bytes == 0 || total.bytes <= limit->max.bytes) &&
+	       (added->memory == 0 || total.memory <= limit->max.memory);
 }
 
 void admission_update(struct admission *admission, uint64_t term, uint64_t last_index, uint64_t applied)
@@ -65,7 +68,7 @@ static bool is_too_large(const struct admission_limit *limit, const struct kv_gr
 {
 	if (needs_no_room(limit, growth))
 		return false;
-	return (limit->full && growth->enlarges) || !fits(limit, (struct kv_amount){.keys = 0}, growth->most);
+	return (limit->full && growth->enlarges) || !fits(limit, &(struct kv_growth){.slots = 0}, growth);
 }
 
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
@@ -82,8 +85,9 @@ static enum admission_verdict judge(const struct admission *admission, const str
 				    const struct kv_growth *any)
 {
 	const struct kv_growth reserved = {.most = sum(admission->older.most, admission->newer.most),
+					   .slots = admission->older.slots + admission->newer.slots,
 					   .moves = admission->older.moves || admission->newer.moves};
-	bool reservation_fits = fits(limit, reserved.most, any->most);
+	bool reservation_fits = fits(limit, &reserved, any);
 
 	if ((reservation_fits && !limit->full) || kv_store_has_applied(store, command))
 		return ADMISSION_ACCEPT;
@@ -103,6 +107,8 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 	uint64_t largest = max_u64(admission->older.largest, admission->newer.largest);
 	struct kv_growth any = kv_command_growth_after(store, largest, command, limit->prefix, limit->prefix_size);
 
+	if (limit->sessions_full && command->sequence >= command->acknowledged + KV_RING_CAPACITY_MIN)
+		return ADMISSION_WAIT; /* until the client has acknowledged earlier replies */
 	if (is_nothing(&any))
 		return ADMISSION_ACCEPT;
 	if (admission->inherited != 0 ||
@@ -114,6 +120,7 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 	admission->priority_until_us = 0;
 	if (verdict == ADMISSION_ACCEPT) {
 		admission->newer.most = sum(admission->newer.most, any.most);
+		admission->newer.slots += any.slots;
 		admission->newer.moves |= any.moves;
 		admission->newer.largest = max_u64(admission->newer.largest, any.largest);
 	}
@@ -132,6 +139,8 @@ struct admission_limit admission_store_limit(const struct kv_store *store, uint6
 	return (struct admission_limit){
 		.used = {.memory = memory},
 		.max = {.keys = ADMISSION_UNLIMITED, .bytes = ADMISSION_UNLIMITED, .memory = store_max},
+		.used_slots = kv_store_slots(store),
+		.sessions_full = kv_store_kept_memory(store) >= ADMISSION_KEPT_MAX,
 		.full = memory >= admission_full_from(store_max),
 	};
 }

@@ -23,10 +23,15 @@ struct admission_limit {
 	size_t prefix_size;
 	struct kv_amount used;
 	struct kv_amount max; /* ADMISSION_UNLIMITED: this amount has no limit */
+	uint64_t used_slots;  /* kv_store_slots, for a limit of memory */
+	bool sessions_full;   /* sessions keep so many replies that none may keep more */
 	bool full;	      /* no write that enlarges is accepted, even if it fits */
 	uint64_t counters_below; /* while used.bytes is below this, the digits that numbers may gain need not fit */
 };
 #define ADMISSION_UNLIMITED UINT64_MAX
+
+/* Of kv_store_kept_memory. Results alone stay below it (KV_KEPT_RESULTS_SIZE_MAX); the rest is for the replies. */
+#define ADMISSION_KEPT_MAX ((uint64_t)128 * 1024 * 1024)
 
 #define ADMISSION_WAITED_SLOTS 64U
 /* Others wait for a session at most this long: twice the longest pause of a bridge before it sends a write again. */
@@ -59,8 +64,8 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
 			    const struct kv_command *command);
 
-/* The memory from which a store counts as full. The rest up to store_max is for the last writes, for numbers that gain digits, for nodes that
- * split, and for the replies that sessions keep. */
+/* The memory from which a store counts as full. The rest up to store_max is for the last writes, for numbers that gain digits,
+ * and for the nodes of keys that get another deadline or name. */
 uint64_t admission_full_from(uint64_t store_max);
 /* The limit of the whole store's memory. */
 struct admission_limit admission_store_limit(const struct kv_store *store, uint64_t store_max);

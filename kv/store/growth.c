@@ -15,12 +15,19 @@
 #define ROUNDING 15U
 /* The bytes of a record besides key and value, rounded up. */
 #define RECORD_OVERHEAD 41U
-/* A leaf and its part of the inner nodes, divided by the least number of keys in a leaf. */
-#define NODE_SHARE ((sizeof(struct kv_node) + sizeof(struct kv_node) / 4) / KV_NODE_SLOTS_MIN)
+#define LEAF_MEMORY                                                                                                    \
+	(sizeof(struct kv_node) + 16 + RECORD_OVERHEAD + KV_RECORD_NUMBER_SIZE +                                       \
+	 KV_KEY_SIZE_MAX) /* with its separator */
+#define INNER_MEMORY (sizeof(struct kv_node) + 16 + KV_NODE_SLOTS * sizeof(struct kv_node *))
+/* A node that was split or merged has room for at least KV_NODE_SLOTS_MIN - 1 keys. Those and the one that splits it pay for the next node. */
+#define SLOT_MEMORY ((LEAF_MEMORY + INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
+#define TREES 3U
+#define INNER_LEVELS_MAX 8U /* for 64 billion keys */
 
 struct estimate {
-	const struct kv_store *store;	/* NULL: no key is known */
-	const struct kv_store *sources; /* without `store`: a key with the prefix has the size that it has here, or at most `largest` */
+	const struct kv_store *store; /* NULL: no key is known */
+	const struct kv_store *
+		sources; /* without `store`: a key with the prefix has the size that it has here, or at most `largest` */
 	const uint8_t *prefix;
 	size_t prefix_size;
 	uint64_t largest;  /* no value is larger that earlier steps or commands wrote */
@@ -56,10 +63,10 @@ static uint64_t source_size(const struct estimate *estimate, const struct kv_ste
 	return value_size_of(kv_tree_find(store->tree.root, step->argument, step->argument_size));
 }
 
-/* The nodes and the separator that a key needs in a tree. */
-static uint64_t tree_share(size_t key_size)
+static void add_slot(struct estimate *estimate)
 {
-	return NODE_SHARE + (RECORD_OVERHEAD + key_size) / KV_NODE_SLOTS_MIN + 1;
+	estimate->growth.slots++;
+	estimate->growth.most.memory += SLOT_MEMORY;
 }
 
 static void add_bytes(struct estimate *estimate, uint64_t bytes)
@@ -73,7 +80,7 @@ static bool add_value(struct estimate *estimate, const struct kv_record *record,
 {
 	if (record == NULL) {
 		estimate->growth.most.keys++;
-		estimate->growth.most.memory += tree_share(key_size);
+		add_slot(estimate);
 		add_bytes(estimate, RECORD_OVERHEAD + key_size + value_size);
 	} else if (value_size > value_size_of(record)) {
 		add_bytes(estimate, value_size - value_size_of(record) + ROUNDING);
@@ -101,7 +108,8 @@ static bool add_number(struct estimate *estimate, const struct kv_record *record
 	if (record != NULL && (kv_record_flags(record) & flag) != 0)
 		return false;
 	add_bytes(estimate, KV_RECORD_NUMBER_SIZE + ROUNDING);
-	estimate->growth.most.memory += RECORD_OVERHEAD + index_key_size + tree_share(index_key_size);
+	estimate->growth.most.memory += RECORD_OVERHEAD + index_key_size;
+	add_slot(estimate);
 	return true;
 }
 
@@ -138,7 +146,9 @@ static bool add_longer_name(struct estimate *estimate, const struct kv_step *ste
 		return false;
 	gain = step->key_size - step->argument_size + ROUNDING;
 	add_bytes(estimate, gain);
-	estimate->growth.most.memory += gain + 2 * (gain / KV_NODE_SLOTS_MIN + 1);
+	estimate->growth.most.memory += gain;
+	add_slot(estimate);
+	add_slot(estimate);
 	return true;
 }
 
@@ -231,6 +241,21 @@ struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t 
 		.sources = store, .prefix = prefix, .prefix_size = prefix_size, .largest = largest_before};
 
 	return add_command(&estimate, command);
+}
+
+uint64_t kv_store_slots(const struct kv_store *store)
+{
+	return store->keys + store->deadlines.count + store->leases.keys.count;
+}
+
+/* Only nodes that are more than three quarters full split before they are paid for. Each tree may also need a new root. */
+uint64_t kv_split_memory(uint64_t used_slots, uint64_t new_slots)
+{
+	uint64_t full_leaves = used_slots / (KV_NODE_SLOTS - KV_NODE_SLOTS_MIN);
+	uint64_t full_inner = used_slots / ((uint64_t)(KV_NODE_SLOTS_MIN - 1) * (KV_NODE_SLOTS - KV_NODE_SLOTS_MIN));
+
+	return (min_u64(new_slots, full_leaves + TREES) * LEAF_MEMORY) +
+	       (min_u64(new_slots * INNER_LEVELS_MAX, full_inner + TREES) * INNER_MEMORY);
 }
 
 bool kv_store_has_applied(const struct kv_store *store, const struct kv_command *command)

@@ -191,11 +191,6 @@ uint64_t kv_leases_hash(const struct kv_leases *leases)
 	return hash;
 }
 
-uint64_t kv_leases_memory(const struct kv_leases *leases)
-{
-	return leases->capacity * sizeof(leases->slots[0]) + leases->keys.tree.memory;
-}
-
 bool kv_leases_restore(struct kv_leases *leases, const struct kv_lease *lease)
 {
 	if (lease->id == 0 || (leases->count > 0 && lease->id <= leases->slots[leases->count - 1].id) ||

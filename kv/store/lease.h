@@ -57,7 +57,6 @@ void kv_leases_close(struct kv_leases *leases, uint64_t id);
 uint64_t kv_leases_due(const struct kv_leases *leases);
 
 uint64_t kv_leases_hash(const struct kv_leases *leases); /* 0 without leases */
-uint64_t kv_leases_memory(const struct kv_leases *leases);
 
 /* Makes room. False: no memory. */
 bool kv_leases_reserve(struct kv_leases *leases, uint32_t count);

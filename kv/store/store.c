@@ -299,12 +299,13 @@ uint64_t kv_store_hash(const struct kv_store *store)
 
 uint64_t kv_store_kept_memory(const struct kv_store *store)
 {
-	return store->sessions.memory + store->sessions.results.tree.memory;
+	return store->sessions.memory + store->sessions.results.tree.memory +
+	       store->leases.capacity * sizeof(store->leases.slots[0]);
 }
 
 uint64_t kv_store_memory(const struct kv_store *store)
 {
-	return sizeof(*store) + store->tree.memory + kv_store_kept_memory(store) + store->deadlines.tree.memory + kv_leases_memory(&store->leases);
+	return sizeof(*store) + store->tree.memory + store->deadlines.tree.memory + store->leases.keys.tree.memory;
 }
 
 unsigned kv_store_level(const struct kv_store *store)

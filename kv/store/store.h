@@ -103,7 +103,7 @@ struct kv_stats {
 	uint64_t keys;
 	uint64_t key_bytes;
 	uint64_t value_bytes;
-	uint64_t memory_bytes; /* allocated for items and nodes, allocator overhead estimated, sessions included */
+	uint64_t memory_bytes; /* of keys, values and their indexes; the allocator's overhead is estimated */
 	uint64_t nodes;
 	uint64_t sessions;
 	uint64_t deadlines; /* keys that have one */
@@ -117,7 +117,7 @@ void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats);
 
 /* kv_stats.memory_bytes, for frequent use. */
 uint64_t kv_store_memory(const struct kv_store *store);
-/* The part of it that sessions keep for repeated requests. */
+/* The memory of leases and sessions, with the replies and results that are kept for repeated requests. It comes on top of kv_store_memory. */
 uint64_t kv_store_kept_memory(const struct kv_store *store);
 
 /* How many bytes of values the answer to the command would have now, or a few more. */

@@ -74,7 +74,7 @@ void sim_member_snapshot(struct sim *sim, unsigned number)
 static struct admission_limit limit_of(const struct sim *sim, const struct kv_store *store)
 {
 	if (sim->plan.store_bytes % 2 == 0)
-		return admission_store_limit(store, sim->plan.store_bytes);
+		return admission_store_limit(store, sim->plan.store_bytes + kv_split_memory(0, UINT32_MAX));
 	return (struct admission_limit){.used = {.bytes = kv_prefix_usage(store, NULL, 0).bytes},
 					.max = {ADMISSION_UNLIMITED, sim->plan.store_bytes / 8, ADMISSION_UNLIMITED}};
 }
@@ -85,10 +85,9 @@ void sim_member_check_memory(struct sim *sim, unsigned number)
 	if (sim->plan.store_bytes == 0 || sim->calm)
 		return;
 	struct admission_limit limit = limit_of(sim, store);
-	uint64_t bytes = kv_prefix_usage(store, NULL, 0).bytes;
-	if (bytes > limit.max.bytes || bytes > limit.max.memory)
+	if (limit.used.bytes > limit.max.bytes || limit.used.memory > limit.max.memory)
 		sim_fail(sim, "member %u runs out of memory: its keys take %llu bytes", number + 1,
-			 (unsigned long long)bytes);
+			 (unsigned long long)(limit.used.bytes + limit.used.memory));
 }
 
 /* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a refused command are refused

@@ -255,6 +255,61 @@ static void copies_of_small_values_do_not_wait(void **state)
 	bench_free(&leader.bench);
 }
 
+/* Every leaf is full, and one transaction puts a key into each. */
+static void nodes_that_split_stay_within_the_limit(void **state)
+{
+	enum { LEAVES = 200, IN_ORDER = KV_NODE_SLOTS * 3 / 4 };
+	static char keys[LEAVES][16];
+	struct kv_step steps[LEAVES];
+	struct bench bench = bench_new();
+	struct admission admission = {.term = 1};
+
+	(void)state;
+	for (unsigned pass = 0; pass < 2; pass++)
+		for (unsigned k = 0; k < LEAVES * IN_ORDER; k += pass == 0 ? 1 : 3) {
+			(void)snprintf(keys[0], sizeof keys[0], "%06u%s", k, pass == 0 ? "" : "a");
+			put(&bench, keys[0], "");
+		}
+	for (unsigned k = 0; k < LEAVES; k++) {
+		(void)snprintf(keys[k], sizeof keys[k], "%06ub", (k * IN_ORDER) + 7);
+		steps[k] = STEP(KV_STEP_PUT, keys[k]);
+	}
+	struct kv_command command = command_of(steps, LEAVES);
+	uint64_t before = kv_store_memory(bench.store);
+	struct admission_limit limit = admission_store_limit(bench.store, before);
+	limit.full = false;
+	while (admission_judge(&admission, &limit, bench.store, &command, 1) != ADMISSION_ACCEPT)
+		limit.max.memory += 1000;
+	(void)bench_apply(&bench, &command);
+	assert_in_range(kv_store_memory(bench.store), before + (LEAVES / 2 * sizeof(struct kv_node)), limit.max.memory);
+	free_command(&command);
+	bench_free(&bench);
+}
+
+/* A bridge that dies leaves its results behind, and nothing that an operator can delete would free them. */
+static void what_sessions_keep_has_a_limit_of_its_own(void **state)
+{
+	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = 4 * MIB};
+	struct kv_command get = command_of(&STEP(KV_STEP_GET, "large", .flags = KV_STEP_VALUE), 1);
+
+	(void)state;
+	(void)run(&leader.bench, STEP(KV_STEP_OVERWRITE, "large", .first = 999999, ARGUMENT("x")));
+	get.session = bench_apply(&leader.bench, &(struct kv_command){.operation = KV_REGISTER}).revision;
+	for (get.sequence = get.acknowledged = 1; get.sequence < 100; get.sequence++)
+		assert_int_equal(bench_apply(&leader.bench, &get).status, KV_DONE);
+	assert_in_range(kv_store_kept_memory(leader.bench.store), 60 * MIB, ADMISSION_KEPT_MAX - 1);
+	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_PUT, "new", ARGUMENT(""))), ADMISSION_ACCEPT);
+
+	struct admission_limit limit = admission_store_limit(leader.bench.store, leader.store_max);
+	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
+	limit.sessions_full = true;
+	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_WAIT);
+	get.acknowledged = get.sequence;
+	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
+	free_command(&get);
+	bench_free(&leader.bench);
+}
+
 static void a_write_that_waits_twice_goes_first(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = MIB, .now_us = 1};
@@ -286,6 +341,8 @@ int main(void)
 		cmocka_unit_test(accepted_writes_never_pass_the_limit),
 		cmocka_unit_test(a_full_store_takes_what_enlarges_nothing),
 		cmocka_unit_test(copies_of_small_values_do_not_wait),
+		cmocka_unit_test(nodes_that_split_stay_within_the_limit),
+		cmocka_unit_test(what_sessions_keep_has_a_limit_of_its_own),
 		cmocka_unit_test(a_write_that_waits_twice_goes_first),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -242,7 +242,7 @@ static void window_is_exact_and_opens_again(void **state)
 	assert_reply(put(&log, session, next, 1), KV_WINDOW_FULL, 0);
 	assert_int_equal(stats_of(&log).keys, 0);
 	assert_reply(nothing(&log, session, 1, 1), KV_OK, 0);
-	full = stats_of(&log).memory_bytes;
+	full = kv_store_kept_memory(log.store);
 	/* The very request that was refused goes through once it acknowledges one reply. */
 	assert_int_equal(put(&log, session, next, 2).status, KV_OK);
 	assert_revision(&log, log.index);
@@ -250,7 +250,7 @@ static void window_is_exact_and_opens_again(void **state)
 	/* All acknowledged: the memory comes back. */
 	assert_int_equal(put(&log, session, next + 1, next + 1).status, KV_OK);
 	kv_store_check(log.store);
-	assert_true(stats_of(&log).memory_bytes + KV_SESSION_WINDOW * 8 / 2 < full);
+	assert_true(kv_store_kept_memory(log.store) + KV_SESSION_WINDOW * 8 / 2 < full);
 	log_free(&log);
 }
 
