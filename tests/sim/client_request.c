@@ -145,6 +145,7 @@ void client_begin_request(struct sim *sim, unsigned number)
 		request->value = sim_random_u64(&sim->random_client);
 		request->expected = sim->lease;
 		request->level = sim->committed.level;
+		request->greedy = sim->plan.effort_us != 0 || sim->plan.store_bytes != 0;
 	}
 	if (kind == REQUEST_LEASE)
 		draw_lease(sim, request);
@@ -201,7 +202,8 @@ static struct replicator_command encode(const struct request *request, uint64_t 
 	if (request->kind == REQUEST_TRANSACTION) {
 		command.value = steps;
 		command.value_size =
-			sim_transaction_draw(request->value, request->floor, request->expected, request->level, steps);
+			sim_transaction_draw(request->value, request->floor, request->expected, request->level,
+					     request->greedy, steps);
 		command.expected = 0;
 	}
 	if (request->kind == REQUEST_LEASE) {

@@ -116,7 +116,7 @@ static void draw_steps(struct sim_random *random, const struct sim *sim, struct 
 	command->value = steps;
 	do
 		command->value_size = sim_transaction_draw(sim_random_u64(random), sim->acknowledged, sim->lease,
-							   sim->committed.level, steps);
+							   sim->committed.level, false, steps);
 	while (kv_command_size(command) > COMMAND_MAX);
 }
 

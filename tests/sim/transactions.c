@@ -11,11 +11,13 @@
 #define TXN_KEY_SIZE 5u
 #define TEXT_MAX 40u
 #define FAR_PLACE 600 /* a write at this offset makes a value that is large for the simulator's small stores */
+#define FARTHEST_PLACE 12000u
+#define LONG_KEY_SIZE 200u
 #define TTL_MAX_MS 3000u
 
 /* Storage for the keys and values that one step points to. */
 struct parts {
-	uint8_t key[TXN_KEY_SIZE], other[TXN_KEY_SIZE];
+	uint8_t key[LONG_KEY_SIZE], other[TXN_KEY_SIZE];
 	uint8_t text[TEXT_MAX], wanted[TEXT_MAX];
 };
 
@@ -178,13 +180,75 @@ static void draw_newer(struct sim_random *random, struct parts *parts, struct kv
 		step->flags |= KV_STEP_THEN;
 }
 
-uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, unsigned level,
+/* Gives the step the most expensive arguments that the model can follow. */
+static void make_expensive(struct sim_random *random, uint64_t lease, struct parts *parts, struct kv_step *step)
+{
+	step->flags &= (uint8_t) ~(KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER);
+	step->wanted_size = 0;
+	if (step->operation != KV_STEP_CLEAR && step->operation != KV_STEP_KEYS && step->operation != KV_STEP_PUBLISH)
+		step->condition = KV_IF_OTHER_DIGEST; /* it holds, and the whole value is read for it */
+	switch (step->operation) {
+	case KV_STEP_PUT:
+	case KV_STEP_EXPIRE:
+		step->deadline = KV_DEADLINE_AFTER;
+		step->time = 1 + below(random, TTL_MAX_MS);
+		step->flags |= KV_STEP_VALUE | (step->operation == KV_STEP_PUT && lease != 0 ? KV_STEP_LEASE : 0);
+		step->lease = lease;
+		break;
+	case KV_STEP_OVERWRITE:
+		step->first = (int64_t)below(random, FARTHEST_PLACE);
+		break;
+	case KV_STEP_PART:
+		step->first = 0;
+		step->last = -1;
+		break;
+	case KV_STEP_CLEAR:
+		step->key_size = TXN_KEY_SIZE - 1;
+		step->first = KV_REMOVED_KEYS_MAX;
+		break;
+	case KV_STEP_COPY:
+	case KV_STEP_MOVE:
+		memset(parts->key + TXN_KEY_SIZE, '-', LONG_KEY_SIZE - TXN_KEY_SIZE);
+		step->key_size = below(random, 2) == 0 ? LONG_KEY_SIZE : TXN_KEY_SIZE;
+		break;
+	default:
+		break;
+	}
+}
+
+/* As many expensive steps of one operation as fit. */
+static uint32_t draw_greedy(struct sim_random *random, uint64_t lease, unsigned level, uint8_t *ret_steps)
+{
+	uint8_t operation = 0;
+	struct kv_step step;
+	struct parts parts;
+	for (uint32_t size = 0;;) {
+		draw_step(random, 0, 0, false, &parts, &step);
+		if (level >= KV_COMMAND_LEVEL_MESSAGE)
+			draw_newer(random, &parts, &step);
+		operation = size == 0 ? step.operation : operation;
+		if (step.operation != operation)
+			continue;
+		make_expensive(random, lease, &parts, &step);
+		if (size + kv_step_size(&step) > SIM_STEPS_SIZE_MAX)
+			return size;
+		kv_step_encode(&step, ret_steps + size);
+		size += (uint32_t)kv_step_size(&step);
+	}
+}
+
+uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, unsigned level, bool greedy,
 			      uint8_t ret_steps[SIM_STEPS_SIZE_MAX])
 {
 	struct sim_random random = {number};
 	struct kv_step step;
 	struct parts parts;
 	uint32_t size = 0;
+	if (greedy && below(&random, 8) == 0) {
+		size = draw_greedy(&random, lease, level, ret_steps);
+		raft_assert(kv_steps_valid(ret_steps, size));
+		return size;
+	}
 	uint64_t checks = below(&random, 3) == 0 ? 1 + below(&random, CHECKS_MAX) : 0;
 	uint64_t n = checks + 1 + below(&random, STEPS_MAX);
 	for (uint64_t k = 0; k < n; k++) {
