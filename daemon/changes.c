@@ -3,7 +3,6 @@
 
 #include "daemon/base/assert.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define READ_ENTRIES_MAX 512u
@@ -18,12 +17,13 @@ struct changes_wait {
 	uint64_t client;
 	uint64_t id;
 	uint64_t since_us;
-	uint8_t *body; /* the watch points into it */
+	uint64_t kept; /* its part of the account */
 	struct kv_watch watch;
 	uint32_t comparisons; /* for each change */
-	uint64_t ahead_of;    /* the client is ahead of this member, and is not looked at before this entry is applied */
-	bool searched; /* it wants no change up to changes_waits.searched */
-	bool found;    /* it wants the next change after its position */
+	uint64_t ahead_of; /* the client is ahead of this member, and is not looked at before this entry is applied */
+	bool searched;	   /* it wants no change up to changes_waits.searched */
+	bool found;	   /* it wants the next change after its position */
+	uint8_t body[];	   /* the watch points into it */
 };
 
 static uint64_t comparisons_max(const struct changes_source *source)
@@ -44,11 +44,10 @@ static void count_work(const struct changes_source *source, uint64_t comparisons
 static bool read_entries(const struct changes_source *source, uint64_t after,
 			 bool (*visit)(void *arg, uint64_t index, const uint8_t *command, size_t size), void *arg)
 {
-	struct raft_entry *entries = malloc(READ_ENTRIES_MAX * sizeof *entries);
+	struct raft_entry entries[READ_ENTRIES_MAX];
 	uint64_t left = source->applied - after < CHANGES_ENTRIES_MAX ? source->applied - after : CHANGES_ENTRIES_MAX;
 	uint64_t bytes = 0;
-	bool goes_on = entries != NULL;
-	bool readable = goes_on;
+	bool goes_on = true, readable = true;
 	while (goes_on && left > 0 && bytes < CHANGES_LOG_BYTES_MAX) {
 		uint32_t n = 0;
 		uint32_t max = left < READ_ENTRIES_MAX ? (uint32_t)left : READ_ENTRIES_MAX;
@@ -64,7 +63,6 @@ static bool read_entries(const struct changes_source *source, uint64_t after,
 		}
 		left -= n;
 	}
-	free(entries);
 	return readable;
 }
 
@@ -115,49 +113,34 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 
 static void remove_wait(struct changes_waits *waits, unsigned number)
 {
-	free(waits->waits[number].body);
+	struct changes_wait *wait = waits->waits[number];
+	account_free(waits->account, &wait->kept, wait);
 	waits->waits[number] = waits->waits[--waits->n];
-	if (waits->n > 0)
-		return;
-	free(waits->waits);
-	*waits = (struct changes_waits){.n = 0};
+	if (waits->n == 0)
+		waits->searched = waits->searched_events = waits->unvisited = 0;
 }
 
 static void remove_former(struct changes_waits *waits, uint64_t client, uint64_t now_us)
 {
 	for (unsigned k = waits->n; k > 0; k--) {
-		const struct changes_wait *wait = &waits->waits[k - 1];
+		const struct changes_wait *wait = waits->waits[k - 1];
 		if (wait->client == client || now_us > wait->since_us + CHANGES_FORGOTTEN_US)
 			remove_wait(waits, k - 1);
 	}
 }
 
-static bool reserve_wait(struct changes_waits *waits)
-{
-	unsigned capacity = waits->capacity == 0 ? 4 : 2 * waits->capacity;
-	if (waits->n < waits->capacity)
-		return true;
-	if (waits->n == CHANGES_WAITS_MAX)
-		return false;
-	struct changes_wait *grown = reallocarray(waits->waits, capacity, sizeof *grown);
-	if (grown == NULL)
-		return false;
-	waits->waits = grown;
-	waits->capacity = capacity;
-	return true;
-}
-
-bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body,
-		  size_t size, uint64_t now_us)
+bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size,
+		  uint64_t now_us)
 {
 	remove_former(waits, client, now_us);
-	if (!reserve_wait(waits))
+	uint64_t kept = 0;
+	struct changes_wait *wait = waits->n < CHANGES_WAITS_MAX
+					    ? account_alloc(waits->account, &kept, ACCOUNT_REQUEST, sizeof *wait + size)
+					    : NULL;
+	if (wait == NULL)
 		return false;
-	struct changes_wait *wait = &waits->waits[waits->n];
-	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .body = malloc(size)};
-	if (wait->body == NULL)
-		return false;
-	waits->n++;
+	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .kept = kept};
+	waits->waits[waits->n++] = wait;
 	memcpy(wait->body, body, size);
 	bool valid = kv_watch_decode(wait->body, size, &wait->watch);
 	raft_assert(valid && (wait->watch.flags & KV_WATCH_WAIT) != 0);
@@ -183,7 +166,7 @@ static bool search_event(void *arg, const struct kv_event *event)
 	waits->searched_events++;
 	search->comparisons += EVENT_COMPARISONS;
 	for (unsigned k = 0; k < waits->n; k++) {
-		struct changes_wait *wait = &waits->waits[k];
+		struct changes_wait *wait = waits->waits[k];
 		search->comparisons += wait->comparisons;
 		/* A request that came while the search was behind knows some of these entries. */
 		if (!wait->searched || wait->found || event->index <= wait->watch.position.after ||
@@ -215,7 +198,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	struct search search = {.waits = waits, .comparisons_max = comparisons_max(source)};
 	uint64_t begin = kv_changes_begin(source->store);
 	for (unsigned k = 0; k < waits->n; k++)
-		search.missing += waits->waits[k].searched && !waits->waits[k].found;
+		search.missing += waits->waits[k]->searched && !waits->waits[k]->found;
 	/* After a snapshot was installed the entries cannot be told: the pages say so. */
 	bool lost = waits->searched < begin || waits->searched < source->first_index - 1;
 	if (search.missing > 0 && !lost && waits->searched < source->applied) {
@@ -227,7 +210,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 		return waits->searched < source->applied;
 	/* Those that cannot be searched to the end go on from where the search ended. */
 	for (unsigned k = 0; k < waits->n && waits->searched < source->applied; k++) {
-		struct changes_wait *wait = &waits->waits[k];
+		struct changes_wait *wait = waits->waits[k];
 		if (wait->searched && !wait->found && wait->watch.position.after < waits->searched)
 			wait->watch.position = (struct kv_watch_position){.after = waits->searched};
 		wait->found |= wait->searched;
@@ -241,7 +224,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const struct changes_source *source,
 			   uint8_t *data, changes_answer *answer, void *arg)
 {
-	struct changes_wait *wait = &waits->waits[number];
+	struct changes_wait *wait = waits->waits[number];
 	struct page page;
 	if ((wait->searched && !wait->found) || source->applied < wait->ahead_of)
 		return 0;
@@ -279,7 +262,7 @@ bool changes_wake(struct changes_waits *waits, const struct changes_source *sour
 void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void *arg)
 {
 	while (waits->n > 0) {
-		const struct changes_wait *wait = &waits->waits[waits->n - 1];
+		const struct changes_wait *wait = waits->waits[waits->n - 1];
 		if (answer != NULL)
 			answer(arg, wait->client, wait->id, NULL, 0);
 		remove_wait(waits, waits->n - 1);

@@ -10,6 +10,7 @@
 #ifndef RAFT_KV_CHANGES_H
 #define RAFT_KV_CHANGES_H
 
+#include "daemon/account.h"
 #include "daemon/base/entry.h"
 #include "kv/store/store.h"
 #include "kv/protocol/watch.h"
@@ -36,7 +37,7 @@ struct changes_source {
 	void *arg;
 };
 
-/* Writes a page and returns its size. data has KV_WATCH_DATA_SIZE_MAX bytes. 0: no memory, or the log cannot be read now. */
+/* Writes a page and returns its size. data has KV_WATCH_DATA_SIZE_MAX bytes. 0: the log cannot be read now. */
 size_t changes_write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data);
 
 /* Requests that wait (KV_WATCH_WAIT), one for each client. */
@@ -46,10 +47,11 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 
 struct changes_wait;
 
-/* Zero-initialise. */
+/* Zero-initialise, and set the account. */
 struct changes_waits {
-	struct changes_wait *waits;
-	unsigned n, capacity;
+	struct account *account;
+	struct changes_wait *waits[CHANGES_WAITS_MAX];
+	unsigned n;
 	uint64_t searched; /* no request that has waited since then wants a change up to this entry */
 	uint32_t searched_events; /* nor one of so many changes of the next entry */
 	unsigned unvisited; /* the work of a call was spent before it came to so many of the first requests */

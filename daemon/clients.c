@@ -3,12 +3,24 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 
 #include <errno.h>
 #include <string.h>
 
 /* How soon a client's full queue is tried again. ZeroMQ does not tell when one of many has room. */
 #define RETRY_US 1000u
+#define WRITTEN_US 100000u /* how soon a member that is idle frees large replies */
+
+#define ROOM_MIN 512u
+#define FIRST_SIZE_MAX ((size_t)128 * 1024)
+
+/* The bytes of a frame, in the account. libzmq sends them from here. */
+struct reply {
+	STAILQ_ENTRY(reply) link;
+	atomic_bool returned; /* libzmq's thread has written them, or the connection has ended */
+	uint8_t bytes[];
+};
 
 _Static_assert(KV_FRAME_SIZE_MAX == TRANSPORT_CLIENT_FRAME_MAX, "the transport takes every frame");
 
@@ -26,8 +38,11 @@ struct client *clients_find(struct clients *clients, uint64_t connection)
 		return NULL;
 	if (empty == NULL)
 		empty = &clients->slots[clients->n_slots++];
-	*empty = (struct client){
-		.all = clients, .connection = connection, .read_round = empty->read_round, .frame = empty->frame};
+	*empty = (struct client){.all = clients,
+				 .connection = connection,
+				 .read_round = empty->read_round,
+				 .last_size = empty->last_size};
+	STAILQ_INIT(&empty->unwritten);
 	return empty;
 }
 
@@ -35,7 +50,7 @@ unsigned clients_count(const struct clients *clients)
 {
 	unsigned n = 0;
 	for (unsigned k = 0; k < clients->n_slots; k++)
-		n += clients->slots[k].all != NULL;
+		n += clients->slots[k].waiting > 0 || clients->slots[k].gathering != NULL;
 	return n;
 }
 
@@ -43,20 +58,32 @@ unsigned clients_count(const struct clients *clients)
 static bool client_send(struct client *client)
 {
 	struct transport *transport = client->all->transport;
-	if (client->frame.n_items == 0)
+	struct reply *reply = client->gathering;
+	if (reply == NULL)
 		return true;
 	kv_frame_finish(&client->frame, KV_FRAME_REPLIES, client->all->member->status.cluster);
-	uint8_t *buf = transport->ops->prepare(transport, client->frame.len);
-	if (buf != NULL)
-		memcpy(buf, client->frame.buf, client->frame.len);
-	int r = buf != NULL ? transport->ops->reply(transport, client->connection) : -EAGAIN;
+	int r = transport_lend(transport, reply->bytes, client->frame.len, &reply->returned)
+			? transport->ops->reply(transport, client->connection)
+			: -EAGAIN;
 	client->blocked = r == -EAGAIN;
 	if (client->blocked)
 		return false;
 	if (r < 0)
 		client->all->dropped_frames++; /* gone: if it comes back it asks again, under the same session */
-	kv_frame_begin(&client->frame);
+	STAILQ_INSERT_TAIL(&client->unwritten, reply, link);
+	client->last_size = (uint32_t)client->frame.len;
+	client->gathering = NULL;
+	client->frame = (struct kv_frame){.len = 0};
 	return true;
+}
+
+static void client_free_written(struct client *client)
+{
+	struct reply *reply;
+	while ((reply = STAILQ_FIRST(&client->unwritten)) != NULL && atomic_load(&reply->returned)) {
+		STAILQ_REMOVE_HEAD(&client->unwritten, link);
+		account_free(&client->all->account, &client->kept, reply);
+	}
 }
 
 static void log_refused_connections(struct clients *clients)
@@ -75,16 +102,18 @@ uint64_t clients_tend(struct clients *clients)
 	uint64_t wait_us = NO_TURN;
 	for (unsigned k = 0; k < clients->n_slots; k++) {
 		struct client *client = &clients->slots[k];
-		if (client->all != NULL && !client_send(client))
+		if (client->all == NULL)
+			continue;
+		client_free_written(client);
+		if (!client_send(client) || !client_has_room(client))
 			wait_us = RETRY_US;
-		else if (client->waiting == 0)
-			client->all = NULL; /* the next client in this slot gets its buffer */
+		else if (client->kept > ACCOUNT_ASSURED && !STAILQ_EMPTY(&client->unwritten))
+			wait_us = min_u64(wait_us, WRITTEN_US);
+		else if (client->waiting == 0 && client->kept == 0)
+			client->all = NULL;
 	}
-	while (clients->n_slots > 0 && clients->slots[clients->n_slots - 1].all == NULL) {
+	while (clients->n_slots > 0 && clients->slots[clients->n_slots - 1].all == NULL)
 		clients->n_slots--;
-		if (clients->n_slots > 0) /* the first slot's buffer stays: most hosts have one bridge */
-			kv_frame_free(&clients->slots[clients->n_slots].frame);
-	}
 	log_refused_connections(clients);
 	return wait_us;
 }
@@ -93,32 +122,78 @@ void clients_fini(struct clients *clients)
 {
 	if (clients->transport != NULL)
 		clients->transport->ops->close(clients->transport);
-	for (unsigned k = 0; k < CLIENTS_MAX; k++)
-		kv_frame_free(&clients->slots[k].frame);
+	for (struct client *client = clients->slots; client < clients->slots + clients->n_slots; client++) {
+		client_free_written(client);
+		if (client->gathering != NULL)
+			account_free(&clients->account, &client->kept, client->gathering);
+	}
 }
 
 /* Answers ---------------------------------------------------------------------------------------------- */
 
-/* Adds an answer with room for size bytes of data, and returns that room. */
-static uint8_t *client_add(struct client *client, uint64_t id, struct kv_answer_body *answer, uint32_t size)
+/* Moves the frame to a larger block, so that kv_frame_add allocates nothing. The first block has the size of the last frame. */
+static bool client_grow(struct client *client, size_t size)
 {
-	raft_assert(client->all != NULL);
-	uint8_t *body = kv_frame_add(&client->frame, id, 0, KV_REPLY_BODY_SIZE(size));
-	/* A full frame is sent first. A client that does not read gets one try a turn, because each costs a checksum of the frame. */
-	if (body == NULL && !client->blocked && client_send(client))
-		body = kv_frame_add(&client->frame, id, 0, KV_REPLY_BODY_SIZE(size));
-	if (body == NULL) {
-		client->all->dropped_frames++;
-		return NULL;
+	struct account *account = &client->all->account;
+	struct kv_frame *frame = &client->frame;
+	size_t wanted = frame->len > 0 ? 2 * frame->len : min_u64(client->last_size, FIRST_SIZE_MAX);
+	size_t capacity = min_u64(max_u64(size, wanted + ROOM_MIN), KV_FRAME_SIZE_MAX);
+	struct reply *reply = account_alloc(account, &client->kept, ACCOUNT_REPLY, sizeof *reply + capacity);
+	if (reply == NULL && frame->len == 0)
+		reply = account_alloc(account, &client->kept, ACCOUNT_REPLY, sizeof *reply + (capacity = size));
+	if (reply == NULL)
+		return false;
+	if (client->gathering != NULL) {
+		memcpy(reply->bytes, frame->buf, frame->len);
+		account_free(account, &client->kept, client->gathering);
 	}
+	client->gathering = reply;
+	frame->buf = reply->bytes;
+	frame->capacity = capacity;
+	return true;
+}
+
+/* Adds an answer with room for size bytes of data, and returns that room. NULL: the frame or the account is full. */
+static uint8_t *client_try_add(struct client *client, uint64_t id, struct kv_answer_body *answer, uint32_t size)
+{
+	struct kv_frame *frame = &client->frame;
+	size_t item_size =
+		KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_REPLY_BODY_SIZE(size) + sizeof(uint64_t); /* at most */
+	raft_assert(client->all != NULL);
+	/* A full frame is sent first. A client that does not read gets one try a turn, because each costs a checksum of the frame. */
+	if (frame->len + item_size > KV_FRAME_SIZE_MAX && (client->blocked || !client_send(client)))
+		return NULL;
+	if (frame->len + item_size > frame->capacity && !client_grow(client, frame->len + item_size))
+		return NULL;
+	uint8_t *body = kv_frame_add(frame, id, 0, KV_REPLY_BODY_SIZE(size));
 	answer->term = client->all->member->status.term;
 	kv_reply_encode(body, answer);
 	return body + KV_REPLY_HEADER_SIZE;
 }
 
+static uint8_t *client_add(struct client *client, uint64_t id, struct kv_answer_body *answer, uint32_t size,
+			   enum kv_answer instead)
+{
+	uint8_t *data = client_try_add(client, id, answer, size);
+	if (data == NULL &&
+	    (size == 0 || client_try_add(client, id, &(struct kv_answer_body){.answer = (uint8_t)instead}, 0) == NULL))
+		client->all->dropped_frames++;
+	return data;
+}
+
+void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply)
+{
+	struct kv_answer_body answer = {.answer = KV_ANSWER_OK,
+					.status = reply->status,
+					.number = reply->revision,
+					.data = reply->results,
+					.size = reply->results_size};
+	client_add(client, id, &answer, answer.size, KV_ANSWER_UNKNOWN);
+}
+
 void client_answer(struct client *client, uint64_t id, struct kv_answer_body answer)
 {
-	(void)client_add(client, id, &answer, answer.size); /* a dropped answer is counted */
+	client_add(client, id, &answer, answer.size, KV_ANSWER_BUSY);
 }
 
 void client_answer_plain(struct client *client, uint64_t id, enum kv_answer answer, uint64_t number)
@@ -128,7 +203,7 @@ void client_answer_plain(struct client *client, uint64_t id, enum kv_answer answ
 
 uint8_t *client_answer_data(struct client *client, uint64_t id, size_t size)
 {
-	return client_add(client, id, &(struct kv_answer_body){.answer = KV_ANSWER_OK}, (uint32_t)size);
+	return client_add(client, id, &(struct kv_answer_body){.answer = KV_ANSWER_OK}, (uint32_t)size, KV_ANSWER_BUSY);
 }
 
 void client_refuse(struct client *client, uint64_t id, const char *text)

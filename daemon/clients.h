@@ -13,6 +13,8 @@
 #include "daemon/transport/transport.h"
 #include "kv/protocol/request.h"
 
+#include <sys/queue.h>
+
 #define CLIENTS_MAX 1024u	     /* waiting at the same time; more are told to come back */
 #define CLIENTS_WAITING_MAX 1000000u /* writes that wait, and reads that wait; more are answered "busy" */
 
@@ -22,10 +24,13 @@ struct client {
 	bool blocked;	    /* its queue was full at the last try: the frame waits, and nothing large is added to it */
 	uint32_t waiting;   /* requests that will be answered later; their parts count them */
 	uint64_t returning; /* writes.c: bytes of values that the answers to its writes will have */
-	uint16_t looks, unseen; /* writes.c: which writes are measured for that */
-	uint64_t read_round;	/* reads.c: the round in which it has spent the share of a turn */
-	uint64_t kept;		/* its part of the account */
+	uint16_t looks, unseen;	 /* writes.c: which writes are measured for that */
+	uint64_t read_round;	 /* reads.c: the round in which it has spent the share of a turn */
+	uint64_t kept;		 /* its part of the account */
+	struct reply *gathering; /* holds the bytes of `frame`; NULL: there are no replies */
 	struct kv_frame frame;
+	uint32_t last_size;		/* of the frame that was sent last */
+	STAILQ_HEAD(, reply) unwritten; /* frames that libzmq has */
 };
 
 struct clients {
@@ -42,14 +47,24 @@ struct clients {
 /* The client at this connection, new if need be; NULL when CLIENTS_MAX wait. */
 struct client *clients_find(struct clients *clients, uint64_t connection);
 unsigned clients_count(const struct clients *clients);
-/* Sends what has gathered, and forgets clients that wait for nothing. NO_TURN: everything is sent. */
+/* Sends what has gathered, and forgets clients that wait for nothing. It asks for a turn while a client has no room. */
 uint64_t clients_tend(struct clients *clients);
 void clients_fini(struct clients *clients);
 
-/* All answers get the member's term. */
+/* False: reads have to wait, until the client has read earlier replies or others have. clients_tend asks for a turn meanwhile. */
+static inline bool client_has_room(const struct client *client)
+{
+	return !client->blocked &&
+	       (STAILQ_EMPTY(&client->unwritten) ||
+		account_has_room(&client->all->account, client->kept, ACCOUNT_REPLY, 2 * (uint64_t)KV_FRAME_SIZE_MAX));
+}
+
+/* All answers get the member's term. One that finds no room is replaced by a short one, so that the client asks again: "unknown" for a write
+ * that was applied, "busy" for others. */
+void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply);
 void client_answer(struct client *client, uint64_t id, struct kv_answer_body answer);
 void client_answer_plain(struct client *client, uint64_t id, enum kv_answer answer, uint64_t number);
-/* Room for a successful answer with size bytes of data, which the caller fills. NULL: the answer is dropped. */
+/* Room for a successful answer with size bytes of data, which the caller fills. NULL: there was no room. */
 uint8_t *client_answer_data(struct client *client, uint64_t id, size_t size);
 /* A definite no, with words for the operator. */
 void client_refuse(struct client *client, uint64_t id, const char *text);

@@ -3,6 +3,7 @@
 
 #include "daemon/admission.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 #include "daemon/service/memory.h"
 #include "kv/protocol/facts.h"
 
@@ -17,6 +18,7 @@
 #define MIB (UINT64_C(1) << 20)
 /* What a member needs besides its store at the least: a quarter of its memory, or this much. */
 #define REST_MAX (256 * MIB)
+#define THREADS_MAPPED (512 * MIB) /* address space of stacks and of their heaps, which LimitAS= counts */
 /* One turn can add its share of work and one transaction, whose values are also kept for watchers. */
 #define TURN_GROWTH_MAX (2 * (uint64_t)KV_TOUCHED_SIZE_MAX + 16 * MIB)
 /* The store is packed when the free part of the heap has grown by this fraction of store_max. */
@@ -62,10 +64,12 @@ void limit_configure(struct limit *limit)
 	unsigned sharing = count_neighbours(config, limit->member->own);
 	uint64_t memory = service_memory(sharing, SERVICE_MEMORY_HARD);
 
-	limit->bearable_bytes = memory - (memory / 4 < REST_MAX ? memory / 4 : REST_MAX);
 	limit->store_max = config->store_max;
 	if (config->store_max == 0)
 		limit->store_max = service_memory(sharing, SERVICE_MEMORY_FAST) / 100u * DEFAULT_PERCENT;
+	/* An operator may know better who shares the host, but a store that is larger than all of its memory ends the process. */
+	limit->bearable_bytes = min_u64(max_u64(limit->store_max, memory - min_u64(memory / 4, REST_MAX)),
+					service_memory(1, SERVICE_MEMORY_HARD) / 16 * 15);
 }
 
 /* All that the rest of the log can add to the store, as far as the log can be read. */
@@ -86,27 +90,35 @@ static uint64_t expect_growth(struct limit *limit)
 	return bytes;
 }
 
-bool limit_lacks_memory(struct limit *limit)
+static void stop_for_memory(struct limit *limit, uint64_t data_bytes, uint64_t needed_bytes)
+{
+	service_log(
+		2, "too-little-memory",
+		"stopped: the data take %llu MiB, and this member has too little memory for them: it needs up to %llu "
+		"MiB. Give it that memory (the host's, MemoryMax=, LimitAS=) and start it again; then delete keys",
+		(unsigned long long)(data_bytes / MIB), (unsigned long long)((needed_bytes + REST_MAX) / MIB));
+	limit->lacks_memory = true;
+}
+
+void limit_judge_store(struct limit *limit)
 {
 	uint64_t bytes = kv_store_memory(limit->member->store);
 
-	/* A leader with the same store_max lets a store pass it only by the results that it keeps. */
-	if (bytes <= limit->store_max || bytes < limit->checked_bytes + MIB ||
-	    kv_store_kept_memory(limit->member->store) >= bytes - limit->store_max)
-		return false;
+	if (bytes <= min_u64(limit->store_max, limit->bearable_bytes) || bytes < limit->checked_bytes + MIB)
+		return;
 	limit->checked_bytes = bytes;
-	if (bytes <= limit->bearable_bytes && service_memory_can_map(TURN_GROWTH_MAX))
-		return false;
-	uint64_t mapped = service_memory_mapped();
-	uint64_t needed = (mapped > bytes ? mapped : bytes) + expect_growth(limit) + REST_MAX;
-	service_log(
-		2, "too-little-memory",
-		"stopped: the data take %llu MiB, more than store_max, and this member has no memory for more. With "
-		"the "
-		"rest of its log it needs up to %llu MiB. Give it that memory (the host's, MemoryMax=, LimitAS=) and "
-		"start it again; then delete keys",
-		(unsigned long long)(bytes / MIB), (unsigned long long)(needed / MIB));
-	return true;
+	if (bytes > limit->bearable_bytes || !service_memory_can_map(TURN_GROWTH_MAX))
+		stop_for_memory(limit, bytes, max_u64(service_memory_mapped(), bytes) + expect_growth(limit));
+}
+
+/* A running member that has no room for two states goes on with its old one, and tries again. */
+void limit_judge_snapshot(struct limit *limit)
+{
+	uint64_t bytes = kv_store_load_memory(limit->loader);
+
+	if (limit->member->replicator == NULL || bytes > limit->bearable_bytes)
+		stop_for_memory(limit, bytes,
+				bytes + TURN_GROWTH_MAX + (service_memory_can_map(bytes) ? 0 : THREADS_MAPPED));
 }
 
 uint64_t limit_alarms(const struct limit *limit)

@@ -17,6 +17,7 @@ struct limit {
 	uint64_t bearable_bytes; /* the largest store that the host has memory for */
 	uint64_t checked_bytes;	 /* of the store when the host's memory was last looked at */
 	bool full_logged;
+	bool lacks_memory;		/* the process must stop, and the journal says how much memory it needs */
 	struct kv_pins pins;		/* states of dumps and backups under way */
 	struct kv_store_loader *loader; /* the state of a snapshot that is being loaded; NULL: none */
 	struct kv_garbage garbage;	/* states that are no longer needed */
@@ -34,8 +35,9 @@ void limit_init(struct limit *limit, struct member *member);
 void limit_fini(struct limit *limit);
 /* Takes store_max from the configuration, or from the host's memory. */
 void limit_configure(struct limit *limit);
-/* True: the log has made the store larger than store_max, and the host has no memory for more. The journal says how much it needs. */
-bool limit_lacks_memory(struct limit *limit);
+/* Both may set lacks_memory: when the log has made the store too large for the host, and when the loader has ended with KV_LOAD_MEMORY. */
+void limit_judge_store(struct limit *limit);
+void limit_judge_snapshot(struct limit *limit);
 uint64_t limit_alarms(const struct limit *limit); /* bits of enum kv_alarm */
 /* Tells the journal of a full store. Frees a piece of the garbage, or packs a piece of the store if the heap has many holes. */
 uint64_t limit_tend(struct limit *limit);

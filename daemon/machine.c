@@ -139,16 +139,19 @@ static int restore_begin(void *arg, uint64_t index)
 		return -ENOMEM;
 	kv_store_stats(machine->member->store, &stats);
 	kv_store_load_between(machine->limit->loader, stats.applied, index);
+	kv_store_load_limit(machine->limit->loader, machine->limit->bearable_bytes);
 	return 0;
 }
 
 /* The errno for a result of the loader. The journal says which rule the bytes break, and where. */
-static int check_loaded(const struct kv_store_loader *loader, int result)
+static int check_loaded(struct limit *limit, int result)
 {
 	if (result == KV_LOAD_OK)
 		return 0;
+	if (result == KV_LOAD_MEMORY)
+		limit_judge_snapshot(limit);
 	service_log(2, "snapshot-refused", "refused a snapshot at byte %llu: %s",
-		    (unsigned long long)kv_store_load_offset(loader), kv_load_result_name(result));
+		    (unsigned long long)kv_store_load_offset(limit->loader), kv_load_result_name(result));
 	return result == KV_LOAD_MEMORY ? -ENOMEM : result == KV_LOAD_VERSION ? -EPROTONOSUPPORT : -EBADMSG;
 }
 
@@ -156,7 +159,7 @@ static int restore_feed(void *arg, const uint8_t *buf, size_t len)
 {
 	struct limit *limit = ((struct machine *)arg)->limit;
 	limit_follow_heap();
-	return check_loaded(limit->loader, kv_store_load_feed(limit->loader, buf, len));
+	return check_loaded(limit, kv_store_load_feed(limit->loader, buf, len));
 }
 
 static int restore_end(void *arg, bool success)
@@ -164,7 +167,7 @@ static int restore_end(void *arg, bool success)
 	struct machine *machine = arg;
 	struct limit *limit = machine->limit;
 	struct kv_store *store = NULL;
-	int r = success ? check_loaded(limit->loader, kv_store_load_finish(limit->loader, &store)) : 0;
+	int r = success ? check_loaded(limit, kv_store_load_finish(limit->loader, &store)) : 0;
 	limit->loader = kv_store_load_free(limit->loader);
 	if (store != NULL) {
 		kv_store_discard(machine->member->store, &limit->garbage);

@@ -136,7 +136,8 @@ static uint64_t server_turn(struct server *server)
 		return NO_TURN;
 	}
 	member_refresh(member);
-	if (limit_lacks_memory(&server->limit)) {
+	limit_judge_store(&server->limit);
+	if (server->limit.lacks_memory) {
 		server_stop_now(server, EXIT_CODE_CONFIG); /* a restart would end in the same way */
 		return NO_TURN;
 	}
@@ -144,10 +145,9 @@ static uint64_t server_turn(struct server *server)
 	access_tend(&server->access);
 	uint64_t wait_us = manager_tend(&server->manager);
 	wait_us = min_u64(wait_us, writes_tend(&server->writes));
-	wait_us = min_u64(wait_us, reads_tend(&server->reads));
-	uint64_t blocked_us = clients_tend(&server->clients);
-	/* Reads that waited for a client's full queue go on once that has room. */
-	wait_us = min_u64(wait_us, blocked_us == NO_TURN && server->reads.ready.count > 0 ? 0 : blocked_us);
+	reads_tend(&server->reads);
+	wait_us = min_u64(wait_us, clients_tend(&server->clients));
+	wait_us = min_u64(wait_us, reads_wait_us(&server->reads));
 	wait_us = min_u64(wait_us, limit_tend(&server->limit));
 	if (member->hands_over && member->status.role != RAFT_LEADER) {
 		member->hands_over = false;
@@ -346,6 +346,8 @@ static int server_open(struct server *server, struct wait *wait)
 	server->manager.is_loopback_only = server->access.loopback_host[0] != '\0';
 	r = replicator_new(member->own->id, member->config_path, &machine_functions, &server->machine,
 			   &member->replicator, message);
+	if (server->limit.lacks_memory)
+		return EXIT_CODE_CONFIG;
 	if (r != 0)
 		return fail_start(wait, "start-failed", r, message);
 	member_refresh(member);

@@ -204,16 +204,20 @@ static void render_queues(const struct view *view)
 	labelled(view, "queue", "proposals", CLIENTS_WAITING_MAX);
 	labelled(view, "queue", "reads", CLIENTS_WAITING_MAX);
 	begin(view, METRICS_GAUGE, "raftkv_queue_bytes",
-	      "Bytes of entries that are uncommitted, wait to be written or are cached, and of reads that wait.");
+	      "Bytes of entries that are uncommitted, wait to be written or are cached; of clients' requests and "
+	      "replies that wait; of replies that sessions keep.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes);
 	labelled(view, "queue", "log_writes", view->more.write_queue_bytes);
 	labelled(view, "queue", "log_cache", view->status->log_cache_bytes);
-	labelled(view, "queue", "reads", health->clients->account.used);
+	labelled(view, "queue", "clients", health->clients->account.used);
+	labelled(view, "queue", "sessions", kv_store_kept_memory(health->member->store));
 	begin(view, METRICS_GAUGE, "raftkv_queue_limit_bytes", "Limit of raftkv_queue_bytes.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_writes", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_cache", view->more.log_cache_bytes_max);
-	labelled(view, "queue", "reads", ACCOUNT_SHARED_MAX + CLIENTS_MAX * ACCOUNT_ASSURED);
+	labelled(view, "queue", "clients",
+		 ACCOUNT_SHARED_MAX + (CLIENTS_MAX + CHANGES_WAITS_MAX / 2) * ACCOUNT_ASSURED);
+	labelled(view, "queue", "sessions", ADMISSION_KEPT_MAX);
 }
 
 static void render_syncs(const struct view *view)

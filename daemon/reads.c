@@ -31,6 +31,7 @@ void reads_init(struct reads *reads, struct member *member, struct clients *clie
 {
 	const struct pending_queue empty = {.element_size = sizeof(struct batch)};
 	*reads = (struct reads){.member = member, .clients = clients, .writes = writes, .next_ticket = 1};
+	reads->watches.account = &clients->account;
 	reads->unconfirmed = reads->ordered = reads->ready = empty;
 }
 
@@ -208,12 +209,12 @@ static void refuse_batch(struct reads *reads, struct batch *batch, int why)
 	free_items(reads, batch);
 }
 
-/* Answers reads of the batch until they are all answered, its client's queue is full, or the turn's work has reached work_end. */
+/* Answers reads of the batch until they are all answered, its client has no room, or the turn's work has reached work_end. */
 static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work_end)
 {
 	uint64_t *answered = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
 	timing_end(&reads->timing, batch->ticket, true);
-	for (unsigned k = 0; batch->n > 0 && !batch->client->blocked && member_turn_work(reads->member) < work_end;
+	for (unsigned k = 0; batch->n > 0 && client_has_room(batch->client) && member_turn_work(reads->member) < work_end;
 	     k++) {
 		if (k % KV_EXPECTED_MAX == 0)
 			expect_keys(reads->member->store, batch);
@@ -246,15 +247,13 @@ static bool answer_round(struct reads *reads, uint64_t work_end, bool *ret_passe
 	return false;
 }
 
-/* True: more is to be done. */
-static bool answer_ready(struct reads *reads)
+static void answer_ready(struct reads *reads)
 {
 	uint64_t work_end = member_turn_work(reads->member) + WORK_SHARE;
 	bool passed_over = false;
-	bool spent = answer_round(reads, work_end, &passed_over);
-	if (!spent && passed_over) {
+	if (!answer_round(reads, work_end, &passed_over) && passed_over) {
 		reads->round++;
-		spent = answer_round(reads, work_end, &passed_over);
+		(void)answer_round(reads, work_end, &passed_over); /* what is left stays ready */
 	}
 	size_t kept = 0; /* answered batches may stand behind those of a client that does not read */
 	for (size_t k = 0; k < reads->ready.count; k++) {
@@ -263,19 +262,26 @@ static bool answer_ready(struct reads *reads)
 			*(struct batch *)pending_at(&reads->ready, kept++) = *batch;
 	}
 	reads->ready.count = kept;
-	return spent;
 }
 
-uint64_t reads_tend(struct reads *reads)
+void reads_tend(struct reads *reads)
 {
 	const struct batch *batch;
-	bool more = reads->watches.n > 0 && wake_watchers(reads);
+	reads->more_to_wake = reads->watches.n > 0 && wake_watchers(reads);
 	/* Without memory a batch stays where it is, until a later turn. */
 	while ((batch = pending_front(&reads->ordered)) != NULL && batch->after <= reads->writes->first_ticket &&
 	       pending_push(&reads->ready, batch) == 0)
 		pending_pop(&reads->ordered);
-	more |= reads->ready.count > 0 && answer_ready(reads);
-	return more ? 0 : NO_TURN;
+	if (reads->ready.count > 0)
+		answer_ready(reads);
+}
+
+uint64_t reads_wait_us(const struct reads *reads)
+{
+	for (size_t k = 0; k < reads->ready.count; k++)
+		if (client_has_room(((const struct batch *)pending_at(&reads->ready, k))->client))
+			return 0;
+	return reads->more_to_wake ? 0 : NO_TURN;
 }
 
 void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
@@ -346,7 +352,8 @@ static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv
 {
 	struct kv_frame_item item;
 	struct read_item read;
-	uint8_t *items = account_alloc(&reads->clients->account, &client->kept, reads->frame[kind].size);
+	uint8_t *items =
+		account_alloc(&reads->clients->account, &client->kept, ACCOUNT_REQUEST, reads->frame[kind].size);
 	uint8_t *cursor = items;
 	for (uint32_t left = reads->frame[kind].n; left > 0 && kv_frame_next(&reader, &item);) {
 		if (decode_read(reads->member, &item, &read) != kind)

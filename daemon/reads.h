@@ -22,6 +22,7 @@ struct reads {
 	uint64_t waiting;	      /* reads in all batches */
 	uint64_t round;		      /* in a round, each client may spend the share of one turn */
 	struct changes_waits watches; /* requests that wait for a change */
+	bool more_to_wake;
 	uint64_t outcomes[KV_ANSWERS], stale_answers;
 	struct timing timing;
 	struct read_count {
@@ -41,6 +42,8 @@ void reads_end_frame(struct reads *reads, struct client *client, const struct kv
 void reads_confirmed(struct reads *reads, uint64_t ticket, int result);
 
 /* Wakes watchers and answers reads, a share of work each. */
-uint64_t reads_tend(struct reads *reads);
+void reads_tend(struct reads *reads);
+/* When reads_tend needs the next turn. Ask after clients_tend, which may give clients room again. */
+uint64_t reads_wait_us(const struct reads *reads);
 
 #endif

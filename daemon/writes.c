@@ -26,6 +26,8 @@ struct proposal {
 	uint32_t returning; /* bytes of values that its answer will have, about */
 };
 
+#define PROPOSAL_MEMORY (2 * sizeof(struct proposal)) /* the queue grows by doubling */
+
 bool writes_init(struct writes *writes, struct member *member, const struct limit *limit)
 {
 	writes->member = member;
@@ -43,23 +45,29 @@ void writes_fini(struct writes *writes)
 
 /* Proposals that wait ---------------------------------------------------------------------------------- */
 
-static bool push(struct writes *writes, const struct proposal *proposal)
-{
-	if (writes->proposals.count >= CLIENTS_WAITING_MAX || pending_push(&writes->proposals, proposal) != 0)
-		return false;
-	if (proposal->client != NULL) {
-		proposal->client->waiting++;
-		proposal->client->returning += proposal->returning;
-	}
-	return true;
-}
-
 static void release(const struct proposal *proposal)
 {
-	if (proposal->client != NULL) {
-		proposal->client->waiting--;
-		proposal->client->returning -= proposal->returning;
+	struct client *client = proposal->client;
+	if (client == NULL)
+		return;
+	account_give(&client->all->account, &client->kept, PROPOSAL_MEMORY);
+	client->waiting--;
+	client->returning -= proposal->returning;
+}
+
+static bool push(struct writes *writes, const struct proposal *proposal)
+{
+	struct client *client = proposal->client;
+	if (client != NULL) {
+		if (!account_take(&client->all->account, &client->kept, ACCOUNT_REQUEST, PROPOSAL_MEMORY))
+			return false;
+		client->waiting++;
+		client->returning += proposal->returning;
 	}
+	if (writes->proposals.count < CLIENTS_WAITING_MAX && pending_push(&writes->proposals, proposal) == 0)
+		return true;
+	release(proposal);
+	return false;
 }
 
 static struct proposal finish(struct writes *writes, uint64_t ticket, bool success)
@@ -82,12 +90,7 @@ void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_repl
 	if (proposal.client == NULL)
 		return;
 	writes->outcomes[KV_ANSWER_OK]++;
-	client_answer(proposal.client, proposal.id,
-		      (struct kv_answer_body){.answer = KV_ANSWER_OK,
-					      .status = reply->status,
-					      .number = reply->revision,
-					      .data = reply->results,
-					      .size = reply->results_size});
+	client_answer_write(proposal.client, proposal.id, reply);
 }
 
 void writes_dropped(struct writes *writes, uint64_t ticket, int why)
@@ -137,7 +140,7 @@ static uint32_t expect_returning(const struct kv_store *store, struct client *cl
 /* The client reads its answers slowly, or has asked for so much that the rest must wait. One is always taken. */
 static bool returns_too_much(const struct client *client, uint64_t returning)
 {
-	if (client->blocked)
+	if (!client_has_room(client))
 		return returning > RETURNING_SMALL;
 	return returning > 0 && client->returning > 0 && client->returning + returning > RETURNING_MAX;
 }

@@ -83,9 +83,10 @@ uint64_t service_memory(unsigned sharing, enum service_memory_kind kind)
 	int r = sysinfo(&machine);
 
 	raft_assert(r == 0);
+	uint64_t units = (uint64_t)machine.totalram + (kind == SERVICE_MEMORY_HARD ? machine.totalswap : 0);
 	const struct service_memory_places places = {.membership = "/proc/self/cgroup",
 						     .hierarchy = "/sys/fs/cgroup",
-						     .machine_bytes = (uint64_t)machine.totalram * machine.mem_unit};
+						     .machine_bytes = units * machine.mem_unit};
 	return service_memory_from(&places, sharing, kind);
 }
 

@@ -12,6 +12,7 @@
 #include "daemon/base/entry.h"
 #include "daemon/keys/keys.h"
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -132,6 +133,9 @@ int transport_open(const struct transport_options *options, const struct transpo
 		   struct transport **ret_transport, char *ret_message) __attribute__((warn_unused_result));
 /* The keys after their files were read again, for the next connections. Copies them. The guard is for the owner to change. */
 void transport_set_keys(struct transport *transport, const struct transport_keys *keys);
+/* As prepare, but with the caller's bytes, which are not copied. Any thread sets *returned when they are no longer needed: also when the frame
+ * is refused, and at the latest in close. False: no memory. */
+bool transport_lend(struct transport *transport, uint8_t *data, size_t len, atomic_bool *returned);
 /* Connections that a server has refused for lack of descriptors. */
 uint64_t transport_count_refused(struct transport *transport);
 

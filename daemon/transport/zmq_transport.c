@@ -132,6 +132,22 @@ static uint8_t *transport_prepare(struct transport *base, size_t len)
 	return transport->has_prepared ? zmq_msg_data(&transport->prepared) : NULL;
 }
 
+static void give_back(void *data, void *returned)
+{
+	(void)data;
+	atomic_store((atomic_bool *)returned, true);
+}
+
+bool transport_lend(struct transport *base, uint8_t *data, size_t len, atomic_bool *returned)
+{
+	struct zmq_transport *transport = from_base(base);
+
+	drop_prepared(transport);
+	atomic_init(returned, false);
+	transport->has_prepared = zmq_msg_init_data(&transport->prepared, data, len, give_back, returned) == 0;
+	return transport->has_prepared;
+}
+
 static int send_prepared(struct zmq_transport *transport, struct zmq_socket *socket, const struct zmq_identity *to)
 {
 	raft_assert(transport->has_prepared);

@@ -263,6 +263,11 @@ static void remove_other(struct run *run, const struct kv_step *step, struct kv_
 	kv_store_remove(run->store, path);
 }
 
+static uint64_t old_deadline(const struct operation *operation)
+{
+	return operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0;
+}
+
 static uint64_t old_lease(const struct operation *operation)
 {
 	return operation->record != NULL ? kv_record_lease(operation->record) : 0;
@@ -275,7 +280,7 @@ static void write_value(struct operation *operation, const uint8_t *value, uint3
 				     .value = value,
 				     .value_size = value_size,
 				     .revision = operation->run->index,
-				     .deadline = operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0,
+				     .deadline = old_deadline(operation),
 				     .lease = old_lease(operation),
 			     });
 }
@@ -286,7 +291,7 @@ static uint8_t run_get(struct operation *operation)
 {
 	if (operation->record == NULL)
 		return KV_STEP_NOT_FOUND;
-	operation->result.number = (int64_t)kv_store_deadline(operation->run->store, operation->record);
+	operation->result.number = (int64_t)old_deadline(operation);
 	return give_old(operation) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
@@ -325,7 +330,7 @@ static uint8_t run_part(struct operation *operation)
 static uint8_t run_put(struct operation *operation)
 {
 	const struct kv_step *step = operation->step;
-	uint64_t old = operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0;
+	uint64_t old = old_deadline(operation);
 	uint64_t deadline = new_deadline(operation, old);
 	uint64_t lease = step->deadline == KV_DEADLINE_KEEP ? old_lease(operation) : 0;
 
@@ -455,7 +460,7 @@ static uint8_t run_expire(struct operation *operation)
 
 	if (record == NULL)
 		return KV_STEP_NOT_FOUND;
-	old = kv_store_deadline(operation->run->store, record);
+	old = old_deadline(operation);
 	deadline = new_deadline(operation, old);
 	operation->result.number = (int64_t)old;
 	if (!deadline_rules_hold(operation->step, old, deadline))
@@ -487,7 +492,7 @@ static uint8_t run_copy(struct operation *operation, const struct kv_record *oth
 	write_key(operation, &(struct kv_content){.value = kv_record_value(other),
 						  .value_size = kv_record_value_size(other),
 						  .revision = run->index,
-						  .deadline = kv_store_deadline(operation->run->store, other)});
+						  .deadline = kv_store_deadline(run->store, other)});
 	if (step->operation == KV_STEP_MOVE) {
 		kv_tree_seek(run->store->tree.root, step->argument, step->argument_size, &path);
 		remove_other(run, step, &path);

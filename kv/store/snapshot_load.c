@@ -19,6 +19,11 @@
 
 _Static_assert(KV_REVISION_MAX < KV_TREE_BUILD_KEYS_MAX, "so many keys as there can be revisions can be built");
 
+/* Estimates of the memory of a loaded key besides its record. Nodes are three quarters full. */
+#define SLOTS_PER_SEPARATOR (KV_NODE_SLOTS * 3 / 4)
+#define SLOT_MEMORY (sizeof(struct kv_node) / SLOTS_PER_SEPARATOR + 3)
+#define INDEX_MEMORY (48 + 2 * sizeof(struct kv_due)) /* the record in an index without the key, and sorting it */
+
 struct kv_store_loader {
 	struct kv_store *store;
 	struct kv_tree_builder builder;
@@ -40,6 +45,8 @@ struct kv_store_loader {
 	uint64_t last_results;		 /* index of those that came last */
 	struct kv_record *record;	 /* of a key or of results, whose bytes are being read */
 	const struct kv_record *last;
+	uint64_t key_memory, memory_max;
+	bool only_measures;
 	uint32_t leases_left;
 	bool leases_read;
 	struct due_list {
@@ -318,6 +325,13 @@ static uint16_t flags_of_version(uint16_t version)
 	return version == KV_SNAPSHOT_VERSION_TRANSACTIONS ? KV_RECORD_HAS_DEADLINE : 0;
 }
 
+static void drop_keys(struct kv_store_loader *loader)
+{
+	kv_tree_builder_fini(&loader->builder);
+	loader->last = NULL;
+	loader->only_measures = true;
+}
+
 static int take_record(struct kv_store_loader *loader)
 {
 	uint32_t value_size = get_le32(loader->buf + KV_RECORD_IMAGE_OFFSET_VALUE_SIZE);
@@ -331,6 +345,10 @@ static int take_record(struct kv_store_loader *loader)
 	if (revision == 0 || revision > loader->store->applied)
 		return KV_LOAD_RECORD;
 	loader->record = kv_record_alloc(key_size, value_size, revision, flags);
+	if (loader->record == NULL) {
+		drop_keys(loader);
+		loader->record = kv_record_alloc(key_size, value_size, revision, flags);
+	}
 	if (loader->record == NULL)
 		return KV_LOAD_MEMORY;
 	expect(loader, KV_SNAPSHOT_RECORD_BYTES, loader->record->bytes,
@@ -354,6 +372,16 @@ static bool note_due(struct due_list *list, uint64_t deadline, const struct kv_r
 	return true;
 }
 
+/* False: no memory, and the record is still the caller's. */
+static bool keep_record(struct kv_store_loader *loader, struct kv_record *record)
+{
+	if (kv_record_has_deadline(record) && !note_due(&loader->deadlines, kv_record_deadline(record), record))
+		return false;
+	if (kv_record_lease(record) != 0 && !note_due(&loader->leased, kv_record_lease(record), record))
+		return false;
+	return kv_tree_builder_append(&loader->builder, record);
+}
+
 static int take_record_bytes(struct kv_store_loader *loader)
 {
 	struct kv_record *record = loader->record;
@@ -367,15 +395,17 @@ static int take_record_bytes(struct kv_store_loader *loader)
 	if ((kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0 &&
 	    !kv_leases_know(&loader->store->leases, kv_record_lease(record)))
 		return KV_LOAD_LEASE;
-	if (!kv_tree_builder_append(&loader->builder, record))
-		return KV_LOAD_MEMORY;
+	uint64_t indexes = kv_record_numbers_size(kv_record_flags(record)) / KV_RECORD_NUMBER_SIZE;
+	uint64_t slot_memory = SLOT_MEMORY + kv_record_key_size(record) / SLOTS_PER_SEPARATOR;
+	loader->key_memory += kv_record_memory(record) + slot_memory +
+			      indexes * (INDEX_MEMORY + kv_record_key_size(record) + slot_memory);
 	kv_store_count(loader->store, record);
 	loader->record = NULL;
 	loader->last = record;
-	if (kv_record_has_deadline(record) && !note_due(&loader->deadlines, kv_record_deadline(record), record))
-		return KV_LOAD_MEMORY;
-	if (kv_record_lease(record) != 0 && !note_due(&loader->leased, kv_record_lease(record), record))
-		return KV_LOAD_MEMORY;
+	if (loader->only_measures || loader->key_memory > loader->memory_max || !keep_record(loader, record)) {
+		drop_keys(loader);
+		kv_record_unref(record);
+	}
 	loader->keys_left--;
 	expect_next_item(loader);
 	return KV_LOAD_OK;
@@ -434,6 +464,7 @@ struct kv_store_loader *kv_store_load_new(void)
 		return kv_store_load_free(loader);
 	(void)XXH3_64bits_reset(loader->checksum); /* fails for a null pointer only */
 	loader->applied_max = KV_REVISION_MAX;
+	loader->memory_max = UINT64_MAX;
 	expect_item(loader, KV_SNAPSHOT_HEADER, KV_SNAPSHOT_HEADER_SIZE);
 	return loader;
 }
@@ -443,6 +474,16 @@ void kv_store_load_between(struct kv_store_loader *loader, uint64_t applied_min,
 	raft_assert(loader->offset == 0 && loader->have == 0);
 	loader->applied_min = applied_min;
 	loader->applied_max = applied_max;
+}
+
+void kv_store_load_limit(struct kv_store_loader *loader, uint64_t memory_max)
+{
+	loader->memory_max = memory_max;
+}
+
+uint64_t kv_store_load_memory(const struct kv_store_loader *loader)
+{
+	return loader->key_memory + kv_store_kept_memory(loader->store);
 }
 
 struct kv_store_loader *kv_store_load_free(struct kv_store_loader *loader)
@@ -500,7 +541,8 @@ int kv_store_load_finish(struct kv_store_loader *loader, struct kv_store **ret_s
 	if (loader->result == KV_LOAD_OK && loader->part != KV_SNAPSHOT_NOTHING)
 		loader->result = KV_LOAD_SHORT;
 	if (loader->result == KV_LOAD_OK &&
-	    (!kv_deadlines_build(&loader->store->deadlines, loader->deadlines.due, loader->deadlines.n) ||
+	    (loader->only_measures ||
+	     !kv_deadlines_build(&loader->store->deadlines, loader->deadlines.due, loader->deadlines.n) ||
 	     !kv_deadlines_build(&loader->store->leases.keys, loader->leased.due, loader->leased.n)))
 		loader->result = KV_LOAD_MEMORY;
 	if (loader->result != KV_LOAD_OK)

@@ -52,6 +52,11 @@ struct kv_store_loader *kv_store_load_new(void); /* NULL: no memory */
 /* Before the first byte: the state's last applied entry is one of these. What was applied, and what the snapshot is said to be of,
  * is known to the caller only; a state from before or beyond that would break the order in which entries are applied. */
 void kv_store_load_between(struct kv_store_loader *loader, uint64_t applied_min, uint64_t applied_max);
+/* When the state needs more memory than this, or an allocation fails, the loader drops its keys and only measures the rest. It then ends with
+ * KV_LOAD_MEMORY. */
+void kv_store_load_limit(struct kv_store_loader *loader, uint64_t memory_max);
+/* About how much memory it takes to load the bytes so far. */
+uint64_t kv_store_load_memory(const struct kv_store_loader *loader);
 struct kv_store_loader *kv_store_load_free(struct kv_store_loader *loader); /* NULL is fine; returns NULL */
 /* Takes the next bytes, any number of them. A result other than KV_LOAD_OK is final: every later call repeats it. The
  * memory that is taken is bounded by the bytes that came, and one item of the largest size. */

@@ -1,5 +1,6 @@
 """Tests requests that are cheap to send and expensive to serve. Members must bound their memory and their work per event loop turn."""
 
+import contextlib
 import re
 import struct
 
@@ -9,7 +10,7 @@ from kvclient import ask_all, join
 from scrape import Metrics
 
 MIB = 1 << 20
-SHARE = 1000  # must equal SERVER_WORK_SHARE in raftd
+SHARE = 1000  # must equal WORK_SHARE in raftd
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
 PATIENT = {"request_timeout_ms": 30000}
 
@@ -53,6 +54,19 @@ def test_small_writes_of_large_values_stay_within_the_limit(env):
         assert 1000 < taken([("RENAME", f"s{k}", f"s{k}" + "x" * 1000) for k in range(4000)]) < 3000
 
 
+def starts_only_with_the_memory_that_it_names(cluster, too_little_mib, n_keys):
+    member = cluster.members[1]
+    command = member.command
+    member.command = ["prlimit", f"--as={too_little_mib * MIB}", *command]
+    member.start(wait=False)
+    member.wait_exit(78, timeout=60)
+    needed = re.search(r"it needs up to (\d+) MiB", member.log_since_start())
+    assert needed and n_keys < int(needed[1]) < 2000, member.log_since_start()
+    member.command = ["prlimit", f"--as={int(needed[1]) * MIB}", *command]
+    member.start()
+    wait_for(lambda: cluster.raftctl("count", "k").stdout == b"%d\n" % n_keys, 60, "all keys")
+
+
 def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
     """A member that runs out of memory while replaying its log exits with status 78, which systemd does not restart.
     It logs how much memory it needs, and starts with that amount."""
@@ -61,19 +75,23 @@ def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
     with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
         wait_level(cluster)
         assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(400)])) == {b":1000001"}
-        member = cluster.members[1]
-        member.stop()
+        cluster.members[1].stop()
         cluster.settings["raft"]["store_max"] = "16MiB"
         cluster.write_config()
-        command = member.command
-        member.command = ["prlimit", f"--as={600 * MIB}", *command]
-        member.start(wait=False)
-        member.wait_exit(78, timeout=60)
-        needed = re.search(r"it needs up to (\d+) MiB", member.log_since_start())
-        assert needed and 400 < int(needed[1]) < 2000, member.log_since_start()
-        member.command = ["prlimit", f"--as={int(needed[1]) * MIB}", *command]
-        member.start()
-        wait_for(lambda: cluster.raftctl("count", "k").stdout == b"400\n", 60, "all keys")
+        starts_only_with_the_memory_that_it_names(cluster, 600, 400)
+
+
+def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
+    """The same for a snapshot that is too large at the start: the member does not try again and again."""
+    if env.sanitized(env.bin):
+        raise Skip("sanitizers need all address space")
+    with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+        wait_level(cluster)
+        assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(200)])) == {b":1000001"}
+        assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
+        wait_for(lambda: cluster.member_status()[1]["snapshot_index"] > 200, 60, "the snapshot")
+        cluster.members[1].stop()
+        starts_only_with_the_memory_that_it_names(cluster, 150, 200)
 
 
 def test_turns_keep_their_shares_of_work(env):
@@ -128,9 +146,31 @@ def test_client_that_reads_no_answers_cannot_fill_a_member(env):
             for _ in range(200):
                 connection.sendall(frame)
             wait_for(lambda: metric(cluster, 1, "raftkv_reads_total", outcome="busy") > 0, 30, "reads to be refused")
-            assert 16 * MIB < metric(cluster, 1, "raftkv_queue_bytes", queue="reads") <= 32 * MIB
+            assert 16 * MIB < metric(cluster, 1, "raftkv_queue_bytes", queue="clients") <= 80 * MIB
             assert client.ask("get", b"k" * 1000)[0] == b"VALUE"
-        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="reads") == 0, 100, "the account to be empty")
+        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, 100, "the account to be empty")
+
+
+def test_replies_that_nobody_reads_share_one_limit(env):
+    """Twenty connections ask for 4 GB and read nothing. The member's account holds their replies, libzmq's queues included, within its limit."""
+    xxh3 = zmtp.load_xxh3()
+    with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
+        words_ok(client.ask("put", b"large", b"v" * 1_000_000))
+        words_ok(client.ask("put", b"small", b"v"))
+        before = cluster.members[1].rss()
+        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(k, 2, struct.pack("<B7x", 1) + b"large") for k in range(200)]))
+        for _ in range(20):
+            connection = stack.enter_context(zmtp.connect(cluster.endpoints[1][1], timeout=30))
+            zmtp.shake_hands(connection)
+            connection.sendall(frame)
+        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 100 * MIB, 30, "the account to fill")
+        for _ in range(300):
+            assert client.ask("get", b"small")[0] == b"VALUE"
+        assert metric(cluster, 1, "raftkv_queue_bytes", queue="clients") <= 161 * MIB
+        assert cluster.members[1].rss() - before < 224 * MIB or env.sanitized(cluster.bin)
+        stack.close()
+        assert client.ask("get", b"large")[0] == b"VALUE"
+        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, 100, "the account to be empty")
 
 
 @slow

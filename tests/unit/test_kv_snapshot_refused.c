@@ -287,6 +287,25 @@ static void a_loader_that_refused_refuses_for_ever(void **state)
 
 /* Memory -------------------------------------------------------------------------------------------------- */
 
+static void a_state_above_the_limit_is_only_measured(void **state)
+{
+	static struct world world;
+	struct kv_store_loader *loader = kv_store_load_new();
+	struct kv_store *store = NULL;
+
+	(void)state;
+	world_begin(&world, 7, 400, 40, 3000);
+	struct bytes bytes = bytes_of(world.stores[0]);
+	uint64_t memory = kv_store_memory(world.stores[0]) + kv_store_kept_memory(world.stores[0]);
+	kv_store_load_limit(loader, kv_store_memory(world.stores[0]) / 10);
+	assert_int_equal(kv_store_load_feed(loader, bytes.data, bytes.size), KV_LOAD_OK);
+	assert_int_equal(kv_store_load_finish(loader, &store), KV_LOAD_MEMORY);
+	assert_in_range(kv_store_load_memory(loader), memory * 8 / 10, memory * 12 / 10);
+	kv_store_load_free(loader);
+	free(bytes.data);
+	world_end(&world);
+}
+
 /* Fails the n-th allocation, for every n, until all succeed. */
 static void loading_fails_cleanly_wherever_memory_ends(void **state)
 {
@@ -350,6 +369,7 @@ int main(void)
 		cmocka_unit_test(window_wider_than_allowed_is_refused),
 		cmocka_unit_test(damage_in_what_the_hash_does_not_cover_is_found),
 		cmocka_unit_test(a_loader_that_refused_refuses_for_ever),
+		cmocka_unit_test(a_state_above_the_limit_is_only_measured),
 		cmocka_unit_test(loading_fails_cleanly_wherever_memory_ends),
 		cmocka_unit_test(snapshot_and_stream_say_that_memory_ended),
 	};
