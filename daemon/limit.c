@@ -4,6 +4,7 @@
 #include "daemon/admission.h"
 #include "daemon/base/clock.h"
 #include "daemon/base/minmax.h"
+#include "daemon/metrics/process.h"
 #include "daemon/service/memory.h"
 #include "kv/protocol/facts.h"
 
@@ -23,6 +24,9 @@
 #define TURN_GROWTH_MAX (2 * (uint64_t)KV_TOUCHED_SIZE_MAX + 16 * MIB)
 /* The store is packed when the free part of the heap has grown by this fraction of store_max. */
 #define PACK_PARTS 8u
+#define LOOK_EFFORT 4000u /* between two looks at the resident bytes */
+#define RELEASED_SIZE MIB
+#define RELEASED_AT_ONCE 4u
 #define PINS_US 900000u /* how soon a member that is idle looks at its pins again */
 #define LOG_ENTRIES_AT_ONCE 256u
 #define NEARLY_FULL_PERCENT 90u
@@ -51,8 +55,18 @@ void limit_init(struct limit *limit, struct member *member)
 	limit_configure(limit);
 }
 
+static void free_released(struct limit *limit)
+{
+	while (limit->released != NULL) {
+		void **block = limit->released;
+		limit->released = *block;
+		free(block);
+	}
+}
+
 void limit_fini(struct limit *limit)
 {
+	free_released(limit);
 	kv_store_load_free(limit->loader);
 	kv_pins_fini(&limit->pins);
 	(void)kv_garbage_collect(&limit->garbage, UINT64_MAX);
@@ -197,31 +211,71 @@ void limit_follow_heap(void)
 	large_until = end;
 }
 
+/* Gives free pages back to the system. malloc_trim alone would take as long as the heap is large, so the large free blocks are first taken and
+ * emptied, some in each turn. They are used up when the heap has to grow. False: it is done. */
+static bool release_some(struct limit *limit)
+{
+	size_t page = (size_t)sysconf(_SC_PAGESIZE);
+	for (unsigned k = 0; k < RELEASED_AT_ONCE; k++) {
+		void **block = malloc(RELEASED_SIZE); /* for no client */
+		if (block == NULL || (uintptr_t)sbrk(0) > heap_end || (uintptr_t)block > heap_end) {
+			free(block);
+			free_released(limit);
+			(void)malloc_trim(0); /* says only whether it found something */
+			return false;
+		}
+		*block = limit->released;
+		limit->released = block;
+		uint8_t *from = (uint8_t *)block + (2 * page) - ((uintptr_t)block % page);
+		(void)madvise(from, RELEASED_SIZE - (2 * page), MADV_DONTNEED); /* else the pages stay */
+	}
+	return true;
+}
+
+/* What the process takes besides its store. */
+static uint64_t unused_bytes(const struct limit *limit, uint64_t *ret_taken)
+{
+	uint64_t resident = metrics_resident_bytes(), bytes = kv_store_memory(limit->member->store);
+	*ret_taken = resident != 0 ? resident : heap_end - heap_begin;
+	return *ret_taken > bytes ? *ret_taken - bytes : 0;
+}
+
 /* True: more is to be done. */
 static bool tend_heap(struct limit *limit)
 {
+	struct kv_store *store = limit->member->store;
+	uint64_t taken;
 	if (limit->garbage.n > 0) {
 		limit->member->work += kv_garbage_collect(&limit->garbage, WORK_SHARE);
+		limit->look_at_effort = 0;
 		return true;
 	}
-	uint64_t heap = heap_end > heap_begin ? heap_end - heap_begin : 0;
-	if (!limit->packs && heap < limit->store_max / 2)
-		return false;
+	if (limit->heap_work == HEAP_RELEASES) {
+		limit->heap_work = release_some(limit) ? HEAP_RELEASES : HEAP_IDLE;
+		return true;
+	}
 	/* What a snapshot holds looks like free blocks, and cannot be moved. */
 	if (limit->member->status.snapshotting || limit->loader != NULL || kv_pins_any(&limit->pins))
 		return false;
-	uint64_t bytes = kv_store_memory(limit->member->store);
-	uint64_t unused = heap > bytes ? heap - bytes : 0;
-	if (unused < limit->least_unused)
-		limit->least_unused = unused;
-	if (!limit->packs && unused - limit->least_unused > limit->store_max / PACK_PARTS) {
-		limit->pack = (struct kv_pack){.tree = 0};
-		limit->least_unused = unused;
-		limit->packs = true;
+	if (limit->heap_work == HEAP_PACKS) {
+		if (!kv_store_pack(store, &limit->pack)) {
+			(void)unused_bytes(limit, &taken); /* only the whole counts here */
+			limit->heap_work = taken > limit->store_max / 4 * 5 ? HEAP_RELEASES : HEAP_IDLE;
+			limit->look_at_effort = 0;
+		}
+		return true;
 	}
-	if (limit->packs)
-		limit->packs = kv_store_pack(limit->member->store, &limit->pack);
-	return limit->packs;
+	if (heap_end < heap_begin + limit->store_max / 2 || kv_store_effort(store) < limit->look_at_effort)
+		return false;
+	limit->look_at_effort = kv_store_effort(store) + LOOK_EFFORT;
+	uint64_t unused = unused_bytes(limit, &taken);
+	limit->least_unused = min_u64(limit->least_unused, unused);
+	if (unused - limit->least_unused <= limit->store_max / PACK_PARTS)
+		return false;
+	limit->pack = (struct kv_pack){.tree = 0};
+	limit->least_unused = unused;
+	limit->heap_work = HEAP_PACKS;
+	return true;
 }
 
 uint64_t limit_tend(struct limit *limit)

@@ -21,9 +21,11 @@ struct limit {
 	struct kv_pins pins;		/* states of dumps and backups under way */
 	struct kv_store_loader *loader; /* the state of a snapshot that is being loaded; NULL: none */
 	struct kv_garbage garbage;	/* states that are no longer needed */
-	bool packs;
+	enum { HEAP_IDLE, HEAP_PACKS, HEAP_RELEASES } heap_work;
 	struct kv_pack pack;
-	uint64_t least_unused; /* bytes of the heap outside the store, since the last packing began */
+	void *released;		 /* a list of blocks whose pages were given back */
+	uint64_t least_unused;	 /* resident bytes outside the store, since the last packing began */
+	uint64_t look_at_effort; /* kv_store_effort at which the resident bytes are read again */
 };
 
 /* Once, before there are threads. */

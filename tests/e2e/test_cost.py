@@ -177,8 +177,8 @@ def test_replies_that_nobody_reads_share_one_limit(env):
 def test_values_of_changing_sizes_leave_no_holes(env):
     """The process stays below 1.5 times store_max despite heap fragmentation.
     Each round deletes nine of ten values, and refills the store with values five times as large."""
-    limit = 200 * MIB
-    with Cluster(env, n_members=1, raft={"store_max": limit}, bridge=PATIENT) as cluster:
+    limit = 100 * MIB
+    with Cluster(env, n_members=1, raft={"store_max": limit, "snapshot_log_size": "10GiB"}, bridge=PATIENT) as cluster:
         first, most = 0, 0
         for size in (1000, 5000, 25000, 125000):
             room = limit - cluster.member_status()[1]["store_bytes"]
@@ -187,6 +187,11 @@ def test_values_of_changing_sizes_leave_no_holes(env):
             for words in ask_all(cluster.socket, [join("put", key, b"v" * size) for key in keys], connections=1, depth=64):
                 words_ok(words)
             most = max(most, cluster.members[1].rss())
+            if size == 125000:  # the process is now too large for its limit, as after a snapshot that held old values
+                cluster.settings["raft"]["store_max"] = 64 * MIB
+                cluster.write_config()
+                assert cluster.raftctl("reload", "--id", 1).returncode == 0
             ask_all(cluster.socket, [join("delete", key) for k, key in enumerate(keys) if k % 10], connections=1)
         env.note(f"{most / limit:.2f} times store_max")
         assert most < 1.5 * limit or env.sanitized(cluster.bin)
+        wait_for(lambda: cluster.members[1].rss() < 1.5 * 64 * MIB or env.sanitized(cluster.bin), 20, "free memory to be given back")
