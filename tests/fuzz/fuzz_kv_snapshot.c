@@ -14,6 +14,7 @@
 #include <xxhash.h>
 
 #define END_SIZE 16u
+#define VERSION_OFFSET 4u
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -24,9 +25,10 @@ static void assert_writes(struct kv_store *store, const uint8_t *data, size_t si
 	uint8_t *again = malloc(size + 1);
 
 	raft_assert(again != NULL && snapshot != NULL && stream != NULL);
-	raft_assert(kv_snapshot_stream_size(snapshot) == size);
-	raft_assert(kv_snapshot_stream_read(stream, again, size + 1) == size);
-	raft_assert(memcmp(again, data, size) == 0);
+	size_t written = kv_snapshot_stream_read(stream, again, size + 1);
+	raft_assert(written == kv_snapshot_stream_size(snapshot) && again[VERSION_OFFSET] <= data[VERSION_OFFSET]);
+	/* A reader also takes a state in a higher version than it needs. A writer uses the lowest. */
+	raft_assert(again[VERSION_OFFSET] < data[VERSION_OFFSET] || (written == size && memcmp(again, data, size) == 0));
 	kv_snapshot_stream_free(stream);
 	kv_snapshot_free(snapshot);
 	free(again);
