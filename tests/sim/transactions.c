@@ -153,7 +153,7 @@ static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease
 	draw_lease(random, lease, step);
 }
 
-/* Sometimes turns the step into one that needs feature level KV_COMMAND_LEVEL_MESSAGE. */
+/* Sometimes changes the step so that it needs feature level KV_COMMAND_LEVEL_MESSAGE. */
 static void draw_newer(struct sim_random *random, struct parts *parts, struct kv_step *step)
 {
 	uint64_t choice = below(random, 12);
