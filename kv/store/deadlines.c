@@ -1,5 +1,5 @@
 /*
- * The index of deadlines: see deadlines.h.
+ * An index of the keys that have a deadline, sorted by deadline.
  */
 #include "kv/store/deadlines.h"
 
@@ -40,7 +40,7 @@ void kv_deadlines_add(struct kv_deadlines *deadlines, uint64_t deadline, const u
 	deadlines->count++;
 }
 
-/* By deadline, then bytewise. */
+/* Sorts by deadline, and then bytewise by key. */
 static int compare_due(const void *a, const void *b)
 {
 	const struct kv_due *left = a, *right = b;
@@ -104,7 +104,8 @@ static uint64_t deadline_of(const struct kv_record *record)
 	return be64toh(big_endian);
 }
 
-/* Keys that are due are removed in order. At the left edge of the tree all prefixes can be equal, and a search would compare whole keys. */
+/* Seeks a key in the index, with a fast path for the first key. Expiry always removes the first key, for which a normal search may have
+ * to compare whole keys. */
 static void seek_due(const struct kv_deadlines *deadlines, const struct due_key *due, struct kv_path *ret_path)
 {
 	const struct kv_record *first = first_due(deadlines);
@@ -137,7 +138,7 @@ uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
 	if (deadlines->count <= skip)
 		return UINT64_MAX;
 	kv_tree_seek(deadlines->tree.root, NULL, 0, &path);
-	/* Leaf by leaf. */
+	/* Skip whole leaves at a time. */
 	while (skip > 0) {
 		unsigned *slot = &path.steps[path.height - 1].slot;
 		unsigned left = path.steps[path.height - 1].node->count - *slot;
@@ -151,7 +152,7 @@ uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
 	return kv_shift_add(deadlines->shift, deadline_of(kv_path_record(&path)));
 }
 
-/* Copies the keys from the path on with a deadline up to `time`. */
+/* Copies keys, starting at `path`, whose deadline is at most `time`. Returns their count. */
 static unsigned list_from(struct kv_path *path, uint64_t time, struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
 {
 	unsigned n = 0;

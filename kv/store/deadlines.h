@@ -1,11 +1,10 @@
 /*
- * The ordered index of deadlines: which keys are due next. Only keys that have a deadline are in it.
+ * An index of the keys that have a deadline, used to find the keys that expire next.
  *
- * It is a tree of its own. Each of its keys is a deadline, as a big-endian number, and the key that has it. So the order is
- * that of deadlines, and bytewise among keys that share one: the same on every member. The index follows from the records, and
- * no snapshot has it.
+ * The index is a separate tree. Each index key is the big-endian deadline followed by the store's key, so all members sort alike. The
+ * index is not part of snapshots, because it can be rebuilt from the records.
  *
- * Knows nothing of commands, of the present time, and of what becomes of a key that is due.
+ * This code knows nothing of commands, of the current time, or of how keys are removed.
  */
 #ifndef KV_DEADLINES_H
 #define KV_DEADLINES_H
@@ -13,10 +12,11 @@
 #include "kv/store/limits.h"
 #include "kv/store/tree.h"
 
-/* All deadlines move at once by changing one number. Records and the index hold deadlines without it. It ends with the last deadline. */
+/* An offset that is added to all stored deadlines, so that moving them all takes constant time. It is reset when the last deadline is
+ * removed. */
 struct kv_shift {
 	int64_t ms;
-	bool exists; /* also when moves have cancelled each other: records may still hold deadlines above KV_TIME_MAX */
+	bool exists; /* stays true even if `ms` returns to 0, because records may still hold deadlines above KV_TIME_MAX */
 };
 
 struct kv_deadlines {
@@ -25,26 +25,26 @@ struct kv_deadlines {
 	struct kv_shift shift;
 };
 
-/* The deadline that a record's number stands for, within 1 to KV_TIME_MAX. 0 stays 0. */
+/* Converts a stored deadline to the real deadline, clamped to the range 1 to KV_TIME_MAX. 0 (no deadline) stays 0. */
 uint64_t kv_shift_add(struct kv_shift shift, uint64_t stored);
-/* The largest number in a record that is due at this time; 0: none is. */
+/* Returns the largest stored deadline that has passed at `time`, or 0 if no stored deadline can have passed. */
 uint64_t kv_shift_remove(struct kv_shift shift, uint64_t time);
 void kv_deadlines_move(struct kv_deadlines *deadlines, int64_t step_ms);
 
-/* The pair is not there yet / is there. */
+/* The pair of deadline and key must be absent for kv_deadlines_add(), and present for kv_deadlines_remove(). */
 void kv_deadlines_add(struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
 void kv_deadlines_remove(struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
-/* The index of a state that was loaded, from its records that have a deadline, in any order. Sorts them. False: no memory, and the index
- * is still empty. */
+/* An input element for kv_deadlines_build(), which sorts the array and builds the index of a loaded snapshot from it. If memory runs
+ * out, that function returns false and leaves the index empty. */
 struct kv_due {
 	uint64_t deadline;
 	const struct kv_record *record;
 };
 bool kv_deadlines_build(struct kv_deadlines *deadlines, struct kv_due *due, size_t n)
 	__attribute__((warn_unused_result));
-/* The earliest deadline, but for the first `skip` keys; UINT64_MAX: there is none. */
+/* Returns the earliest deadline after skipping the first `skip` keys, or UINT64_MAX if no key remains. */
 uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip);
-/* Copies the keys that are due first, in order: those with a deadline up to `time`, at most KV_DUE_KEYS_MAX. Returns how many. */
+/* kv_deadlines_list() copies at most this number of keys whose deadline has passed at `time`, earliest first, and returns their count. */
 #define KV_DUE_KEYS_MAX 16u
 struct kv_due_key {
 	size_t size;
@@ -52,7 +52,7 @@ struct kv_due_key {
 };
 unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t time,
 			   struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
-/* The same for the keys of one deadline. */
+/* Copies up to KV_DUE_KEYS_MAX keys that have exactly this deadline, and returns their count. */
 unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t deadline,
 			      struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
 bool kv_deadlines_has(const struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);

@@ -1,8 +1,8 @@
 /*
- * Runs the steps of transactions on the store. See transaction.h for what each step does.
+ * Runs the steps of transactions on the store. transaction.h describes each step.
  *
- * Reading order: kv_store_transact runs the steps, run_operation finds the key and decides whether to go on, and one function for
- * each operation does the rest. All write with `write_key`.
+ * Start reading at kv_store_transact(), which loops over the steps. run_operation() looks up the key and tests the condition. Then the
+ * operation's own run_*() function does the work.
  */
 #include "kv/store/transaction.h"
 
@@ -16,25 +16,25 @@
 #include <stdlib.h>
 
 #define BUFFER_CAPACITY_MIN 512u
-#define DECIMAL_EFFORT 4u /* two texts are parsed digit by digit */
+#define DECIMAL_EFFORT 4u /* extra work units for a decimal addition, which parses two numbers digit by digit */
 
-/* A transaction under way. */
+/* The state of a transaction while it executes. */
 struct run {
 	struct kv_store *store;
-	uint64_t index;			      /* of its entry: the revision of what it writes */
-	uint64_t time_ms;		      /* the present */
-	uint64_t returned;		      /* bytes of values */
-	uint64_t touched;		      /* the same */
-	uint64_t removed_keys, removed_bytes; /* by CLEAR */
-	bool mismatched;		      /* the last step ended with KV_STEP_MISMATCH */
+	uint64_t index;			      /* the transaction's log index, which becomes the revision of the keys that it writes */
+	uint64_t time_ms;		      /* the current time, taken from the log entry */
+	uint64_t returned;		      /* value bytes returned so far, limited by KV_RETURNED_SIZE_MAX */
+	uint64_t touched;		      /* value bytes read, written or removed so far, limited by KV_TOUCHED_SIZE_MAX */
+	uint64_t removed_keys, removed_bytes; /* totals of all CLEAR steps so far */
+	bool mismatched;		      /* the previous step ended with KV_STEP_MISMATCH */
 };
 
-/* One operation under way. */
+/* The state of one step while it executes. */
 struct operation {
 	struct run *run;
 	const struct kv_step *step;
 	struct kv_path path;
-	struct kv_record *record; /* of the step's key; NULL: there is none */
+	struct kv_record *record; /* the record of the step's key; NULL if the key does not exist */
 	struct kv_result result;
 };
 
@@ -52,7 +52,7 @@ static uint8_t *extend(struct kv_buffer *buffer, size_t size)
 	return buffer->bytes + buffer->size - size;
 }
 
-/* Limits: false when the operation would exceed one ----------------------------------------------------------- */
+/* Limits. These functions return false if the step would exceed a limit. -------------------------------------- */
 
 static bool may_touch(struct run *run, uint64_t bytes)
 {
@@ -62,7 +62,7 @@ static bool may_touch(struct run *run, uint64_t bytes)
 	return true;
 }
 
-/* Puts a value behind the header of the result. Before the operation writes: the value may be the one that it replaces. */
+/* Appends a value to the step's result. Call this before the step writes, because the write may overwrite `value`. */
 static bool give(struct operation *operation, const uint8_t *value, uint32_t value_size)
 {
 	struct run *run = operation->run;
@@ -147,7 +147,8 @@ static bool holds_for_absent(const struct kv_step *step)
 	return (condition == KV_IF_REVISION || condition == KV_IF_UNCHANGED) && step->revision == 0;
 }
 
-/* KV_STEP_OK, KV_STEP_MISMATCH, or KV_STEP_LIMIT: the value would have to be read whole for its digest. */
+/* Tests the step's condition. Returns KV_STEP_OK, KV_STEP_MISMATCH, or KV_STEP_LIMIT if hashing the value would exceed
+ * KV_TOUCHED_SIZE_MAX. */
 static uint8_t test_condition(struct operation *operation)
 {
 	const struct kv_step *step = operation->step;
@@ -171,7 +172,7 @@ static uint64_t later(uint64_t time, uint64_t by)
 	return by < KV_TIME_MAX - time ? time + by : KV_TIME_MAX;
 }
 
-/* What the step makes of the deadline `old`; 0: none. */
+/* Returns the key's deadline after the step, given its `old` deadline. 0 means no deadline. */
 static uint64_t new_deadline(const struct operation *operation, uint64_t old)
 {
 	const struct kv_step *step = operation->step;
@@ -183,7 +184,7 @@ static uint64_t new_deadline(const struct operation *operation, uint64_t old)
 	case KV_DEADLINE_KEEP:
 		return old;
 	case KV_DEADLINE_AT:
-		return step->time > 0 ? step->time : 1; /* 0 would be none */
+		return step->time > 0 ? step->time : 1; /* a deadline of 0 would mean "no deadline", so use 1 */
 	case KV_DEADLINE_AFTER:
 		return later(now, step->time);
 	case KV_DEADLINE_LATER:
@@ -199,7 +200,7 @@ static bool is_set_to_past(const struct operation *operation, uint64_t deadline)
 
 /* Writing ----------------------------------------------------------------------------------------------------- */
 
-/* Notes what the step is about to do to a key, for those who watch. */
+/* Records the change that the step is about to make, so that watchers can be notified. */
 static void note_change(struct operation *operation, enum kv_event_kind kind, const struct kv_content *content)
 {
 	const struct kv_step *step = operation->step;
@@ -233,7 +234,7 @@ static void drop_key(struct operation *operation)
 	operation->result.revision = 0;
 }
 
-/* Value and revision stay. */
+/* Changes the key's deadline, and keeps its value, revision and lease. */
 static void write_deadline(struct operation *operation, uint64_t deadline)
 {
 	const struct kv_step *step = operation->step;
@@ -249,11 +250,11 @@ static void write_deadline(struct operation *operation, uint64_t deadline)
 					    .lease = kv_record_lease(record)});
 }
 
-/* Removes a key that the step does not name as its own. */
+/* Removes the source key of a MOVE, or a key that matches the prefix of a CLEAR. */
 static void remove_other(struct run *run, const struct kv_step *step, struct kv_path *path)
 {
 	const struct kv_record *record = kv_path_record(path);
-	bool named = step->operation == KV_STEP_MOVE; /* then the log has it */
+	bool named = step->operation == KV_STEP_MOVE; /* a MOVE's source key is in the log entry, so the change history need not copy it */
 
 	kv_changes_note(&run->store->changes, &(struct kv_event){.index = run->index,
 								 .kind = KV_EVENT_DELETE,
@@ -273,7 +274,7 @@ static uint64_t old_lease(const struct operation *operation)
 	return operation->record != NULL ? kv_record_lease(operation->record) : 0;
 }
 
-/* A value that was computed. The deadline and the lease stay. */
+/* Writes a computed value, and keeps the key's deadline and lease. */
 static void write_value(struct operation *operation, const uint8_t *value, uint32_t value_size)
 {
 	write_key(operation, &(struct kv_content){
@@ -285,7 +286,7 @@ static void write_value(struct operation *operation, const uint8_t *value, uint3
 			     });
 }
 
-/* One function for each operation: returns the status --------------------------------------------------------- */
+/* The operations. Each function returns the step's status. ---------------------------------------------------- */
 
 static uint8_t run_get(struct operation *operation)
 {
@@ -301,7 +302,7 @@ static uint8_t run_size(struct operation *operation)
 	return operation->record != NULL ? KV_STEP_OK : KV_STEP_NOT_FOUND;
 }
 
-/* Where a place that may be counted from the end lies, as Redis has it: never before the beginning. */
+/* Converts a negative offset, which counts from the end as in Redis, to an absolute offset of at least 0. */
 static int64_t place_in(int64_t place, uint32_t size)
 {
 	if (place < 0)
@@ -319,7 +320,7 @@ static uint8_t run_part(struct operation *operation)
 		return KV_STEP_NOT_FOUND;
 	if (last >= (int64_t)size)
 		last = (int64_t)size - 1;
-	/* Both before the beginning of the value count as its first byte, but not when they are in the wrong order. */
+	/* As in Redis, two negative offsets in the wrong order give an empty result, even if both were clamped to 0. */
 	if (operation->step->last < 0 && operation->step->first < 0 && operation->step->first > operation->step->last)
 		last = first - 1;
 	uint32_t part_size = first <= last ? (uint32_t)(last - first + 1) : 0;
@@ -400,7 +401,7 @@ static uint8_t run_add_decimal(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-/* Puts the argument at a place of the value, which may be its end or beyond it. */
+/* Writes the step's argument at offset `place` of the value. Pads with zeros if the offset is past the end. */
 static uint8_t write_at(struct operation *operation, uint64_t place)
 {
 	const struct kv_step *step = operation->step;
@@ -414,7 +415,7 @@ static uint8_t write_at(struct operation *operation, uint64_t place)
 		return KV_STEP_LIMIT;
 	operation->run->store->effort += new_size / KV_EFFORT_BYTES;
 	buffer->size = 0;
-	uint8_t *value = extend(buffer, new_size + 1); /* never nothing */
+	uint8_t *value = extend(buffer, new_size + 1); /* one extra byte, so that the pointer is valid even for an empty value */
 	if (operation->record != NULL)
 		put_bytes(value, kv_record_value(operation->record), size);
 	memset(value + size, 0, new_size - size);
@@ -433,21 +434,21 @@ static uint8_t run_overwrite(struct operation *operation)
 {
 	if (operation->step->argument_size == 0) {
 		operation->result.number = old_size(operation);
-		return KV_STEP_OK; /* and creates no key */
+		return KV_STEP_OK; /* an empty overwrite does not create the key */
 	}
 	if (operation->step->first > (int64_t)KV_VALUE_SIZE_MAX)
 		return KV_STEP_VALUE_SIZE;
 	return write_at(operation, (uint64_t)operation->step->first);
 }
 
-/* No deadline is later than every deadline. */
+/* Tests the KV_STEP_IF_* flags of an EXPIRE step against the old and the new deadline. */
 static bool deadline_rules_hold(const struct kv_step *step, uint64_t old, uint64_t deadline)
 {
 	if ((step->flags & KV_STEP_IF_NO_DEADLINE) != 0 && old != 0)
 		return false;
 	if ((step->flags & KV_STEP_IF_DEADLINE) != 0 && old == 0)
 		return false;
-	/* As 0 is none, 0 - 1 is the largest number. */
+	/* Subtracting 1 wraps "no deadline" (0) around to UINT64_MAX, so that it compares later than every deadline. */
 	if ((step->flags & KV_STEP_IF_LATER) != 0 && deadline - 1 <= old - 1)
 		return false;
 	return (step->flags & KV_STEP_IF_EARLIER) == 0 || deadline - 1 < old - 1;
@@ -478,7 +479,7 @@ static uint8_t run_expire(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-/* COPY and MOVE. The other key was found by the caller. */
+/* Executes COPY or MOVE. `other` is the record of the source key. */
 static uint8_t run_copy(struct operation *operation, const struct kv_record *other)
 {
 	struct run *run = operation->run;
@@ -486,7 +487,7 @@ static uint8_t run_copy(struct operation *operation, const struct kv_record *oth
 	struct kv_path path;
 
 	if (other == operation->record)
-		return KV_STEP_OK; /* a key onto itself */
+		return KV_STEP_OK; /* source and destination are the same key */
 	if (!may_touch(run, (uint64_t)old_size(operation) + 2 * (uint64_t)kv_record_value_size(other)))
 		return KV_STEP_LIMIT;
 	write_key(operation, &(struct kv_content){.value = kv_record_value(other),
@@ -500,7 +501,7 @@ static uint8_t run_copy(struct operation *operation, const struct kv_record *oth
 	return KV_STEP_OK;
 }
 
-/* The first key that begins with the step's. */
+/* Seeks the first key that has the step's key as its prefix. Returns false if there is no such key. */
 static bool find_next(struct operation *operation)
 {
 	const struct kv_step *step = operation->step;
@@ -542,7 +543,7 @@ static uint8_t run_publish(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-/* Moves to the first key that a KEYS step may list. False: the tree ends before. */
+/* Seeks the first key that is at or after the step's prefix and after its argument. Returns false at the end of the tree. */
 static bool seek_listed(struct operation *operation)
 {
 	const struct kv_step *step = operation->step;
@@ -600,7 +601,7 @@ static uint8_t dispatch(struct operation *operation, const struct kv_record *oth
 {
 	switch ((enum kv_step_operation)operation->step->operation) {
 	case KV_STEP_CHECK:
-		return KV_STEP_OK; /* it was only the condition */
+		return KV_STEP_OK; /* the caller has already tested the condition */
 	case KV_STEP_GET:
 		return run_get(operation);
 	case KV_STEP_SIZE:
@@ -631,7 +632,7 @@ static uint8_t dispatch(struct operation *operation, const struct kv_record *oth
 	case KV_STEP_KEYS:
 		return run_keys(operation);
 	}
-	raft_assert(false); /* the decoder lets no other through */
+	raft_assert(false); /* the decoder rejects unknown operations */
 	return KV_STEP_OK;
 }
 
@@ -649,7 +650,7 @@ static uint8_t run_operation(struct operation *operation)
 		if (other == NULL)
 			return KV_STEP_NOT_FOUND;
 	}
-	if (step->operation >= KV_STEP_CLEAR) /* these name no single key */
+	if (step->operation >= KV_STEP_CLEAR) /* CLEAR, PUBLISH and KEYS do not operate on a single key */
 		return dispatch(operation, NULL);
 	kv_tree_seek(root, step->key, step->key_size, &operation->path);
 	operation->record = operation->path.found ? kv_path_record(&operation->path) : NULL;
@@ -662,7 +663,7 @@ static uint8_t run_operation(struct operation *operation)
 	return status == KV_STEP_LIMIT || give_old(operation) ? status : KV_STEP_LIMIT;
 }
 
-/* Runs a step and writes its result, header and value. Returns its status. */
+/* Runs a step, and appends its encoded result to store->results. Returns the step's status. */
 static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned number)
 {
 	struct kv_buffer *results = &run->store->results;
@@ -700,7 +701,7 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 			reply.status = KV_CHECK_FAILED;
 			break;
 		}
-		store->results.size = KV_RESULTS_HEADER_SIZE; /* a check that holds has no result */
+		store->results.size = KV_RESULTS_HEADER_SIZE; /* discard the result of a successful check */
 	}
 	store->changes.command_value_size = 0;
 	store->changes.command_value = NULL;

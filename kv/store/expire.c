@@ -1,9 +1,9 @@
-/* Removes keys whose deadline has passed and keys of leases that have ended, a bounded number with each KV_EXPIRE. */
+/* Executes KV_EXPIRE, which removes a limited number of keys whose deadline has passed or whose lease has ended. */
 #include "kv/store/state.h"
 
 #include "daemon/base/assert.h"
 
-/* What one KV_EXPIRE may still remove. */
+/* The state of one KV_EXPIRE command, including how much of its limits it has used. */
 struct removal {
 	struct kv_store *store;
 	uint64_t index;
@@ -11,7 +11,7 @@ struct removal {
 	uint64_t bytes;
 };
 
-/* Removes the keys in order, up to the limits. Returns how many. */
+/* Removes the keys in order until a limit is reached. Returns the number of keys removed. */
 static unsigned remove_keys(struct removal *removal, const struct kv_due_key *keys, unsigned n)
 {
 	struct kv_store *store = removal->store;
@@ -39,7 +39,7 @@ static unsigned remove_keys(struct removal *removal, const struct kv_due_key *ke
 	return removed;
 }
 
-/* A lease is forgotten when its last key is gone. That counts as a key, too. */
+/* Removes the keys of ended leases, and then the leases themselves. Each lease counts as one key against the limit. */
 static void expire_leases(struct removal *removal)
 {
 	struct kv_leases *leases = &removal->store->leases;

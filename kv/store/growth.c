@@ -1,6 +1,6 @@
 /*
- * See growth.h. What a command removes is not subtracted, and a key that is not known counts as absent. So the bounds of steps can be added
- * up, whatever the steps do to each other's keys.
+ * Computes an upper bound for the memory that a command adds to the store. Removals are not subtracted, and an unknown key counts as
+ * new. So the bounds of several steps can be added, even if the steps use the same keys.
  */
 #include "kv/store/growth.h"
 
@@ -11,27 +11,28 @@
 
 #include <string.h>
 
-/* A record that becomes longer may also be rounded up to the allocator's next size. */
+/* Extra bytes that the allocator's rounding may add when a record grows. */
 #define ROUNDING 15U
-/* The bytes of a record besides key and value, rounded up. */
+/* Upper bound for the bytes of a record other than its key and value. */
 #define RECORD_OVERHEAD 41U
 #define LEAF_MEMORY                                                                                                    \
 	(sizeof(struct kv_node) + 16 + RECORD_OVERHEAD + KV_RECORD_NUMBER_SIZE +                                       \
-	 KV_KEY_SIZE_MAX) /* with its separator */
+	 KV_KEY_SIZE_MAX) /* a leaf node plus its separator key */
 #define INNER_MEMORY (sizeof(struct kv_node) + 16 + KV_NODE_SLOTS * sizeof(struct kv_node *))
-/* A node that was split or merged has room for at least KV_NODE_SLOTS_MIN - 1 keys. Those and the one that splits it pay for the next node. */
+/* The node memory charged to each new key. After a split or merge, a node takes at least KV_NODE_SLOTS_MIN insertions to split again, so
+ * these keys share the new node's cost. */
 #define SLOT_MEMORY ((LEAF_MEMORY + INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
 #define TREES 3U
-#define INNER_LEVELS_MAX 8U /* for 64 billion keys */
+#define INNER_LEVELS_MAX 8U /* enough for 64 billion keys */
 
 struct estimate {
-	const struct kv_store *store; /* NULL: no key is known */
-	const struct kv_store *
-		sources; /* without `store`: a key with the prefix has the size that it has here, or at most `largest` */
+	const struct kv_store *store; /* NULL: treat every written key as new */
+	/* If `store` is NULL, the source keys of COPY and MOVE are looked up in this store, provided that they have the prefix. */
+	const struct kv_store *sources;
 	const uint8_t *prefix;
 	size_t prefix_size;
-	uint64_t largest;  /* no value is larger that earlier steps or commands wrote */
-	uint64_t computed; /* bytes of values that are not in the command; KV_TOUCHED_SIZE_MAX limits them */
+	uint64_t largest;  /* upper bound for the size of any value written by earlier steps or commands */
+	uint64_t computed; /* value bytes produced by COPY, MOVE and OVERWRITE so far; at most KV_TOUCHED_SIZE_MAX */
 	struct kv_growth growth;
 };
 
@@ -51,7 +52,8 @@ static uint64_t value_size_of(const struct kv_record *record)
 	return record != NULL ? kv_record_value_size(record) : 0;
 }
 
-/* The size of the value that COPY or MOVE reads, unless something has written that key before. */
+/* Returns the current size of the source value of a COPY or MOVE, or the maximum size if it is unknown. Pending writes are not
+ * considered. */
 static uint64_t source_size(const struct estimate *estimate, const struct kv_step *step)
 {
 	const struct kv_store *store = estimate->store;
@@ -75,7 +77,7 @@ static void add_bytes(struct estimate *estimate, uint64_t bytes)
 	estimate->growth.most.memory += bytes;
 }
 
-/* Adds a written value to the estimate. True: the write creates the key or makes its value larger. */
+/* Adds a written value to the estimate. Returns true if the write creates the key or enlarges its value. */
 static bool add_value(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint64_t value_size)
 {
 	if (record == NULL) {
@@ -88,7 +90,7 @@ static bool add_value(struct estimate *estimate, const struct kv_record *record,
 	return record == NULL || value_size > value_size_of(record);
 }
 
-/* The same for a value that may be much larger than the step that makes it. */
+/* Like add_value(), for a value that the step computes. The total growth from such values is capped at KV_TOUCHED_SIZE_MAX. */
 static bool add_computed_value(struct estimate *estimate, const struct kv_record *record, size_t key_size,
 			       uint64_t value_size)
 {
@@ -100,7 +102,7 @@ static bool add_computed_value(struct estimate *estimate, const struct kv_record
 	return add_value(estimate, record, key_size, old_size + gain);
 }
 
-/* A deadline or a lease: a number in the record, and a key in an index. Returns whether the record lacks it. */
+/* Adds the cost of a deadline or lease: a field in the record, and an index entry. Returns false if the record already has that field. */
 static bool add_number(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint16_t flag)
 {
 	size_t index_key_size = KV_RECORD_NUMBER_SIZE + key_size;
@@ -113,7 +115,8 @@ static bool add_number(struct estimate *estimate, const struct kv_record *record
 	return true;
 }
 
-/* The size of the value that the step gives its key, at most. For APPEND and OVERWRITE the key may have a longer value already. */
+/* Returns an upper bound for the size of the value that the step writes. For APPEND and OVERWRITE, a longer existing value keeps its
+ * size. */
 static uint64_t written_size(const struct estimate *estimate, const struct kv_step *step,
 			     const struct kv_record *record)
 {
@@ -127,7 +130,7 @@ static uint64_t written_size(const struct estimate *estimate, const struct kv_st
 	case KV_STEP_APPEND:
 		return value_size_of(record) + step->argument_size;
 	case KV_STEP_OVERWRITE:
-		/* Beyond the limit the step fails. */
+		/* A step whose offset exceeds the size limit fails, and writes nothing. */
 		return step->first <= (int64_t)KV_VALUE_SIZE_MAX ? (uint64_t)step->first + step->argument_size : 0;
 	case KV_STEP_COPY:
 	case KV_STEP_MOVE:
@@ -137,7 +140,7 @@ static uint64_t written_size(const struct estimate *estimate, const struct kv_st
 	}
 }
 
-/* The record and its key in the index of deadlines get the longer name. Returns whether the name is longer. */
+/* Adds the cost of renaming a key to a longer name, in its record and in the deadline index. Returns true if the new name is longer. */
 static bool add_longer_name(struct estimate *estimate, const struct kv_step *step)
 {
 	uint64_t gain;
@@ -152,7 +155,7 @@ static bool add_longer_name(struct estimate *estimate, const struct kv_step *ste
 	return true;
 }
 
-/* Returns whether the step enlarges. */
+/* Adds one step to the estimate. Returns true if the step needs more space, in the sense of kv_growth.enlarges. */
 static bool add_step(struct estimate *estimate, const struct kv_step *step, const struct kv_record *record,
 		     uint64_t size)
 {
@@ -179,11 +182,11 @@ static bool add_step(struct estimate *estimate, const struct kv_step *step, cons
 	case KV_STEP_MOVE:
 		if (step->operation == KV_STEP_MOVE && has_prefix(estimate, step->argument, step->argument_size))
 			return add_longer_name(estimate, step);
-		/* As a new key: a write in flight may have changed the other key, whose size is then not known. */
+		/* Count the destination as a new key, because a write in flight may change the source key's size. */
 		(void)add_number(estimate, NULL, step->key_size, KV_RECORD_HAS_DEADLINE);
 		return add_computed_value(estimate, NULL, step->key_size, size);
 	default:
-		return false; /* reads and removes */
+		return false; /* the remaining operations only read or remove */
 	}
 }
 
@@ -201,7 +204,7 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 		estimate->largest =
 			min_u64(max_u64(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
 		estimate->growth.largest = max_u64(estimate->growth.largest, min_u64(reached, estimate->largest));
-		/* After a move, a key of the state before may be written anew beside the key that it became. */
+		/* After a MOVE, an existing key may have been renamed, so count every later write as a new key. */
 		if (estimate->growth.moves) {
 			size = step.operation == KV_STEP_APPEND ? appended : size;
 			record = NULL;

@@ -1,7 +1,7 @@
 /*
- * The table of leases and their time: see lease.h.
+ * The table of leases, and the clock by which they expire.
  *
- * There are few leases, one for each bridge, and each command looks at few of them. Only KV_EXPIRE goes through all.
+ * A sorted array is enough, because each bridge has only one lease, and only KV_EXPIRE scans all of them.
  */
 #include "kv/store/lease.h"
 
@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #define CAPACITY_MIN 16u
-/* Keep these hashes apart from those of records and sessions with the same bytes. */
+/* Separate seeds keep these hashes distinct from the hashes of records and sessions with identical bytes. */
 #define HASH_SEED 2u
 #define TIME_HASH_SEED 3u
 
@@ -23,7 +23,7 @@ void kv_leases_fini(struct kv_leases *leases)
 	*leases = (struct kv_leases){.count = 0};
 }
 
-/* The first slot whose id is not below. */
+/* Returns the index of the first lease whose id is at least `id`. */
 static uint32_t slot_of(const struct kv_leases *leases, uint64_t id)
 {
 	uint32_t begin = 0, end = leases->count;

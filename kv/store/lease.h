@@ -1,13 +1,13 @@
 /*
- * Leases: what lasts as long as a client lives. A key that belongs to a lease is removed after the lease has ended.
+ * Leases tie keys to the life of a client. When a lease ends, the keys attached to it are removed.
  *
- * Lease time is the sum of the steps between entries, each counted as one second at most. So an outage costs a lease a second, and no
- * member's clock decides when one ends. While a lease exists the leader writes an entry a second (daemon/expiry.h). KV_EXPIRE ends the
- * leases whose time is over and removes their keys, some at a time.
+ * Leases expire by "lease time". It advances with the timestamps of log entries, but by at most one second per entry. So an outage costs
+ * a lease only one second, and no member's clock decides when a lease ends. While a lease exists, the leader writes at least one entry
+ * per second (daemon/expiry.h). KV_EXPIRE ends the expired leases, and removes their keys in batches.
  *
- * A store without leases has no lease time: its hash and its snapshots are those of a store that knows none.
+ * Without leases there is no lease time, so hashes and snapshots stay compatible with versions that lack leases.
  *
- * Knows nothing of commands and records.
+ * This code knows nothing of commands and records.
  */
 #ifndef KV_LEASE_H
 #define KV_LEASE_H
@@ -20,50 +20,51 @@
 #define KV_LEASE_STEP_MAX_MS 1000u
 
 struct kv_lease {
-	uint64_t id;   /* index of the entry that opened it */
-	uint64_t ends; /* lease time; 0: it has ended, and some of its keys are still to be removed */
+	uint64_t id;   /* log index of the entry that opened the lease */
+	uint64_t ends; /* expiry in lease time; 0 if the lease has ended but is not yet removed */
 };
 
 struct kv_leases {
-	struct kv_lease *slots; /* ascending by id */
+	struct kv_lease *slots; /* sorted by id */
 	uint32_t count, capacity;
-	uint32_t ended;		  /* among them */
-	uint64_t now;		  /* lease time */
-	uint64_t soonest;	  /* no lease ends before this lease time, unless it has ended */
-	uint64_t time_ms;	  /* of the entry that was applied last */
-	struct kv_deadlines keys; /* the keys of each lease: its id stands for the deadline */
+	uint32_t ended;		  /* number of leases that have ended but are not yet removed */
+	uint64_t now;		  /* the current lease time, in ms */
+	uint64_t soonest;	  /* lower bound for the earliest expiry of a live lease, in lease time */
+	uint64_t time_ms;	  /* timestamp of the last applied entry */
+	struct kv_deadlines keys; /* index of the keys by lease; it reuses the deadline index, with the lease id in place of the deadline */
 };
 
 void kv_leases_fini(struct kv_leases *leases);
 
-/* An entry is applied, and a lease exists. */
+/* Advances lease time for an entry with the timestamp `time_ms`. Call this only while a lease exists. */
 void kv_leases_pass(struct kv_leases *leases, uint64_t time_ms);
-/* Opens a lease whose id is the index, greater than every id before. False: there are KV_LEASES_MAX. */
+/* Opens a lease with the id `index`, which must exceed all earlier ids. Returns false if KV_LEASES_MAX leases exist. */
 bool kv_leases_open(struct kv_leases *leases, uint64_t index, uint64_t time_ms, uint64_t lasts_ms);
-/* The lease ends so long after this entry; 0: at once. False: there is no such lease, or it has ended. */
+/* Makes the lease expire `lasts_ms` from now, or ends it if that is 0. Returns false if the lease is unknown or has ended. */
 bool kv_leases_renew(struct kv_leases *leases, uint64_t id, uint64_t lasts_ms);
 bool kv_leases_know(const struct kv_leases *leases, uint64_t id);
-bool kv_leases_has(const struct kv_leases *leases, uint64_t id); /* and it has not ended */
+bool kv_leases_has(const struct kv_leases *leases, uint64_t id); /* true if the lease exists and has not ended */
 
-/* Ends the leases whose time is over. */
+/* Marks all expired leases as ended. */
 void kv_leases_end(struct kv_leases *leases);
-/* The first one that has ended and is not forgotten; 0: there is none. */
+/* Returns the id of the oldest lease that has ended but is not yet removed, or 0. */
 uint64_t kv_leases_ended(const struct kv_leases *leases);
-/* Forgets a lease that has ended and has no keys left. */
+/* Removes a lease that has ended and has no keys left. */
 void kv_leases_close(struct kv_leases *leases, uint64_t id);
 
-/* When the next entry is due, by the time of entries: when a lease may end, after a second at the latest, and at once while one has ended.
- * UINT64_MAX: there is no lease. */
+/* Returns the cluster time at which the leader must write its next entry for the sake of leases. That is the next possible expiry, but
+ * at most one second after the last entry, and immediately if an ended lease awaits removal. Returns UINT64_MAX if there are no leases. */
 uint64_t kv_leases_due(const struct kv_leases *leases);
 
-uint64_t kv_leases_hash(const struct kv_leases *leases); /* 0 without leases */
+uint64_t kv_leases_hash(const struct kv_leases *leases); /* returns 0 if there are no leases */
 
-/* Makes room. False: no memory. */
+/* Grows the table to hold `count` leases. Returns false if out of memory. */
 bool kv_leases_reserve(struct kv_leases *leases, uint32_t count);
-/* Adds a lease of a snapshot, after those with lower ids; there is room for it. False: its numbers cannot be those of a lease. */
+/* Appends a lease loaded from a snapshot, into space from kv_leases_reserve(). Returns false if its id is out of order or its expiry is
+ * impossible. */
 bool kv_leases_restore(struct kv_leases *leases, const struct kv_lease *lease);
 
-/* Aborts when the order or a count is wrong. For tests. */
+/* Asserts that the table is sorted and its counters are correct. Used by tests. */
 void kv_leases_check(const struct kv_leases *leases);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * Where the fields of a snapshot's stream are: what its writer and its reader share. kv/README.md describes them.
+ * Offsets and sizes of the fields in a serialized snapshot, shared by the writer and the loader. kv/README.md describes the format.
  */
 #ifndef KV_SNAPSHOT_FORMAT_H
 #define KV_SNAPSHOT_FORMAT_H
@@ -8,10 +8,10 @@
 
 #define KV_SNAPSHOT_MAGIC "RKVS"
 #define KV_SNAPSHOT_VERSION 1u
-#define KV_SNAPSHOT_VERSION_NONCES 2u	    /* sessions have nonces */
-#define KV_SNAPSHOT_VERSION_TRANSACTIONS 3u /* and keys have deadlines, or replies have results */
-#define KV_SNAPSHOT_VERSION_LEASES 4u	    /* and there are leases */
-#define KV_SNAPSHOT_VERSION_SHIFT 5u	    /* deadlines were moved; there may be no leases */
+#define KV_SNAPSHOT_VERSION_NONCES 2u	    /* adds session nonces */
+#define KV_SNAPSHOT_VERSION_TRANSACTIONS 3u /* adds key deadlines and kept transaction results */
+#define KV_SNAPSHOT_VERSION_LEASES 4u	    /* adds leases */
+#define KV_SNAPSHOT_VERSION_SHIFT 5u	    /* adds the offset by which all deadlines were moved; the lease table may be empty */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,
@@ -20,7 +20,7 @@ enum {
 	KV_SNAPSHOT_OFFSET_APPLIED = 8,
 	KV_SNAPSHOT_OFFSET_KEYS = 16,
 	KV_SNAPSHOT_OFFSET_SESSIONS = 24,
-	KV_SNAPSHOT_OFFSET_RESULTS = 28, /* in version 3; before: reserved */
+	KV_SNAPSHOT_OFFSET_RESULTS = 28, /* reserved before version 3 */
 	KV_SNAPSHOT_HEADER_SIZE = 32,
 
 	KV_SNAPSHOT_SESSION_OFFSET_ID = 0,
@@ -28,7 +28,7 @@ enum {
 	KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED = 16,
 	KV_SNAPSHOT_SESSION_OFFSET_USED = 24,
 	KV_SNAPSHOT_SESSION_SIZE = 32,
-	KV_SNAPSHOT_SESSION_OFFSET_NONCE = 32, /* in version 2 */
+	KV_SNAPSHOT_SESSION_OFFSET_NONCE = 32, /* present from version 2 on */
 	KV_SNAPSHOT_SESSION_SIZE_NONCE = 40,
 	KV_SNAPSHOT_REPLY_SIZE = 8,
 
@@ -36,13 +36,13 @@ enum {
 	KV_SNAPSHOT_RESULTS_OFFSET_SIZE = 8,
 	KV_SNAPSHOT_RESULTS_OFFSET_BYTES = 12,
 
-	/* From version 4 on, before the keys. */
+	/* The header of the lease table, which precedes the keys from version 4 on. */
 	KV_SNAPSHOT_LEASES_OFFSET_NOW = 0,
 	KV_SNAPSHOT_LEASES_OFFSET_TIME = 8,
 	KV_SNAPSHOT_LEASES_OFFSET_COUNT = 16,
 	KV_SNAPSHOT_LEASES_OFFSET_RESERVED = 20,
 	KV_SNAPSHOT_LEASES_SIZE = 24,
-	KV_SNAPSHOT_LEASES_OFFSET_SHIFT = 24, /* in version 5 */
+	KV_SNAPSHOT_LEASES_OFFSET_SHIFT = 24, /* present from version 5 on */
 	KV_SNAPSHOT_LEASES_SIZE_SHIFT = 32,
 	KV_SNAPSHOT_LEASE_OFFSET_ID = 0,
 	KV_SNAPSHOT_LEASE_OFFSET_ENDS = 8,
@@ -52,11 +52,11 @@ enum {
 	KV_SNAPSHOT_END_OFFSET_CHECKSUM = 8,
 	KV_SNAPSHOT_END_SIZE = 16,
 
-	/* Replies are written and read in blocks of so many. Nothing of it is seen in the stream. */
+	/* Number of session replies that are buffered at a time. This does not affect the format. */
 	KV_SNAPSHOT_REPLIES_AT_ONCE = 64,
 };
 
-/* What comes next in the stream. */
+/* The sections of a serialized snapshot, used as states by the writer and the loader. */
 enum kv_snapshot_part {
 	KV_SNAPSHOT_HEADER,
 	KV_SNAPSHOT_SESSION,
@@ -66,7 +66,7 @@ enum kv_snapshot_part {
 	KV_SNAPSHOT_LEASES,
 	KV_SNAPSHOT_LEASE,
 	KV_SNAPSHOT_RECORD,
-	KV_SNAPSHOT_RECORD_BYTES, /* key and value; for the reader, who must know how many */
+	KV_SNAPSHOT_RECORD_BYTES, /* a record's key and value; only the loader uses this state, after it has read their sizes */
 	KV_SNAPSHOT_END,
 	KV_SNAPSHOT_NOTHING,
 };

@@ -1,9 +1,9 @@
 /*
- * Reading a snapshot's bytes back into a store. See snapshot_stream.h.
+ * Loads a serialized snapshot into a new store.
  *
- * The bytes may come from an old or damaged file or from a hostile peer: nothing is believed that was not checked, and
- * no memory is taken for what a number only announces, but for the one item that begins. Bytes are collected part by
- * part; a part that is complete is checked, and says what the next one is.
+ * The input may come from a damaged file or a hostile peer, so every field is validated. Memory is allocated only for the item being
+ * read, never for a count that the input merely announces. The loader collects one part of the format at a time. When a part is
+ * complete, it is validated and determines which part comes next.
  */
 #include "kv/store/snapshot_stream.h"
 
@@ -19,31 +19,31 @@
 
 _Static_assert(KV_REVISION_MAX < KV_TREE_BUILD_KEYS_MAX, "so many keys as there can be revisions can be built");
 
-/* Estimates of the memory of a loaded key besides its record. Nodes are three quarters full. */
+/* Estimates of the memory that a loaded key needs in addition to its record. They assume tree nodes that are three quarters full. */
 #define SLOTS_PER_SEPARATOR (KV_NODE_SLOTS * 3 / 4)
 #define SLOT_MEMORY (sizeof(struct kv_node) / SLOTS_PER_SEPARATOR + 3)
-#define INDEX_MEMORY (48 + 2 * sizeof(struct kv_due)) /* the record in an index without the key, and sorting it */
+#define INDEX_MEMORY (48 + 2 * sizeof(struct kv_due)) /* an index record without its key, plus the space to sort it */
 
 struct kv_store_loader {
 	struct kv_store *store;
 	struct kv_tree_builder builder;
-	XXH3_state_t *checksum; /* of all before the end */
+	XXH3_state_t *checksum; /* running checksum of all bytes before the trailer */
 	int result;
-	uint64_t applied_min, applied_max; /* that the state may be of */
-	uint64_t offset;		   /* of the part that is being collected */
-	uint64_t item_offset;		   /* of the item that it belongs to */
+	uint64_t applied_min, applied_max; /* the allowed range for the snapshot's last applied index */
+	uint64_t offset;		   /* number of input bytes consumed so far */
+	uint64_t item_offset;		   /* input offset at which the current item starts, for error reports */
 	enum kv_snapshot_part part;
-	uint8_t *bytes; /* where its bytes go */
+	uint8_t *bytes; /* destination buffer for the current part */
 	size_t have, size;
 	uint64_t keys_left;
 	uint32_t sessions_left;
 	uint32_t results_left;
 	uint16_t version;
-	struct kv_tree_builder results;	 /* the tree of kept results */
-	struct kv_session_image session; /* whose replies are being read */
-	uint64_t reply;			 /* sequence number of the next one */
-	uint64_t last_results;		 /* index of those that came last */
-	struct kv_record *record;	 /* of a key or of results, whose bytes are being read */
+	struct kv_tree_builder results;	 /* builds the tree of kept transaction results */
+	struct kv_session_image session; /* the session whose replies are being read */
+	uint64_t reply;			 /* sequence number of the next reply to read */
+	uint64_t last_results;		 /* log index of the most recently read transaction results */
+	struct kv_record *record;	 /* the record being filled with a key and value, or with transaction results */
 	const struct kv_record *last;
 	uint64_t key_memory, memory_max;
 	bool only_measures;
@@ -52,7 +52,7 @@ struct kv_store_loader {
 	struct due_list {
 		struct kv_due *due;
 		size_t n, capacity;
-	} deadlines, leased; /* keys that have a deadline; that belong to a lease */
+	} deadlines, leased; /* the keys that have a deadline, and the keys that have a lease */
 	uint8_t buf[KV_SNAPSHOT_REPLIES_AT_ONCE * KV_SNAPSHOT_REPLY_SIZE];
 };
 
@@ -83,7 +83,7 @@ const char *kv_load_result_name(int result)
 	return result >= 0 && (size_t)result < sizeof(names) / sizeof(names[0]) ? names[result] : NULL;
 }
 
-/* What is to be read next --------------------------------------------------------------------------------- */
+/* Choosing the next part to read -------------------------------------------------------------------------- */
 
 static void expect(struct kv_store_loader *loader, enum kv_snapshot_part part, uint8_t *bytes, size_t size)
 {
@@ -120,7 +120,7 @@ static void expect_next_item(struct kv_store_loader *loader)
 		expect_item(loader, KV_SNAPSHOT_END, KV_SNAPSHOT_END_SIZE);
 }
 
-/* Parts that are complete ---------------------------------------------------------------------------------- */
+/* Validating and storing complete parts -------------------------------------------------------------------- */
 
 static int take_header(struct kv_store_loader *loader)
 {
@@ -138,7 +138,7 @@ static int take_header(struct kv_store_loader *loader)
 	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 ||
 	    (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
 		return KV_LOAD_RESERVED;
-	/* An entry opens one session, or changes as many keys as a transaction has steps. */
+	/* Reject impossible counts. Each log entry can create at most one session or KV_STEPS_MAX keys. */
 	if (applied > KV_REVISION_MAX || sessions > KV_SESSIONS_MAX || sessions > applied || keys > KV_REVISION_MAX ||
 	    (keys + KV_STEPS_MAX - 1) / KV_STEPS_MAX > applied - sessions)
 		return KV_LOAD_COUNTS;
@@ -158,12 +158,12 @@ static int take_header(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-/* Whether entries up to `applied` can have made such a session. */
+/* Returns true if the session's numbers are consistent with each other and with the last applied index. */
 static bool is_session_possible(const struct kv_session_image *session, uint64_t applied)
 {
 	if (session->id == 0 || session->used < session->id || session->used > applied)
 		return false;
-	/* Each request that was applied is an entry after the one that opened the session. */
+	/* Each applied request needs its own log entry after the entry that opened the session. */
 	if (session->last > session->used - session->id)
 		return false;
 	if (session->acknowledged == 0 || session->acknowledged > session->last + 1)
@@ -356,7 +356,7 @@ static int take_record(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-/* The indexes of deadlines and leases are built when all are known. */
+/* Remembers a key for the deadline or lease index, which is built after all keys are loaded. Returns false if out of memory. */
 static bool note_due(struct due_list *list, uint64_t deadline, const struct kv_record *record)
 {
 	if (list->n == list->capacity) {
@@ -372,7 +372,7 @@ static bool note_due(struct due_list *list, uint64_t deadline, const struct kv_r
 	return true;
 }
 
-/* False: no memory, and the record is still the caller's. */
+/* Adds the record to the tree being built. Returns false if out of memory, and the caller then still owns the record. */
 static bool keep_record(struct kv_store_loader *loader, struct kv_record *record)
 {
 	if (kv_record_has_deadline(record) && !note_due(&loader->deadlines, kv_record_deadline(record), record))
@@ -462,7 +462,7 @@ struct kv_store_loader *kv_store_load_new(void)
 	loader->checksum = XXH3_createState();
 	if (loader->store == NULL || loader->checksum == NULL)
 		return kv_store_load_free(loader);
-	(void)XXH3_64bits_reset(loader->checksum); /* fails for a null pointer only */
+	(void)XXH3_64bits_reset(loader->checksum); /* can fail only for a NULL pointer */
 	loader->applied_max = KV_REVISION_MAX;
 	loader->memory_max = UINT64_MAX;
 	expect_item(loader, KV_SNAPSHOT_HEADER, KV_SNAPSHOT_HEADER_SIZE);
@@ -496,7 +496,7 @@ struct kv_store_loader *kv_store_load_free(struct kv_store_loader *loader)
 		free(loader->deadlines.due);
 		free(loader->leased.due);
 		kv_store_free(loader->store);
-		(void)XXH3_freeState(loader->checksum); /* never fails, takes NULL */
+		(void)XXH3_freeState(loader->checksum); /* accepts NULL and never fails */
 		free(loader);
 	}
 	return NULL;
@@ -524,7 +524,8 @@ int kv_store_load_feed(struct kv_store_loader *loader, const uint8_t *bytes, siz
 		if (loader->have < loader->size)
 			break;
 		loader->result = take_part(loader);
-		/* The checksum is taken of all that was fed at once, for speed, but must be complete before the end. */
+		/* For speed, each input block is checksummed in one call. When the trailer starts, the bytes before it must be added
+		 * first. */
 		if (!ended && !is_summed(loader->part)) {
 			hash_add(loader->checksum, bytes, taken);
 			ended = true;

@@ -1,8 +1,8 @@
 /*
- * Writing a snapshot as bytes. See snapshot_stream.h.
+ * Serializes a snapshot incrementally.
  *
- * The stream is a sequence of spans: a record is handed out as it lies in memory, everything else is put together in a
- * small buffer first. A span that does not fit the caller's block goes on in the next one.
+ * The output is a sequence of byte spans. Records are copied straight from the tree, and everything else is first encoded into a small
+ * buffer. A span that does not fit the caller's buffer continues in the next call.
  */
 #include "kv/store/snapshot_stream.h"
 
@@ -16,13 +16,13 @@
 
 struct kv_snapshot_stream {
 	const struct kv_snapshot *snapshot;
-	XXH3_state_t *checksum; /* of all before the end */
+	XXH3_state_t *checksum; /* running checksum of all bytes before the trailer */
 	enum kv_snapshot_part next;
-	uint32_t session; /* the next one, or the one whose replies are next */
-	uint64_t reply;	  /* sequence number of the next one */
-	uint32_t lease;	  /* the next one */
+	uint32_t session; /* index of the session being written */
+	uint64_t reply;	  /* sequence number of the next reply to write */
+	uint32_t lease;	  /* index of the next lease to write */
 	struct kv_path path;
-	const uint8_t *span; /* what is left of it */
+	const uint8_t *span; /* the bytes of the current part that are still to be output */
 	size_t span_size;
 	uint8_t buf[KV_SNAPSHOT_REPLIES_AT_ONCE * KV_SNAPSHOT_REPLY_SIZE];
 };
@@ -40,7 +40,7 @@ struct kv_snapshot_stream *kv_snapshot_stream_new(const struct kv_snapshot *snap
 		free(stream);
 		return NULL;
 	}
-	(void)XXH3_64bits_reset(stream->checksum); /* fails for a null pointer only */
+	(void)XXH3_64bits_reset(stream->checksum); /* can fail only for a NULL pointer */
 	stream->snapshot = snapshot;
 	stream->next = KV_SNAPSHOT_HEADER;
 	stream->session = 0;
@@ -74,7 +74,7 @@ static size_t session_size(const struct kv_snapshot *snapshot)
 	return version_of(snapshot) == KV_SNAPSHOT_VERSION ? KV_SNAPSHOT_SESSION_SIZE : KV_SNAPSHOT_SESSION_SIZE_NONCE;
 }
 
-/* 0: the stream has no such part. */
+/* Returns the size of the lease table's header, or 0 if this snapshot has no lease table. */
 static size_t leases_header_size(const struct kv_snapshot *snapshot)
 {
 	if (snapshot->shift.exists)
@@ -91,7 +91,7 @@ uint64_t kv_snapshot_stream_size(const struct kv_snapshot *snapshot)
 	       snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
 }
 
-/* Each of these makes the next span, which may be empty, and says what comes after it. --------------------- */
+/* Each write_*() function encodes one part, which may be empty, and selects the next part. ------------------ */
 
 static void span_from_buf(struct kv_snapshot_stream *stream, size_t size)
 {
@@ -263,7 +263,7 @@ static void write_next(struct kv_snapshot_stream *stream)
 		write_record(stream);
 		return;
 	case KV_SNAPSHOT_END:
-	case KV_SNAPSHOT_RECORD_BYTES: /* is written with its record */
+	case KV_SNAPSHOT_RECORD_BYTES: /* only the loader uses this state */
 	case KV_SNAPSHOT_NOTHING:
 		break;
 	}
@@ -288,7 +288,7 @@ size_t kv_snapshot_stream_read(struct kv_snapshot_stream *stream, uint8_t *buf, 
 		}
 		if (stream->next == KV_SNAPSHOT_NOTHING)
 			break;
-		/* The checksum is taken of whole blocks, for speed, but must be complete when the end is written. */
+		/* For speed, each output block is checksummed in one call. The bytes so far must be added before the trailer is written. */
 		if (stream->next == KV_SNAPSHOT_END)
 			hash_add(stream->checksum, buf, size);
 		write_next(stream);

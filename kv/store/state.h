@@ -1,6 +1,5 @@
 /*
- * What the store and its snapshots are, for the files that make them: store.c, execute.c, expire.c, snapshot.c, snapshot_stream.c,
- * snapshot_load.c. Everything else uses store.h.
+ * The internal structures of the store and its snapshots. Code outside kv/store must use store.h instead.
  */
 #ifndef KV_STATE_H
 #define KV_STATE_H
@@ -12,7 +11,7 @@
 #include "kv/store/store.h"
 #include "kv/store/tree.h"
 
-/* Memory that is used again and again. */
+/* A growable scratch buffer that is reused between commands. */
 struct kv_buffer {
 	uint8_t *bytes;
 	size_t size, capacity;
@@ -23,37 +22,37 @@ struct kv_store {
 	struct kv_sessions sessions;
 	struct kv_deadlines deadlines;
 	struct kv_leases leases;
-	struct kv_buffer results; /* of the last transaction */
-	struct kv_buffer value;	  /* that an operation computes */
-	uint64_t hash;		  /* sum over the records; the sessions keep their own */
+	struct kv_buffer results; /* encoded results of the last transaction */
+	struct kv_buffer value;	  /* scratch space in which APPEND and OVERWRITE build the new value */
+	uint64_t hash;		  /* sum of the hashes of all records; sessions and leases are hashed separately */
 	uint64_t keys;
 	uint64_t key_bytes;
 	uint64_t value_bytes;
 	uint64_t applied;
 	uint64_t effort;
-	uint64_t replaced;		/* see kv_store_replaced */
-	uint64_t expired, transactions; /* since the start: no part of the state */
-	struct kv_changes changes;	/* no part of the state */
+	uint64_t replaced;		/* total bytes of records that were overwritten or removed */
+	uint64_t expired, transactions; /* statistics since this process started; not replicated */
+	struct kv_changes changes;	/* change history for watchers; not replicated */
 };
 
 struct kv_snapshot {
-	struct kv_node *root; /* a reference of our own, or NULL */
+	struct kv_node *root; /* the snapshot owns one reference; NULL for an empty store */
 	uint64_t applied;
-	uint64_t hash; /* of the whole state */
+	uint64_t hash; /* hash of the whole state, including sessions and leases */
 	uint64_t keys;
-	uint64_t record_bytes;		/* images of all records */
-	uint64_t kept_replies;		/* of all sessions */
-	uint64_t deadlines;		/* keys that have one */
+	uint64_t record_bytes;		/* total serialized size of all records */
+	uint64_t kept_replies;		/* number of replies that all sessions keep for retries */
+	uint64_t deadlines;		/* number of keys with a deadline */
 	struct kv_shift shift;
-	struct kv_leases leases;	/* without the index of their keys */
-	bool has_nonces;		/* some session has one */
-	bool has_transactions;		/* among the kept replies */
-	struct kv_kept_results results; /* a reference of our own to the tree */
+	struct kv_leases leases;	/* a copy of the lease table, without the index of keys by lease */
+	bool has_nonces;		/* at least one session has a nonce */
+	bool has_transactions;		/* at least one kept reply belongs to a transaction */
+	struct kv_kept_results results; /* the snapshot owns one reference to this tree */
 	uint32_t session_count;
-	struct kv_session_image sessions[]; /* the one used the longest ago first */
+	struct kv_session_image sessions[]; /* least recently used session first */
 };
 
-/* Adds a record that came to the tree to the totals. */
+/* Adds a newly inserted record to the store's counters and hash. */
 static inline void kv_store_count(struct kv_store *store, const struct kv_record *record)
 {
 	store->keys++;
@@ -67,24 +66,24 @@ static inline uint64_t kv_store_deadline(const struct kv_store *store, const str
 	return kv_shift_add(store->deadlines.shift, kv_record_deadline(record));
 }
 
-/* Work on one key, and on so many bytes. */
+/* Charges one work unit for a key, plus one unit per KV_EFFORT_BYTES bytes processed. */
 static inline void kv_store_count_effort(struct kv_store *store, uint64_t bytes)
 {
 	store->effort += 1 + bytes / KV_EFFORT_BYTES;
 }
 
-/* A key is compared, copied and hashed several times in a search and a write. */
+/* The weight of key bytes in the work count. It is high because a write compares, copies and hashes its key repeatedly. */
 #define KV_EFFORT_KEY_WEIGHT 8u
 
-/* Writes and removes at the path of the last seek up. */
+/* These functions write or remove the key at `path`, which must come from a seek with no later change to the tree. */
 void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
 		    const struct kv_content *content);
 void kv_store_remove(struct kv_store *store, struct kv_path *path);
 
-/* execute.c. The steps and the command are valid. */
+/* Runs a transaction whose steps have already been validated. */
 struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *steps,
 				  size_t size);
-/* expire.c */
+/* Executes a KV_EXPIRE command. */
 void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms);
 
 #endif

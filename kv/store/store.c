@@ -1,8 +1,7 @@
 /*
- * The replicated state machine: applies commands to the tree and the sessions. See store.h;
- * snapshots are in snapshot.c.
+ * The replicated state machine. It applies commands to the key tree and to the sessions. snapshot.c handles snapshots.
  *
- * Everything here is a function of the entries applied so far. No clock, no randomness, no address decides anything.
+ * The state depends only on the applied entries, never on clocks, random numbers or memory addresses.
  */
 #include "kv/store/store.h"
 
@@ -62,7 +61,7 @@ struct kv_store *kv_store_free(struct kv_store *store)
 
 /* Applying --------------------------------------------------------------------------------------------- */
 
-/* A key comes to the index of deadlines or of leases, or leaves it. */
+/* Charges the work for adding a key to the deadline and lease indexes, or for removing it from them. */
 static void count_index_effort(struct kv_store *store, size_t key_size, uint64_t deadline, uint64_t lease)
 {
 	if (deadline != 0)
@@ -71,7 +70,7 @@ static void count_index_effort(struct kv_store *store, size_t key_size, uint64_t
 		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key_size);
 }
 
-/* Takes a record that has a deadline or a lease out of their indexes. */
+/* Removes the record's key from the deadline index and from the lease index. */
 static void forget_times(struct kv_store *store, const struct kv_record *record)
 {
 	const uint8_t *key = kv_record_key(record);
@@ -84,7 +83,7 @@ static void forget_times(struct kv_store *store, const struct kv_record *record)
 		kv_deadlines_remove(&store->leases.keys, kv_record_lease(record), key, key_size);
 }
 
-/* Takes a record out of the totals before it changes or goes. */
+/* Subtracts a record from the store's counters, hash and indexes, before the record is overwritten or removed. */
 static void discount(struct kv_store *store, const struct kv_record *record)
 {
 	raft_assert(store->keys > 0);
@@ -104,7 +103,7 @@ void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t 
 {
 	struct kv_content shifted;
 
-	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES; /* copied and hashed */
+	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES; /* the value counts twice, because it is copied and hashed */
 	count_index_effort(store, key_size, content->deadline, content->lease);
 	if (path->found)
 		discount(store, kv_path_record(path));
@@ -207,7 +206,7 @@ static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, u
 	case KV_NOTHING:
 		break;
 	}
-	raft_assert(command->operation == KV_NOTHING); /* the decoder lets no other through */
+	raft_assert(command->operation == KV_NOTHING); /* the decoder rejects unknown operations */
 	return (struct kv_reply){.status = KV_OK};
 }
 
@@ -227,7 +226,7 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 	if (kv_command_decode(command, size, &decoded) != KV_DECODE_OK)
 		return (struct kv_reply){.status = KV_BAD_COMMAND};
 	store->effort += KV_EFFORT_KEY_WEIGHT * (uint64_t)decoded.key_size / KV_EFFORT_BYTES;
-	/* Without a session nothing protects a request from taking effect twice: the sender's choice. */
+	/* A command without a session is not deduplicated, so a retry may take effect twice. */
 	if (decoded.session == 0)
 		return apply_operation(store, index, time_ms, &decoded);
 	if (!kv_sessions_admit(&store->sessions, index, &decoded, &session, &reply)) {
@@ -239,7 +238,7 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 	return reply;
 }
 
-/* A smaller tree is in the processor's cache. */
+/* Prefetching pays off only for trees above this size, because smaller trees fit into the CPU cache. */
 #define TREE_TO_FETCH_MIN ((uint64_t)6 * 1024 * 1024)
 
 void kv_store_expect_keys(const struct kv_store *store, const struct kv_expected *keys, unsigned n)

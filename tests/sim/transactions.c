@@ -186,7 +186,7 @@ static void make_expensive(struct sim_random *random, uint64_t lease, struct par
 	step->flags &= (uint8_t) ~(KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER);
 	step->wanted_size = 0;
 	if (step->operation != KV_STEP_CLEAR && step->operation != KV_STEP_KEYS && step->operation != KV_STEP_PUBLISH)
-		step->condition = KV_IF_OTHER_DIGEST; /* it holds, and the whole value is read for it */
+		step->condition = KV_IF_OTHER_DIGEST; /* this condition is true, but needs a hash of the whole value */
 	switch (step->operation) {
 	case KV_STEP_PUT:
 	case KV_STEP_EXPIRE:
@@ -216,7 +216,7 @@ static void make_expensive(struct sim_random *random, uint64_t lease, struct par
 	}
 }
 
-/* As many expensive steps of one operation as fit. */
+/* Fills a transaction with expensive steps that all have the same operation. */
 static uint32_t draw_greedy(struct sim_random *random, uint64_t lease, unsigned level, uint8_t *ret_steps)
 {
 	uint8_t operation = 0;
