@@ -290,7 +290,8 @@ int key_new(struct key_list *list)
 	if (fresh.is_listed)
 		code = key_list_change(list, &change);
 	if (code != CTL_OK)
-		return ctl_fail(code, "%s has the new key. When the cause is gone, this command prints the next steps",
+		return ctl_fail((enum ctl_exit)code,
+				"%s has the new key. When the cause is gone, this command prints the next steps",
 				fresh.path);
 	printf("%s: a new key%s\n", fresh.path,
 	       fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");

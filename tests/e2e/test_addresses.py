@@ -126,9 +126,12 @@ def test_dns_server_that_is_gone(env):
     with Unstarted(env) as cluster:
         with open(f"{cluster.dir}/resolv.conf", "w", encoding="ascii") as file:
             file.write("nameserver 10.9.0.3\noptions timeout:1 attempts:1\n")
+        with open(f"{cluster.dir}/nsswitch.conf", "w", encoding="ascii") as file:
+            file.write("hosts: files dns\n")
         for k in cluster.ids:
             cluster.write_names(k, {})
-            cluster.on(k, f"mount --bind {cluster.dir}/resolv.conf /etc/resolv.conf")
+            for name in ("resolv.conf", "nsswitch.conf"):
+                cluster.on(k, f"mount --bind {cluster.dir}/{name} /etc/{name}")
         command = cluster.inside(3, [sys.executable, "-c", DNS_SERVER, "10.9.0.3"])
         server = Process("DNS server", command, f"{cluster.dir}/dns.log", lambda it: "ready" in it.log_since_start())
         cluster.processes.append(server)

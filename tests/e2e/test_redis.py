@@ -228,7 +228,7 @@ def restart_with_password(cluster, **file):
 
 
 def exchange(address, pieces):
-    """Returns all replies until the connection closes, without the server's version, modules and numbers. Each piece waits for a reply."""
+    """Returns all replies until the connection closes, without the parts that differ between versions of Redis. Each piece waits for a reply."""
     with Connection(address, timeout=10) as client:
         replies = []
         for piece in pieces:
@@ -236,7 +236,7 @@ def exchange(address, pieces):
             replies.append(client.receive())
         while not client.closed:
             replies.append(client.receive())
-    return [re.sub(rb"(?s)\d[.]\d+[.]\d+|\r\n[$][56]\r\n|:\d+|modules.*", b"", reply) for reply in replies]
+    return [re.sub(rb"(?s)\d[.]\d+[.]\d+|\r\n[$][56]\r\n|:\d+|modules.*| <proto>", b"", reply) for reply in replies]
 
 
 def test_a_password_guards_the_tcp_port(env):

@@ -198,7 +198,9 @@ class Judge:
 
 def together(step, following):
     """Returns True if `following` may be pipelined after `step`.
-    Malformed requests are sent alone, because Redis may drop earlier replies."""
+    Malformed requests are sent alone, because Redis may drop earlier replies. Redis 8 drops its refusal of a password after other replies."""
+    if b"AUTH" in (word.upper() for word in following.words):
+        return False
     return following.connection == step.connection and not step.gone and step.words[0].upper() != b"SCAN" and following.words != (b"",)
 
 
