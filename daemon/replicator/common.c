@@ -30,12 +30,6 @@ bool replica_is_known(const struct replica *replica, uint64_t id)
 	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
 }
 
-unsigned replica_own_role(const struct replica *replica)
-{
-	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
-	return self != NULL ? (unsigned)self->role : 0;
-}
-
 /* The other members ----------------------------------------------------------------------------------- */
 
 /* A slot may be taken from a peer that is no longer known. That peer is disconnected now, because nothing remembers it afterwards. */
@@ -76,16 +70,15 @@ struct replica_peer *replica_look_up_peer(const struct replica *replica, uint64_
  * too: that start may see it otherwise, or take what was founded for the rest of a log that is lost. */
 bool replica_is_blank(const struct replica *replica)
 {
-	struct raft_status status;
 	struct storage_snapshot_progress received;
 	uint64_t config_index = 0;
 	(void)replica_config(replica, &config_index);
 	if (config_index != 0)
 		return false; /* asked in every turn: the usual case first */
-	raft_get_own_status(replica->core, &status);
 	storage_received(replica->storage, &received);
-	return status.last_index == 0 && status.base_index == 0 && status.hard_state.term == 0 &&
-	       received.phase != STORAGE_SNAPSHOT_FINISHING && !storage_snapshot_any(replica->storage);
+	return replica->status.last_index == 0 && replica->status.base_index == 0 &&
+	       replica->status.hard_state.term == 0 && received.phase != STORAGE_SNAPSHOT_FINISHING &&
+	       !storage_snapshot_any(replica->storage);
 }
 
 bool replica_is_first_founder(const struct replica *replica)
@@ -155,13 +148,11 @@ bool replica_meets_other_founding(const struct replica *replica)
 
 bool replica_yields_to_other_founding(const struct replica *replica)
 {
-	struct raft_status status;
 	if (replica_is_former(replica))
 		return true;
 	if (!replica_meets_other_founding(replica))
 		return false;
-	raft_get_own_status(replica->core, &status);
-	return 2 * status.n_voters <= replica->options.founders.n_members;
+	return 2 * replica->status.n_voters <= replica->options.founders.n_members;
 }
 
 bool replica_is_foreign(struct replica *replica, const struct wire_message *wire)
@@ -209,15 +200,13 @@ __attribute__((format(printf, 3, 0))) static void
 log_event(const struct replica *replica, struct replicator_event *event, const char *format, va_list arguments)
 {
 	char text[LOG_TEXT_MAX];
-	struct raft_status status;
 
 	(void)vsnprintf(text, sizeof text, format, arguments); /* cut when too long */
 	event->text = text;
 	if (replica->core != NULL) {
-		raft_get_own_status(replica->core, &status);
-		event->term = status.hard_state.term;
-		event->role = (unsigned)status.role;
-		event->leader = status.leader;
+		event->term = replica->status.hard_state.term;
+		event->role = (unsigned)replica->status.role;
+		event->leader = replica->status.leader;
 	}
 	if (replica->options.log_0_1 != NULL)
 		replica->options.log_0_1(replica->machine_arg, event->level, event->name, text);

@@ -44,6 +44,7 @@ struct replica_levels {
 struct replica {
 	struct replica_options options;
 	struct raft *core;
+	struct raft_status status; /* the core's, after the last call that changed it; without `peers` */
 	uint64_t core_deadline_us; /* when the core wants its next tick */
 	struct storage *storage;
 	struct disk *disk; /* the storage's */
@@ -229,6 +230,11 @@ struct replica_other_founding {
 	uint64_t greeted_us;	    /* when members that only the file has were last sent a hello */
 };
 
+static inline bool replica_leads(const struct replica *replica)
+{
+	return replica->status.role == RAFT_LEADER;
+}
+
 /* The newest level to which this member lets the cluster rise. */
 unsigned replica_agreed_level(const struct replica *replica);
 /* False: that member would misread the log, or may. */
@@ -257,7 +263,6 @@ bool replica_is_former(const struct replica *replica);
 const struct raft_config *replica_config(const struct replica *replica, uint64_t *ret_index); /* in force; NULL: none */
 /* In the configuration in force; NULL: it has no such member. */
 const struct raft_config_member *replica_find_member(const struct replica *replica, uint64_t id);
-unsigned replica_own_role(const struct replica *replica); /* enum replicator_member_role; 0: no member */
 /* The configuration in force or the file has this id. */
 bool replica_is_known(const struct replica *replica, uint64_t id);
 void replica_send_hello(struct replica *replica, uint64_t peer);

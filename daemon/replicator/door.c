@@ -6,8 +6,6 @@
 #include "daemon/replicator/snapshots/snapshots.h"
 #include "daemon/replicator/turn.h"
 
-#include <string.h>
-
 #define FRAMES_MAX 256u /* received in one call of replica_process */
 #define FAR_TERM_TOLD_US 60000000u
 
@@ -29,20 +27,18 @@ static void refuse_message(struct replica *replica, const struct raft_message *m
 /* Each frame of that member is ignored, and one line a minute says why. */
 static void refuse_far_term(struct replica *replica, const struct wire_message *wire)
 {
-	struct raft_status status;
 	replica->frames->n_bad++;
 	if (replica->frames->far_term_told_us != 0 &&
 	    replica->now_us < replica->frames->far_term_told_us + FAR_TERM_TOLD_US)
 		return;
 	replica->frames->far_term_told_us = replica->now_us;
-	raft_get_own_status(replica->core, &status);
 	replica_log_lasting(
 		replica, (struct replica_about){.peer = wire->from}, 3, "far-term",
 		"ignored member %llu: it is at term %llu, this member at term %llu, and no elections lead from "
 		"one to the other. Stop the one that the other members do not follow, put its data directory away "
 		"and start it again",
 		(unsigned long long)wire->from, (unsigned long long)wire->term,
-		(unsigned long long)status.hard_state.term);
+		(unsigned long long)replica->status.hard_state.term);
 }
 
 /* A blank member has no term of its own to compare a leader's term with. The core lets it follow such a high term, because older releases
@@ -53,61 +49,10 @@ static bool doubts_term(struct replica *replica, const struct wire_message *wire
 	       !replica_is_repeated(replica, &replica->frames->far_term, wire->from);
 }
 
-/* False: the frame is not for the core. */
-static bool replica_message_from_wire(const struct wire_message *wire, struct raft_message *ret)
-{
-	memset(ret, 0, sizeof *ret);
-	ret->from = wire->from;
-	ret->to = wire->to;
-	ret->term = wire->term;
-	switch (wire->type) {
-	case WIRE_VOTE_REQUEST:
-		ret->type = RAFT_MESSAGE_VOTE_REQUEST;
-		ret->vote_request.last_index = wire->vote_request.last_index;
-		ret->vote_request.last_term = wire->vote_request.last_term;
-		ret->vote_request.pre_vote = wire->vote_request.pre_vote;
-		ret->vote_request.transfer = wire->vote_request.transfer;
-		return true;
-	case WIRE_VOTE_REPLY:
-		ret->type = RAFT_MESSAGE_VOTE_REPLY;
-		ret->vote_reply.granted = wire->vote_reply.granted;
-		ret->vote_reply.pre_vote = wire->vote_reply.pre_vote;
-		ret->vote_reply.request_term = wire->vote_reply.request_term;
-		return true;
-	case WIRE_APPEND:
-		ret->type = RAFT_MESSAGE_APPEND;
-		ret->append.prev_index = wire->append.prev_index;
-		ret->append.prev_term = wire->append.prev_term;
-		ret->append.commit = wire->append.commit;
-		ret->append.round = wire->append.round;
-		ret->append.calm = wire->append.calm;
-		ret->append.n_entries = wire->append.n_entries;
-		ret->append.entries = wire->append.entries;
-		return true;
-	case WIRE_APPEND_REPLY:
-		ret->type = RAFT_MESSAGE_APPEND_REPLY;
-		ret->append_reply.rejected = wire->append_reply.rejected;
-		ret->append_reply.match = wire->append_reply.match;
-		ret->append_reply.round = wire->append_reply.round;
-		ret->append_reply.prev_index = wire->append_reply.prev_index;
-		ret->append_reply.conflict_index = wire->append_reply.conflict_index;
-		ret->append_reply.conflict_term = wire->append_reply.conflict_term;
-		ret->append_reply.promise_us = wire->append_reply.promise_us;
-		ret->append_reply.patience_us = wire->append_reply.patience_us;
-		return true;
-	case WIRE_TIMEOUT_NOW:
-		ret->type = RAFT_MESSAGE_TIMEOUT_NOW;
-		return true;
-	default:
-		return false;
-	}
-}
-
 static int replica_take_message(struct replica *replica, const struct wire_message *wire)
 {
 	struct raft_message message;
-	if (!replica_message_from_wire(wire, &message))
-		return 0;
+	replica_message_from_wire(wire, &message);
 	if (replica_refuse_former(replica, wire) || doubts_term(replica, wire))
 		return 0;
 	replica_note_named(replica, wire);

@@ -132,7 +132,8 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 		return r;
 	}
 	replica->transport = transport;
-	replica_trace_start(replica);
+	const struct raft_config_member *self = replica_find_member(replica, options->raft.id);
+	replica->trace->own_role = self != NULL ? (unsigned)self->role : 0;
 	replica_membership_start(replica);
 	*ret_replica = replica;
 	return 0;

@@ -273,9 +273,8 @@ static int start_core(struct replica *replica, struct storage_state *state, stru
 	if (r != 0)
 		return r;
 	raft_start(replica->core, now_us);
-	struct raft_status status;
-	raft_get_status(replica->core, &status);
-	replica_adopt_level(replica, status.level);
+	raft_get_own_status(replica->core, &replica->status);
+	replica_adopt_level(replica, replica->status.level);
 	replica->incarnation = state->incarnation;
 	replica->has_set_aside = state->aside;
 	replica->applying->commit = state->commit;

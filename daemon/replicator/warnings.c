@@ -148,10 +148,8 @@ void replica_note_unheard(struct replica *replica, const struct wire_message *an
 {
 	struct replica_followers *followers = replica->followers;
 	uint64_t leader = announcement->from;
-	struct raft_status status;
 
-	raft_get_own_status(replica->core, &status);
-	if (status.leader != leader || announcement->term != status.hard_state.term)
+	if (replica->status.leader != leader || announcement->term != replica->status.hard_state.term)
 		return;
 	if (followers->unheard_us != 0 && replica->now_us < followers->unheard_us + TOGETHER_US)
 		return;

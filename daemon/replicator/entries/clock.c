@@ -128,13 +128,11 @@ static bool replica_poll_is_provisional(const struct replica *replica)
 void replica_clock_hear(struct replica *replica, const struct wire_message *append)
 {
 	struct replica_clock *clock = replica->clock;
-	struct raft_status status;
 	uint64_t round = append->append.round, time_ms = append->append.time_ms;
 
-	raft_get_own_status(replica->core, &status);
-	if (status.leader != append->from || status.hard_state.term != append->term)
+	if (replica->status.leader != append->from || replica->status.hard_state.term != append->term)
 		return;
-	if (has_steps(replica) && append->append.prev_index + append->append.n_entries < status.last_index)
+	if (has_steps(replica) && append->append.prev_index + append->append.n_entries < replica->status.last_index)
 		return;
 	if (append->term == clock->heard_term &&
 	    (round < clock->heard_round || (round == clock->heard_round && time_ms <= clock->heard_ms)))
@@ -373,13 +371,11 @@ static void ask(struct replica *replica)
 void replica_on_clock_question(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_poll *poll = replica->poll;
-	struct raft_status status;
 	struct wire_message answer = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
 
 	if (!replica_is_known(replica, wire->from))
 		return;
-	raft_get_own_status(replica->core, &status);
-	if (status.leader == wire->from && status.hard_state.term == wire->term) {
+	if (replica->status.leader == wire->from && replica->status.hard_state.term == wire->term) {
 		uint64_t majority_ms = wire->clock_question.majority_ms;
 		poll->majority = (struct replica_running_time){majority_ms, majority_ms != 0 ? replica->now_us : 0};
 		poll->is_provisional = wire->clock_question.provisional;
@@ -485,15 +481,13 @@ static bool is_polling(const struct replica *replica, const struct raft_status *
 void replica_tend_poll(struct replica *replica)
 {
 	struct replica_poll *poll = replica->poll;
-	struct raft_status status;
 
-	raft_get_own_status(replica->core, &status);
-	if (!is_polling(replica, &status)) {
+	if (!is_polling(replica, &replica->status)) {
 		poll->term = 0;
 		return;
 	}
-	if (poll->term != status.hard_state.term) {
-		poll->term = status.hard_state.term;
+	if (poll->term != replica->status.hard_state.term) {
+		poll->term = replica->status.hard_state.term;
 		poll->began_us = poll->due_us = replica->now_us;
 		poll->majority_us = 0;
 	}

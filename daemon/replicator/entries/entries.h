@@ -22,8 +22,8 @@ struct replica_writes {
 struct replica_trace {
 	uint64_t n_elections;
 	uint64_t n_leader_changes;
-	unsigned own_role;     /* enum replicator_member_role, as last reported */
-	bool is_leader_missed; /* the loss of the last leader was reported */
+	unsigned own_role; /* enum replicator_member_role, as last reported */
+	bool leaderless_logged;
 };
 
 void replica_adopt_level(struct replica *replica, unsigned level);
@@ -39,8 +39,8 @@ int replica_note_durable(struct replica *replica) __attribute__((warn_unused_res
 /* A write has become durable since the core was last told. */
 bool replica_has_durable_news(const struct replica *replica);
 int replica_watch_disk(struct replica *replica) __attribute__((warn_unused_result));
-void replica_trace_start(struct replica *replica);
-void replica_trace(struct replica *replica, const struct raft_trace *trace);
+/* For the five types of frames that carry a message of the core. */
+void replica_message_from_wire(const struct wire_message *wire, struct raft_message *ret);
 
 /* requests.c ------------------------------------------------------------------------------------------ */
 
@@ -59,11 +59,11 @@ struct replica_leader_news {
 void replica_requests_start(struct replica *replica);
 void replica_requests_fini(struct replica *replica);
 /* 0: this member leads and takes commands now. Otherwise the result that refuses them. */
-int replica_admit(struct replica *replica, struct raft_status *ret_status) __attribute__((warn_unused_result));
+int replica_admit(const struct replica *replica) __attribute__((warn_unused_result));
 /* After replica_admit: appends commands that have their term and time, and their sizes in replica->sizes.
  * Results as replicator_propose. */
-int replica_append_commands(struct replica *replica, const struct raft_status *status, const struct raft_entry *entries,
-			    uint32_t n) __attribute__((warn_unused_result));
+int replica_append_commands(struct replica *replica, const struct raft_entry *entries, uint32_t n)
+	__attribute__((warn_unused_result));
 /* Has the core confirm the leadership for a read that a member has submitted. Results as replicator_read. */
 int replica_confirm_submitted_read(struct replica *replica) __attribute__((warn_unused_result));
 /* After a loss of leadership: tells the owner of its proposals that their outcome is unknown. */

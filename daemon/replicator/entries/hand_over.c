@@ -51,17 +51,10 @@ bool replica_has_room(struct replica *replica, const struct raft_event *event)
 	return false;
 }
 
-static bool is_leader(const struct replica *replica)
-{
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	return status.role == RAFT_LEADER;
-}
-
 uint64_t replica_tick_deadline_us(const struct replica *replica)
 {
 	uint64_t deadline = replica->core_deadline_us;
-	if (deadline == UINT64_MAX || takes_entries(replica) || is_leader(replica))
+	if (deadline == UINT64_MAX || takes_entries(replica) || replica_leads(replica))
 		return deadline;
 	deadline += PATIENCE * replica->options.raft.election_timeout_max_us;
 	return deadline > replica->room->tick_held_us ? deadline : replica->room->tick_held_us;
@@ -131,11 +124,10 @@ void replica_note_refusal(struct replica *replica)
 static bool queue_waits_in_vain(struct replica *replica)
 {
 	struct replica_room *room = replica->room;
-	struct raft_status status;
 	if (!room->refused)
 		return false;
-	raft_get_own_status(replica->core, &status);
-	if (written_bytes(replica) != room->written_bytes || status.durable_index == status.last_index)
+	if (written_bytes(replica) != room->written_bytes ||
+	    replica->status.durable_index == replica->status.last_index)
 		room->refused = false;
 	return room->refused && replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
 }

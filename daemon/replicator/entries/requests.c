@@ -43,11 +43,10 @@ void replica_requests_fini(struct replica *replica)
 	pending_free(&replica->requests->reads);
 }
 
-int replica_admit(struct replica *replica, struct raft_status *ret_status)
+int replica_admit(const struct replica *replica)
 {
 	/* First: clients stay with a member that answers "disk full" or "busy". */
-	raft_get_own_status(replica->core, ret_status);
-	if (ret_status->role != RAFT_LEADER)
+	if (!replica_leads(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER; /* so they look for the recovered cluster */
@@ -62,10 +61,9 @@ int replica_admit(struct replica *replica, struct raft_status *ret_status)
 	return 0;
 }
 
-int replica_append_commands(struct replica *replica, const struct raft_status *status, const struct raft_entry *entries,
-			    uint32_t n)
+int replica_append_commands(struct replica *replica, const struct raft_entry *entries, uint32_t n)
 {
-	uint64_t first_index = 0;
+	uint64_t first_index = 0, last_index = replica->status.last_index;
 	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
 				   .now_us = replica->now_us,
 				   .propose = {.sizes = replica->sizes, .n_entries = n}};
@@ -76,7 +74,7 @@ int replica_append_commands(struct replica *replica, const struct raft_status *s
 		replica_note_refusal(replica);
 	if (r != RAFT_OK)
 		return result_from_core(r);
-	raft_assert(first_index == status->last_index + 1);
+	raft_assert(first_index == last_index + 1);
 	replica->requests->n_proposed += n;
 	return 0;
 }
@@ -84,13 +82,13 @@ int replica_append_commands(struct replica *replica, const struct raft_status *s
 static int propose_at(struct replica *replica, const struct replicator_command *commands, uint32_t n,
 		      uint64_t first_ticket, uint64_t time_ms)
 {
-	struct raft_status status;
+	const struct raft_status *status = &replica->status;
 	raft_assert(n > 0 && first_ticket > 0);
 	if (replica->failed != 0)
 		return replica->failed;
 	if (n > WIRE_ENTRIES_MAX)
 		return -EINVAL;
-	int r = replica_admit(replica, &status);
+	int r = replica_admit(replica);
 	if (r != 0)
 		return r;
 	for (uint32_t k = 0; k < n; k++) {
@@ -98,21 +96,21 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 			return -EINVAL;
 		replica->sizes[k] = commands[k].size;
 		replica->entries[k] = (struct raft_entry){
-			.term = status.hard_state.term,
+			.term = status->hard_state.term,
 			.time_ms = time_ms,
 			.type = RAFT_ENTRY_COMMAND,
 			.size = commands[k].size,
 			.data = commands[k].data,
 		};
 	}
-	struct pending_run run = {.first_index = status.last_index + 1,
+	struct pending_run run = {.first_index = status->last_index + 1,
 				  .n = n,
-				  .term = status.hard_state.term,
+				  .term = status->hard_state.term,
 				  .first_ticket = first_ticket};
 	r = pending_push(&replica->requests->runs, &run);
 	if (r < 0)
 		return r;
-	r = replica_append_commands(replica, &status, replica->entries, n);
+	r = replica_append_commands(replica, replica->entries, n);
 	if (r != 0)
 		replica->requests->runs.count--; /* the one just pushed */
 	return r;
@@ -127,16 +125,14 @@ int replica_propose(struct replica *replica, const struct replicator_command *co
 int replica_step_time(struct replica *replica, int64_t step_ms, const struct replicator_command *command,
 		      uint64_t ticket, uint64_t now_us, uint64_t wall_ms)
 {
-	struct raft_status status;
 	uint64_t time_ms = replica_time_ms(replica, now_us, wall_ms) + (uint64_t)step_ms;
-	raft_get_own_status(replica->core, &status);
-	if (status.role == RAFT_LEADER && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+	if (replica_leads(replica) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return REPLICATOR_E_LEVEL;
-	if (status.role == RAFT_LEADER && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
+	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
 	/* First: the append that carries the entry must not carry the time from before the step. */
 	uint64_t tell_index = replica->clock->tell_index;
-	replica->clock->tell_index = status.last_index + 1;
+	replica->clock->tell_index = replica->status.last_index + 1;
 	int r = propose_at(replica, command, 1, ticket, time_ms);
 	if (r == 0)
 		replica_clock_step(replica, step_ms);
@@ -205,10 +201,8 @@ void replica_drop_proposals(struct replica *replica)
 	struct pending_run *run = pending_front(&replica->requests->runs);
 	if (run == NULL)
 		return;
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
 	while ((run = pending_front(&replica->requests->runs)) != NULL) {
-		if (status.role == RAFT_LEADER && status.hard_state.term == run->term)
+		if (replica_leads(replica) && replica->status.hard_state.term == run->term)
 			return;
 		struct pending_run dropped = *run;
 		pending_pop(&replica->requests->runs);
@@ -383,17 +377,15 @@ void replica_tell_leader_news(struct replica *replica)
 {
 	static const struct raft_config_member unnamed;
 	struct replicator_member *told = &replica->leader_news->told;
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	const struct raft_config_member *leader = replica_find_member(replica, status.leader);
+	const struct raft_config_member *leader = replica_find_member(replica, replica->status.leader);
 	if (leader == NULL)
 		leader = &unnamed;
-	if (told->id == status.leader && strcmp(told->peer, leader->peer_endpoint) == 0 &&
+	if (told->id == replica->status.leader && strcmp(told->peer, leader->peer_endpoint) == 0 &&
 	    strcmp(told->client, leader->client_endpoint) == 0)
 		return;
 	*told = (struct replicator_member){
-		.id = status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
+		.id = replica->status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
 	memcpy(told->peer, leader->peer_endpoint, sizeof leader->peer_endpoint);
 	memcpy(told->client, leader->client_endpoint, sizeof leader->client_endpoint);
-	replica->machine->leader_changed(replica->machine_arg, status.leader != RAFT_NO_MEMBER ? told : NULL);
+	replica->machine->leader_changed(replica->machine_arg, replica->status.leader != RAFT_NO_MEMBER ? told : NULL);
 }

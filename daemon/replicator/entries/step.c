@@ -9,37 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
-/* After each step of the core: the log may have lost a configuration, and the cluster may have removed this member. */
-static void replica_note_membership(struct replica *replica, const struct raft_update *update)
-{
-	if (update->write.truncate_from != 0 || update->write.reset_index != 0)
-		replica->membership->followed_config_index = UINT64_MAX; /* another one may be at the same index now */
-	replica->membership->removed |= update->removed;
-}
-
-static void replica_offer_snapshots(struct replica *replica, const uint64_t *peers, size_t n_peers)
-{
-	struct storage_snapshot_info newest;
-	struct raft_status status;
-	if (n_peers == 0)
-		return;
-	raft_get_own_status(replica->core, &status);
-	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < status.base_index)
-		return; /* the one that the log begins behind is damaged: the next one is due */
-	for (size_t k = 0; k < n_peers; k++) {
-		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
-		if (peer == NULL || replica->now_us < peer->offered_us + replica->options.raft.heartbeat_us ||
-		    !replica_may_send_log(replica, peers[k]))
-			continue;
-		peer->offered_us = replica->now_us;
-		struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_OFFER, peer->id);
-		wire.term = status.hard_state.term; /* durable: this member leads */
-		wire.snapshot_offer.index = newest.index;
-		wire.snapshot_offer.term = newest.term;
-		wire.snapshot_offer.size = newest.file_bytes;
-		replica_send_wire(replica, &wire);
-	}
-}
+/* Writes ---------------------------------------------------------------------------------------------- */
 
 /* The entries that an update writes. The core's own entry, a no-op or a configuration, is put together in *own; others come with the event. */
 static const struct raft_entry *update_entries(struct replica *replica, const struct raft_update *update,
@@ -90,6 +60,87 @@ static int replica_write(struct replica *replica, const struct raft_update *upda
 	return r;
 }
 
+int replica_note_durable(struct replica *replica)
+{
+	uint64_t durable = storage_durable_seq(replica->storage);
+	struct raft_event event = {.type = RAFT_EVENT_PERSISTED, .now_us = replica->now_us, .persisted_seq = durable};
+	if (durable == replica->writes->durable_seq)
+		return 0;
+	raft_assert(durable > replica->writes->durable_seq);
+	replica->writes->is_stall_reported = false;
+	replica->writes->is_held = !replica_has_room(replica, &event);
+	if (replica->writes->is_held)
+		return 0; /* the core is told when there is room */
+	replica->writes->durable_seq = durable;
+	return replica_tell_core(replica, &event);
+}
+
+bool replica_has_durable_news(const struct replica *replica)
+{
+	const struct replica_writes *writes = replica->writes;
+	return storage_durable_seq(replica->storage) != writes->durable_seq && !writes->is_held;
+}
+
+/* A leader whose disk does not answer must step down, though its heartbeats would still arrive. */
+int replica_watch_disk(struct replica *replica)
+{
+	uint64_t age = storage_oldest_write_age_us(replica->storage);
+	if (age <= replica->options.raft.election_timeout_max_us || replica->writes->is_stall_reported)
+		return 0;
+	replica->writes->is_stall_reported = true;
+	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %llu ms",
+		    (unsigned long long)(age / 1000));
+	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED, .now_us = replica->now_us};
+	return replica_tell_core(replica, &stalled);
+}
+
+/* Damaged entries ------------------------------------------------------------------------------------- */
+
+/*
+ * Entries that were good when they were written and can no longer be read (daemon/README.md, rule 4).
+ *
+ * What is applied already is in the state machine: a snapshot of it, taken now, makes the damaged entries superfluous. The log
+ * is compacted up to that snapshot, the newest one, and whoever needed those entries is sent the snapshot: this
+ * member heals itself. A second one follows when all that the log held then is applied, and takes the place of what else may
+ * be damaged; the first does not wait for that, for whoever needs it may be needed to commit. Entries that are not applied
+ * yet it cannot do without: then it stops, and heals from the others when it is started again (start.c).
+ */
+
+static void stop_damaged(struct replica *replica, uint64_t index, int error)
+{
+	replica_log(replica, 2, "damaged",
+		    "cannot read entry %llu, which is not applied yet: %s. This member stops; after a restart it gets "
+		    "the lost entries from the other members",
+		    (unsigned long long)index, storage_damage(replica->storage));
+	replica->failed = error == STORAGE_E_CORRUPT ? REPLICATOR_E_DAMAGED : error;
+}
+
+void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
+{
+	if (error != STORAGE_E_CORRUPT && error != -EIO) {
+		replica_log_lasting(replica, (struct replica_about){0}, 3, "log-unreadable",
+				    "cannot read entry %llu: %s; retrying", (unsigned long long)index,
+				    error > 0 ? storage_result_name(error) : strerror(-error));
+		return; /* no memory: it is tried again */
+	}
+	if (index > replica->applying->applied || replica->machine->snapshot_take == NULL) {
+		stop_damaged(replica, index, error);
+		return;
+	}
+	if (index > replica->damage->at)
+		replica->damage->at = index;
+	if (index <= replica->damage->until)
+		return;
+	replica->damage->until = replica->status.last_index;
+	replica_log(replica, 2, "damaged",
+		    "cannot read entry %llu: %s. The state already contains this entry; a new snapshot will replace "
+		    "the log up to entry %llu",
+		    (unsigned long long)index, storage_damage(replica->storage),
+		    (unsigned long long)replica->damage->until);
+}
+
+/* The core's messages as frames ----------------------------------------------------------------------- */
+
 static void wire_from_message(struct replica *replica, const struct raft_message *message, struct wire_message *ret)
 {
 	memset(ret, 0, sizeof *ret);
@@ -139,6 +190,55 @@ static void wire_from_message(struct replica *replica, const struct raft_message
 	}
 }
 
+void replica_message_from_wire(const struct wire_message *wire, struct raft_message *ret)
+{
+	memset(ret, 0, sizeof *ret);
+	ret->from = wire->from;
+	ret->to = wire->to;
+	ret->term = wire->term;
+	switch (wire->type) {
+	case WIRE_VOTE_REQUEST:
+		ret->type = RAFT_MESSAGE_VOTE_REQUEST;
+		ret->vote_request.last_index = wire->vote_request.last_index;
+		ret->vote_request.last_term = wire->vote_request.last_term;
+		ret->vote_request.pre_vote = wire->vote_request.pre_vote;
+		ret->vote_request.transfer = wire->vote_request.transfer;
+		break;
+	case WIRE_VOTE_REPLY:
+		ret->type = RAFT_MESSAGE_VOTE_REPLY;
+		ret->vote_reply.granted = wire->vote_reply.granted;
+		ret->vote_reply.pre_vote = wire->vote_reply.pre_vote;
+		ret->vote_reply.request_term = wire->vote_reply.request_term;
+		break;
+	case WIRE_APPEND:
+		ret->type = RAFT_MESSAGE_APPEND;
+		ret->append.prev_index = wire->append.prev_index;
+		ret->append.prev_term = wire->append.prev_term;
+		ret->append.commit = wire->append.commit;
+		ret->append.round = wire->append.round;
+		ret->append.calm = wire->append.calm;
+		ret->append.n_entries = wire->append.n_entries;
+		ret->append.entries = wire->append.entries;
+		break;
+	case WIRE_APPEND_REPLY:
+		ret->type = RAFT_MESSAGE_APPEND_REPLY;
+		ret->append_reply.rejected = wire->append_reply.rejected;
+		ret->append_reply.match = wire->append_reply.match;
+		ret->append_reply.round = wire->append_reply.round;
+		ret->append_reply.prev_index = wire->append_reply.prev_index;
+		ret->append_reply.conflict_index = wire->append_reply.conflict_index;
+		ret->append_reply.conflict_term = wire->append_reply.conflict_term;
+		ret->append_reply.promise_us = wire->append_reply.promise_us;
+		ret->append_reply.patience_us = wire->append_reply.patience_us;
+		break;
+	case WIRE_TIMEOUT_NOW:
+		ret->type = RAFT_MESSAGE_TIMEOUT_NOW;
+		break;
+	default:
+		raft_assert(false);
+	}
+}
+
 /* The log hands out what lies together, in memory or in one stretch of a file: one append of the core may become several
  * on the wire, each beginning where the one before ended. */
 static void replica_send_entries(struct replica *replica, struct wire_message *wire, uint32_t n_entries)
@@ -178,6 +278,154 @@ static void replica_send(struct replica *replica, const struct raft_message *mes
 		replica_send_wire(replica, &wire);
 }
 
+static void replica_offer_snapshots(struct replica *replica, const uint64_t *peers, size_t n_peers)
+{
+	struct storage_snapshot_info newest;
+	if (n_peers == 0)
+		return;
+	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < replica->status.base_index)
+		return; /* the one that the log begins behind is damaged: the next one is due */
+	for (size_t k = 0; k < n_peers; k++) {
+		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
+		if (peer == NULL || replica->now_us < peer->offered_us + replica->options.raft.heartbeat_us ||
+		    !replica_may_send_log(replica, peers[k]))
+			continue;
+		peer->offered_us = replica->now_us;
+		struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_OFFER, peer->id);
+		wire.term = replica->status.hard_state.term; /* durable: this member leads */
+		wire.snapshot_offer.index = newest.index;
+		wire.snapshot_offer.term = newest.term;
+		wire.snapshot_offer.size = newest.file_bytes;
+		replica_send_wire(replica, &wire);
+	}
+}
+
+/* What the core reports, as lines in the journal ------------------------------------------------------- */
+
+/* The leader's journal has the change itself. The other members report only what it means for them. */
+static void trace_config(struct replica *replica, unsigned long long index, unsigned long long n_voters)
+{
+	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
+	unsigned role = self != NULL ? (unsigned)self->role : 0;
+	struct replica_about about = {.index = index};
+
+	replica_log_about(replica, about, 7, "membership", "using the membership from entry %llu, voters: %llu", index,
+			  n_voters);
+	if (role != replica->trace->own_role && role == REPLICATOR_VOTER && n_voters > 1)
+		replica_log_about(replica, about, 5, "voter", "became a voter with entry %llu", index);
+	else if (role != replica->trace->own_role && role == REPLICATOR_LEARNER)
+		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %llu",
+				  index);
+	replica->trace->own_role = role;
+}
+
+/* raft.h says what a and b are for each type. */
+static void trace(struct replica *replica, enum raft_trace_type type, unsigned long long a, unsigned long long b)
+{
+	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
+
+	switch (type) {
+	case RAFT_TRACE_TERM:
+		replica_log_about(replica, member, 7, "term", "saw term %llu from member %llu", a, b);
+		break;
+	case RAFT_TRACE_PRE_CANDIDATE: /* a minority starts pre-votes for as long as it is cut off: only the first is news */
+		replica_log(replica, replica->trace->leaderless_logged ? 7 : 6, "pre-candidate",
+			    "no leader; starting pre-vote for term %llu", a);
+		replica->trace->leaderless_logged = true;
+		break;
+	case RAFT_TRACE_CANDIDATE:
+		replica->trace->n_elections++;
+		replica_log(replica, 6, "candidate", "became a candidate in term %llu", a);
+		break;
+	case RAFT_TRACE_LEADER:
+		replica->trace->n_leader_changes++;
+		replica->trace->leaderless_logged = false;
+		replica_log(replica, 5, "leader", "became leader of term %llu, votes: %llu", a, b);
+		break;
+	case RAFT_TRACE_FOLLOWER:
+		replica->trace->n_leader_changes++;
+		replica->trace->leaderless_logged = false;
+		replica_log_about(replica, member, 6, "follower", "follows member %llu in term %llu", b, a);
+		break;
+	case RAFT_TRACE_STEP_DOWN:
+		if (a == b)
+			replica_log(replica, 4, "step-down",
+				    "stepped down as leader of term %llu: no quorum answers, the disk hangs, or this "
+				    "member is no longer a voter",
+				    a);
+		else
+			replica_log(replica, 5, "step-down", "stepped down as leader of term %llu: saw term %llu", a,
+				    b);
+		break;
+	case RAFT_TRACE_VOTE_GRANTED:
+		replica_log_about(replica, member, 6, "vote-granted", "voted for member %llu in term %llu", b, a);
+		break;
+	case RAFT_TRACE_VOTE_REFUSED:
+		replica_log_about(replica, member, 7, "vote-refused", "refused to vote for member %llu in term %llu", b,
+				  a);
+		break;
+	case RAFT_TRACE_TRANSFER:
+		replica_log_about(replica, member, 5, "transfer", "transferring leadership to member %llu in term %llu",
+				  b, a);
+		break;
+	case RAFT_TRACE_TRANSFER_ABORTED:
+		replica_log_about(replica, member, 4, "transfer-aborted",
+				  "leadership transfer to member %llu timed out; this member still leads term %llu", b,
+				  a);
+		break;
+	case RAFT_TRACE_TRUNCATE:
+		replica_log_about(replica, entry, 6, "truncate",
+				  "truncated entries %llu to %llu: they conflict with the leader's log", a, b);
+		break;
+	case RAFT_TRACE_CONFIG:
+		trace_config(replica, a, b);
+		break;
+	case RAFT_TRACE_PROMOTE:
+		replica_log_about(replica, both, 5, "promoted",
+				  "member %llu has caught up and becomes a voter with entry %llu", b, a);
+		break;
+	case RAFT_TRACE_REMOVED:
+		replica_log_about(replica, entry, 4, "removed", "entry %llu removed this member from the cluster", a);
+		break;
+	case RAFT_TRACE_SNAPSHOT_NEEDED:
+		replica_log_about(replica, (struct replica_about){b, a}, 6, "snapshot-needed",
+				  "sending a snapshot to member %llu: it needs entries that were compacted; the log "
+				  "begins after entry %llu",
+				  a, b);
+		break;
+	case RAFT_TRACE_LOST:
+		replica_log_about(replica, both, 3, "lost-entries",
+				  "member %llu has lost entry %llu, which it had acknowledged. Sending it the entries "
+				  "again; check its disk",
+				  b, a);
+		break;
+	case RAFT_TRACE_RESET:
+		replica_log_about(replica, entry, 5, "log-reset",
+				  "discarded the log; it continues after the snapshot of entry %llu, term %llu", a, b);
+		break;
+	}
+}
+
+/* One step -------------------------------------------------------------------------------------------- */
+
+/* A new level in force: everything written from here on asks for a program that knows it. */
+void replica_adopt_level(struct replica *replica, unsigned level)
+{
+	raft_assert(level <=
+		    replica->options.level_max); /* replica_may_take, and the storage's own check at the start */
+	replica->level = level;
+	replica->levels->look_us = replica->now_us;
+	storage_raise_level(replica->storage, level);
+}
+
+/* After each step of the core: the log may have lost a configuration, and the cluster may have removed this member. */
+static void replica_note_membership(struct replica *replica, const struct raft_update *update)
+{
+	if (update->write.truncate_from != 0 || update->write.reset_index != 0)
+		replica->membership->followed_config_index = UINT64_MAX; /* another one may be at the same index now */
+	replica->membership->removed |= update->removed;
+}
+
 int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
 		 uint64_t *ret_index)
 {
@@ -188,6 +436,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	int result = raft_step(replica->core, &told, &update);
 
 	replica->core_deadline_us = update.deadline_us;
+	raft_get_own_status(replica->core, &replica->status);
 	if (result != RAFT_OK)
 		return result;
 	observer_note_step(&replica->observer, replica->core, &replica->options.raft, event, &update);
@@ -208,7 +457,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	replica->applying->commit = update.commit;
 	replica_mark_reads(replica, &update);
 	for (size_t k = 0; k < update.n_traces; k++)
-		replica_trace(replica, &update.traces[k]);
+		trace(replica, update.traces[k].type, update.traces[k].a, update.traces[k].b);
 	if (ret_index != NULL)
 		*ret_index = update.first_index;
 	replica_offer_snapshots(replica, update.snapshots, update.n_snapshots);
@@ -219,301 +468,4 @@ int replica_tell_core(struct replica *replica, const struct raft_event *event)
 {
 	int r = replica_step(replica, event, NULL, NULL);
 	return r < 0 ? r : 0;
-}
-
-/* A new level in force: everything written from here on asks for a program that knows it. */
-void replica_adopt_level(struct replica *replica, unsigned level)
-{
-	raft_assert(level <=
-		    replica->options.level_max); /* replica_may_take, and the storage's own check at the start */
-	replica->level = level;
-	replica->levels->look_us = replica->now_us;
-	storage_raise_level(replica->storage, level);
-}
-
-/* Writes ---------------------------------------------------------------------------------------------- */
-
-/*
- * The writes of the core. It is told when they are durable, because only then it may let others rely on them.
- */
-
-int replica_note_durable(struct replica *replica)
-{
-	uint64_t durable = storage_durable_seq(replica->storage);
-	struct raft_event event = {.type = RAFT_EVENT_PERSISTED, .now_us = replica->now_us, .persisted_seq = durable};
-	if (durable == replica->writes->durable_seq)
-		return 0;
-	raft_assert(durable > replica->writes->durable_seq);
-	replica->writes->is_stall_reported = false;
-	replica->writes->is_held = !replica_has_room(replica, &event);
-	if (replica->writes->is_held)
-		return 0; /* the core is told when there is room */
-	replica->writes->durable_seq = durable;
-	return replica_tell_core(replica, &event);
-}
-
-/* A leader whose disk does not answer must step down, though its heartbeats would still arrive. */
-int replica_watch_disk(struct replica *replica)
-{
-	uint64_t age = storage_oldest_write_age_us(replica->storage);
-	if (age <= replica->options.raft.election_timeout_max_us || replica->writes->is_stall_reported)
-		return 0;
-	replica->writes->is_stall_reported = true;
-	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %llu ms",
-		    (unsigned long long)(age / 1000));
-	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED, .now_us = replica->now_us};
-	return replica_tell_core(replica, &stalled);
-}
-
-bool replica_has_durable_news(const struct replica *replica)
-{
-	const struct replica_writes *writes = replica->writes;
-	return storage_durable_seq(replica->storage) != writes->durable_seq && !writes->is_held;
-}
-
-/* Messages -------------------------------------------------------------------------------------------- */
-
-/*
- * Between the core's messages and the wire's: the one place that knows both.
- */
-
-/* Damaged entries ------------------------------------------------------------------------------------- */
-
-/*
- * Entries that were good when they were written and can no longer be read (daemon/README.md, rule 4).
- *
- * What is applied already is in the state machine: a snapshot of it, taken now, makes the damaged entries superfluous. The log
- * is compacted up to that snapshot, the newest one, and whoever needed those entries is sent the snapshot: this
- * member heals itself. A second one follows when all that the log held then is applied, and takes the place of what else may
- * be damaged; the first does not wait for that, for whoever needs it may be needed to commit. Entries that are not applied
- * yet it cannot do without: then it stops, and heals from the others when it is started again (start.c).
- */
-
-static void stop_damaged(struct replica *replica, uint64_t index, int error)
-{
-	replica_log(replica, 2, "damaged",
-		    "cannot read entry %llu, which is not applied yet: %s. This member stops; after a restart it gets "
-		    "the lost entries from the other members",
-		    (unsigned long long)index, storage_damage(replica->storage));
-	replica->failed = error == STORAGE_E_CORRUPT ? REPLICATOR_E_DAMAGED : error;
-}
-
-void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
-{
-	struct raft_status status;
-	if (error != STORAGE_E_CORRUPT && error != -EIO) {
-		replica_log_lasting(replica, (struct replica_about){0}, 3, "log-unreadable",
-				    "cannot read entry %llu: %s; retrying", (unsigned long long)index,
-				    error > 0 ? storage_result_name(error) : strerror(-error));
-		return; /* no memory: it is tried again */
-	}
-	if (index > replica->applying->applied || replica->machine->snapshot_take == NULL) {
-		stop_damaged(replica, index, error);
-		return;
-	}
-	if (index > replica->damage->at)
-		replica->damage->at = index;
-	if (index <= replica->damage->until)
-		return;
-	raft_get_own_status(replica->core, &status);
-	replica->damage->until = status.last_index;
-	replica_log(replica, 2, "damaged",
-		    "cannot read entry %llu: %s. The state already contains this entry; a new snapshot will replace "
-		    "the log up to entry %llu",
-		    (unsigned long long)index, storage_damage(replica->storage),
-		    (unsigned long long)replica->damage->until);
-}
-
-/* What the core reports ------------------------------------------------------------------------------- */
-
-static const char *trace_event_name(enum raft_trace_type type)
-{
-	switch (type) {
-	case RAFT_TRACE_TERM:
-		return "term";
-	case RAFT_TRACE_PRE_CANDIDATE:
-		return "pre-candidate";
-	case RAFT_TRACE_CANDIDATE:
-		return "candidate";
-	case RAFT_TRACE_LEADER:
-		return "leader";
-	case RAFT_TRACE_FOLLOWER:
-		return "follower";
-	case RAFT_TRACE_STEP_DOWN:
-		return "step-down";
-	case RAFT_TRACE_VOTE_GRANTED:
-		return "vote-granted";
-	case RAFT_TRACE_VOTE_REFUSED:
-		return "vote-refused";
-	case RAFT_TRACE_TRUNCATE:
-		return "truncate";
-	case RAFT_TRACE_TRANSFER:
-		return "transfer";
-	case RAFT_TRACE_TRANSFER_ABORTED:
-		return "transfer-aborted";
-	case RAFT_TRACE_CONFIG:
-		return "membership";
-	case RAFT_TRACE_PROMOTE:
-		return "promoted";
-	case RAFT_TRACE_REMOVED:
-		return "removed";
-	case RAFT_TRACE_SNAPSHOT_NEEDED:
-		return "snapshot-needed";
-	case RAFT_TRACE_LOST:
-		return "lost-entries";
-	case RAFT_TRACE_RESET:
-		return "log-reset";
-	}
-	return "unknown";
-}
-
-/* Reported once for each loss of a leader: a minority starts pre-votes for as long as it is cut off. */
-static void trace_pre_candidate(struct replica *replica, const char *event, uint64_t term)
-{
-	int level = replica->trace->is_leader_missed ? 7 : 6;
-	replica->trace->is_leader_missed = true;
-	replica_log(replica, level, event, "no leader; starting pre-vote for term %llu", (unsigned long long)term);
-}
-
-static void trace_step_down(const struct replica *replica, const char *event, uint64_t term, uint64_t new_term)
-{
-	if (term == new_term)
-		replica_log(replica, 4, event,
-			    "stepped down as leader of term %llu: no quorum answers, the disk hangs, or this member is "
-			    "no longer a voter",
-			    (unsigned long long)term);
-	else
-		replica_log(replica, 5, event, "stepped down as leader of term %llu: saw term %llu",
-			    (unsigned long long)term, (unsigned long long)new_term);
-}
-
-/* The leader's journal has the change itself. The other members report only what it means for them. */
-static void trace_config(struct replica *replica, const char *event, uint64_t index, uint64_t n_voters)
-{
-	unsigned role = replica_own_role(replica);
-	struct replica_about about = {.index = index};
-
-	replica_log_about(replica, about, 7, event, "using the membership from entry %llu, voters: %llu",
-			  (unsigned long long)index, (unsigned long long)n_voters);
-	if (role != replica->trace->own_role && role == REPLICATOR_VOTER && n_voters > 1)
-		replica_log_about(replica, about, 5, "voter", "became a voter with entry %llu",
-				  (unsigned long long)index);
-	else if (role != replica->trace->own_role && role == REPLICATOR_LEARNER)
-		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %llu",
-				  (unsigned long long)index);
-	replica->trace->own_role = role;
-}
-
-static void trace_progress(struct replica *replica, const struct raft_trace *trace, const char *event)
-{
-	unsigned long long a = trace->a;
-	unsigned long long b = trace->b;
-
-	switch (trace->type) {
-	case RAFT_TRACE_TRUNCATE:
-		replica_log_about(replica, (struct replica_about){.index = a}, 6, event,
-				  "truncated entries %llu to %llu: they conflict with the leader's log", a, b);
-		break;
-	case RAFT_TRACE_CONFIG:
-		trace_config(replica, event, a, b);
-		break;
-	case RAFT_TRACE_PROMOTE:
-		replica_log_about(replica, (struct replica_about){a, b}, 5, event,
-				  "member %llu has caught up and becomes a voter with entry %llu", b, a);
-		break;
-	case RAFT_TRACE_REMOVED:
-		replica_log_about(replica, (struct replica_about){.index = a}, 4, event,
-				  "entry %llu removed this member from the cluster", a);
-		break;
-	case RAFT_TRACE_SNAPSHOT_NEEDED:
-		replica_log_about(replica, (struct replica_about){b, a}, 6, event,
-				  "sending a snapshot to member %llu: it needs entries that were compacted; the log "
-				  "begins after entry %llu",
-				  a, b);
-		break;
-	case RAFT_TRACE_LOST:
-		replica_log_about(replica, (struct replica_about){a, b}, 3, event,
-				  "member %llu has lost entry %llu, which it had acknowledged. Sending it the entries "
-				  "again; check its disk",
-				  b, a);
-		break;
-	case RAFT_TRACE_RESET:
-		replica_log_about(replica, (struct replica_about){.index = a}, 5, event,
-				  "discarded the log; it continues after the snapshot of entry %llu, term %llu", a, b);
-		break;
-	case RAFT_TRACE_TERM:
-	case RAFT_TRACE_PRE_CANDIDATE:
-	case RAFT_TRACE_CANDIDATE:
-	case RAFT_TRACE_LEADER:
-	case RAFT_TRACE_FOLLOWER:
-	case RAFT_TRACE_STEP_DOWN:
-	case RAFT_TRACE_VOTE_GRANTED:
-	case RAFT_TRACE_VOTE_REFUSED:
-	case RAFT_TRACE_TRANSFER:
-	case RAFT_TRACE_TRANSFER_ABORTED:
-		raft_assert(false); /* replica_trace */
-	}
-}
-
-void replica_trace(struct replica *replica, const struct raft_trace *trace)
-{
-	unsigned long long a = trace->a;
-	unsigned long long b = trace->b;
-	const char *event = trace_event_name(trace->type);
-	struct replica_about other = {.peer = b};
-
-	switch (trace->type) {
-	case RAFT_TRACE_TERM:
-		replica_log_about(replica, other, 7, event, "saw term %llu from member %llu", a, b);
-		break;
-	case RAFT_TRACE_PRE_CANDIDATE:
-		trace_pre_candidate(replica, event, a);
-		break;
-	case RAFT_TRACE_CANDIDATE:
-		replica->trace->n_elections++;
-		replica_log(replica, 6, event, "became a candidate in term %llu", a);
-		break;
-	case RAFT_TRACE_LEADER:
-		replica->trace->n_leader_changes++;
-		replica->trace->is_leader_missed = false;
-		replica_log(replica, 5, event, "became leader of term %llu, votes: %llu", a, b);
-		break;
-	case RAFT_TRACE_FOLLOWER:
-		replica->trace->n_leader_changes++;
-		replica->trace->is_leader_missed = false;
-		replica_log_about(replica, other, 6, event, "follows member %llu in term %llu", b, a);
-		break;
-	case RAFT_TRACE_STEP_DOWN:
-		trace_step_down(replica, event, a, b);
-		break;
-	case RAFT_TRACE_VOTE_GRANTED:
-		replica_log_about(replica, other, 6, event, "voted for member %llu in term %llu", b, a);
-		break;
-	case RAFT_TRACE_VOTE_REFUSED:
-		replica_log_about(replica, other, 7, event, "refused to vote for member %llu in term %llu", b, a);
-		break;
-	case RAFT_TRACE_TRANSFER:
-		replica_log_about(replica, other, 5, event, "transferring leadership to member %llu in term %llu", b,
-				  a);
-		break;
-	case RAFT_TRACE_TRANSFER_ABORTED:
-		replica_log_about(replica, other, 4, event,
-				  "leadership transfer to member %llu timed out; this member still leads term %llu", b,
-				  a);
-		break;
-	case RAFT_TRACE_TRUNCATE:
-	case RAFT_TRACE_CONFIG:
-	case RAFT_TRACE_PROMOTE:
-	case RAFT_TRACE_REMOVED:
-	case RAFT_TRACE_SNAPSHOT_NEEDED:
-	case RAFT_TRACE_LOST:
-	case RAFT_TRACE_RESET:
-		trace_progress(replica, trace, event);
-		break;
-	}
-}
-
-void replica_trace_start(struct replica *replica)
-{
-	replica->trace->own_role = replica_own_role(replica);
 }

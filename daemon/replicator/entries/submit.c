@@ -225,9 +225,7 @@ void replica_on_submit_refusal(struct replica *replica, const struct wire_messag
 {
 	struct replica_submitted *submitted = replica->submitted;
 	uint64_t next = wire->submit_refusal.next;
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	if (wire->submit_refusal.run != submitted->run || wire->from != status.leader ||
+	if (wire->submit_refusal.run != submitted->run || wire->from != replica->status.leader ||
 	    wire->term != submitted->term || wire->submit_refusal.refusals <= submitted->refusals)
 		return;
 	submitted->refusals = wire->submit_refusal.refusals;
@@ -258,9 +256,7 @@ static uint64_t end_us(const struct replica_submitted *submitted, uint64_t submi
 
 static void explain_timeout(const struct replica *replica)
 {
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	if (status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
+	if (replica->status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
 		replica_log_lasting(replica, (struct replica_about){0}, 4, "submit-level",
 				    "submitted requests time out: they need feature level %u, and the cluster is at "
 				    "level %u. Upgrade and start all members, and remove feature_level_max",
@@ -301,9 +297,7 @@ void replica_answer_submitted(struct replica *replica)
 void replica_on_read_reply(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitted *submitted = replica->submitted;
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	if (wire->read.run != submitted->run || wire->from != status.leader)
+	if (wire->read.run != submitted->run || wire->from != replica->status.leader)
 		return;
 	while (submitted->n_confirmed < submitted->reads.count &&
 	       submitted->first_read + submitted->n_confirmed <= wire->read.number)
@@ -317,14 +311,12 @@ void replica_on_read_reply(struct replica *replica, const struct wire_message *w
 /* To whom requests go now; RAFT_NO_MEMBER: they wait. */
 static uint64_t find_leader(const struct replica *replica)
 {
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	if (status.hard_state.term != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
+	if (replica->status.hard_state.term != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
 	/* A member that lacks committed entries may get a snapshot next, and then has no index for its commands. */
-	if (status.role != RAFT_LEADER && status.last_index < replica->applying->leader_commit)
+	if (!replica_leads(replica) && replica->status.last_index < replica->applying->leader_commit)
 		return RAFT_NO_MEMBER;
-	return status.leader;
+	return replica->status.leader;
 }
 
 /* The slot of that run. If it has none, the slot that has been unused for longest. */
@@ -371,15 +363,15 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 {
 	struct replica_submitters *submitters = replica->submitters;
 	struct submit_tag first = submit_tag_read(&wire->submit.entries[0]);
-	struct raft_status status;
-	int r = replica_admit(replica, &status);
-	if (r == REPLICATOR_E_NOT_LEADER || wire->term != status.hard_state.term)
+	uint64_t term = replica->status.hard_state.term, last_index = replica->status.last_index;
+	int r = replica_admit(replica);
+	if (r == REPLICATOR_E_NOT_LEADER || wire->term != term)
 		return REPLICATOR_E_NOT_LEADER;
-	if (submitters->term != status.hard_state.term) {
+	if (submitters->term != term) {
 		memset(submitters->runs, 0, sizeof submitters->runs);
 		memset(submitters->refusals, 0, sizeof submitters->refusals);
 	}
-	submitters->term = status.hard_state.term;
+	submitters->term = term;
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
@@ -400,19 +392,19 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 	struct raft_entry *entries = replica->entries + n_old;
 	uint64_t time_ms = replica_clock_now_ms(replica);
 	for (uint32_t k = 0; k < n; k++) {
-		entries[k].term = status.hard_state.term;
+		entries[k].term = term;
 		entries[k].time_ms = time_ms;
 		replica->sizes[k] = entries[k].size;
 	}
-	r = replica_append_commands(replica, &status, entries, n);
+	r = replica_append_commands(replica, entries, n);
 	if (r != 0)
 		return r > 0 ? refuse(replica, wire, next, r) : r;
 	bool waits_already = is_known && slot->told_index < slot->last_index;
 	*slot = (struct replica_run){.run = first.run,
 				     .member = wire->from,
 				     .next = next + n,
-				     .last_index = status.last_index + n,
-				     .told_index = waits_already ? slot->told_index : status.last_index};
+				     .last_index = last_index + n,
+				     .told_index = waits_already ? slot->told_index : last_index};
 	submitters->some_wait = true;
 	return 0;
 }
@@ -628,23 +620,21 @@ int replica_tell_submitters(struct replica *replica)
 {
 	struct replica_submitters *submitters = replica->submitters;
 	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
-	struct raft_status status;
 	uint32_t n_readers = submitters->n_readers;
 	bool any = n_readers > 0;
 	submitters->some_wait = false;
 	submitters->n_readers = 0;
-	raft_get_own_status(replica->core, &status);
-	if (status.role != RAFT_LEADER || !replica_has_room(replica, &tick))
+	if (!replica_leads(replica) || !replica_has_room(replica, &tick))
 		return 0;
 	for (uint32_t k = 0; k < n_readers; k++)
 		raft_hurry_append(replica->core, submitters->readers[k]);
 	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
-		if (submitters->term != status.hard_state.term || slot->member == status.id ||
+		if (submitters->term != replica->status.hard_state.term || slot->member == replica->status.id ||
 		    slot->told_index >= slot->last_index)
 			continue;
-		if (status.commit > slot->told_index) {
+		if (replica->status.commit > slot->told_index) {
 			raft_hurry_append(replica->core, slot->member);
-			slot->told_index = status.commit;
+			slot->told_index = replica->status.commit;
 			any = true;
 		}
 		submitters->some_wait |= slot->told_index < slot->last_index;

@@ -172,15 +172,13 @@ bool replica_keys_are_current(const struct replica *replica)
 int replica_set_keys(struct replica *replica, struct keyring *file, const struct replica_own_keys *own)
 {
 	struct replica_keys *keys = replica->keys;
-	struct raft_status status;
 	(void)keyring_free(keys->file); /* always NULL */
 	keys->file = file;
 	keys->file_digest = keyring_digest(file);
 	keys->own = *own;
 	keys->outdated = true;
 	keys->due_us = replica->now_us;
-	raft_get_own_status(replica->core, &status);
-	return follow_log(replica, &status);
+	return follow_log(replica, &replica->status);
 }
 
 void replica_keep_keys_in_log(struct replica *replica)
@@ -214,10 +212,8 @@ static struct wire_message keys_message(const struct replica *replica, uint64_t 
 
 static void add_committed_list(const struct replica *replica, struct wire_message *wire)
 {
-	struct raft_status status;
 	uint64_t index = 0;
-	raft_get_own_status(replica->core, &status);
-	const struct raft_config *committed = committed_config(replica, &status, &index);
+	const struct raft_config *committed = committed_config(replica, &replica->status, &index);
 	if (committed == NULL)
 		return;
 	wire->keys.list = committed->keys;
@@ -290,21 +286,20 @@ void replica_on_keys(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_keys *keys = replica->keys;
 	struct replica_peer *peer = replica_find_peer(replica, wire->from);
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
 	if (wire->keys.asks != 0 && peer != NULL) {
 		struct wire_message answer = keys_message(replica, wire->from);
 		answer.keys.answers = wire->keys.asks;
-		if (status.role == RAFT_LEADER)
+		if (replica_leads(replica))
 			add_committed_list(replica, &answer);
-		if (status.role == RAFT_LEADER || wire->from == status.leader)
+		if (replica_leads(replica) || wire->from == replica->status.leader)
 			replica_send_wire(replica, &answer);
 	}
-	if (keys->file == NULL || (peer == NULL && wire->from != status.leader))
+	if (keys->file == NULL || (peer == NULL && wire->from != replica->status.leader))
 		return;
 	if (wire->keys.size > 0)
 		hear_list(replica, wire->keys.list, wire->keys.size);
-	keys->leader_answered |= wire->keys.answers == question_number(replica, 0) && wire->from == status.leader;
+	keys->leader_answered |=
+		wire->keys.answers == question_number(replica, 0) && wire->from == replica->status.leader;
 	if (peer == NULL || wire->keys.answers == 0 || wire->keys.answers != keys->question ||
 	    wire->keys.file_digest == 0)
 		return;
@@ -443,19 +438,17 @@ static int check_change(struct replica *replica, const struct raft_config *confi
 int replica_change_keys(struct replica *replica, const struct keyring *next, uint64_t now_us, uint64_t wall_ms,
 			char why[KEY_WHY_SIZE])
 {
-	struct raft_status status;
 	const struct raft_config *config = replica_config(replica, NULL);
 	why[0] = '\0';
 	if (replica->failed != 0)
 		return replica->failed;
 	replica->now_us = now_us;
 	replica->wall_ms = wall_ms;
-	raft_get_own_status(replica->core, &status);
-	if (status.role != RAFT_LEADER || config == NULL || replica_is_former(replica))
+	if (!replica_leads(replica) || config == NULL || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
-	if (status.config_pending)
+	if (replica->status.config_pending)
 		return REPLICATOR_E_PENDING;
-	if (follow_log(replica, &status) != 0)
+	if (follow_log(replica, &replica->status) != 0)
 		return REPLICATOR_E_NOT_READY;
 	int r = check_change(replica, config, next, why);
 	return r == 0 ? propose_list(replica, next) : r;
@@ -504,18 +497,16 @@ static int adopt_file(struct replica *replica, const struct raft_config *config)
 int replica_tend_keys(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
-	struct raft_status status;
 	if (keys->file == NULL)
 		return 0;
-	raft_get_own_status(replica->core, &status);
 	keys->due_us = UINT64_MAX;
-	if (follow_log(replica, &status) != 0) {
+	if (follow_log(replica, &replica->status) != 0) {
 		keys->due_us = replica->now_us + REPLICA_RETRY_US;
 		return 0;
 	}
 	if (!keys->confirmed && keys->uses_log)
-		confirm_list(replica, &status);
-	if (keys->log_has_list || !keys->uses_log || status.role != RAFT_LEADER || status.config_pending)
+		confirm_list(replica, &replica->status);
+	if (keys->log_has_list || !keys->uses_log || !replica_leads(replica) || replica->status.config_pending)
 		return 0;
 	const struct raft_config *config = replica_config(replica, NULL);
 	return config->identity != 0 && !replica_is_former(replica) ? adopt_file(replica, config) : 0;

@@ -158,21 +158,20 @@ static void connect_to_removed(struct replica *replica, const struct raft_status
  *   removes, too: it may be the only one that can be elected. */
 void replica_on_endpoint(struct replica *replica, const struct wire_message *wire)
 {
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	bool belongs = status.member || status.role != RAFT_LEARNER;
+	bool belongs = replica->status.member || replica->status.role != RAFT_LEARNER;
 	const struct raft_config *config = replica_config(replica, NULL);
 	const struct raft_config_member *member = replica_find_member(replica, wire->from);
 	bool is_unlisted = belongs ? member == NULL : raft_config_find(&replica->options.founders, wire->from) == NULL;
-	bool has_other_leader = status.leader != RAFT_NO_MEMBER && status.leader != wire->from;
-	bool leads = status.leader == wire->from || (wire->term != 0 && wire->term >= status.hard_state.term);
+	bool has_other_leader = replica->status.leader != RAFT_NO_MEMBER && replica->status.leader != wire->from;
+	bool leads = replica->status.leader == wire->from ||
+		     (wire->term != 0 && wire->term >= replica->status.hard_state.term);
 	bool is_content = belongs || (replica->connections->unlisted_peer_id != 0 &&
-				      status.leader == replica->connections->unlisted_peer_id);
+				      replica->status.leader == replica->connections->unlisted_peer_id);
 	if (member != NULL && replica->config_file->is_used && replica_is_connected(replica, wire->from))
 		return; /* the sender may still say what its log says */
 	if (is_content && has_other_leader) {
 		if (config != NULL && member == NULL)
-			connect_to_removed(replica, &status, wire);
+			connect_to_removed(replica, &replica->status, wire);
 		return;
 	}
 	if (member != NULL) {
@@ -201,14 +200,12 @@ void replica_on_endpoint(struct replica *replica, const struct wire_message *wir
  * Only one that moves the leader is a reason to look for it elsewhere. */
 static bool is_found(struct replica *replica, const struct raft_config_member *member)
 {
-	struct raft_status status;
 	uint64_t index = 0;
 	const struct replica_peer *peer = replica_find_peer(replica, member->id);
-	raft_get_own_status(replica->core, &status);
-	if (peer == NULL || !peer->uses_announced_endpoint || status.leader != member->id ||
-	    status.config_index <= status.base_index)
+	if (peer == NULL || !peer->uses_announced_endpoint || replica->status.leader != member->id ||
+	    replica->status.config_index <= replica->status.base_index)
 		return false;
-	const struct raft_config *before = raft_config_at(replica->core, status.config_index - 1, &index);
+	const struct raft_config *before = raft_config_at(replica->core, replica->status.config_index - 1, &index);
 	const struct raft_config_member *earlier = before != NULL ? raft_config_find(before, member->id) : NULL;
 	return earlier != NULL && strcmp(earlier->peer_endpoint, member->peer_endpoint) == 0;
 }
@@ -253,10 +250,8 @@ static void disconnect_others(struct replica *replica)
  * configuration counts, as the leader has found the members there. Only the leader itself may have moved since. */
 static void tend_announced(struct replica *replica)
 {
-	struct raft_status status;
 	const struct raft_config *config = replica_config(replica, NULL);
-	raft_get_own_status(replica->core, &status);
-	if (status.leader == RAFT_NO_MEMBER || config == NULL)
+	if (replica->status.leader == RAFT_NO_MEMBER || config == NULL)
 		return;
 	replica->connections->any_uses_announced = false;
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -264,8 +259,8 @@ static void tend_announced(struct replica *replica)
 		struct replica_peer *peer = replica_find_peer(replica, member->id);
 		if (peer == NULL || !peer->uses_announced_endpoint)
 			continue;
-		replica->connections->any_uses_announced |= member->id == status.leader;
-		if (member->id == status.leader)
+		replica->connections->any_uses_announced |= member->id == replica->status.leader;
+		if (member->id == replica->status.leader)
 			continue;
 		peer->uses_announced_endpoint = false;
 		connect_member(replica, member);
@@ -304,10 +299,8 @@ static bool may_be_elsewhere(const struct replica *replica, const struct raft_co
 static void replica_try_endpoints(struct replica *replica)
 {
 	struct replica_config_file *file = replica->config_file;
-	struct raft_status status;
 	const struct raft_config *config = replica_config(replica, NULL);
-	raft_get_own_status(replica->core, &status);
-	bool looks = status.leader == RAFT_NO_MEMBER || (status.role == RAFT_LEADER && file->doubts_log);
+	bool looks = replica->status.leader == RAFT_NO_MEMBER || (replica_leads(replica) && file->doubts_log);
 	if (config == NULL || !looks) {
 		file->tried_us = replica->now_us;
 		return;
@@ -361,14 +354,12 @@ void replica_start_config_file(struct replica *replica)
 int replica_correct_endpoints(struct replica *replica)
 {
 	struct replica_config_file *file = replica->config_file;
-	struct raft_status status;
 	uint64_t index = 0;
 	unsigned n = 0;
 	if (!file->doubts_log || !file->is_used || replica->now_us < file->corrected_us + CORRECTED_US)
 		return 0;
 	const struct raft_config *current = replica_config(replica, &index);
-	raft_get_own_status(replica->core, &status);
-	if (status.role != RAFT_LEADER || current == NULL)
+	if (!replica_leads(replica) || current == NULL)
 		return 0;
 	file->corrected_us = replica->now_us;
 	struct raft_config config = *current;

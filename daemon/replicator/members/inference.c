@@ -63,9 +63,7 @@ static void note_former(struct replica *replica, uint64_t peer)
 /* An entry that this member lacks, from after a recovery. */
 static bool is_newer(const struct replica *replica, uint64_t index)
 {
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	return index > status.last_index && index - status.last_index >= FAR;
+	return index > replica->status.last_index && index - replica->status.last_index >= FAR;
 }
 
 /* The core refused the entries of that leader. True: it leads a cluster that was recovered without this member. */
@@ -95,21 +93,17 @@ bool replica_note_contradiction(struct replica *replica, const struct raft_messa
 
 void replica_note_leader_directory(struct replica *replica, const struct wire_message *wire)
 {
-	struct raft_status status;
 	if (wire->type != WIRE_APPEND || wire->from_incarnation == replica->other_founding->leader_incarnation)
 		return;
-	raft_get_own_status(replica->core, &status);
-	if (status.leader == wire->from && status.hard_state.term == wire->term)
+	if (replica->status.leader == wire->from && replica->status.hard_state.term == wire->term)
 		replica->other_founding->leader_incarnation = wire->from_incarnation;
 }
 
 uint64_t replica_leader_directory(const struct replica *replica)
 {
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	if (status.leader == RAFT_NO_MEMBER)
+	if (replica->status.leader == RAFT_NO_MEMBER)
 		return 0;
-	return status.role == RAFT_LEADER ? replica->incarnation : replica->other_founding->leader_incarnation;
+	return replica_leads(replica) ? replica->incarnation : replica->other_founding->leader_incarnation;
 }
 
 void replica_note_other_leader(struct replica *replica, const struct wire_message *wire)

@@ -51,12 +51,10 @@ void replica_tell_stranger(struct replica *replica, uint64_t config_index, struc
 /* A removed member whose key was removed, too, cannot ask. But it still accepts the connections of the others. */
 void replica_tell_if_removed(struct replica *replica, uint64_t id)
 {
-	struct raft_status status;
 	uint64_t index = 0;
 	const struct raft_config *config = replica_config(replica, &index);
-	raft_get_own_status(replica->core, &status);
-	if (config != NULL && raft_config_find(config, id) == NULL && !status.config_pending &&
-	    status.leader != RAFT_NO_MEMBER && status.leader != id)
+	if (config != NULL && raft_config_find(config, id) == NULL && !replica->status.config_pending &&
+	    replica->status.leader != RAFT_NO_MEMBER && replica->status.leader != id)
 		replica_tell_stranger(replica, index, replica_find_peer(replica, id), id);
 }
 
@@ -98,21 +96,18 @@ static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, ui
 /* For the leader: a hello of that member came from a data directory that the configuration does not name. */
 static int replica_on_new_directory(struct replica *replica, struct replica_peer *peer, const struct wire_message *wire)
 {
-	struct raft_status status;
 	uint64_t index = 0;
 	const struct raft_config *config = replica_config(replica, &index);
 	const struct raft_config_member *member = raft_config_find(config, wire->from);
-	raft_get_own_status(replica->core, &status);
 	if (member->incarnation == 0)
 		return take_incarnation(replica, config, index, wire);
-	if (!is_awaited(peer, wire->from_incarnation, status.hard_state.term))
-		expect_answer(replica, peer, wire->from_incarnation, status.hard_state.term);
+	if (!is_awaited(peer, wire->from_incarnation, replica->status.hard_state.term))
+		expect_answer(replica, peer, wire->from_incarnation, replica->status.hard_state.term);
 	return 0;
 }
 
 int replica_on_hello(struct replica *replica, const struct wire_message *wire)
 {
-	struct raft_status status;
 	uint64_t index = 0;
 	struct replica_peer *peer = replica_find_peer(replica, wire->from);
 	const struct raft_config *config = replica_config(replica, &index);
@@ -128,14 +123,12 @@ int replica_on_hello(struct replica *replica, const struct wire_message *wire)
 	if (!replica_note_level(replica, wire))
 		return replica->failed;
 	replica_offer_keys(replica, wire->from);
-	raft_get_own_status(replica->core, &status);
 	if (config == NULL || wire->from_incarnation == 0)
 		return 0;
 	const struct raft_config_member *member = raft_config_find(config, wire->from);
-	if (member == NULL && !status.config_pending)
+	if (member == NULL && !replica->status.config_pending)
 		replica_tell_stranger(replica, index, peer, wire->from);
-	if (status.role != RAFT_LEADER || peer == NULL || member == NULL ||
-	    member->incarnation == wire->from_incarnation)
+	if (!replica_leads(replica) || peer == NULL || member == NULL || member->incarnation == wire->from_incarnation)
 		return 0;
 	return replica_on_new_directory(replica, peer, wire);
 }
@@ -169,17 +162,15 @@ static uint64_t last_named(const struct replica *replica, const struct raft_stat
  * configuration names yet may be about to join, while the sender is behind. Only members count whose incarnation this one knows. */
 void replica_on_not_a_member(struct replica *replica, const struct wire_message *wire)
 {
-	struct raft_status status;
 	const struct raft_config *config = replica_config(replica, NULL);
-	raft_get_own_status(replica->core, &status);
 	if (replica_note_recovery(replica, wire))
 		return;
-	if (config != NULL && (status.leader != RAFT_NO_MEMBER || wire->not_a_member.config_index == 0)) {
+	if (config != NULL && (replica->status.leader != RAFT_NO_MEMBER || wire->not_a_member.config_index == 0)) {
 		replica_note_other_leader(replica, wire); /* the log tells a member with a leader that it is removed */
 		return;
 	}
 	const struct raft_config_member *member = replica_find_member(replica, wire->from);
-	uint64_t named = last_named(replica, &status);
+	uint64_t named = last_named(replica, &replica->status);
 	if (config == NULL)
 		replica_log_lasting(
 			replica, (struct replica_about){.peer = wire->from}, 4, "not-a-member",
@@ -230,7 +221,6 @@ static bool is_named(const struct replica *replica)
 int replica_tend_membership(struct replica *replica)
 {
 	struct replica_membership *membership = replica->membership;
-	struct raft_status status;
 	follow_config(replica);
 	replica_tend_connections(replica);
 	replica_report_differences(replica);
@@ -238,8 +228,7 @@ int replica_tend_membership(struct replica *replica)
 	int r = replica_correct_endpoints(replica);
 	if (r < 0)
 		return r;
-	raft_get_own_status(replica->core, &status);
-	if (status.member && status.leader != RAFT_NO_MEMBER && is_named(replica)) {
+	if (replica->status.member && replica->status.leader != RAFT_NO_MEMBER && is_named(replica)) {
 		membership->hello_us = UINT64_MAX;
 		return 0;
 	}
@@ -248,7 +237,8 @@ int replica_tend_membership(struct replica *replica)
 		membership->hello_us = replica->now_us + HELLO_US;
 	if (replica->now_us < membership->hello_us)
 		return 0;
-	membership->hello_us = replica->now_us + (status.member && is_named(replica) ? NOT_A_MEMBER_US : HELLO_US);
+	membership->hello_us =
+		replica->now_us + (replica->status.member && is_named(replica) ? NOT_A_MEMBER_US : HELLO_US);
 	replica_number_hellos(replica);
 	hello_all(replica);
 	return replica_tend_founding(replica);
@@ -268,9 +258,8 @@ int replica_tend_membership(struct replica *replica)
 /* No member can be given another directory then: this leader steps down. */
 bool replica_unseats(const struct replica *replica, const struct wire_message *wire)
 {
-	struct raft_status status;
-	raft_get_own_status(replica->core, &status);
-	return wire->type == WIRE_APPEND_REPLY && status.role == RAFT_LEADER && wire->term > status.hard_state.term;
+	return wire->type == WIRE_APPEND_REPLY && replica_leads(replica) &&
+	       wire->term > replica->status.hard_state.term;
 }
 
 /* The core counts each message that it accepts as a sign of life, whatever directory sent it. This counts only those of the directory
@@ -308,16 +297,14 @@ static bool is_late(const struct replica *replica, const struct replica_peer *pe
 
 int replica_on_foreign_answer(struct replica *replica, const struct wire_message *wire)
 {
-	struct raft_status status;
 	uint64_t index = 0;
 	struct replica_peer *peer = replica_find_peer(replica, wire->from);
 	const struct raft_config *config = replica_config(replica, &index);
-	raft_get_own_status(replica->core, &status);
-	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || status.role != RAFT_LEADER)
+	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
 		return 0;
 	/* A directory that was this member's earlier may follow this leader and say no hello. It answers a hello with one. */
 	replica_greet(replica, peer);
-	if (!is_expected(peer, wire, status.hard_state.term) || is_in_contact(replica, peer))
+	if (!is_expected(peer, wire, replica->status.hard_state.term) || is_in_contact(replica, peer))
 		return 0;
 	if (peer->named_us >= peer->returned.numbered_us || is_late(replica, peer)) {
 		expect_answer(replica, peer, wire->from_incarnation, wire->term);
@@ -442,13 +429,11 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 {
 	uint64_t index = 0;
 	const struct raft_config *current = replica_config(replica, &index);
-	struct raft_status status;
 	if (replica->failed != 0)
 		return replica->failed;
 	replica->now_us = now_us;
 	replica->wall_ms = wall_ms;
-	raft_get_own_status(replica->core, &status);
-	if (status.role != RAFT_LEADER || current == NULL || replica_is_former(replica))
+	if (!replica_leads(replica) || current == NULL || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (change->if_index != 0 && change->if_index != index)
 		return REPLICATOR_E_STALE;

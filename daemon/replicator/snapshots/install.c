@@ -429,15 +429,13 @@ static int install(struct replica *replica, struct replica_receiving received)
 static int finish(struct replica *replica, const struct raft_event *event)
 {
 	uint64_t index = event->snapshot.index, applied_before = replica->applying->applied;
-	struct raft_status status;
 	int r = restoring_end(replica);
 	if (r != 0)
 		return give_up(replica, r);
 	r = replica_step(replica, event, NULL, NULL);
 	if (r < 0)
 		return r;
-	raft_get_own_status(replica->core, &status);
-	raft_assert(r == RAFT_OK && status.base_index == index && replica->applying->applied < index);
+	raft_assert(r == RAFT_OK && replica->status.base_index == index && replica->applying->applied < index);
 	replica->applying->applied = index;
 	replica->installing->refused = (struct replica_refused){0};
 	replica->installing->n_installed++;
@@ -507,12 +505,10 @@ static bool arrives(const struct replica *replica)
 int replica_on_snapshot_offer(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_receiving *receiving = &replica->installing->receiving;
-	struct raft_status status;
 	uint64_t wanted = 0;
-	raft_get_own_status(replica->core, &status);
 	if (replica->machine->restore_begin == NULL || replica->installing->restoring.reader != NULL ||
-	    wire->term < status.hard_state.term || status.role == RAFT_LEADER ||
-	    wire->snapshot_offer.index <= status.commit)
+	    wire->term < replica->status.hard_state.term || replica_leads(replica) ||
+	    wire->snapshot_offer.index <= replica->status.commit)
 		return 0;
 	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
 		receiving->from = wire->from;
@@ -520,7 +516,8 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 		receiving->total = wire->snapshot_offer.size; /* of that member's file */
 		return 0; /* it is under way; what was lost is asked for again in time */
 	}
-	if (receiving->index > status.commit && receiving->index < wire->snapshot_offer.index && arrives(replica))
+	if (receiving->index > replica->status.commit && receiving->index < wire->snapshot_offer.index &&
+	    arrives(replica))
 		return 0; /* it arrives: where newer ones follow fast, none would ever be whole */
 	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
 					    .term = wire->snapshot_offer.term,
@@ -600,13 +597,11 @@ void replica_drop_outrun(struct replica *replica)
 void replica_drop_unloaded(struct replica *replica)
 {
 	struct replica_installing *installing = replica->installing;
-	struct raft_status status;
 	uint64_t older = 0, term;
 	if (installing->unloaded_index == 0 || installing->unloaded_index > replica->applying->applied)
 		return;
-	raft_get_own_status(replica->core, &status);
 	(void)storage_snapshot_keeps(replica->storage, &older, &term);
-	if (installing->unloaded_index > status.durable_index || older < status.base_index)
+	if (installing->unloaded_index > replica->status.durable_index || older < replica->status.base_index)
 		return;
 	(void)storage_snapshot_drop(replica->storage, installing->unloaded_index);
 	installing->unloaded_index = 0;

@@ -94,11 +94,9 @@ static bool has_news(const struct replica *replica, struct storage_snapshot_info
 static bool is_due(const struct replica *replica)
 {
 	struct storage_snapshot_info newest;
-	struct raft_status status;
 	if (!has_news(replica, &newest))
 		return false;
-	raft_get_own_status(replica->core, &status);
-	if (newest.index < status.base_index)
+	if (newest.index < replica->status.base_index)
 		return true; /* the one that the log begins behind is damaged: a start would have nothing to begin with */
 	if (replica->taking->wanted || newest.index < replica->damage->at ||
 	    (newest.index < replica->damage->until && replica->applying->applied >= replica->damage->until))
@@ -262,21 +260,20 @@ static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_
 static int compact(struct replica *replica)
 {
 	uint64_t index, term;
-	struct raft_status status;
 	if (!is_superfluous(replica, &index, &term))
 		return 0;
-	raft_get_own_status(replica->core, &status);
 	/* What the log's own disk does not hold yet would rest on that one file alone. */
-	if (index > replica->applying->applied || index > status.durable_index)
+	if (index > replica->applying->applied || index > replica->status.durable_index)
 		return 0;
 	/* A start begins behind the newest snapshot, and the log on the disk farther back: a member that is started again after each snapshot
 	 * has to let go of that, too. */
 	int r = storage_compact(replica->storage, index, term);
-	if (r != 0 || index <= status.base_index)
+	if (r != 0 || index <= replica->status.base_index)
 		return r;
 	if (index >= replica->damage->until)
 		replica->damage->until = replica->damage->at = 0;
 	raft_compact(replica->core, index);
+	raft_get_own_status(replica->core, &replica->status);
 	replica_log_about(replica, (struct replica_about){.index = index}, 7, "compacted",
 			  "compacted the log; it begins after entry %llu", (unsigned long long)index);
 	return 0;
