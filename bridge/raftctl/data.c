@@ -202,7 +202,7 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 {
 	memset(ret, 0, sizeof *ret);
 	ret->level = data->level > RAFT_LEVEL_MIN ? data->level : RAFT_LEVEL_MIN;
-	raft_config_identify(ret, incarnation);
+	raft_config_identify(ret, incarnation, data->index);
 	for (unsigned k = 0; k < ctl->config.n_members; k++) {
 		const struct config_member *from = &ctl->config.members[k];
 		bool self = from->id == data->id;

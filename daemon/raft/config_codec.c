@@ -4,6 +4,7 @@
 #include "daemon/raft/config_codec.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/minmax.h"
 
 #include <string.h>
 
@@ -62,10 +63,13 @@ const char *raft_config_problem(const struct raft_config *config)
 	return n_voters == 0 ? "there is no voter" : NULL;
 }
 
-void raft_config_identify(struct raft_config *config, uint64_t own_incarnation)
+/* A recovery and a restore let the log continue at least RAFT_RECOVERY_GAP entries later. The highest bit keeps the identity from being 0. */
+void raft_config_identify(struct raft_config *config, uint64_t own_incarnation, uint64_t index)
 {
+	uint64_t generation = min_u64(index / RAFT_RECOVERY_GAP, RAFT_GENERATION_MAX);
+
 	if (config->level >= RAFT_LEVEL_IDENTITY && config->identity == 0)
-		config->identity = own_incarnation;
+		config->identity = UINT64_C(1) << 63 | own_incarnation << RAFT_GENERATION_BITS | generation;
 }
 
 const struct raft_config_member *raft_config_find(const struct raft_config *config, uint64_t id)

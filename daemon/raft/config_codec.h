@@ -19,6 +19,8 @@
 #define RAFT_ENDPOINT_MAX 200u /* bytes of an endpoint, without the terminating zero */
 
 #define RAFT_LEVEL_IDENTITY 5u /* the first feature level whose configurations have an identity */
+#define RAFT_GENERATION_BITS 24u
+#define RAFT_GENERATION_MAX ((UINT64_C(1) << RAFT_GENERATION_BITS) - 1)
 
 #define RAFT_CONFIG_KEYS_MAX (128u * 1024u) /* bytes of the list of access keys */
 
@@ -78,9 +80,15 @@ const char *raft_config_problem(const struct raft_config *config);
  * never changes. */
 const char *raft_config_step_problem(const struct raft_config *before, const struct raft_config *after);
 
-/* Gives a configuration its identity, if its level has one and it has none yet. The identity is the incarnation of the member that
- * writes the configuration: an incarnation is random, and a data directory belongs to one cluster. */
-void raft_config_identify(struct raft_config *config, uint64_t own_incarnation);
+/* Gives a configuration its identity, if its level has one and it has none yet. The identity is part of the incarnation of the member that
+ * writes the configuration, which is random, followed by 24 bits of generation. index: of the configuration's entry. */
+void raft_config_identify(struct raft_config *config, uint64_t own_incarnation, uint64_t index);
+
+/* A cluster that was recovered or restored has a higher generation than the cluster that its data came from. */
+static inline uint64_t raft_identity_generation(uint64_t identity)
+{
+	return identity & RAFT_GENERATION_MAX;
+}
 
 /* The member, or NULL. */
 const struct raft_config_member *raft_config_find(const struct raft_config *config, uint64_t id);

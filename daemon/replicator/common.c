@@ -1,84 +1,76 @@
-/* What all groups use: the configuration in force, the other members, frames to them, and the journal. */
+/* See common.h. */
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/common.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 #define REPEATED_US 500000u
-#define PAUSE_US 5000000u /* after a longer pause the claim counts from the start again */
+#define CLAIM_KEPT_US 5000000u /* after a longer pause a claim counts from the start again */
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 
-const struct raft_config *replica_config(const struct replica *replica, uint64_t *ret_index)
+bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t interval_us)
 {
-	uint64_t index = 0;
+	if (*last_us != 0 && replica->now_us < *last_us + interval_us)
+		return false;
+	*last_us = replica->now_us;
+	return true;
+}
+
+bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from)
+{
+	if (claim->from != from || replica->now_us >= claim->last_us + CLAIM_KEPT_US)
+		*claim = (struct replica_claim){.from = from, .first_us = replica->now_us};
+	claim->last_us = replica->now_us;
+	return replica->now_us >= claim->first_us + REPEATED_US;
+}
+
+/* The configuration ----------------------------------------------------------------------------------- */
+
+const struct raft_config *replica_config(const struct replica *replica)
+{
+	uint64_t index;
 	const struct raft_config *config = raft_config_in_force(replica->core, &index);
-	if (ret_index != NULL)
-		*ret_index = index;
 	return config != NULL && config->n_members > 0 ? config : NULL;
+}
+
+const struct raft_config *replica_config_or_file(const struct replica *replica)
+{
+	const struct raft_config *config = replica_config(replica);
+	return config != NULL ? config : &replica->options.founders;
+}
+
+/* A leader appends a configuration only when the one before is committed. So all but the newest are committed, whatever is known here. */
+const struct raft_config *replica_committed_config(const struct replica *replica, uint64_t *ret_index)
+{
+	uint64_t newest_index = replica->status.config_index;
+
+	if (newest_index <= replica->status.commit) {
+		*ret_index = newest_index;
+		return replica_config(replica);
+	}
+	*ret_index = 0;
+	return raft_config_at(replica->core, newest_index - 1, ret_index);
 }
 
 const struct raft_config_member *replica_find_member(const struct replica *replica, uint64_t id)
 {
-	const struct raft_config *config = replica_config(replica, NULL);
+	const struct raft_config *config = replica_config(replica);
 	return config != NULL ? raft_config_find(config, id) : NULL;
 }
 
-bool replica_is_known(const struct replica *replica, uint64_t id)
-{
-	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
-}
-
-/* The other members ----------------------------------------------------------------------------------- */
-
-/* A slot may be taken from a peer that is no longer known. That peer is disconnected now, because nothing remembers it afterwards. */
-struct replica_peer *replica_find_peer(struct replica *replica, uint64_t id)
-{
-	struct replica_peer *unused = NULL, *left = NULL;
-	if (id == replica->options.raft.id)
-		return NULL;
-	for (unsigned k = 0; k < REPLICA_PEERS_MAX; k++) {
-		struct replica_peer *peer = &replica->peers[k];
-		if (peer->id == id)
-			return peer;
-		if (peer->id == 0 && unused == NULL)
-			unused = peer;
-		else if (peer->id != 0 && left == NULL && !replica_is_known(replica, peer->id))
-			left = peer;
-	}
-	if (!replica_is_known(replica, id))
-		return NULL;
-	struct replica_peer *slot = unused != NULL ? unused : left;
-	raft_assert(slot != NULL); /* configuration and file together have no more members than there are slots */
-	if (slot->id != 0)
-		replica->transport->ops->remove_peer(replica->transport, slot->id);
-	*slot = (struct replica_peer){.id = id};
-	return slot;
-}
-
-struct replica_peer *replica_look_up_peer(const struct replica *replica, uint64_t id)
-{
-	for (unsigned k = 0; k < REPLICA_PEERS_MAX; k++)
-		if (replica->peers[k].id == id)
-			return &replica->peers[k];
-	return NULL;
-}
-
-/* Nothing was ever promised to anybody from this directory, and it holds nothing of any cluster: a snapshot that is here, or may be, but
- * is not installed yet, replaces at the next start whatever was founded meanwhile. One that was refused, or has rotted, is of some cluster,
- * too: that start may see it otherwise, or take what was founded for the rest of a log that is lost. */
+/* A directory with a snapshot is not blank, even if the snapshot is not installed yet, was refused or is damaged. The next start might load
+ * it in place of a cluster that was founded meanwhile, or take that cluster's log for the rest of a lost one. */
 bool replica_is_blank(const struct replica *replica)
 {
 	struct storage_snapshot_progress received;
-	uint64_t config_index = 0;
-	(void)replica_config(replica, &config_index);
-	if (config_index != 0)
-		return false; /* asked in every turn: the usual case first */
+
+	if (replica->status.last_index != 0 || replica_term(replica) != 0)
+		return false;
 	storage_received(replica->storage, &received);
-	return replica->status.last_index == 0 && replica->status.base_index == 0 &&
-	       replica->status.hard_state.term == 0 && received.phase != STORAGE_SNAPSHOT_FINISHING &&
-	       !storage_snapshot_any(replica->storage);
+	return received.phase != STORAGE_SNAPSHOT_FINISHING && !storage_snapshot_any(replica->storage);
 }
 
 bool replica_is_first_founder(const struct replica *replica)
@@ -90,86 +82,63 @@ bool replica_is_first_founder(const struct replica *replica)
 unsigned replica_agreed_level(const struct replica *replica)
 {
 	unsigned limit = replica->options.level_limit;
-	unsigned least = replica->level > replica->levels->heard ? replica->level : replica->levels->heard;
+
 	if (limit == 0 || limit >= replica->options.level_max)
 		return replica->options.level_max;
-	return limit > least ? limit : least;
+	return (unsigned)max_u64(limit, max_u64(replica->level, replica->heard_level));
 }
 
-/* The member is known not to understand what the log holds, or has not said yet what it understands. */
-static bool is_too_old(struct replica *replica, uint64_t id)
+bool replica_meets(const struct replica *replica, const struct replica_meeting *meeting)
 {
-	const struct replica_peer *peer = replica_find_peer(replica, id);
-	const struct raft_config_member *member = replica_find_member(replica, id);
-	if (peer != NULL && peer->level != 0)
-		return peer->level < replica->level;
-	/* Nothing was heard of it. A member was counted when the level rose, or was taken in for what it said later. */
-	return member == NULL || (member->incarnation == 0 && member->role != RAFT_MEMBER_VOTER);
-}
-
-bool replica_may_send_log(struct replica *replica, uint64_t peer)
-{
-	return replica->level == RAFT_LEVEL_MIN || !is_too_old(replica, peer);
-}
-
-/* One hello for another, now and then: what an old one, that was on its way for long, made the other believe is put right. */
-void replica_greet(struct replica *replica, struct replica_peer *peer)
-{
-	if (peer == NULL || (peer->greeted_us != 0 && replica->now_us < peer->greeted_us + GREET_US))
-		return;
-	peer->greeted_us = replica->now_us;
-	replica_send_hello(replica, peer->id);
-}
-
-void replica_send_hello(struct replica *replica, uint64_t peer)
-{
-	struct wire_message wire = replica_wire_message(replica, WIRE_HELLO, peer);
-	const struct replica_peer *heard = replica_find_peer(replica, peer);
-	wire.hello.version_min = (uint16_t)replica->level; /* an older program would misread the log */
-	wire.hello.version_max = (uint16_t)replica_agreed_level(replica);
-	wire.hello.blank = replica_is_blank(replica) && !replica->has_set_aside;
-	if (wire.hello.blank && replica_is_first_founder(replica))
-		wire.term = replica->founding->number;
-	else if (heard != NULL)
-		wire.term = heard->number;
-	replica_send_wire(replica, &wire);
+	return meeting->is_certain && replica->now_us < meeting->until_us;
 }
 
 bool replica_is_former(const struct replica *replica)
 {
-	return replica->former->is_certain && replica->now_us < replica->former->last_us + FORMER_KEPT_US;
+	return replica_meets(replica, &replica->successor);
 }
 
-bool replica_meets_other_founding(const struct replica *replica)
+bool replica_yields(const struct replica *replica)
 {
-	const struct replica_other_founding *other = replica->other_founding;
-	return other->is_certain && replica->now_us < other->last_us + KEPT_US;
+	return replica_is_former(replica) || (replica_meets(replica, &replica->other_founding) &&
+					      2 * replica->status.n_voters <= replica->options.founders.n_members);
 }
 
-bool replica_yields_to_other_founding(const struct replica *replica)
+/* Peers, and frames to them --------------------------------------------------------------------------- */
+
+struct replica_peer *replica_find_peer(const struct replica *replica, uint64_t id)
 {
-	if (replica_is_former(replica))
-		return true;
-	if (!replica_meets_other_founding(replica))
-		return false;
-	return 2 * replica->status.n_voters <= replica->options.founders.n_members;
+	for (unsigned k = 0; k < REPLICA_PEERS_MAX; k++)
+		if (replica->peers[k].id == id)
+			return &replica->peers[k];
+	return NULL;
 }
 
-bool replica_is_foreign(struct replica *replica, const struct wire_message *wire)
+bool replica_knows_level(const struct replica *replica, uint64_t id)
 {
-	const struct raft_config_member *member = replica_find_member(replica, wire->from);
-	if (member == NULL || member->incarnation == 0 || member->incarnation == wire->from_incarnation)
-		return false;
-	replica->frames->n_stale++;
-	return true;
+	const struct replica_peer *peer = replica_find_peer(replica, id);
+
+	if (peer != NULL && peer->level != 0)
+		return peer->level >= replica->level;
+	/* Without a hello the configuration tells: a member was counted when the level rose, or its directory was named after a later hello. */
+	const struct raft_config_member *member = replica_find_member(replica, id);
+	return replica->level == RAFT_LEVEL_MIN ||
+	       (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
 }
 
-bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from)
+/* An older program would drop a frame with an identity. Such a program must still learn where to answer, and that it is no member. */
+struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to)
 {
-	if (claim->from != from || replica->now_us >= claim->last_us + PAUSE_US)
-		*claim = (struct replica_claim){.from = from, .first_us = replica->now_us};
-	claim->last_us = replica->now_us;
-	return replica->now_us >= claim->first_us + REPEATED_US;
+	bool has_identity = replica->identity != 0 && type != WIRE_HELLO && replica_knows_level(replica, to);
+
+	return (struct wire_message){
+		.type = type,
+		.cluster = replica->options.cluster,
+		.identity = has_identity ? replica->identity : 0,
+		.from = replica->options.raft.id,
+		.from_incarnation = replica->incarnation,
+		.to = to,
+	};
 }
 
 void replica_send_wire(struct replica *replica, const struct wire_message *wire)
@@ -183,36 +152,43 @@ void replica_send_wire(struct replica *replica, const struct wire_message *wire)
 	(void)replica->transport->ops->send(replica->transport, wire->to); /* best effort; counted there */
 }
 
-struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to)
+void replica_send_hello(struct replica *replica, uint64_t to)
 {
-	return (struct wire_message){
-		.type = type,
-		.cluster = replica->options.cluster,
-		.from = replica->options.raft.id,
-		.from_incarnation = replica->incarnation,
-		.to = to,
-	};
+	struct wire_message wire = replica_wire_message(replica, WIRE_HELLO, to);
+	const struct replica_peer *peer = replica_find_peer(replica, to);
+
+	wire.hello.version_min = (uint16_t)replica->level; /* an older program would misread the log */
+	wire.hello.version_max = (uint16_t)replica_agreed_level(replica);
+	wire.hello.blank = replica_is_blank(replica) && !replica->has_set_aside;
+	if (wire.hello.blank && replica_is_first_founder(replica))
+		wire.term = replica->founding_number;
+	else if (peer != NULL)
+		wire.term = peer->hello.number;
+	replica_send_wire(replica, &wire);
+}
+
+void replica_greet(struct replica *replica, struct replica_peer *peer)
+{
+	if (peer != NULL && replica_is_due(replica, &peer->greeted_us, GREET_US))
+		replica_send_hello(replica, peer->id);
 }
 
 /* The journal ----------------------------------------------------------------------------------------- */
 
 __attribute__((format(printf, 3, 0))) static void
-log_event(const struct replica *replica, struct replicator_event *event, const char *format, va_list arguments)
+log_event(const struct replica *replica, struct replicator_event event, const char *format, va_list arguments)
 {
 	char text[LOG_TEXT_MAX];
 
 	(void)vsnprintf(text, sizeof text, format, arguments); /* cut when too long */
-	event->text = text;
-	if (replica->core != NULL) {
-		event->term = replica->status.hard_state.term;
-		event->role = (unsigned)replica->status.role;
-		event->leader = replica->status.leader;
-	}
+	event.text = text;
+	event.term = replica_term(replica);
+	event.role = (unsigned)replica->status.role;
+	event.leader = replica->status.leader;
 	if (replica->options.log_0_1 != NULL)
-		replica->options.log_0_1(replica->machine_arg, event->level, event->name, text);
+		replica->options.log_0_1(replica->machine_arg, event.level, event.name, text);
 	else
-		replica->machine->log(replica->machine_arg, event);
-	event->text = NULL;
+		replica->machine->log(replica->machine_arg, &event);
 }
 
 void replica_log(const struct replica *replica, int level, const char *event, const char *format, ...)
@@ -221,7 +197,7 @@ void replica_log(const struct replica *replica, int level, const char *event, co
 	va_list arguments;
 
 	va_start(arguments, format);
-	log_event(replica, &told, format, arguments);
+	log_event(replica, told, format, arguments);
 	va_end(arguments);
 }
 
@@ -232,7 +208,7 @@ void replica_log_about(const struct replica *replica, struct replica_about about
 	va_list arguments;
 
 	va_start(arguments, format);
-	log_event(replica, &told, format, arguments);
+	log_event(replica, told, format, arguments);
 	va_end(arguments);
 }
 
@@ -244,6 +220,6 @@ void replica_log_lasting(const struct replica *replica, struct replica_about abo
 	va_list arguments;
 
 	va_start(arguments, format);
-	log_event(replica, &told, format, arguments);
+	log_event(replica, told, format, arguments);
 	va_end(arguments);
 }

@@ -13,24 +13,15 @@
 /* A replica and its parts, in one piece of memory. */
 struct replica_parts {
 	struct replica replica; /* the first one: its address is that of all */
-	struct replica_applying applying;
 	struct replica_clock clock;
-	struct replica_config_file config_file;
 	struct replica_connections connections;
 	struct replica_damage damage;
-	struct replica_distance distance;
 	struct replica_divergence divergence;
-	struct replica_duplicates duplicates;
-	struct replica_followers followers;
-	struct replica_former former;
-	struct replica_founding founding;
-	struct replica_frames frames;
+	struct replica_door door;
 	struct replica_installing installing;
-	struct replica_leader_news leader_news;
 	struct replica_keys keys;
 	struct replica_levels levels;
 	struct replica_membership membership;
-	struct replica_other_founding other_founding;
 	struct replica_peer peers[REPLICA_PEERS_MAX];
 	struct replica_poll poll;
 	struct replica_reach reach;
@@ -62,24 +53,15 @@ static struct replica *allocate(void)
 	if (parts == NULL)
 		return NULL;
 	parts->replica = (struct replica){
-		.applying = &parts->applying,
 		.clock = &parts->clock,
-		.config_file = &parts->config_file,
 		.connections = &parts->connections,
 		.damage = &parts->damage,
-		.distance = &parts->distance,
 		.divergence = &parts->divergence,
-		.duplicates = &parts->duplicates,
-		.followers = &parts->followers,
-		.former = &parts->former,
-		.founding = &parts->founding,
-		.frames = &parts->frames,
+		.door = &parts->door,
 		.installing = &parts->installing,
-		.leader_news = &parts->leader_news,
 		.keys = &parts->keys,
 		.levels = &parts->levels,
 		.membership = &parts->membership,
-		.other_founding = &parts->other_founding,
 		.peers = parts->peers,
 		.poll = &parts->poll,
 		.reach = &parts->reach,
@@ -117,13 +99,9 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica_submitters_start(replica);
 	replica->entries = malloc(WIRE_ENTRIES_MAX * sizeof *replica->entries);
 	replica->sizes = malloc(WIRE_ENTRIES_MAX * sizeof *replica->sizes);
-	int r = replica->entries == NULL || replica->sizes == NULL ? -ENOMEM : 0;
-	if (r == 0)
-		r = replica_begin_promises(replica, message);
-	if (r == 0)
-		r = replica_start(replica, now_us, message);
-	if (r == 0)
-		replica_ahead_init(replica);
+	replica->warnings = replica_warnings_new();
+	bool has_memory = replica->entries != NULL && replica->sizes != NULL && replica->warnings != NULL;
+	int r = has_memory ? replica_start(replica, message) : -ENOMEM;
 	if (r != 0) {
 		if (replica->storage == NULL)
 			disk->ops->close(disk);
@@ -132,6 +110,7 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 		return r;
 	}
 	replica->transport = transport;
+	replica_ahead_init(replica);
 	const struct raft_config_member *self = replica_find_member(replica, options->raft.id);
 	replica->trace->own_role = self != NULL ? (unsigned)self->role : 0;
 	replica_membership_start(replica);
@@ -155,6 +134,7 @@ struct replica *replica_free(struct replica *replica)
 	replica_submitted_fini(replica);
 	replica_submitters_fini(replica);
 	free(replica->every_entry);
+	free(replica->warnings);
 	free(replica->entries);
 	free(replica->sizes);
 	free(replica);
@@ -166,7 +146,7 @@ struct replica *replica_free(struct replica *replica)
 /* What this member does besides following the log. */
 static int replica_tend(struct replica *replica)
 {
-	replica_tend_followers(replica);
+	replica_tend_warnings(replica);
 	int r = replica_tend_membership(replica);
 	if (r == 0)
 		r = replica_tend_level(replica);
@@ -187,7 +167,6 @@ static int replica_tend(struct replica *replica)
 		r = replica_tell_submitters(replica);
 	replica_tend_sending(replica);
 	replica_tend_divergence(replica);
-	replica_tend_distance(replica);
 	return r;
 }
 
@@ -197,7 +176,7 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 	replica->now_us = now_us;
 	replica->wall_ms = wall_ms;
 	replica->work_left = false;
-	replica->applying->n_in_turn = 0;
+	replica->requests->n_applied_in_turn = 0;
 	if (r == 0)
 		r = storage_process(replica->storage, now_us);
 	if (r == 0)
@@ -230,7 +209,7 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 		replica_tell_leader_news(replica);
 	if (r == 0)
 		r = replica->failed; /* found out somewhere deep in this turn */
-	if (r == 0 && replica->membership->removed)
+	if (r == 0 && replica->is_removed)
 		r = REPLICATOR_E_REMOVED;
 	replica->failed = r;
 	return r;
@@ -246,14 +225,14 @@ uint64_t replica_deadline_us(const struct replica *replica)
 	uint64_t deadline = min_u64(replica_tick_deadline_us(replica), storage_deadline_us(replica->storage));
 	if (replica->work_left || replica->transport->ops->pending(replica->transport))
 		return 0;
-	deadline = min_u64(deadline, min_u64(replica->membership->hello_us, replica->connections->disconnect_us));
-	deadline = min_u64(deadline, min_u64(replica->levels->look_us, replica_taking_deadline_us(replica)));
+	deadline = min_u64(deadline, min_u64(replica->membership->hello_us, replica->connections->review_us));
+	deadline = min_u64(deadline, min_u64(replica->level_look_us, replica_taking_deadline_us(replica)));
 	deadline = min_u64(deadline, replica_receiving_deadline_us(replica));
 	deadline = min_u64(deadline, replica_poll_deadline_us(replica));
 	if (replica_has_submitted(replica))
 		deadline = min_u64(deadline, replica_submitted_deadline_us(replica));
 	deadline = min_u64(deadline, replica_keys_deadline_us(replica));
-	if (replica->applying->retry_us > replica->now_us)
-		deadline = min_u64(deadline, replica->applying->retry_us);
+	if (replica->requests->apply_retry_us > replica->now_us)
+		deadline = min_u64(deadline, replica->requests->apply_retry_us);
 	return deadline;
 }

@@ -24,7 +24,7 @@
 #define CHECKED_SIZE 24u
 
 /* A program that knows no leases looks at no such file, nor need it: no leader counts on its promises (../raft/lease.c). */
-int replica_begin_promises(struct replica *replica, char *message)
+static int begin_promises(struct replica *replica, char *message)
 {
 	struct raft_options *options = &replica->options.raft;
 	if (replica->options.level_max < RAFT_LEVEL_LEASES)
@@ -257,7 +257,7 @@ static int recover_state(struct replica *replica, struct storage_state *ret_stat
 }
 
 static int start_core(struct replica *replica, struct storage_state *state, struct raft_recovered *recovered,
-		      uint64_t now_us, char *message)
+		      char *message)
 {
 	struct raft_options raft_options = replica->options.raft;
 	recovered->hard_state = (struct raft_hard_state){.term = state->term, .vote = state->vote};
@@ -266,30 +266,31 @@ static int start_core(struct replica *replica, struct storage_state *state, stru
 	recovered->commit = state->commit;
 	raft_options.seed = replica->options.seed;
 	raft_options.incarnation = state->incarnation;
-	replica->core = raft_new(&raft_options, recovered, now_us);
+	replica->core = raft_new(&raft_options, recovered, replica->now_us);
 	if (replica->core == NULL)
 		return -ENOMEM;
 	int r = replica_recover_entries(replica, state, message);
 	if (r != 0)
 		return r;
-	raft_start(replica->core, now_us);
+	raft_start(replica->core, replica->now_us);
 	raft_get_own_status(replica->core, &replica->status);
-	replica_adopt_level(replica, replica->status.level);
+	replica_follow_configs(replica);
 	replica->incarnation = state->incarnation;
 	replica->has_set_aside = state->aside;
-	replica->applying->commit = state->commit;
-	replica->applying->applied = state->base_index;
-	replica->core_deadline_us = now_us; /* the first tick tells the real one */
+	replica->applied = state->base_index;
+	replica->core_deadline_us = replica->now_us; /* the first tick tells the real one */
 	return 0;
 }
 
-int replica_start(struct replica *replica, uint64_t now_us, char *message)
+int replica_start(struct replica *replica, char *message)
 {
 	struct storage_state state;
 	struct raft_recovered recovered;
-	int r = recover_state(replica, &state, &recovered, message);
+	int r = begin_promises(replica, message);
 	if (r == 0)
-		r = start_core(replica, &state, &recovered, now_us, message);
+		r = recover_state(replica, &state, &recovered, message);
+	if (r == 0)
+		r = start_core(replica, &state, &recovered, message);
 	if (r == 0)
 		log_recovery(replica, &state);
 	return r;

@@ -69,6 +69,7 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 	*ret_status = (struct replicator_status){
 		.id = core.id,
 		.cluster = replica->options.cluster,
+		.identity = replica->identity,
 		.incarnation = replica->incarnation,
 		.role = (unsigned)core.role,
 		.leader = core.leader,
@@ -77,7 +78,7 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.last_index = core.last_index,
 		.durable_index = core.durable_index,
 		.commit = core.commit,
-		.applied = replica->applying->applied,
+		.applied = replica->applied,
 		.elections = replica->trace->n_elections,
 		.proposals = replica->requests->n_proposed,
 		.lease = replica->options.raft.lease,
@@ -86,7 +87,7 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.late_vote_us = replica->observer.late_vote_us,
 		.round_trip_us = replica_farthest_us(&core),
 		.leased_reads = replica->requests->n_leased_reads,
-		.bad_frames = replica->frames->n_bad,
+		.bad_frames = replica->door->n_bad,
 		.flushes = disk.flushes,
 		.flushed_entries = disk.flushed_entries,
 		.flushed_bytes = disk.flushed_bytes,
@@ -107,17 +108,14 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.voter = core.self_voter,
 		.n_voters = core.n_voters,
 		.n_peers = core.n_peers,
-		.other_founding = replica_meets_other_founding(replica) ? replica->other_founding->peer : 0,
-		.yields = replica_yields_to_other_founding(replica),
+		.other_founding = replica_meets(replica, &replica->other_founding) ? replica->other_founding.peer : 0,
+		.yields = replica_yields(replica),
 		.missing = replica_missing_founder(replica),
 		.duplicate = replica_duplicate(replica),
 		.former = replica_is_former(replica),
 		.level_held =
 			replica_agreed_level(replica) < replica->options.level_max ? replica_agreed_level(replica) : 0,
 	};
-	uint64_t committed_config_index;
-	const struct raft_config *committed = raft_config_at(replica->core, core.commit, &committed_config_index);
-	ret_status->identity = committed != NULL ? committed->identity : 0;
 	describe_time(replica, ret_status);
 	for (unsigned k = 0; k < core.n_peers; k++)
 		replica_peer_status(replica, &core.peers[k], &ret_status->peers[k]);
@@ -129,8 +127,7 @@ uint64_t replica_failed_checks(const struct replica *replica)
 	uint64_t failed = 0;
 
 	raft_get_status(replica->core, &core);
-	uint64_t committed =
-		replica->applying->leader_commit > core.commit ? replica->applying->leader_commit : core.commit;
+	uint64_t committed = replica->leader_commit > core.commit ? replica->leader_commit : core.commit;
 	if (storage_oldest_write_age_us(replica->storage) >= DISK_ALIVE_US)
 		failed |= REPLICATOR_CHECK_DISK;
 	if (replica_is_restoring(replica))
@@ -139,9 +136,9 @@ uint64_t replica_failed_checks(const struct replica *replica)
 		failed |= REPLICATOR_CHECK_MEMBER;
 	if (core.leader == RAFT_NO_MEMBER)
 		failed |= REPLICATOR_CHECK_LEADER;
-	if (committed - replica->applying->applied > LAG_MAX)
+	if (committed - replica->applied > LAG_MAX)
 		failed |= REPLICATOR_CHECK_APPLIED;
-	if (replica_yields_to_other_founding(replica))
+	if (replica_yields(replica))
 		failed |= REPLICATOR_CHECK_FOUNDING;
 	if (replica->room->full)
 		failed |= REPLICATOR_CHECK_ROOM;
@@ -186,9 +183,9 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 		.leader_changes = replica->trace->n_leader_changes,
 		.transferring = core.transferring,
 		.disk_full = disk.full,
-		.received_frames = replica->frames->n_received,
-		.received_bytes = replica->frames->received_bytes,
-		.stale_frames = replica->frames->n_stale,
+		.received_frames = replica->door->n_received,
+		.received_bytes = replica->door->received_bytes,
+		.stale_frames = replica->door->n_stale,
 		.uncommitted_bytes = core.uncommitted_bytes,
 		.uncommitted_bytes_max = replica->options.raft.uncommitted_bytes_max,
 		.window_bytes_max = replica->options.raft.window_bytes_max,
@@ -240,8 +237,8 @@ int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_
 void replica_get_membership(const struct replica *replica, struct replicator_membership *ret_membership)
 {
 	struct raft_status status;
-	struct replicator_membership membership = {0};
-	const struct raft_config *config = replica_config(replica, &membership.index);
+	struct replicator_membership membership = {.index = replica->status.config_index};
+	const struct raft_config *config = replica_config(replica);
 	raft_get_status(replica->core, &status);
 	if (config != NULL) {
 		membership.committed = !status.config_pending;

@@ -1,47 +1,127 @@
 /*
- * A follower can look well to itself and be useless to the cluster: it gets all entries, but a packet filter or an unknown key keeps
- * its answers from the leader. So the leader judges each follower, by its answers to appends alone.
- *
- * The follower learns the verdict without a frame of its own. Once a second a leader announces its endpoint to the members that it does
- * not hear (connections.c). One announcement is usual after a start or an election; two in a row mean that answers get lost.
+ * What only warns: followers that are silent, behind or far away, two processes as one member, a configuration file that differs from the
+ * log. The findings go to the journal and to status.c. No decision rests on them.
  */
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/turn.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #define LOOK_US 250000u
-#define SILENT_US 1000000u    /* and an election timeout: a busy follower answers within this time */
+#define SILENT_US 1000000u    /* a busy follower answers within this time and an election timeout */
 #define LASTING_US 5000000u   /* a restart or a burst of writes is over sooner */
-#define ANNOUNCED_US 2000000u /* and an election timeout: the next announcement has come by then */
+#define ANNOUNCED_US 2000000u /* the next announcement has come within this time and an election timeout */
 #define TOGETHER_US 500000u   /* announcements that are closer together have waited in a queue */
+#define ROUND_MS 50u	      /* suggested timeouts are multiples of this */
+#define TRIP_US_MIN 10000u    /* nearer members need no shorter timeouts */
+#define CONNECTIONS_MAX 4u    /* remembered for each peer */
+#define OVERLAP_US 5000000u   /* frames of a closed connection wait here for less than this time */
+#define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
+#define DUPLICATE_LOG_US 1000000u
+#define DIFFERENCE_US                                                                                                  \
+	5000000u /* a member that joins reads old configurations first, so only one that lasts is compared with the file */
 
-#define DISTANCE_LOOK_US 1000000u
-#define ROUND_MS 50u	   /* suggested values are multiples of it */
-#define TRIP_US_MIN 10000u /* nearer members need no shorter timeouts */
+struct follower {
+	uint64_t id;	      /* 0: the slot is free */
+	uint64_t due_index;   /* a committed entry that the follower lacked at the last look */
+	uint64_t due_us;      /* when the leader first saw that it lacks due_index */
+	uint64_t warned_term; /* in which the journal said that the follower is missing; 0: it is not missing */
+	bool far_logged;
+};
 
-#define OVERLAP_US 5000000u /* frames of a closed connection may wait here, but not this long */
-#define CLOSED_US 10000000u /* then it is closed, or its process has stopped */
-#define TELL_US 1000000u
+/* A connection over which a peer sends to this member. */
+struct connection {
+	uint64_t number; /* 0: the slot is free */
+	uint64_t from;
+	uint64_t since_us, seen_us;
+	char address[48];
+};
+
+struct replica_warnings {
+	uint64_t looked_us;
+	uint64_t term; /* at the last look */
+	struct follower followers[RAFT_MEMBERS_MAX];
+	uint64_t unheard_us, unheard_before_us; /* when the leader's last two announcements came; 0: never */
+
+	struct connection connections[REPLICA_PEERS_MAX][CONNECTIONS_MAX]; /* by the slot of the peer */
+	uint64_t duplicate, duplicate_logged_us;
+
+	uint64_t config_index, config_since_us;
+	bool file_compared;
+};
+
+struct replica_warnings *replica_warnings_new(void)
+{
+	return calloc(1, sizeof(struct replica_warnings));
+}
+
+/* Members that are too far apart for the election timeouts -------------------------------------------- */
+
+static unsigned long long suggest_ms(uint64_t trip_us, unsigned times)
+{
+	return (trip_us * times / 1000u / ROUND_MS + 1) * ROUND_MS;
+}
+
+void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR_ADVICE_MAX])
+{
+	uint64_t trip_us = round_trip_us > TRIP_US_MIN ? round_trip_us : TRIP_US_MIN;
+	(void)snprintf(
+		ret_text, REPLICATOR_ADVICE_MAX,
+		"Set heartbeat_ms = %llu, election_timeout_min_ms = %llu and election_timeout_max_ms = %llu on all "
+		"members, and restart them one after another",
+		suggest_ms(trip_us, 2), suggest_ms(trip_us, 10), suggest_ms(trip_us, 20));
+}
+
+uint64_t replica_farthest_us(const struct raft_status *status)
+{
+	uint64_t farthest_us = 0;
+	for (unsigned k = 0; status->role == RAFT_LEADER && k < status->n_peers; k++)
+		if (status->peers[k].trip_us > farthest_us)
+			farthest_us = status->peers[k].trip_us;
+	return farthest_us;
+}
+
+/* An election takes some round trips. If the timeouts leave no time for them, the first leader is the last one. */
+static void report_distance(const struct replica *replica, const struct raft_progress *progress,
+			    struct follower *follower)
+{
+	uint64_t timeout_us = replica->options.raft.election_timeout_min_us;
+	char advice[REPLICATOR_ADVICE_MAX];
+
+	if (progress->trip_us != 0 && progress->trip_us <= timeout_us / 2)
+		follower->far_logged = false;
+	if (follower->far_logged || progress->trip_us <= timeout_us / 3 * 2)
+		return;
+	follower->far_logged = true;
+	replicator_advise_timeouts(progress->trip_us, advice);
+	replica_log_about(replica, (struct replica_about){.peer = progress->id}, 4, "member-far",
+			  "member %llu answers after %llu ms: with election_timeout_min_ms = %llu no other leader may "
+			  "be elected when this one fails. %s",
+			  (unsigned long long)progress->id, (unsigned long long)(progress->trip_us / 1000u),
+			  (unsigned long long)(timeout_us / 1000u), advice);
+}
+
+/* Followers that do not count. README.md has the rules ------------------------------------------------ */
 
 static uint64_t age_us(uint64_t then_us, uint64_t now_us)
 {
 	return now_us > then_us ? now_us - then_us : 0;
 }
 
-/* The leader ------------------------------------------------------------------------------------------- */
-
-static struct replica_follower *find_follower(const struct replica *replica, uint64_t id)
+static struct follower *find_follower(const struct replica *replica, uint64_t id)
 {
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		if (replica->followers->all[k].id == id)
-			return &replica->followers->all[k];
+		if (replica->warnings->followers[k].id == id)
+			return &replica->warnings->followers[k];
 	return NULL;
 }
 
 struct replicator_follower replica_see_follower(const struct replica *replica, const struct raft_progress *progress,
 						uint64_t now_us)
 {
-	const struct replica_follower *follower = find_follower(replica, progress->id);
+	const struct follower *follower = find_follower(replica, progress->id);
 	struct replicator_follower seen = {.silence_us = age_us(progress->last_ack_us, now_us)};
 	if (follower != NULL && progress->match < follower->due_index)
 		seen.lag_us = age_us(follower->due_us, now_us);
@@ -71,7 +151,7 @@ static const char *describe_margin(const struct replica *replica, const struct r
 }
 
 static void report_follower(const struct replica *replica, const struct raft_status *status,
-			    const struct raft_progress *progress, struct replica_follower *follower)
+			    const struct raft_progress *progress, struct follower *follower)
 {
 	const struct replica_about about = {.peer = progress->id};
 	struct replicator_follower seen = replica_see_follower(replica, progress, replica->now_us);
@@ -99,7 +179,7 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 static void forget_removed(struct replica *replica, const struct raft_status *status)
 {
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		struct replica_follower *follower = &replica->followers->all[k];
+		struct follower *follower = &replica->warnings->followers[k];
 		bool is_member = false;
 		for (unsigned j = 0; j < status->n_peers; j++)
 			is_member |= status->peers[j].id == follower->id;
@@ -109,32 +189,31 @@ static void forget_removed(struct replica *replica, const struct raft_status *st
 			replica_log_about(replica, (struct replica_about){.peer = follower->id}, 4, "follower-back",
 					  "member %llu, which was missing, was removed. %s",
 					  (unsigned long long)follower->id, describe_margin(replica, status));
-		*follower = (struct replica_follower){0};
+		*follower = (struct follower){0};
 	}
 }
 
-void replica_tend_followers(struct replica *replica)
+static void look_at_followers(struct replica *replica)
 {
-	struct replica_followers *followers = replica->followers;
+	struct replica_warnings *warnings = replica->warnings;
 	struct raft_status status;
-	if (replica->now_us < followers->look_us)
-		return;
-	followers->look_us = replica->now_us + LOOK_US;
+
 	raft_get_status(replica->core, &status);
-	bool is_new_term = followers->term != status.hard_state.term;
+	bool is_new_term = warnings->term != status.hard_state.term;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && (is_new_term || status.role != RAFT_LEADER); k++)
-		followers->all[k].due_index = 0;
-	followers->term = status.hard_state.term;
+		warnings->followers[k].due_index = 0;
+	warnings->term = status.hard_state.term;
 	if (status.role != RAFT_LEADER)
 		return;
 	forget_removed(replica, &status);
 	for (unsigned k = 0; k < status.n_peers; k++) {
 		const struct raft_progress *progress = &status.peers[k];
-		struct replica_follower *follower = find_follower(replica, progress->id);
+		struct follower *follower = find_follower(replica, progress->id);
 		if (follower == NULL)
 			follower = find_follower(replica, 0); /* there are as many slots as a status has peers */
 		follower->id = progress->id;
 		report_follower(replica, &status, progress, follower);
+		report_distance(replica, progress, follower);
 		if (progress->match < follower->due_index)
 			continue;
 		follower->due_index = status.commit;
@@ -142,19 +221,19 @@ void replica_tend_followers(struct replica *replica)
 	}
 }
 
-/* The follower ----------------------------------------------------------------------------------------- */
-
+/* A leader announces its endpoint only to members that it does not hear. One announcement is usual after a start or an election. Two in a
+ * row mean that answers get lost. */
 void replica_note_unheard(struct replica *replica, const struct wire_message *announcement)
 {
-	struct replica_followers *followers = replica->followers;
+	struct replica_warnings *warnings = replica->warnings;
 	uint64_t leader = announcement->from;
 
-	if (replica->status.leader != leader || announcement->term != replica->status.hard_state.term)
+	if (replica->status.leader != leader || announcement->term != replica_term(replica))
 		return;
-	if (followers->unheard_us != 0 && replica->now_us < followers->unheard_us + TOGETHER_US)
+	if (warnings->unheard_us != 0 && replica->now_us < warnings->unheard_us + TOGETHER_US)
 		return;
-	followers->unheard_before_us = followers->unheard_us;
-	followers->unheard_us = replica->now_us;
+	warnings->unheard_before_us = warnings->unheard_us;
+	warnings->unheard_us = replica->now_us;
 	if (replica_is_unheard(replica))
 		replica_log_lasting(replica, (struct replica_about){.peer = leader}, 4, "not-heard",
 				    "the leader, member %llu, gets no answers from this member. Check that this host "
@@ -165,134 +244,114 @@ void replica_note_unheard(struct replica *replica, const struct wire_message *an
 
 bool replica_is_unheard(const struct replica *replica)
 {
-	const struct replica_followers *followers = replica->followers;
+	const struct replica_warnings *warnings = replica->warnings;
 	uint64_t within_us = ANNOUNCED_US + replica->options.raft.election_timeout_max_us;
-	return followers->unheard_before_us != 0 && followers->unheard_us < followers->unheard_before_us + within_us &&
-	       replica->now_us < followers->unheard_us + within_us;
-}
-
-/* Distance -------------------------------------------------------------------------------------------- */
-
-/*
- * How far apart the members are. An election takes some round trips, and the timeouts of raft.conf must leave time for them: else the
- * first leader, for which the others wait long enough, is the last one. The leader measures the way and says in time what to set.
- *
- * What this must not know: how the way is measured.
- */
-
-static unsigned long long suggest_ms(uint64_t trip_us, unsigned times)
-{
-	return (trip_us * times / 1000u / ROUND_MS + 1) * ROUND_MS;
-}
-
-void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR_ADVICE_MAX])
-{
-	uint64_t trip_us = round_trip_us > TRIP_US_MIN ? round_trip_us : TRIP_US_MIN;
-	(void)snprintf(
-		ret_text, REPLICATOR_ADVICE_MAX,
-		"Set heartbeat_ms = %llu, election_timeout_min_ms = %llu and election_timeout_max_ms = %llu on all "
-		"members, and restart them one after another",
-		suggest_ms(trip_us, 2), suggest_ms(trip_us, 10), suggest_ms(trip_us, 20));
-}
-
-uint64_t replica_farthest_us(const struct raft_status *status)
-{
-	uint64_t farthest_us = 0;
-	for (unsigned k = 0; status->role == RAFT_LEADER && k < status->n_peers; k++)
-		if (status->peers[k].trip_us > farthest_us)
-			farthest_us = status->peers[k].trip_us;
-	return farthest_us;
-}
-
-static void look_at(struct replica *replica, const struct raft_progress *progress)
-{
-	struct replica_peer *peer = replica_find_peer(replica, progress->id);
-	uint64_t timeout_us = replica->options.raft.election_timeout_min_us;
-	uint64_t trip_us = progress->trip_us;
-	if (peer == NULL || trip_us == 0 || peer->is_far == (trip_us > timeout_us / 3 * 2))
-		return;
-	if (peer->is_far && trip_us > timeout_us / 2)
-		return; /* about as far as before */
-	peer->is_far = !peer->is_far;
-	if (!peer->is_far)
-		return;
-	char advice[REPLICATOR_ADVICE_MAX];
-	replicator_advise_timeouts(trip_us, advice);
-	replica_log_about(
-		replica, (struct replica_about){.peer = progress->id}, 4, "member-far",
-		"member %llu answers after %llu ms: with election_timeout_min_ms = %llu no other leader may be "
-		"elected when this one fails. %s",
-		(unsigned long long)progress->id, (unsigned long long)(trip_us / 1000u),
-		(unsigned long long)(timeout_us / 1000u), advice);
-}
-
-void replica_tend_distance(struct replica *replica)
-{
-	struct raft_status status;
-	if (replica->now_us < replica->distance->look_us)
-		return;
-	replica->distance->look_us = replica->now_us + DISTANCE_LOOK_US;
-	raft_get_status(replica->core, &status);
-	for (unsigned k = 0; status.role == RAFT_LEADER && k < status.n_peers; k++)
-		look_at(replica, &status.peers[k]);
+	return warnings->unheard_before_us != 0 && warnings->unheard_us < warnings->unheard_before_us + within_us &&
+	       replica->now_us < warnings->unheard_us + within_us;
 }
 
 /* Two processes as one member ------------------------------------------------------------------------- */
 
-/*
- * Two processes that run as the same member: a machine was copied with its data directory, or an id was given twice. Both vote, so two
- * leaders of one term and lost writes are possible. The core cannot tell them apart; their connections can.
- *
- * A member has one connection to this one, and opens another only after that is closed. So two processes are running when two
- * connections both bring frames some seconds after the newer one began.
- */
-
-/* The place of this connection, or of the one that was silent for the longest time. */
-static struct replica_sender *note_connection(struct replica_peer *peer, const struct transport_event *arrived,
-					      uint64_t now_us)
+/* A member opens another connection only after the first is closed. So two connections that both bring frames some seconds after the newer
+ * one began belong to two processes. Both vote, so two leaders of one term and lost writes are possible. */
+static bool are_both_in_use(const struct connection *a, const struct connection *b, uint64_t now_us)
 {
-	struct replica_sender *sender = &peer->senders[0];
-	for (unsigned k = 0; k < REPLICA_SENDERS_MAX && sender->connection != arrived->connection; k++)
-		if (peer->senders[k].connection == arrived->connection || peer->senders[k].seen_us < sender->seen_us)
-			sender = &peer->senders[k];
-	if (sender->connection != arrived->connection) {
-		*sender = (struct replica_sender){.connection = arrived->connection, .since_us = now_us};
-		(void)snprintf(sender->address, sizeof sender->address, "%s", arrived->address);
-	}
-	sender->seen_us = now_us;
-	return sender;
+	uint64_t seen_us = min_u64(a->seen_us, b->seen_us);
+	return a != b && a->from == b->from && seen_us >= max_u64(a->since_us, b->since_us) + OVERLAP_US &&
+	       now_us < seen_us + CLOSED_US;
 }
 
-static bool are_both_in_use(const struct replica_sender *a, const struct replica_sender *b, uint64_t now_us)
+void replica_note_connection(struct replica *replica, uint64_t from, const struct transport_event *arrived)
 {
-	uint64_t overlap_us = (a->since_us > b->since_us ? a->since_us : b->since_us) + OVERLAP_US;
-	return a->connection != 0 && b->connection != 0 && a->seen_us >= overlap_us && b->seen_us >= overlap_us &&
-	       now_us < a->seen_us + CLOSED_US && now_us < b->seen_us + CLOSED_US;
-}
+	struct replica_warnings *warnings = replica->warnings;
+	const struct replica_peer *peer = arrived->connection != 0 ? replica_find_peer(replica, from) : NULL;
 
-void replica_note_sender(struct replica *replica, uint64_t from, const struct transport_event *arrived)
-{
-	struct replica_peer *peer = arrived->connection != 0 ? replica_look_up_peer(replica, from) : NULL;
 	if (peer == NULL)
 		return;
-	const struct replica_sender *sender = note_connection(peer, arrived, replica->now_us);
-	for (unsigned k = 0; k < REPLICA_SENDERS_MAX; k++) {
-		const struct replica_sender *other = &peer->senders[k];
-		if (other == sender || replica->now_us < peer->duplicate_told_us + TELL_US ||
-		    !are_both_in_use(sender, other, replica->now_us))
+	/* The slot of this connection, or of the one that was silent for the longest time. */
+	struct connection *all = warnings->connections[peer - replica->peers], *used = all;
+	for (unsigned k = 0; k < CONNECTIONS_MAX && used->number != arrived->connection; k++)
+		if (all[k].number == arrived->connection || all[k].seen_us < used->seen_us)
+			used = &all[k];
+	if (used->number != arrived->connection) {
+		*used = (struct connection){.number = arrived->connection, .from = from, .since_us = replica->now_us};
+		(void)snprintf(used->address, sizeof used->address, "%s", arrived->address);
+	}
+	used->seen_us = replica->now_us;
+	for (unsigned k = 0; k < CONNECTIONS_MAX; k++) {
+		if (!are_both_in_use(used, &all[k], replica->now_us) ||
+		    !replica_is_due(replica, &warnings->duplicate_logged_us, DUPLICATE_LOG_US))
 			continue;
-		peer->duplicate_told_us = replica->duplicates->noticed_us = replica->now_us;
-		replica->duplicates->id = from;
+		warnings->duplicate = from;
 		replica_log_lasting(replica, (struct replica_about){.peer = from}, 2, "duplicate-member",
 				    "two processes run as member %llu, at %s and %s. Stop one of them at once: writes "
 				    "can be lost. A copied machine needs an id of its own and an empty data directory",
-				    (unsigned long long)from, other->address, sender->address);
+				    (unsigned long long)from, all[k].address, used->address);
 	}
 }
 
 uint64_t replica_duplicate(const struct replica *replica)
 {
-	return replica->duplicates->id != 0 && replica->now_us < replica->duplicates->noticed_us + CLOSED_US
-		       ? replica->duplicates->id
-		       : 0;
+	return replica->now_us < replica->warnings->duplicate_logged_us + CLOSED_US ? replica->warnings->duplicate : 0;
+}
+
+/* A configuration file that differs from the log. The log decides, but the operator may have meant what the file says  */
+
+/* A member listens at the endpoint of its own file. That was written for this host; the log may name an address that the host lacks. */
+static void report_own_difference(struct replica *replica, const struct raft_config_member *member,
+				  const struct raft_config_member *listed)
+{
+	if (strcmp(listed->peer_endpoint, member->peer_endpoint) == 0 &&
+	    strcmp(listed->client_endpoint, member->client_endpoint) == 0)
+		return;
+	replica_log(
+		replica, 4, "configuration-differs",
+		"this member listens at %s and %s, as its configuration file says, but the cluster looks for it at %s "
+		"and %s. To take the addresses of the cluster, run 'raftctl init --from-cluster' and restart the "
+		"member. "
+		"Only if the file is right, and no other process runs as member %llu: raftctl member move %llu %s %s",
+		listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint,
+		(unsigned long long)member->id, (unsigned long long)member->id, listed->peer_endpoint,
+		listed->client_endpoint);
+}
+
+static void report_difference(struct replica *replica, const struct raft_config *config)
+{
+	const struct raft_config *file = &replica->options.founders;
+	for (unsigned k = 0; k < config->n_members; k++) {
+		const struct raft_config_member *member = &config->members[k];
+		const struct raft_config_member *other = raft_config_find(file, member->id);
+		if (member->id == replica->options.raft.id && other != NULL)
+			report_own_difference(replica, member, other);
+		else if (other == NULL || strcmp(other->peer_endpoint, member->peer_endpoint) != 0)
+			replica_log(replica, 5, "configuration-differs",
+				    "the cluster has member %llu at %s, the configuration file has it at %s: the "
+				    "cluster decides",
+				    (unsigned long long)member->id, member->peer_endpoint,
+				    other != NULL ? other->peer_endpoint : "no address");
+	}
+	for (unsigned k = 0; k < file->n_members; k++)
+		if (raft_config_find(config, file->members[k].id) == NULL)
+			replica_log(replica, 5, "configuration-differs",
+				    "the configuration file has a member %llu, and the cluster has none: the cluster "
+				    "decides",
+				    (unsigned long long)file->members[k].id);
+}
+
+void replica_tend_warnings(struct replica *replica)
+{
+	struct replica_warnings *warnings = replica->warnings;
+
+	if (!replica_is_due(replica, &warnings->looked_us, LOOK_US))
+		return;
+	look_at_followers(replica);
+	if (warnings->config_index != replica->status.config_index) {
+		warnings->config_index = replica->status.config_index;
+		warnings->config_since_us = replica->now_us;
+	}
+	if (!warnings->file_compared && warnings->config_index != 0 &&
+	    replica->now_us >= warnings->config_since_us + DIFFERENCE_US) {
+		warnings->file_compared = true;
+		report_difference(replica, replica_config(replica));
+	}
 }

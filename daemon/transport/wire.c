@@ -27,6 +27,7 @@
 #define AT_SIZE 56u
 #define AT_SIZE_RESERVED 60u
 #define HEADER_SIZE 64u
+#define IDENTITY_SIZE 8u /* follows the header in version 2 */
 
 /* Bodies. */
 #define VOTE_REQUEST_SIZE 24u
@@ -61,10 +62,10 @@ static const uint8_t magic[4] = {'R', 'K', 'V', 'P'};
 
 _Static_assert(HEADER_SIZE % 8 == 0 && APPEND_SIZE % 8 == 0 && ENTRY_HEADER_SIZE % 8 == 0,
 	       "everything in a frame begins at a multiple of 8");
-_Static_assert(HEADER_SIZE + APPEND_SIZE + APPEND_TIME_SIZE + ENTRY_HEADER_SIZE + RAFT_ENTRY_SIZE_MAX + 7 <=
+_Static_assert(HEADER_SIZE + IDENTITY_SIZE + APPEND_SIZE + APPEND_TIME_SIZE + ENTRY_HEADER_SIZE + RAFT_ENTRY_SIZE_MAX + 7 <=
 		       WIRE_FRAME_SIZE_MAX,
 	       "the largest entry fits a frame");
-_Static_assert(HEADER_SIZE + SNAPSHOT_CHUNK_SIZE + WIRE_CHUNK_BYTES_MAX + 7 <= WIRE_FRAME_SIZE_MAX,
+_Static_assert(HEADER_SIZE + IDENTITY_SIZE + SNAPSHOT_CHUNK_SIZE + WIRE_CHUNK_BYTES_MAX + 7 <= WIRE_FRAME_SIZE_MAX,
 	       "the largest chunk fits a frame");
 _Static_assert(ENDPOINT_SIZE > WIRE_ENDPOINT_MAX && ENDPOINT_SIZE % 8 == 0, "an endpoint ends with a zero");
 _Static_assert(HEADER_SIZE + APPEND_REPLY_SIZE <= SMALL_FRAME_SIZE, "all but appends with entries are small");
@@ -166,6 +167,11 @@ static int body_size(uint8_t type)
 	return -1;
 }
 
+static size_t header_size(const struct wire_message *message)
+{
+	return HEADER_SIZE + (message->identity != 0 ? IDENTITY_SIZE : 0);
+}
+
 /* Encoding --------------------------------------------------------------------------------------------- */
 
 /* The size of a frame that has these entries after `size` bytes; 0: it is over a limit. */
@@ -188,7 +194,7 @@ size_t wire_encoded_size(const struct wire_message *message)
 	int body = body_size(message->type);
 
 	raft_assert(body >= 0);
-	size_t size = HEADER_SIZE + (size_t)body;
+	size_t size = header_size(message) + (size_t)body;
 	if (message->type == WIRE_SNAPSHOT_CHUNK)
 		return message->snapshot_chunk.size <= WIRE_CHUNK_BYTES_MAX
 			       ? size + padded_size(message->snapshot_chunk.size)
@@ -395,11 +401,12 @@ void wire_encode(const struct wire_message *message, uint8_t *buf)
 {
 	raft_assert(message->type != WIRE_APPEND || message->append.n_entries <= WIRE_ENTRIES_MAX);
 	raft_assert(message->type != WIRE_HELLO || message->hello.version_min <= message->hello.version_max);
+	raft_assert(message->type != WIRE_HELLO || message->identity == 0);
 
-	size_t size = (size_t)(encode_body(buf + HEADER_SIZE, message) - buf);
+	size_t size = (size_t)(encode_body(buf + header_size(message), message) - buf);
 	raft_assert(size <= WIRE_FRAME_SIZE_MAX);
 	memcpy(buf, magic, sizeof(magic));
-	buf[AT_VERSION] = WIRE_VERSION;
+	buf[AT_VERSION] = message->identity != 0 ? 2 : 1;
 	buf[AT_TYPE] = message->type;
 	put_le16(buf + AT_RESERVED, 0);
 	put_le64(buf + AT_CHECKSUM, 0);
@@ -410,6 +417,8 @@ void wire_encode(const struct wire_message *message, uint8_t *buf)
 	put_le64(buf + AT_TERM, message->term);
 	put_le32(buf + AT_SIZE, (uint32_t)size);
 	put_le32(buf + AT_SIZE_RESERVED, 0);
+	if (message->identity != 0)
+		put_le64(buf + HEADER_SIZE, message->identity);
 	put_le64(buf + AT_CHECKSUM, hash_bytes(buf, size));
 }
 
@@ -735,7 +744,7 @@ static int check_frame(const uint8_t *frame, size_t len)
 		return WIRE_E_SHORT;
 	if (get_le64(frame + AT_CHECKSUM) != checksum_frame(frame, len))
 		return WIRE_E_CHECKSUM;
-	if (frame[AT_VERSION] != WIRE_VERSION || get_le32(frame + AT_SIZE) != len)
+	if (frame[AT_VERSION] == 0 || get_le32(frame + AT_SIZE) != len)
 		return WIRE_E_FORMAT;
 	if (get_le16(frame + AT_RESERVED) != 0 || get_le32(frame + AT_SIZE_RESERVED) != 0)
 		return WIRE_E_FORMAT;
@@ -813,8 +822,15 @@ int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, ui
 	if (r != WIRE_OK)
 		return r;
 	struct wire_message message = {.type = frame[AT_TYPE]};
+	if (frame[AT_VERSION] == 2) {
+		if (len < HEADER_SIZE + IDENTITY_SIZE)
+			return WIRE_E_SHORT;
+		message.identity = get_le64(frame + HEADER_SIZE);
+		if (message.identity == 0 || message.type == WIRE_HELLO)
+			return WIRE_E_FORMAT;
+	}
 	int body = body_size(message.type);
-	size_t rest = len - HEADER_SIZE;
+	size_t rest = len - header_size(&message);
 	if (body < 0)
 		return WIRE_E_FORMAT;
 	if (rest < (size_t)body)
@@ -826,7 +842,7 @@ int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, ui
 	message.from_incarnation = get_le64(frame + AT_FROM_INCARNATION);
 	message.to = get_le64(frame + AT_TO);
 	message.term = get_le64(frame + AT_TERM);
-	r = decode_body(frame + HEADER_SIZE, frame + len, entries, max_entries, &message);
+	r = decode_body(frame + header_size(&message), frame + len, entries, max_entries, &message);
 	if (r == WIRE_OK)
 		*ret_message = message;
 	return r;

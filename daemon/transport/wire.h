@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define WIRE_VERSION 1u
+#define WIRE_VERSION 2u /* the newest. A frame without an identity has version 1 */
 #define WIRE_FRAME_SIZE_MAX (8u * 1024u * 1024u)
 #define WIRE_ENTRIES_MAX 16384u		    /* in one append */
 #define WIRE_KEY_SIZE 32u
@@ -51,6 +51,7 @@ enum wire_type {
 struct wire_message {
 	uint8_t type; /* enum wire_type */
 	uint64_t cluster;
+	uint64_t identity; /* of the sender's cluster; 0: the frame has none, as every hello */
 	uint64_t from;
 	uint64_t from_incarnation; /* of the sender's data directory */
 	uint64_t to;

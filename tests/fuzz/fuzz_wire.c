@@ -26,7 +26,7 @@ static void put_number(uint8_t *at, uint64_t number, unsigned bytes)
 
 static void seal(uint8_t *frame, size_t size)
 {
-	memcpy(frame, "RKVP\1", 5);
+	memcpy(frame, frame[4] == 2 ? "RKVP\2" : "RKVP\1", 5);
 	put_number(frame + AT_SIZE, size, 4);
 	put_number(frame + AT_CHECKSUM, 0, 8);
 	put_number(frame + AT_CHECKSUM, XXH3_64bits(frame, size), 8);

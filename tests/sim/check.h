@@ -199,6 +199,7 @@ struct sim_checks {
 	uint32_t n_configs;
 	uint64_t configs_capacity;
 	unsigned level_highest;	 /* of any configuration that ever was in a log */
+	uint64_t identity; /* the one that frames carry; 0: none has carried one yet */
 	struct sim_pace pace;	 /* of the newest entry … */
 	struct sim_pace earlier; /* … and what counts until an entry of its term is committed */
 	bool clocks_leapt;	 /* the clock of a member has leapt in this run */

@@ -192,6 +192,23 @@ static void check_not_a_member(struct sim *sim, unsigned from, unsigned to, cons
 			 index);
 }
 
+/* An identity counts once its configuration is committed, and goes only to programs that can read it. */
+static void check_identity(struct sim *sim, unsigned from, unsigned to, uint64_t identity)
+{
+	struct sim_checks *checks = sim->checks;
+	if (sim->members[to].level < RAFT_LEVEL_IDENTITY)
+		sim_fail(sim, "member %u sends an identity to member %u, which cannot read it", from + 1, to + 1);
+	if (identity == checks->identity)
+		return;
+	uint32_t number = 1;
+	while (number <= checks->n_configs && checks->configs[number].config.identity != identity)
+		number++;
+	if (checks->identity != 0 || number > checks->n_configs)
+		sim_fail(sim, "member %u sends another identity than the cluster's", from + 1);
+	sim_check_commit_now(sim, from, checks->configs[number].index);
+	checks->identity = identity;
+}
+
 /* Others go by the term in it: not that of a pre-vote, which may never begin, nor those in which it means nothing. */
 static bool promises_term(const struct wire_message *message)
 {
@@ -235,6 +252,8 @@ void sim_check_frame(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 			 wire_result_name(r));
 	if (message.from_incarnation != watch->shadow.identity.incarnation)
 		sim_fail(sim, "member %u sends a frame under another incarnation than its platter's", from + 1);
+	if (message.identity != 0)
+		check_identity(sim, from, to, message.identity);
 	bool promises = promises_term(&message);
 	sim_duties_said(sim, from, to, &message);
 	sim_check_asks(sim, from, &message);

@@ -363,8 +363,8 @@ static void recover(struct world *world, unsigned number)
 	config.members[0] = *raft_config_find(&world->members, number + 1);
 	config.members[0].incarnation = options.incarnation;
 	config.members[0].role = RAFT_MEMBER_VOTER;
-	raft_config_identify(&config, options.incarnation);
 	uint64_t index = before.last_index + RAFT_RECOVERY_GAP;
+	raft_config_identify(&config, options.incarnation, index);
 	const struct storage_snapshot_begin begin = {.index = index,
 						     .term = before.term,
 						     .config_index = index,

@@ -224,6 +224,8 @@ static int transport_send(struct transport *transport, uint64_t peer)
 	    (from->told_moved >> peer & 1) != to->moved || from->mute ||
 	    (to->frame_size_max != 0 && from->outgoing->len > to->frame_size_max))
 		return -EAGAIN;
+	if (to->level_max != 0 && to->level_max < RAFT_LEVEL_IDENTITY && from->outgoing->bytes[4] != 1)
+		return 0; /* such a program drops newer versions of the header */
 	while (*end)
 		end = &(*end)->next;
 	*end = from->outgoing;
@@ -324,6 +326,8 @@ void cluster_arrives(struct replica_cluster *cluster, struct wire_message messag
 
 /* The cluster ------------------------------------------------------------------------------------------ */
 
+unsigned cluster_level_max;
+
 struct replica_cluster *cluster_new(unsigned n)
 {
 	struct replica_cluster *cluster = calloc(1, sizeof(*cluster));
@@ -351,6 +355,7 @@ struct replica_cluster *cluster_new(unsigned n)
 		(void)snprintf(member->peer_endpoint, sizeof(member->peer_endpoint), "test:%u", id);
 		cluster_node(cluster, id)->cluster = cluster;
 		cluster_node(cluster, id)->id = id;
+		cluster_node(cluster, id)->level_max = cluster_level_max;
 		cluster_node(cluster, id)->disk = memory_disk_new();
 	}
 	return cluster;

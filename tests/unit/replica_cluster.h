@@ -101,6 +101,8 @@ static inline uint64_t cluster_right_ms(const struct replica_cluster *cluster)
 	return 1700000000000u + cluster->now_us / 1000;
 }
 
+extern unsigned cluster_level_max; /* the level_max of the nodes of new clusters */
+
 /* n members with blank disks; the options can still be changed before cluster_start. */
 struct replica_cluster *cluster_new(unsigned n);
 struct replica_cluster *cluster_free(struct replica_cluster *cluster);

@@ -89,15 +89,16 @@ static void test_identity_is_set_once_at_its_level(void **state)
 
 	(void)state;
 	before.level = RAFT_LEVEL_IDENTITY - 1;
-	raft_config_identify(&before, 77);
+	raft_config_identify(&before, 77, 1);
 	assert_int_equal(before.identity, 0);
 	struct raft_config raised = before;
 	raised.level = RAFT_LEVEL_IDENTITY;
-	raft_config_identify(&raised, 0x0102030405060708u);
-	raft_config_identify(&raised, 77);
+	raft_config_identify(&raised, 0x0102030405060708u, 3 * (uint64_t)RAFT_RECOVERY_GAP + 5);
+	raft_config_identify(&raised, 77, 1);
+	assert_int_equal(raft_identity_generation(raised.identity), 3);
 	assert_null(raft_config_step_problem(&before, &raised));
 	size_t len = raft_config_encode(&raised, bytes);
-	assert_memory_equal(bytes, "\x03\x03\x05\x00\x08\x07\x06\x05\x04\x03\x02\x01\x01", 13);
+	assert_memory_equal(bytes, "\x03\x03\x05\x00\x03\x00\x00\x08\x07\x06\x05\x84\x01", 13);
 	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_OK);
 	assert_memory_equal(&back, &raised, sizeof(raised));
 	assert_int_equal(raft_config_decode(bytes, 11, &back), RAFT_CONFIG_E_FORMAT);

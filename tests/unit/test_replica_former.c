@@ -8,6 +8,8 @@
 
 #define RECOVERED_INCARNATION 0xecu
 
+static unsigned recovered_level;
+
 static void run_disk(struct memory_disk *disk, struct storage *storage)
 {
 	memory_disk_run_all(disk, 1);
@@ -19,13 +21,15 @@ static void write_state(struct node *node, struct storage *storage, uint64_t ind
 	uint8_t meta[SNAPSHOT_META_SIZE_MAX], state[NODE_STATE_SIZE] = {0};
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
-	struct raft_config config = {.level = RAFT_LEVEL_MIN, .n_members = 1};
+	struct raft_config config = {.level = recovered_level, .n_members = 1};
+	raft_config_identify(&config, RECOVERED_INCARNATION, index);
 	config.members[0] = (struct raft_config_member){
 		.id = node->id, .incarnation = RECOVERED_INCARNATION, .role = RAFT_MEMBER_VOTER};
 	(void)snprintf(config.members[0].peer_endpoint, RAFT_ENDPOINT_MAX, "test:%u", node->id);
 	const struct storage_snapshot_begin begin = {.index = index,
 						     .term = term,
 						     .config_index = index,
+						     .level = config.level,
 						     .config = meta,
 						     .config_size = snapshot_meta_encode(1, &config, meta)};
 	memcpy(state, &node->hash, sizeof node->hash);
@@ -54,11 +58,13 @@ static void recover(struct replica_cluster *cluster, unsigned id)
 	cluster_kill(cluster, id);
 	memory_disk_free(node->disk);
 	node->disk = memory_disk_new();
+	node->level_max = recovered_level;
 	options.member_id = id;
 	options.incarnation = RECOVERED_INCARNATION;
 	assert_int_equal(storage_open(memory_disk_open(node->disk), &options, &storage, &state, message), 0);
 	uint64_t index = before.last_index + RAFT_RECOVERY_GAP;
 	write_state(node, storage, index, before.term);
+	storage_raise_level(storage, recovered_level);
 	const struct storage_write write = {
 		.seq = 1, .term = before.term, .commit = index, .reset_index = index, .reset_term = before.term};
 	assert_int_equal(storage_append(storage, &write), 0);
@@ -206,6 +212,26 @@ static void one_claim_makes_no_former_member(void **state)
 	cluster_free(cluster);
 }
 
+static void distance_counts_only_without_an_identity(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct wire_message claim = {.type = WIRE_NOT_A_MEMBER,
+				     .identity = cluster_status(cluster, 1).identity,
+				     .from = 2,
+				     .from_incarnation = 77,
+				     .to = 1,
+				     .not_a_member = {.config_index = 2 * (uint64_t)RAFT_RECOVERY_GAP}};
+
+	(void)state;
+	assert_int_equal(claim.identity != 0, cluster_level_max == 0);
+	for (unsigned k = 0; k < 10; k++) {
+		cluster_arrives(cluster, claim);
+		cluster_run_ms(cluster, 500);
+	}
+	assert_int_equal(cluster_status(cluster, 1).former, claim.identity == 0);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -215,6 +241,17 @@ int main(void)
 		cmocka_unit_test(former_members_join_with_empty_directories),
 		cmocka_unit_test(former_member_that_is_added_with_its_data),
 		cmocka_unit_test(one_claim_makes_no_former_member),
+		cmocka_unit_test(distance_counts_only_without_an_identity),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	recovered_level = RAFT_LEVEL_MAX;
+	int n_failed = cmocka_run_group_tests_name("both clusters have an identity", tests, NULL, NULL);
+	cluster_level_max = recovered_level = RAFT_LEVEL_IDENTITY - 1;
+	n_failed += cmocka_run_group_tests_name("neither has one", tests, NULL, NULL);
+	const struct CMUnitTest with_old_programs[] = {
+		cmocka_unit_test(recovered_cluster_serves_beside_the_majority),
+		cmocka_unit_test(former_members_that_no_file_names),
+		cmocka_unit_test(former_member_that_comes_back_alone),
+	};
+	recovered_level = RAFT_LEVEL_MAX;
+	return n_failed + cmocka_run_group_tests_name("only the recovered one has one", with_old_programs, NULL, NULL);
 }

@@ -116,6 +116,45 @@ static void one_contradiction_is_no_founding(void **state)
 	cluster_free(cluster);
 }
 
+static void contradictions_count_only_without_an_identity(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	uint64_t identity = cluster_status(cluster, 1).identity;
+
+	(void)state;
+	for (unsigned k = 0; k < 10; k++) {
+		cluster_arrives(cluster, (struct wire_message){.type = WIRE_APPEND,
+							       .identity = identity,
+							       .from = 2,
+							       .from_incarnation = cluster_status(cluster, 2).incarnation,
+							       .to = 1,
+							       .term = cluster_status(cluster, 1).term});
+		cluster_run_ms(cluster, 500);
+	}
+	assert_int_equal(cluster_status(cluster, 1).other_founding, identity != 0 ? 0 : 2);
+	assert_int_equal(cluster_journal_has(cluster, 1, "2 bad-message member 2 leads this cluster"), identity != 0);
+	cluster_free(cluster);
+}
+
+/* Nothing else in the frame speaks against it: a member without an identity takes it, and steps down. */
+static void another_identity_changes_no_term(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct replicator_status before = cluster_status(cluster, 1);
+
+	(void)state;
+	cluster_arrives(cluster, (struct wire_message){.type = WIRE_APPEND_REPLY,
+						       .identity = before.identity ^ UINT64_C(1) << 40,
+						       .from = 2,
+						       .from_incarnation = cluster_status(cluster, 2).incarnation,
+						       .to = 1,
+						       .term = before.term + 5,
+						       .append_reply.rejected = true});
+	cluster_run_ms(cluster, 10);
+	assert_int_equal(cluster_status(cluster, 1).term, before.term + (before.identity != 0 ? 0 : 5));
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -123,6 +162,10 @@ int main(void)
 		cmocka_unit_test(founded_again_on_one_member),
 		cmocka_unit_test(recovered_on_two_members),
 		cmocka_unit_test(one_contradiction_is_no_founding),
+		cmocka_unit_test(contradictions_count_only_without_an_identity),
+		cmocka_unit_test(another_identity_changes_no_term),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	int n_failed = cmocka_run_group_tests_name("with identities", tests, NULL, NULL);
+	cluster_level_max = RAFT_LEVEL_IDENTITY - 1;
+	return n_failed + cmocka_run_group_tests_name("without", tests, NULL, NULL);
 }

@@ -628,6 +628,38 @@ static void test_impossible_contents_are_refused(void **state)
 	assert_int_equal(decode_changed(golden_hello, AT_BODY, 2), WIRE_E_FORMAT); /* from 2 to 1 */
 }
 
+/* Version 2 is version 1 with the identity between header and body. */
+static void test_an_identity_takes_version_2(void **state)
+{
+	struct wire_message message = header(WIRE_NOT_A_MEMBER), got;
+	(void)state;
+	message.not_a_member.config_index = 7;
+	struct bytes old = encode(&message);
+	message.identity = 0x8807060504030201;
+	struct bytes frame = encode(&message);
+	assert_true(old.at[4] == 1 && frame.at[4] == 2 && frame.len == old.len + 8);
+	assert_memory_equal(frame.at + 16, old.at + 16, 40);
+	assert_memory_equal(frame.at + HEADER_SIZE, "\x01\x02\x03\x04\x05\x06\x07\x88\x07\0\0\0\0\0\0", 16);
+	assert_int_equal(wire_decode(frame.at, frame.len, NULL, 0, &got), WIRE_OK);
+	assert_true(got.identity == message.identity && got.not_a_member.config_index == 7);
+	assert_int_equal(wire_decode(old.at, old.len, NULL, 0, &got), WIRE_OK);
+	assert_int_equal(got.identity, 0);
+
+	frame.at[5] = WIRE_HELLO; /* its body has the same size, and it stays version 1 for ever */
+	frame.at[HEADER_SIZE + 8] = 0;
+	reseal(frame.at, frame.len);
+	assert_int_equal(decode(frame.at, frame.len), WIRE_E_FORMAT);
+	frame.at[5] = WIRE_NOT_A_MEMBER;
+	memset(frame.at + HEADER_SIZE, 0, 8);
+	reseal(frame.at, frame.len);
+	assert_int_equal(decode(frame.at, frame.len), WIRE_E_FORMAT);
+	put_u32(frame.at + AT_SIZE, HEADER_SIZE + 7);
+	reseal(frame.at, HEADER_SIZE + 7);
+	assert_int_equal(decode(frame.at, HEADER_SIZE + 7), WIRE_E_SHORT);
+	free(frame.at);
+	free(old.at);
+}
+
 static void test_magic_and_version_are_looked_at_first(void **state)
 {
 	(void)state;
@@ -754,6 +786,7 @@ int main(void)
 		cmocka_unit_test(test_every_flipped_bit_is_noticed),
 		cmocka_unit_test(test_reserved_bytes_and_unknown_flags_are_refused),
 		cmocka_unit_test(test_impossible_contents_are_refused),
+		cmocka_unit_test(test_an_identity_takes_version_2),
 		cmocka_unit_test(test_magic_and_version_are_looked_at_first),
 		cmocka_unit_test(test_hostile_lengths_are_refused),
 		cmocka_unit_test(test_a_hundred_thousand_mutations_decode_to_nothing_or_to_themselves),

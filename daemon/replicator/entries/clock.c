@@ -130,7 +130,7 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 	struct replica_clock *clock = replica->clock;
 	uint64_t round = append->append.round, time_ms = append->append.time_ms;
 
-	if (replica->status.leader != append->from || replica->status.hard_state.term != append->term)
+	if (time_ms == 0 || replica->status.leader != append->from || replica_term(replica) != append->term)
 		return;
 	if (has_steps(replica) && append->append.prev_index + append->append.n_entries < replica->status.last_index)
 		return;
@@ -178,15 +178,9 @@ static void begin_term(struct replica *replica, uint64_t index)
 		replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->wall_ms); /* it may ask no other clock */
 }
 
-static const struct raft_config *members_of(const struct replica *replica)
-{
-	const struct raft_config *config = replica_config(replica, NULL);
-	return config != NULL ? config : &replica->options.founders;
-}
-
 static unsigned count_voters(const struct replica *replica)
 {
-	const struct raft_config *config = replica_config(replica, NULL);
+	const struct raft_config *config = replica_config(replica);
 	unsigned n = 0;
 	for (unsigned k = 0; config != NULL && k < config->n_members; k++)
 		n += config->members[k].role == RAFT_MEMBER_VOTER;
@@ -218,7 +212,7 @@ struct tally {
 /* False: the member's clock was not heard. */
 static bool read_member(const struct replica *replica, uint64_t id, struct tally *tally, uint64_t *ret_wall_ms)
 {
-	const struct replica_peer *peer = replica_look_up_peer(replica, id);
+	const struct replica_peer *peer = replica_find_peer(replica, id);
 
 	*ret_wall_ms = replica->wall_ms;
 	if (peer == NULL)
@@ -236,7 +230,7 @@ static bool read_member(const struct replica *replica, uint64_t id, struct tally
  * the configuration file, the clocks of all members count, and it takes a majority of the file's. */
 static struct tally count_clocks(const struct replica *replica)
 {
-	const struct raft_config *config = members_of(replica);
+	const struct raft_config *config = replica_config_or_file(replica);
 	unsigned n_file = replica->options.founders.n_members, n_counted = 0, n_heard = 0;
 	struct tally tally = {.counts_file = count_voters(replica) < n_file};
 	uint64_t times[RAFT_MEMBERS_MAX] = {0}, wall_ms;
@@ -346,7 +340,7 @@ static void ask_member(struct replica *replica, uint64_t id)
 	struct replica_peer *peer = replica_find_peer(replica, id);
 	struct wire_message wire = replica_wire_message(replica, WIRE_CLOCK_QUESTION, id);
 
-	if (peer == NULL || !replica_may_send_log(replica, id))
+	if (peer == NULL || !replica_knows_level(replica, id))
 		return;
 	if (replica->level < RAFT_LEVEL_MAJORITY_TIME && peer->level < RAFT_LEVEL_MAJORITY_TIME) {
 		replica_greet(replica, peer); /* its answer says which levels it knows */
@@ -361,7 +355,7 @@ static void ask_member(struct replica *replica, uint64_t id)
 
 static void ask(struct replica *replica)
 {
-	const struct raft_config *config = members_of(replica);
+	const struct raft_config *config = replica_config_or_file(replica);
 
 	replica->poll->asked_us = replica->now_us;
 	for (unsigned k = 0; k < config->n_members; k++)
@@ -373,9 +367,7 @@ void replica_on_clock_question(struct replica *replica, const struct wire_messag
 	struct replica_poll *poll = replica->poll;
 	struct wire_message answer = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
 
-	if (!replica_is_known(replica, wire->from))
-		return;
-	if (replica->status.leader == wire->from && replica->status.hard_state.term == wire->term) {
+	if (replica->status.leader == wire->from && replica_term(replica) == wire->term) {
 		uint64_t majority_ms = wire->clock_question.majority_ms;
 		poll->majority = (struct replica_running_time){majority_ms, majority_ms != 0 ? replica->now_us : 0};
 		poll->is_provisional = wire->clock_question.provisional;
@@ -402,7 +394,7 @@ void replica_on_clock_answer(struct replica *replica, const struct wire_message 
 						 .time = {time_ms, replica->now_us}};
 	replica->poll->has_news = true;
 	if (!replica->clock->shared)
-		replica->levels->look_us = replica->now_us; /* raising the level may wait for this answer */
+		replica->level_look_us = replica->now_us; /* raising the level may wait for this answer */
 }
 
 /* The first time of a cluster -------------------------------------------------------------------------- */
@@ -413,7 +405,8 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 		return true;
 	struct tally tally = count_clocks(replica);
 	/* All members run, since their levels are known. If they are too few for a majority of the file, waiting would not help. */
-	if (is_decided(replica, &tally) || members_of(replica)->n_members <= replica->options.founders.n_members / 2)
+	if (is_decided(replica, &tally) ||
+	    replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
 		return true;
 	if (replica->poll->asked_us == 0 || replica->now_us - replica->poll->asked_us >= URGENT_POLL_US)
 		ask(replica);
@@ -486,8 +479,8 @@ void replica_tend_poll(struct replica *replica)
 		poll->term = 0;
 		return;
 	}
-	if (poll->term != replica->status.hard_state.term) {
-		poll->term = replica->status.hard_state.term;
+	if (poll->term != replica_term(replica)) {
+		poll->term = replica_term(replica);
 		poll->began_us = poll->due_us = replica->now_us;
 		poll->majority_us = 0;
 	}

@@ -12,6 +12,7 @@
  *
  * What this must not know: what the state is.
  */
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <endian.h>
@@ -59,7 +60,7 @@ static void answer(struct replica *replica)
 {
 	struct replica_divergence *divergence = replica->divergence;
 	uint64_t hash;
-	if (divergence->wanted == 0 || replica->applying->applied < divergence->wanted)
+	if (divergence->wanted == 0 || replica->applied < divergence->wanted)
 		return;
 	if (recall(replica, divergence->wanted, &hash))
 		send_checkpoint(replica, divergence->wanted_by, divergence->wanted_term, divergence->wanted, hash);
@@ -69,7 +70,7 @@ static void answer(struct replica *replica)
 void replica_note_checkpoint(struct replica *replica)
 {
 	struct replica_divergence *divergence = replica->divergence;
-	uint64_t index = replica->applying->applied;
+	uint64_t index = replica->applied;
 	if (index % distance(replica) != 0 || replica->machine->state_hash == NULL)
 		return;
 	divergence->ring[index / distance(replica) % REPLICA_CHECKPOINTS] =
@@ -101,7 +102,7 @@ static void on_question(struct replica *replica, const struct wire_message *wire
 	if (wire->checkpoint.index % distance(replica) != 0)
 		return; /* of a leader with another distance */
 	/* The first one first: under load the newest would never be reached. An earlier one takes the place of a number that is wrong. */
-	if (divergence->wanted > replica->applying->applied && divergence->wanted_term == wire->term &&
+	if (divergence->wanted > replica->applied && divergence->wanted_term == wire->term &&
 	    divergence->wanted <= wire->checkpoint.index)
 		return;
 	divergence->wanted = wire->checkpoint.index;
@@ -274,7 +275,7 @@ void replica_on_checkpoint(struct replica *replica, const struct wire_message *w
 {
 	struct raft_status status;
 	raft_get_status(replica->core, &status);
-	if (replica_is_foreign(replica, wire) || wire->term != status.hard_state.term)
+	if (wire->term != status.hard_state.term)
 		return;
 	bool verdict = wire->checkpoint.majority || wire->checkpoint.undecided;
 	/* Those may be the last words of a leader that stops: its connection can be seen to close before they arrive. */
@@ -314,7 +315,7 @@ int replica_compare_every_entry(struct replica *replica)
 void replica_note_hash(struct replica *replica)
 {
 	struct replica_every_entry *kept = replica->every_entry;
-	uint64_t index = replica->applying->applied;
+	uint64_t index = replica->applied;
 	if (index != kept->end) /* the first entry, or the first after a snapshot */
 		kept->first = index;
 	kept->end = index + 1;
@@ -326,30 +327,30 @@ void replica_note_hash(struct replica *replica)
 void replica_send_hashes(struct replica *replica)
 {
 	struct replica_every_entry *kept = replica->every_entry;
-	const struct raft_config *config = replica_config(replica, NULL);
+	const struct raft_config *config = replica_config(replica);
 	if (config == NULL || replica->level < RAFT_LEVEL_SUBMIT)
 		return;
 	if (kept->unsent < kept->first)
 		kept->unsent = kept->first;
 	while (kept->unsent < kept->end) {
-		struct wire_message wire = replica_wire_message(replica, WIRE_HASHES, 0);
 		uint64_t n = WIRE_HASHES_MAX - kept->unsent % WIRE_HASHES_MAX; /* never past the end of the array */
-		wire.hashes.first_index = kept->unsent;
-		wire.hashes.n = (uint32_t)(n < kept->end - kept->unsent ? n : kept->end - kept->unsent);
-		wire.hashes.data = (const uint8_t *)&kept->hashes_le[kept->unsent % HASHES_KEPT];
+		n = min_u64(n, kept->end - kept->unsent);
 		for (unsigned k = 0; k < config->n_members; k++) {
-			wire.to = config->members[k].id;
+			struct wire_message wire = replica_wire_message(replica, WIRE_HASHES, config->members[k].id);
+			wire.hashes.first_index = kept->unsent;
+			wire.hashes.n = (uint32_t)n;
+			wire.hashes.data = (const uint8_t *)&kept->hashes_le[kept->unsent % HASHES_KEPT];
 			if (wire.to != wire.from)
 				replica_send_wire(replica, &wire);
 		}
-		kept->unsent += wire.hashes.n;
+		kept->unsent += n;
 	}
 }
 
 void replica_on_hashes(struct replica *replica, const struct wire_message *wire)
 {
 	const struct replica_every_entry *kept = replica->every_entry;
-	if (kept == NULL || replica_find_member(replica, wire->from) == NULL || replica_is_foreign(replica, wire))
+	if (kept == NULL)
 		return;
 	for (uint32_t k = 0; k < wire->hashes.n; k++) {
 		uint64_t index = wire->hashes.first_index + k, other_le;

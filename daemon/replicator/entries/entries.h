@@ -26,7 +26,8 @@ struct replica_trace {
 	bool leaderless_logged;
 };
 
-void replica_adopt_level(struct replica *replica, unsigned level);
+/* Takes the feature level and the identity from the core's configurations. */
+void replica_follow_configs(struct replica *replica);
 /* entries: those that the event appends, NULL if there are none. ret_index: of the first appended entry; may be NULL. Returns the core's
  * result, or a negative errno. An errno of the disk is also kept in replica->failed. */
 int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
@@ -50,10 +51,10 @@ struct replica_requests {
 	uint64_t next_read_id;
 	uint64_t n_proposed;
 	uint64_t n_leased_reads;
-};
-
-struct replica_leader_news {
-	struct replicator_member told; /* id 0: the owner knows of no leader */
+	uint64_t n_applied_in_turn; /* entries, in the current or last call of replica_process */
+	uint64_t
+		apply_retry_us; /* nothing is applied before then, because there was no memory to read the next entry */
+	struct replicator_member told_leader; /* id 0: the owner knows of no leader */
 };
 
 void replica_requests_start(struct replica *replica);
@@ -160,8 +161,9 @@ void replica_submitters_start(struct replica *replica);
 void replica_submitters_fini(struct replica *replica);
 /* The entries of a WIRE_SUBMIT are commands of one run, with consecutive numbers. */
 bool replica_is_submission(const struct wire_message *wire);
-/* Such a frame has arrived. Returns why this member must stop, or 0. */
-int replica_on_submission(struct replica *replica, const struct wire_message *wire) __attribute__((warn_unused_result));
+/* Takes a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. This member may be the sender.
+ * 0: the request is taken, now or earlier. Otherwise nothing was appended. */
+int replica_serve_submission(struct replica *replica, const struct wire_message *wire);
 /* The oldest submitted read is confirmed, or has failed. */
 void replica_reply_to_read(struct replica *replica, const struct pending_read *read);
 /* Sends the commit index to members that wait for it. Otherwise they would learn it from the next heartbeat. */

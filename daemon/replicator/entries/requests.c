@@ -54,7 +54,7 @@ int replica_admit(const struct replica *replica)
 		return REPLICATOR_E_DISK_FULL;
 	if (replica->log_size != REPLICA_LOG_FITS)
 		return REPLICATOR_E_BUSY;
-	if (replica_yields_to_other_founding(replica))
+	if (replica_yields(replica))
 		return REPLICATOR_E_NOT_READY;
 	if (replica_clock_is_waiting(replica))
 		return REPLICATOR_E_BUSY;
@@ -158,7 +158,7 @@ static int start_read(struct replica *replica, uint64_t ticket, bool submitted, 
 		return replica->failed;
 	if (replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
-	if (replica_yields_to_other_founding(replica))
+	if (replica_yields(replica))
 		return REPLICATOR_E_NOT_READY;
 	int r = pending_push(&replica->requests->reads, &read);
 	if (r < 0)
@@ -202,7 +202,7 @@ void replica_drop_proposals(struct replica *replica)
 	if (run == NULL)
 		return;
 	while ((run = pending_front(&replica->requests->runs)) != NULL) {
-		if (replica_leads(replica) && replica->status.hard_state.term == run->term)
+		if (replica_leads(replica) && replica_term(replica) == run->term)
 			return;
 		struct pending_run dropped = *run;
 		pending_pop(&replica->requests->runs);
@@ -232,7 +232,7 @@ void replica_release_reads(struct replica *replica)
 	const struct pending_read *front;
 	while ((front = pending_front(&replica->requests->reads)) != NULL) {
 		struct pending_read read = *front;
-		if (!read.failed && read.read_index > replica->applying->applied)
+		if (!read.failed && read.read_index > replica->applied)
 			return;
 		/* The lease held when the core confirmed the read, which is enough. The time was read again since: if this process was
 		 * stopped meanwhile, another member may lead, and the bridge asks that one. */
@@ -302,14 +302,13 @@ static void apply_submitted(struct replica *replica, uint64_t index, const struc
 /* Applies some of the committed entries. *ret_over: the machine has applied enough for this turn. */
 static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_over)
 {
-	uint64_t left = stop - replica->applying->applied;
+	uint64_t left = stop - replica->applied;
 	uint32_t wanted = left < APPLY_ENTRIES_MAX ? (uint32_t)left : APPLY_ENTRIES_MAX;
 	uint32_t n = 0;
-	int r = storage_read(replica->storage, replica->applying->applied + 1, wanted, APPLY_BYTES_MAX,
-			     replica->entries, &n);
+	int r = storage_read(replica->storage, replica->applied + 1, wanted, APPLY_BYTES_MAX, replica->entries, &n);
 	if (r != 0) {
-		replica_on_unreadable(replica, replica->applying->applied + 1, r);
-		replica->applying->retry_us = replica->now_us + REPLICA_RETRY_US;
+		replica_on_unreadable(replica, replica->applied + 1, r);
+		replica->requests->apply_retry_us = replica->now_us + REPLICA_RETRY_US;
 		return replica->failed;
 	}
 	raft_assert(n > 0);
@@ -317,15 +316,15 @@ static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_
 		const struct raft_entry *entry = &replica->entries[k];
 		if (k % REPLICATOR_AHEAD_MAX == 0)
 			replica_look_ahead(replica, entry, n - k);
-		uint64_t index = replica->applying->applied + 1;
+		uint64_t index = replica->applied + 1;
 		uint64_t ticket = replica_take_ticket(replica, index, entry->term);
 		if (entry->type == RAFT_ENTRY_COMMAND)
 			replica->machine->apply(replica->machine_arg, index, entry->time_ms, entry->data, entry->size,
 						ticket);
 		else if (entry->type == RAFT_ENTRY_SUBMITTED)
 			apply_submitted(replica, index, entry);
-		replica->applying->applied = index;
-		replica->applying->applied_ms = entry->time_ms;
+		replica->applied = index;
+		replica->applied_ms = entry->time_ms;
 		replica_note_checkpoint(replica);
 		if (replica->every_entry != NULL)
 			replica_note_hash(replica);
@@ -336,21 +335,20 @@ static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_
 
 int replica_apply(struct replica *replica)
 {
-	if (replica->now_us < replica->applying->retry_us)
+	if (replica->now_us < replica->requests->apply_retry_us)
 		return 0;
 	uint32_t most = replica->options.apply_entries_max;
-	uint64_t stop = most > 0 && replica->applying->commit - replica->applying->applied > most
-				? replica->applying->applied + most
-				: replica->applying->commit;
-	uint64_t before = replica->applying->applied;
+	uint64_t stop = most > 0 && replica->status.commit - replica->applied > most ? replica->applied + most
+										     : replica->status.commit;
+	uint64_t before = replica->applied;
 	bool over = false;
-	for (unsigned k = 0; k < APPLY_ROUNDS_MAX && replica->applying->applied < stop && !over; k++) {
+	for (unsigned k = 0; k < APPLY_ROUNDS_MAX && replica->applied < stop && !over; k++) {
 		int r = replica_apply_some(replica, stop, &over);
-		replica->applying->n_in_turn = replica->applying->applied - before;
-		if (r != 0 || replica->now_us < replica->applying->retry_us)
+		replica->requests->n_applied_in_turn = replica->applied - before;
+		if (r != 0 || replica->now_us < replica->requests->apply_retry_us)
 			return r;
 	}
-	if (replica->applying->applied < replica->applying->commit)
+	if (replica->applied < replica->status.commit)
 		replica->work_left = true;
 	return 0;
 }
@@ -358,13 +356,13 @@ int replica_apply(struct replica *replica)
 void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
 {
 	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
-	unsigned long long tenths = (took_us + 50000) / 100000, last = replica->applying->applied;
-	if (replica->applying->n_in_turn > 0)
+	unsigned long long tenths = (took_us + 50000) / 100000, last = replica->applied;
+	if (replica->requests->n_applied_in_turn > 0)
 		replica_log_lasting(
 			replica, (struct replica_about){.index = last}, 4, "slow-turn",
 			"apply took %llu.%llu s for entries %llu to %llu, together with the rest of one call "
 			"of replicator_process. %s",
-			tenths / 10, tenths % 10, last - replica->applying->n_in_turn + 1, last, advice);
+			tenths / 10, tenths % 10, last - replica->requests->n_applied_in_turn + 1, last, advice);
 	else
 		replica_log_lasting(replica, (struct replica_about){0}, 4, "slow-turn",
 				    "one call of replicator_process took %llu.%llu s, and applied nothing. %s",
@@ -376,7 +374,7 @@ void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
 void replica_tell_leader_news(struct replica *replica)
 {
 	static const struct raft_config_member unnamed;
-	struct replicator_member *told = &replica->leader_news->told;
+	struct replicator_member *told = &replica->requests->told_leader;
 	const struct raft_config_member *leader = replica_find_member(replica, replica->status.leader);
 	if (leader == NULL)
 		leader = &unnamed;

@@ -123,7 +123,7 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 				    error > 0 ? storage_result_name(error) : strerror(-error));
 		return; /* no memory: it is tried again */
 	}
-	if (index > replica->applying->applied || replica->machine->snapshot_take == NULL) {
+	if (index > replica->applied || replica->machine->snapshot_take == NULL) {
 		stop_damaged(replica, index, error);
 		return;
 	}
@@ -143,11 +143,7 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 
 static void wire_from_message(struct replica *replica, const struct raft_message *message, struct wire_message *ret)
 {
-	memset(ret, 0, sizeof *ret);
-	ret->cluster = replica->options.cluster;
-	ret->from = message->from;
-	ret->from_incarnation = replica->incarnation;
-	ret->to = message->to;
+	*ret = replica_wire_message(replica, WIRE_TIMEOUT_NOW, message->to);
 	ret->term = message->term;
 	switch (message->type) {
 	case RAFT_MESSAGE_VOTE_REQUEST:
@@ -269,7 +265,7 @@ static void replica_send(struct replica *replica, const struct raft_message *mes
 
 	if (replica_is_former(replica))
 		return;
-	if (message->type == RAFT_MESSAGE_APPEND && !replica_may_send_log(replica, message->to))
+	if (message->type == RAFT_MESSAGE_APPEND && !replica_knows_level(replica, message->to))
 		return;
 	wire_from_message(replica, message, &wire);
 	if (message->type == RAFT_MESSAGE_APPEND && message->append.n_entries > 0)
@@ -287,12 +283,12 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 		return; /* the one that the log begins behind is damaged: the next one is due */
 	for (size_t k = 0; k < n_peers; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
-		if (peer == NULL || replica->now_us < peer->offered_us + replica->options.raft.heartbeat_us ||
-		    !replica_may_send_log(replica, peers[k]))
+		if (peer == NULL || replica->now_us < peer->snapshot_offered_us + replica->options.raft.heartbeat_us ||
+		    !replica_knows_level(replica, peers[k]))
 			continue;
-		peer->offered_us = replica->now_us;
+		peer->snapshot_offered_us = replica->now_us;
 		struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_OFFER, peer->id);
-		wire.term = replica->status.hard_state.term; /* durable: this member leads */
+		wire.term = replica_term(replica); /* durable: this member leads */
 		wire.snapshot_offer.index = newest.index;
 		wire.snapshot_offer.term = newest.term;
 		wire.snapshot_offer.size = newest.file_bytes;
@@ -408,22 +404,20 @@ static void trace(struct replica *replica, enum raft_trace_type type, unsigned l
 
 /* One step -------------------------------------------------------------------------------------------- */
 
-/* A new level in force: everything written from here on asks for a program that knows it. */
-void replica_adopt_level(struct replica *replica, unsigned level)
+void replica_follow_configs(struct replica *replica)
 {
-	raft_assert(level <=
-		    replica->options.level_max); /* replica_may_take, and the storage's own check at the start */
-	replica->level = level;
-	replica->levels->look_us = replica->now_us;
-	storage_raise_level(replica->storage, level);
-}
+	uint64_t index;
 
-/* After each step of the core: the log may have lost a configuration, and the cluster may have removed this member. */
-static void replica_note_membership(struct replica *replica, const struct raft_update *update)
-{
-	if (update->write.truncate_from != 0 || update->write.reset_index != 0)
-		replica->membership->followed_config_index = UINT64_MAX; /* another one may be at the same index now */
-	replica->membership->removed |= update->removed;
+	if (replica->level != replica->status.level) {
+		/* replica_may_take refuses a newer level in entries, and the storage in its files. */
+		raft_assert(replica->status.level <= replica->options.level_max);
+		replica->level = replica->status.level;
+		replica->level_look_us = replica->now_us;
+		storage_raise_level(replica->storage, replica->level);
+	}
+	/* A configuration that is not committed may be truncated, and the next leader may then choose another identity. */
+	const struct raft_config *committed = replica_committed_config(replica, &index);
+	replica->identity = committed != NULL ? committed->identity : 0;
 }
 
 int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
@@ -440,8 +434,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	if (result != RAFT_OK)
 		return result;
 	observer_note_step(&replica->observer, replica->core, &replica->options.raft, event, &update);
-	if (update.level != replica->level)
-		replica_adopt_level(replica, update.level);
+	replica_follow_configs(replica);
 	if (update.write.needed) {
 		int r = replica_write(replica, &update, entries);
 		if (r < 0) {
@@ -450,11 +443,11 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 		}
 		raft_assert(r == 0);
 	}
-	replica_note_membership(replica, &update);
+	if (update.write.truncate_from != 0 || update.write.reset_index != 0)
+		replica->followed_config_index = UINT64_MAX; /* another configuration may be at the same index now */
+	replica->is_removed |= update.removed;
 	for (size_t k = 0; k < update.n_messages; k++)
 		replica_send(replica, &update.messages[k]);
-	raft_assert(update.commit >= replica->applying->commit);
-	replica->applying->commit = update.commit;
 	replica_mark_reads(replica, &update);
 	for (size_t k = 0; k < update.n_traces; k++)
 		trace(replica, update.traces[k].type, update.traces[k].a, update.traces[k].b);

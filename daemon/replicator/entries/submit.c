@@ -238,7 +238,7 @@ void replica_on_submit_refusal(struct replica *replica, const struct wire_messag
 static void follow_state(struct replica *replica)
 {
 	struct replica_submitted *submitted = replica->submitted;
-	uint64_t term = raft_term_at(replica->core, replica->applying->applied);
+	uint64_t term = raft_term_at(replica->core, replica->applied);
 	if (term == submitted->term)
 		return;
 	submitted->term = term;
@@ -276,7 +276,7 @@ void replica_answer_submitted(struct replica *replica)
 		timed_out = true;
 	}
 	while ((read = pending_front(&submitted->reads)) != NULL) {
-		if (submitted->n_confirmed > 0 && read->index <= replica->applying->applied) {
+		if (submitted->n_confirmed > 0 && read->index <= replica->applied) {
 			replica->machine->readable(replica->machine_arg, pop_read(submitted));
 		} else if (replica->now_us >= end_us(submitted, read->submitted_us)) {
 			replica->machine->unreadable(replica->machine_arg, pop_read(submitted), REPLICATOR_E_TIMEOUT);
@@ -288,7 +288,7 @@ void replica_answer_submitted(struct replica *replica)
 	if (timed_out)
 		explain_timeout(replica);
 	/* The window may have room again, or the new leader's term may have been reached. */
-	if ((timed_out || replica->applying->n_in_turn > 0) &&
+	if ((timed_out || replica->requests->n_applied_in_turn > 0) &&
 	    (submitted->n_sent < submitted->commands.count || submitted->n_asked < submitted->reads.count))
 		replica->work_left = true;
 }
@@ -311,10 +311,10 @@ void replica_on_read_reply(struct replica *replica, const struct wire_message *w
 /* To whom requests go now; RAFT_NO_MEMBER: they wait. */
 static uint64_t find_leader(const struct replica *replica)
 {
-	if (replica->status.hard_state.term != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
+	if (replica_term(replica) != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
 	/* A member that lacks committed entries may get a snapshot next, and then has no index for its commands. */
-	if (!replica_leads(replica) && replica->status.last_index < replica->applying->leader_commit)
+	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)
 		return RAFT_NO_MEMBER;
 	return replica->status.leader;
 }
@@ -363,7 +363,7 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 {
 	struct replica_submitters *submitters = replica->submitters;
 	struct submit_tag first = submit_tag_read(&wire->submit.entries[0]);
-	uint64_t term = replica->status.hard_state.term, last_index = replica->status.last_index;
+	uint64_t term = replica_term(replica), last_index = replica->status.last_index;
 	int r = replica_admit(replica);
 	if (r == REPLICATOR_E_NOT_LEADER || wire->term != term)
 		return REPLICATOR_E_NOT_LEADER;
@@ -425,9 +425,7 @@ static int confirm_read(struct replica *replica, const struct wire_message *wire
 	return r;
 }
 
-/* A WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST; also this member's own. 0: it is taken, or was before.
- * Otherwise nothing was appended. */
-static int replica_serve_submission(struct replica *replica, const struct wire_message *wire)
+int replica_serve_submission(struct replica *replica, const struct wire_message *wire)
 {
 	if (replica->level < RAFT_LEVEL_SUBMIT)
 		return REPLICATOR_E_NOT_READY;
@@ -473,7 +471,7 @@ static int send_commands(struct replica *replica, uint64_t leader)
 		uint64_t bytes;
 		wire.term = submitted->term;
 		wire.submit.oldest = submitted->first_command;
-		wire.submit.applied = replica->applying->applied;
+		wire.submit.applied = replica->applied;
 		wire.submit.refusals = submitted->refusals;
 		wire.submit.n_entries = collect_batch(replica, &bytes);
 		wire.submit.entries = replica->entries;
@@ -608,14 +606,6 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 
 /* Both ------------------------------------------------------------------------------------------------- */
 
-int replica_on_submission(struct replica *replica, const struct wire_message *wire)
-{
-	if (replica_find_member(replica, wire->from) == NULL || replica_is_foreign(replica, wire))
-		return 0;
-	/* The sender repeats a request that was not taken. */
-	return replica_serve_submission(replica, wire) < 0 ? replica->failed : 0;
-}
-
 int replica_tell_submitters(struct replica *replica)
 {
 	struct replica_submitters *submitters = replica->submitters;
@@ -629,7 +619,7 @@ int replica_tell_submitters(struct replica *replica)
 	for (uint32_t k = 0; k < n_readers; k++)
 		raft_hurry_append(replica->core, submitters->readers[k]);
 	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
-		if (submitters->term != replica->status.hard_state.term || slot->member == replica->status.id ||
+		if (submitters->term != replica_term(replica) || slot->member == replica->status.id ||
 		    slot->told_index >= slot->last_index)
 			continue;
 		if (replica->status.commit > slot->told_index) {

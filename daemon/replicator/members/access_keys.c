@@ -79,18 +79,6 @@ static void report_list(const struct replica *replica, const struct keyring *lis
 		    version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
 }
 
-/* A leader appends a configuration only when the one before is committed. So all but the newest are committed, whatever is known here. */
-static const struct raft_config *committed_config(const struct replica *replica, const struct raft_status *status,
-						  uint64_t *ret_index)
-{
-	const struct raft_config *newest = replica_config(replica, ret_index);
-	if (newest == NULL || *ret_index <= status->commit)
-		return newest;
-	uint64_t before = *ret_index - 1;
-	*ret_index = 0;
-	return raft_config_at(replica->core, before, ret_index);
-}
-
 static int put_in_force(struct replica *replica, const struct keyring *committed, const struct keyring *newest,
 			uint64_t identity)
 {
@@ -115,20 +103,20 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 }
 
 /* A leader's commit index covers everything that was ever committed once it has reached an entry of the leader's own term. */
-static bool has_all_committed(const struct replica *replica, const struct raft_status *status)
+static bool has_all_committed(const struct replica *replica)
 {
-	return status->leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
-	       raft_term_at(replica->core, status->commit) == status->hard_state.term &&
-	       (status->role == RAFT_LEADER || status->commit >= replica->applying->leader_commit);
+	return replica->status.leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
+	       raft_term_at(replica->core, replica->status.commit) == replica_term(replica) &&
+	       (replica_leads(replica) || replica->status.commit >= replica->leader_commit);
 }
 
 /* A cluster below level 5 has no list in its log. A copy of one is left from a former cluster, and no leader would ever confirm it. */
-static void forget_former_lists(struct replica *replica, const struct raft_status *status)
+static void forget_former_lists(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
-	const struct raft_config *config = replica_config(replica, NULL);
+	const struct raft_config *config = replica_config(replica);
 	if (config == NULL || config->identity != 0 || (version_of(keys->file) == 0 && keys->heard == NULL) ||
-	    !has_all_committed(replica, status))
+	    !has_all_committed(replica))
 		return;
 	if (keys->file != NULL)
 		keyring_set_stamp(keys->file, (struct key_stamp){0});
@@ -137,15 +125,15 @@ static void forget_former_lists(struct replica *replica, const struct raft_statu
 }
 
 /* 0 or -ENOMEM. Cheap while no configuration comes, goes or is committed. */
-static int follow_log(struct replica *replica, const struct raft_status *status)
+static int follow_log(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
 	struct keyring *committed_list = NULL, *newest_list = NULL;
-	uint64_t newest_index = 0, committed_index = 0;
-	const struct raft_config *newest = replica_config(replica, &newest_index);
-	const struct raft_config *committed = committed_config(replica, status, &committed_index);
+	uint64_t newest_index = replica->status.config_index, committed_index;
+	const struct raft_config *newest = replica_config(replica);
+	const struct raft_config *committed = replica_committed_config(replica, &committed_index);
 	uint64_t newest_term = newest_index != committed_index ? raft_term_at(replica->core, newest_index) : 0;
-	forget_former_lists(replica, status);
+	forget_former_lists(replica);
 	if (!keys->outdated && keys->newest_index == newest_index && keys->newest_term == newest_term &&
 	    keys->committed_index == committed_index)
 		return 0;
@@ -178,7 +166,7 @@ int replica_set_keys(struct replica *replica, struct keyring *file, const struct
 	keys->own = *own;
 	keys->outdated = true;
 	keys->due_us = replica->now_us;
-	return follow_log(replica, &replica->status);
+	return follow_log(replica);
 }
 
 void replica_keep_keys_in_log(struct replica *replica)
@@ -213,7 +201,7 @@ static struct wire_message keys_message(const struct replica *replica, uint64_t 
 static void add_committed_list(const struct replica *replica, struct wire_message *wire)
 {
 	uint64_t index = 0;
-	const struct raft_config *committed = committed_config(replica, &replica->status, &index);
+	const struct raft_config *committed = replica_committed_config(replica, &index);
 	if (committed == NULL)
 		return;
 	wire->keys.list = committed->keys;
@@ -221,17 +209,16 @@ static void add_committed_list(const struct replica *replica, struct wire_messag
 }
 
 /* A member that was away may not know the leader's key, and then gets no log. Any member whose key it knows can tell it the list. */
-void replica_offer_keys(struct replica *replica, uint64_t peer_id)
+void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 {
-	struct replica_peer *peer = replica_find_peer(replica, peer_id);
-	if (replica->keys->file == NULL || peer == NULL || peer->level < RAFT_LEVEL_KEYS ||
-	    replica->now_us < peer->keys_offer_us || replica_is_former(replica))
+	if (replica->keys->file == NULL || peer->level < RAFT_LEVEL_KEYS ||
+	    replica->now_us < peer->next_keys_offer_us || replica_is_former(replica))
 		return;
-	struct wire_message wire = keys_message(replica, peer_id);
+	struct wire_message wire = keys_message(replica, peer->id);
 	add_committed_list(replica, &wire);
 	if (wire.keys.size == 0)
 		return;
-	peer->keys_offer_us = replica->now_us + OFFER_US;
+	peer->next_keys_offer_us = replica->now_us + OFFER_US;
 	replica_send_wire(replica, &wire);
 }
 
@@ -243,16 +230,16 @@ static uint64_t question_number(const struct replica *replica, uint64_t count)
 
 /* An append may have been on its way since before this member started, and its commit index be old. An answer to a question of this life is
  * new. */
-static void confirm_list(struct replica *replica, const struct raft_status *status)
+static void confirm_list(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
-	if (replica->level < RAFT_LEVEL_KEYS || !has_all_committed(replica, status))
+	if (replica->level < RAFT_LEVEL_KEYS || !has_all_committed(replica))
 		return;
-	keys->confirmed = status->role == RAFT_LEADER || keys->leader_answered;
+	keys->confirmed = replica_leads(replica) || keys->leader_answered;
 	if (keys->confirmed)
 		return;
 	if (replica->now_us >= keys->confirm_us) {
-		struct wire_message wire = keys_message(replica, status->leader);
+		struct wire_message wire = keys_message(replica, replica->status.leader);
 		wire.keys.asks = question_number(replica, 0);
 		replica_send_wire(replica, &wire);
 		keys->confirm_us = replica->now_us + replica->options.raft.election_timeout_min_us;
@@ -264,7 +251,7 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 {
 	struct replica_keys *keys = replica->keys;
 	struct key_stamp stamp = keyring_decode_stamp(bytes, size), known = keyring_stamp(keys->list);
-	const struct raft_config *config = replica_config(replica, NULL);
+	const struct raft_config *config = replica_config(replica);
 	struct keyring *heard = NULL;
 	bool is_foreign = config != NULL && config->identity != 0 && config->identity != stamp.identity;
 	if (is_foreign || (stamp.identity == known.identity && stamp.version <= known.version) ||
@@ -282,10 +269,11 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 }
 
 /* A member without keys answers, too, with digest 0: it may lead while the others get keys. */
-void replica_on_keys(struct replica *replica, const struct wire_message *wire)
+void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 {
+	const struct wire_message *wire = &frame->wire;
 	struct replica_keys *keys = replica->keys;
-	struct replica_peer *peer = replica_find_peer(replica, wire->from);
+	struct replica_peer *peer = frame->sender != SENDER_STRANGER ? frame->peer : NULL;
 	if (wire->keys.asks != 0 && peer != NULL) {
 		struct wire_message answer = keys_message(replica, wire->from);
 		answer.keys.answers = wire->keys.asks;
@@ -328,7 +316,7 @@ static void ask(struct replica *replica, const struct raft_config *config)
 	for (unsigned k = 0; k < config->n_members; k++) {
 		struct wire_message wire = keys_message(replica, config->members[k].id);
 		wire.keys.asks = keys->question;
-		if (wire.to != wire.from && replica_may_send_log(replica, wire.to))
+		if (wire.to != wire.from && replica_knows_level(replica, wire.to))
 			replica_send_wire(replica, &wire);
 	}
 }
@@ -337,7 +325,7 @@ static void ask(struct replica *replica, const struct raft_config *config)
 static bool find_answer(const struct replica *replica, uint64_t id, struct replica_peer_keys *ret)
 {
 	const struct replica_keys *keys = replica->keys;
-	const struct replica_peer *peer = replica_look_up_peer(replica, id);
+	const struct replica_peer *peer = replica_find_peer(replica, id);
 	if (id == replica->options.raft.id) {
 		*ret = (struct replica_peer_keys){.file_digest = keys->file_digest, .used = keys->own};
 		return true;
@@ -395,8 +383,7 @@ static int check_member(struct replica *replica, const struct raft_config *confi
 /* Appends a configuration with this list as the next version. */
 static int propose_list(struct replica *replica, const struct keyring *next)
 {
-	uint64_t index = 0;
-	struct raft_config config = *replica_config(replica, &index);
+	struct raft_config config = *replica_config(replica);
 	struct key_stamp stamp = {config.identity, keyring_decode_stamp(config.keys, config.keys_size).version + 1};
 	struct keyring *stamped = keyring_copy(next);
 	uint8_t *bytes = malloc(keyring_encoded_size(next));
@@ -406,7 +393,7 @@ static int propose_list(struct replica *replica, const struct keyring *next)
 		keyring_encode(stamped, bytes);
 		config.keys = bytes;
 		config.keys_size = keyring_encoded_size(next);
-		r = replica_propose_config(replica, &config, index, NULL);
+		r = replica_propose_config(replica, &config, NULL);
 	}
 	(void)keyring_free(stamped); /* always NULL */
 	free(bytes);
@@ -438,7 +425,7 @@ static int check_change(struct replica *replica, const struct raft_config *confi
 int replica_change_keys(struct replica *replica, const struct keyring *next, uint64_t now_us, uint64_t wall_ms,
 			char why[KEY_WHY_SIZE])
 {
-	const struct raft_config *config = replica_config(replica, NULL);
+	const struct raft_config *config = replica_config(replica);
 	why[0] = '\0';
 	if (replica->failed != 0)
 		return replica->failed;
@@ -448,7 +435,7 @@ int replica_change_keys(struct replica *replica, const struct keyring *next, uin
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica->status.config_pending)
 		return REPLICATOR_E_PENDING;
-	if (follow_log(replica, &replica->status) != 0)
+	if (follow_log(replica) != 0)
 		return REPLICATOR_E_NOT_READY;
 	int r = check_change(replica, config, next, why);
 	return r == 0 ? propose_list(replica, next) : r;
@@ -500,15 +487,15 @@ int replica_tend_keys(struct replica *replica)
 	if (keys->file == NULL)
 		return 0;
 	keys->due_us = UINT64_MAX;
-	if (follow_log(replica, &replica->status) != 0) {
+	if (follow_log(replica) != 0) {
 		keys->due_us = replica->now_us + REPLICA_RETRY_US;
 		return 0;
 	}
 	if (!keys->confirmed && keys->uses_log)
-		confirm_list(replica, &replica->status);
+		confirm_list(replica);
 	if (keys->log_has_list || !keys->uses_log || !replica_leads(replica) || replica->status.config_pending)
 		return 0;
-	const struct raft_config *config = replica_config(replica, NULL);
+	const struct raft_config *config = replica_config(replica);
 	return config->identity != 0 && !replica_is_former(replica) ? adopt_file(replica, config) : 0;
 }
 

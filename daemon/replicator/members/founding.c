@@ -1,62 +1,72 @@
 /*
- * How a cluster begins: once, and with members that are all known to be blank, or because an operator says so.
+ * How a cluster begins, and what happens when it has begun more than once.
+ *
+ * A cluster is founded with members that are all known to be blank, or because an operator says so. `raftctl restore`, `recover` and
+ * `bootstrap` can leave several clusters with one name. A successor replaces the cluster that it was made from, even if that has a majority.
+ * Among other foundings, the one whose voters are a majority of the file's members goes on. All others refuse writes and reads, so that
+ * nothing is acknowledged that vanishes when the operator decides which one to keep.
  */
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
-#define MISSING_US 5000000u  /* a member that is not heard for this long while the cluster waits is named */
-#define FOUNDING_US 2000000u /* what others say about themselves counts for founding no longer than this */
+#define MISSING_US 5000000u /* the journal names a member that is not heard for this time while the cluster waits */
+#define NUMBER_US 2000000u  /* the founder takes a new number at this interval */
+#define CERTAIN_US 1000000u /* one stray frame proves nothing: another cluster must show again after this time */
+#define OTHER_FOUNDING_KEPT_US 15000000u
+#define SUCCESSOR_KEPT_US 60000000u /* longer, because former members that no file names are told in turns */
+#define LOOK_US 5000000u
+#define LOG_US 1000000u
 
-/* The founder alone votes; the others join with the directories that they were heard with, 0 for those that were not. */
-static void founding_config(struct replica *replica, struct raft_config *ret)
+/* Founding -------------------------------------------------------------------------------------------- */
+
+/* The founder alone votes. The others join with the directories that they were heard with, or with incarnation 0. */
+static void founding_config(const struct replica *replica, struct raft_config *ret)
 {
 	*ret = replica->options.founders;
 	for (unsigned k = 0; k < ret->n_members; k++) {
 		struct raft_config_member *member = &ret->members[k];
 		const struct replica_peer *peer = replica_find_peer(replica, member->id);
-		bool self = member->id == replica->options.raft.id;
-		member->role = self ? RAFT_MEMBER_VOTER : RAFT_MEMBER_JOINING;
-		member->incarnation = self ? replica->incarnation : peer != NULL ? peer->incarnation : 0;
+		member->role = peer == NULL ? RAFT_MEMBER_VOTER : RAFT_MEMBER_JOINING;
+		member->incarnation = peer == NULL ? replica->incarnation : peer->hello.incarnation;
 	}
 	ret->level = replica_level_of_all(replica, ret);
-	raft_config_identify(ret, replica->incarnation);
+	raft_config_identify(ret, replica->incarnation, 1);
 }
 
-static int found(struct replica *replica)
+static int found(struct replica *replica, const struct raft_config *config)
 {
-	struct raft_config config;
-	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .now_us = replica->now_us, .bootstrap = &config};
-	founding_config(replica, &config);
+	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .now_us = replica->now_us, .bootstrap = config};
+
 	if (!replica_has_room(replica, &event))
 		return REPLICATOR_E_DISK_FULL;
 	int r = replica_step(replica, &event, NULL, NULL);
 	if (r == RAFT_OK)
-		replica_log(replica, 5, "founded", "founds the cluster with %u members", config.n_members);
+		replica_log(replica, 5, "founded", "founds the cluster with %u members", config->n_members);
 	return r == RAFT_OK || r < 0 ? r : REPLICATOR_E_MEMBERSHIP;
 }
 
-/* A hello may be an old one, from when its sender was blank, and the cluster have been founded since. Whoever repeats a number that
- * is no older than this is blank now. Other lives of this member began at other random numbers. */
+/* A hello may be from before the cluster was founded. A member that repeats the newest number is blank now. Each start of this member
+ * begins at another random number. */
 void replica_number_hellos(struct replica *replica)
 {
-	if (replica->now_us < replica->founding->number_until_us)
-		return;
-	replica->founding->number_until_us = replica->now_us + FOUNDING_US;
-	replica->founding->number += 2; /* stays odd: never 0, which is no number */
+	if (replica_is_due(replica, &replica->membership->numbered_us, NUMBER_US))
+		replica->founding_number += 2; /* stays odd: 0 is no number */
 }
 
 /* The member with the lowest id founds, and only when all others are known to be blank. So two members can never both found, and a
  * founder that later lost its disk hears from a member that is not blank. A member that set a damaged directory aside does not
  * count as blank: if all members did so, their data still exist, and no empty cluster may take their place. */
-static bool may_found(struct replica *replica)
+static bool may_found(const struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	if (!replica_is_first_founder(replica))
 		return false;
 	for (unsigned k = 1; k < founders->n_members; k++) {
 		const struct replica_peer *peer = replica_find_peer(replica, founders->members[k].id);
-		if (peer == NULL || peer->incarnation == 0 || !peer->blank || peer->number != replica->founding->number)
+		if (peer == NULL || peer->hello.incarnation == 0 || !peer->hello.blank ||
+		    peer->hello.number != replica->founding_number)
 			return false;
 	}
 	return true;
@@ -64,6 +74,8 @@ static bool may_found(struct replica *replica)
 
 int replica_bootstrap(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 {
+	struct raft_config config;
+
 	if (replica->failed != 0)
 		return replica->failed;
 	replica->now_us = now_us;
@@ -71,7 +83,8 @@ int replica_bootstrap(struct replica *replica, uint64_t now_us, uint64_t wall_ms
 	if (!replica_is_blank(replica) ||
 	    raft_config_find(&replica->options.founders, replica->options.raft.id) == NULL)
 		return REPLICATOR_E_MEMBERSHIP;
-	return found(replica);
+	founding_config(replica, &config);
+	return found(replica, &config);
 }
 
 int replica_set_founders(struct replica *replica, const struct raft_config *founders, uint64_t now_us)
@@ -85,23 +98,20 @@ int replica_set_founders(struct replica *replica, const struct raft_config *foun
 		return REPLICATOR_E_MEMBERSHIP;
 	if (own == NULL || raft_config_find(&config, id) == NULL)
 		return REPLICATOR_E_CONFIG;
-	bool set = raft_config_set(&config, own); /* it listens there until it is started again */
+	bool set =
+		raft_config_set(&config, own); /* this member listens at its old endpoints until it is started again */
 	raft_assert(set);
 	replica->now_us = now_us;
 	replica->options.founders = config;
-	for (unsigned k = 0; k < config.n_members; k++)
-		(void)replica_find_peer(replica, config.members[k].id); /* gives it a slot */
-	replica_connect_members(replica, &config, now_us);
+	replica_connect_members(replica, &config, ENDPOINT_FILE);
 	replica->membership->hello_us = 0;
 	return 0;
 }
 
 static bool is_missing(const struct replica *replica, uint64_t id)
 {
-	const struct replica_peer *peer = replica_look_up_peer(replica, id);
-	if (peer == NULL)
-		return id != replica->options.raft.id;
-	return peer->heard_us == 0 || replica->now_us >= peer->heard_us + MISSING_US;
+	const struct replica_peer *peer = replica_find_peer(replica, id);
+	return peer != NULL && (peer->hello.heard_us == 0 || replica->now_us >= peer->hello.heard_us + MISSING_US);
 }
 
 uint64_t replica_missing_founder(const struct replica *replica)
@@ -118,31 +128,98 @@ uint64_t replica_missing_founder(const struct replica *replica)
 static void name_missing(struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
-	bool begins = replica->founding->missing_told_us == 0;
-	if (replica->now_us < replica->founding->missing_told_us + MISSING_US)
+	bool begins_to_wait = replica->membership->missing_logged_us == 0;
+
+	if (!replica_is_due(replica, &replica->membership->missing_logged_us, MISSING_US) || begins_to_wait)
 		return;
-	replica->founding->missing_told_us = replica->now_us;
-	for (unsigned k = 0; k < founders->n_members && !begins; k++) {
-		const struct raft_config_member *member = &founders->members[k];
+	for (const struct raft_config_member *member = founders->members;
+	     member < founders->members + founders->n_members; member++)
 		if (is_missing(replica, member->id))
 			replica_log_lasting(replica, (struct replica_about){.peer = member->id}, 4, "member-missing",
 					    "waits for a cluster to be founded, or to be added to one: member %llu at "
 					    "%s was not heard",
 					    (unsigned long long)member->id, member->peer_endpoint);
-	}
 }
 
 int replica_tend_founding(struct replica *replica)
 {
+	struct raft_config config;
+
 	if (!replica_is_blank(replica))
 		return 0;
 	name_missing(replica);
 	if (replica->has_set_aside || !may_found(replica))
 		return 0;
-	struct raft_config config;
 	founding_config(replica, &config);
-	if (!replica_poll_allows_level(replica, config.level))
-		return 0;
-	int r = found(replica);
+	int r = replica_poll_allows_level(replica, config.level) ? found(replica, &config) : 0;
 	return r < 0 ? r : 0;
+}
+
+/* Other clusters with this name ----------------------------------------------------------------------- */
+
+/* Two clusters whose configurations do not name each other would never meet. So members that only the file names get a hello. The member
+ * of another cluster answers with a hello or with "not a member", and is told the same. */
+void replica_look_for_other_clusters(struct replica *replica)
+{
+	const struct raft_config *founders = &replica->options.founders;
+
+	if (replica->status.config_index == 0 ||
+	    !replica_is_due(replica, &replica->membership->unlisted_greeted_us, LOOK_US))
+		return;
+	for (unsigned k = 0; k < founders->n_members; k++)
+		if (replica_find_member(replica, founders->members[k].id) == NULL)
+			replica_send_hello(replica, founders->members[k].id);
+}
+
+/* True: with this frame the meeting has become certain. */
+static bool note_meeting(const struct replica *replica, struct replica_meeting *meeting, uint64_t peer,
+			 uint64_t certain_us, uint64_t kept_us)
+{
+	if (replica->now_us >= meeting->until_us)
+		*meeting = (struct replica_meeting){.first_us = replica->now_us};
+	meeting->peer = peer;
+	meeting->until_us = replica->now_us + kept_us;
+	if (meeting->is_certain || replica->now_us < meeting->first_us + certain_us)
+		return false;
+	meeting->is_certain = true;
+	return true;
+}
+
+void replica_meet_other_cluster(struct replica *replica, const struct replica_frame *frame)
+{
+	const struct replica_about about = {.peer = frame->wire.from};
+	/* Within one founding two members can follow different leaders for as long as an election takes. */
+	uint64_t election_us = max_u64(CERTAIN_US, 4 * replica->options.raft.election_timeout_max_us);
+
+	if (frame->sender == SENDER_SUCCESSOR) {
+		if (note_meeting(replica, &replica->successor, about.peer, CERTAIN_US, SUCCESSOR_KEPT_US))
+			replica_log_about(replica, about, 2, "former-data",
+					  "the cluster was recovered without this member, which has the data from "
+					  "before. This member refuses writes and reads. Stop it, put its data "
+					  "directory away, start it again, and add it with 'raftctl member add'");
+		return;
+	}
+	bool is_former = frame->sender == SENDER_FORMER;
+	if (is_former && replica_is_due(replica, &replica->membership->former_logged_us, LOG_US))
+		replica_log_lasting(replica, about, 4, "former-data",
+				    "ignored member %llu: it has the data from before this cluster was recovered. Stop "
+				    "it, put its data directory away and start it again",
+				    (unsigned long long)about.peer);
+	if (!is_former &&
+	    note_meeting(replica, &replica->other_founding, about.peer, election_us, OTHER_FOUNDING_KEPT_US))
+		replica_log_about(replica, about, 2, "other-founding",
+				  "member %llu belongs to another cluster with the same name and different data. %sSee "
+				  "\"Repair a cluster that was begun twice\" in raft-kv(7)",
+				  (unsigned long long)about.peer,
+				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
+	if (frame->wire.type == WIRE_ENDPOINT)
+		replica_on_endpoint(replica, frame); /* the answers need a connection */
+	if (frame->wire.type !=
+	    WIRE_NOT_A_MEMBER) /* inference.c says what the index means to a receiver without an identity */
+		replica_tell_outsider(replica, frame, is_former ? replica->status.config_index : 0);
+}
+
+bool replica_lets_others_ask(const struct replica *replica)
+{
+	return replica_is_former(replica) && replica->now_us + SUCCESSOR_KEPT_US / 2 < replica->successor.until_us;
 }

@@ -1,9 +1,9 @@
 /*
- * Who belongs to the cluster: the configuration in force, hellos, and members that were removed while they were down.
+ * Who belongs to the cluster: changes of the configuration, members with a new data directory, members that were removed, and hellos.
  *
  * A member says hello to all members that it knows, until a configuration names its data directory. These hellos tell the first of the
- * configured members that all are blank, so that it founds the cluster (founding.c). They tell a leader that a member has come back with an
- * empty directory (new_directory.c).
+ * file's members that all are blank, so that it founds the cluster (founding.c). They tell a leader that a member has come back with an
+ * empty directory.
  */
 #include "daemon/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -12,307 +12,9 @@
 #include <errno.h>
 #include <string.h>
 
-#define HELLO_US 200000u	 /* a member that no configuration names says hello this often */
-#define NOT_A_MEMBER_US 1000000u /* a stranger is answered this often at most */
-
-/* Who is who ------------------------------------------------------------------------------------------ */
-
-/* Hellos ---------------------------------------------------------------------------------------------- */
-
-static void hello_all(struct replica *replica)
-{
-	const struct raft_config *config = replica_config(replica, NULL);
-	if (config == NULL)
-		config = &replica->options.founders;
-	for (unsigned k = 0; k < config->n_members; k++)
-		if (config->members[k].id != replica->options.raft.id)
-			replica_send_hello(replica, config->members[k].id);
-}
-
-/* Removed members ------------------------------------------------------------------------------------- */
-
-/* Members with a slot are answered at their own pace, so a stranger that asks often keeps none of them from an answer. All strangers
- * without a slot, of which there may be any number, share one pace. For them peer is NULL. */
-void replica_tell_stranger(struct replica *replica, uint64_t config_index, struct replica_peer *peer, uint64_t to)
-{
-	uint64_t *told_us = peer != NULL ? &peer->stranger_told_us : &replica->membership->stranger_told_us;
-	if (peer == NULL && to != replica->connections->unlisted_peer_id)
-		return; /* there is no connection to it */
-	bool is_early = replica->now_us - *told_us < NOT_A_MEMBER_US;
-	if (*told_us > 0 && is_early)
-		return;
-	*told_us = replica->now_us;
-	struct wire_message wire = replica_wire_message(replica, WIRE_NOT_A_MEMBER, to);
-	wire.not_a_member.config_index = config_index;
-	wire.term = replica_leader_directory(replica);
-	replica_send_wire(replica, &wire); /* arrives if the transport still knows it */
-}
-
-/* A removed member whose key was removed, too, cannot ask. But it still accepts the connections of the others. */
-void replica_tell_if_removed(struct replica *replica, uint64_t id)
-{
-	uint64_t index = 0;
-	const struct raft_config *config = replica_config(replica, &index);
-	if (config != NULL && raft_config_find(config, id) == NULL && !replica->status.config_pending &&
-	    replica->status.leader != RAFT_NO_MEMBER && replica->status.leader != id)
-		replica_tell_stranger(replica, index, replica_find_peer(replica, id), id);
-}
-
-/* Makes the sender a joining member with its new directory, in one change (../raft/README.md says why that is safe). If the change
- * cannot be made now, the next hello and the answer after it lead here again. */
-static int take_incarnation(struct replica *replica, const struct raft_config *current, uint64_t index,
-			    const struct wire_message *wire)
-{
-	struct raft_config config = *current;
-	struct raft_config_member member = *raft_config_find(current, wire->from);
-	uint64_t before = member.incarnation;
-	member.incarnation = wire->from_incarnation;
-	if (before != 0 && member.role == RAFT_MEMBER_VOTER)
-		member.role = RAFT_MEMBER_JOINING;
-	bool set = raft_config_set(&config, &member);
-	raft_assert(set); /* it replaces one */
-	int r = replica_propose_config(replica, &config, index, NULL);
-	if (r == 0 && before != 0)
-		replica_log_about(replica, (struct replica_about){.peer = wire->from}, 4, "incarnation-changed",
-				  "member %llu came back with another data directory: it rejoins as a learner",
-				  (unsigned long long)wire->from);
-	return r < 0 ? r : 0;
-}
-
-/* From here on an answer counts if it is to an append that was numbered after the hello. */
-static void expect_answer(struct replica *replica, struct replica_peer *peer, uint64_t incarnation, uint64_t term)
-{
-	peer->returned = (struct replica_returned){.incarnation = incarnation,
-						   .term = term,
-						   .round = raft_number_appends(replica->core),
-						   .numbered_us = replica->now_us};
-}
-
-static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, uint64_t term)
-{
-	return peer->returned.incarnation == incarnation && peer->returned.term == term;
-}
-
-/* For the leader: a hello of that member came from a data directory that the configuration does not name. */
-static int replica_on_new_directory(struct replica *replica, struct replica_peer *peer, const struct wire_message *wire)
-{
-	uint64_t index = 0;
-	const struct raft_config *config = replica_config(replica, &index);
-	const struct raft_config_member *member = raft_config_find(config, wire->from);
-	if (member->incarnation == 0)
-		return take_incarnation(replica, config, index, wire);
-	if (!is_awaited(peer, wire->from_incarnation, replica->status.hard_state.term))
-		expect_answer(replica, peer, wire->from_incarnation, replica->status.hard_state.term);
-	return 0;
-}
-
-int replica_on_hello(struct replica *replica, const struct wire_message *wire)
-{
-	uint64_t index = 0;
-	struct replica_peer *peer = replica_find_peer(replica, wire->from);
-	const struct raft_config *config = replica_config(replica, &index);
-	if (peer != NULL) {
-		peer->incarnation = wire->from_incarnation;
-		peer->heard_us = replica->now_us;
-		peer->blank = wire->hello.blank;
-		peer->number = wire->term;
-	}
-	/* It may have been away for long. Its leader's log, or an answer, should not wait for the next attempt to connect. */
-	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
-		replica->transport->ops->connect_now(replica->transport, wire->from);
-	if (!replica_note_level(replica, wire))
-		return replica->failed;
-	replica_offer_keys(replica, wire->from);
-	if (config == NULL || wire->from_incarnation == 0)
-		return 0;
-	const struct raft_config_member *member = raft_config_find(config, wire->from);
-	if (member == NULL && !replica->status.config_pending)
-		replica_tell_stranger(replica, index, peer, wire->from);
-	if (!replica_leads(replica) || peer == NULL || member == NULL || member->incarnation == wire->from_incarnation)
-		return 0;
-	return replica_on_new_directory(replica, peer, wire);
-}
-
-const struct raft_config_member *replica_find_self(const struct replica *replica, const struct raft_status *status,
-						   uint64_t *ret_index)
-{
-	const struct raft_config_member *self = NULL;
-	uint64_t index = status->last_index + 1;
-	while (self == NULL && index > status->base_index) {
-		const struct raft_config *config = raft_config_at(replica->core, index - 1, &index);
-		if (config == NULL)
-			return NULL;
-		self = raft_config_find(config, replica->options.raft.id);
-	}
-	*ret_index = index;
-	return self;
-}
-
-/* The entry of the newest configuration that names this data directory; 0: there is none. A configuration that names only the id may
- * mean an earlier directory. */
-static uint64_t last_named(const struct replica *replica, const struct raft_status *status)
-{
-	uint64_t index = 0;
-	const struct raft_config_member *self = replica_find_self(replica, status, &index);
-	return self != NULL && self->incarnation == replica->incarnation ? index : 0;
-}
-
-/* Another member's committed configuration does not name this one. This member was removed if that configuration is newer than the
- * last one that names it. It may even have the entry that removed it, without knowing that the entry is committed. A member that no
- * configuration names yet may be about to join, while the sender is behind. Only members count whose incarnation this one knows. */
-void replica_on_not_a_member(struct replica *replica, const struct wire_message *wire)
-{
-	const struct raft_config *config = replica_config(replica, NULL);
-	if (replica_note_recovery(replica, wire))
-		return;
-	if (config != NULL && (replica->status.leader != RAFT_NO_MEMBER || wire->not_a_member.config_index == 0)) {
-		replica_note_other_leader(replica, wire); /* the log tells a member with a leader that it is removed */
-		return;
-	}
-	const struct raft_config_member *member = replica_find_member(replica, wire->from);
-	uint64_t named = last_named(replica, &replica->status);
-	if (config == NULL)
-		replica_log_lasting(
-			replica, (struct replica_about){.peer = wire->from}, 4, "not-a-member",
-			"member %llu belongs to a cluster that this one is not part of: 'raftctl member add' "
-			"makes it a member",
-			(unsigned long long)wire->from);
-	else if (named > 0 && member != NULL && member->incarnation == wire->from_incarnation &&
-		 member->incarnation != 0 && wire->not_a_member.config_index > named)
-		replica->membership->removed = true;
-}
-
-static void follow_config(struct replica *replica)
-{
-	struct replica_membership *membership = replica->membership;
-	uint64_t index = 0;
-	const struct raft_config *config = replica_config(replica, &index);
-	if (config == NULL || (membership->followed_config && membership->followed_config_index == index))
-		return;
-	replica_compare_config_file(replica);
-	membership->followed_config = true;
-	membership->followed_config_index = index;
-	for (unsigned k = 0; k < config->n_members; k++)
-		(void)replica_find_peer(replica, config->members[k].id); /* gives it a slot */
-	replica_connect_members(replica, config, replica->now_us + 4 * replica->options.raft.election_timeout_max_us);
-	membership->hello_us = 0; /* is this member one? */
-	replica_note_members(replica);
-}
-
-void replica_membership_start(struct replica *replica)
-{
-	const struct raft_config *founders = &replica->options.founders;
-	replica->membership->hello_us = 0;
-	replica_start_config_file(replica);
-	replica->founding->number = replica->options.seed | 1;
-	for (unsigned k = 0; k < founders->n_members; k++)
-		(void)replica_find_peer(replica, founders->members[k].id);
-	replica_connect_members(replica, founders, UINT64_MAX);
-	follow_config(replica);
-}
-
-/* The configuration knows this member by its directory, not only by its id. */
-static bool is_named(const struct replica *replica)
-{
-	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
-	return self != NULL && self->incarnation != 0;
-}
-
-int replica_tend_membership(struct replica *replica)
-{
-	struct replica_membership *membership = replica->membership;
-	follow_config(replica);
-	replica_tend_connections(replica);
-	replica_report_differences(replica);
-	replica_tend_other_founding(replica);
-	int r = replica_correct_endpoints(replica);
-	if (r < 0)
-		return r;
-	if (replica->status.member && replica->status.leader != RAFT_NO_MEMBER && is_named(replica)) {
-		membership->hello_us = UINT64_MAX;
-		return 0;
-	}
-	/* A member without a leader says hello as well: it may have been removed while it was down. */
-	if (membership->hello_us == UINT64_MAX)
-		membership->hello_us = replica->now_us + HELLO_US;
-	if (replica->now_us < membership->hello_us)
-		return 0;
-	membership->hello_us =
-		replica->now_us + (replica->status.member && is_named(replica) ? NOT_A_MEMBER_US : HELLO_US);
-	replica_number_hellos(replica);
-	hello_all(replica);
-	return replica_tend_founding(replica);
-}
-
-/* A new directory ------------------------------------------------------------------------------------- */
-
-/*
- * Members that come back with another data directory than the one that the configuration names. Such a member has lost its vote, its promises
- * and its log. The leader makes it a joining member under the new incarnation.
- *
- * A hello does not prove that the directory is in use: it may be old, and its directory may have been replaced since. An answer may be old,
- * too. A mistake would take the vote of a voter that lacks nothing. So the leader begins a new number for appends after the hello, and
- * waits for an answer to that number. README.md, "A member with a new directory", has all conditions.
- */
-
-/* No member can be given another directory then: this leader steps down. */
-bool replica_unseats(const struct replica *replica, const struct wire_message *wire)
-{
-	return wire->type == WIRE_APPEND_REPLY && replica_leads(replica) &&
-	       wire->term > replica->status.hard_state.term;
-}
-
-/* The core counts each message that it accepts as a sign of life, whatever directory sent it. This counts only those of the directory
- * that the configuration names. */
-void replica_note_named(struct replica *replica, const struct wire_message *wire)
-{
-	const struct raft_config_member *member = replica_find_member(replica, wire->from);
-	struct replica_peer *peer = replica_find_peer(replica, wire->from);
-	if (peer == NULL || member == NULL || member->incarnation == 0 || member->incarnation != wire->from_incarnation)
-		return;
-	peer->named_us = replica->now_us;
-	if (wire->type == WIRE_APPEND_REPLY && !wire->append_reply.rejected)
-		peer->lost_clients = wire->append_reply.lost_clients; /* reach.c */
-}
-
-/* The directory that the configuration names is still in use. A second one with the same id is then a mistake. */
-static bool is_in_contact(const struct replica *replica, const struct replica_peer *peer)
-{
-	return peer->named_us > 0 && replica->now_us < peer->named_us + replica->options.raft.election_timeout_max_us;
-}
-
-/* An answer from an earlier term counts for nothing: another directory may have taken this one's place since. */
-static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
-{
-	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term &&
-	       wire->append_reply.round >= peer->returned.round;
-}
-
-/* The answer may have been on its way while the configured directory came back. A directory that is in use answers the next append,
- * too. */
-static bool is_late(const struct replica *replica, const struct replica_peer *peer)
-{
-	return replica->now_us >= peer->returned.numbered_us + replica->options.raft.election_timeout_max_us;
-}
-
-int replica_on_foreign_answer(struct replica *replica, const struct wire_message *wire)
-{
-	uint64_t index = 0;
-	struct replica_peer *peer = replica_find_peer(replica, wire->from);
-	const struct raft_config *config = replica_config(replica, &index);
-	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
-		return 0;
-	/* A directory that was this member's earlier may follow this leader and say no hello. It answers a hello with one. */
-	replica_greet(replica, peer);
-	if (!is_expected(peer, wire, replica->status.hard_state.term) || is_in_contact(replica, peer))
-		return 0;
-	if (peer->named_us >= peer->returned.numbered_us || is_late(replica, peer)) {
-		expect_answer(replica, peer, wire->from_incarnation, wire->term);
-		return 0;
-	}
-	peer->returned = (struct replica_returned){0};
-	return take_incarnation(replica, config, index, wire);
-}
+#define HELLO_US 200000u	     /* a member that no configuration names says hello at this interval */
+#define LEADERLESS_HELLO_US 1000000u /* and a named member without a leader at this one */
+#define TELL_US 1000000u	     /* the shortest interval at which a peer is told that it is no member */
 
 /* Changes --------------------------------------------------------------------------------------------- */
 
@@ -342,12 +44,12 @@ static int result_from_change(int r)
 	return r;
 }
 
-int replica_propose_config(struct replica *replica, const struct raft_config *config, uint64_t previous_index,
-			   uint64_t *ret_index)
+int replica_propose_config(struct replica *replica, const struct raft_config *config, uint64_t *ret_index)
 {
 	struct raft_event event = {.type = RAFT_EVENT_CONFIG,
 				   .now_us = replica->now_us,
-				   .config = {.config = config, .previous_index = previous_index}};
+				   .config = {.config = config, .previous_index = replica->status.config_index}};
+
 	if (!storage_has_room(replica->storage) || !replica_has_room(replica, &event))
 		return REPLICATOR_E_DISK_FULL;
 	return result_from_change(replica_step(replica, &event, NULL, ret_index));
@@ -372,7 +74,7 @@ static bool uses(const struct raft_config_member *member, const char *endpoint)
 	       (strcmp(member->peer_endpoint, endpoint) == 0 || strcmp(member->client_endpoint, endpoint) == 0);
 }
 
-/* Two members with one address: the others would take one for the other, and could lose their majority without a way back. */
+/* Two members must not have one address: the others would confuse them, and could lose their majority without a way back. */
 static bool endpoint_is_taken(const struct raft_config *config, const struct raft_config_member *member)
 {
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -413,35 +115,242 @@ static int change_config(struct raft_config *config, const struct replicator_cha
 	return raft_config_set(config, &member) ? 0 : REPLICATOR_E_MEMBERSHIP;
 }
 
-static void log_change(const struct replica *replica, const struct replicator_change *change, uint64_t index)
-{
-	static const char *const did[] = {[REPLICATOR_ADD] = "added",
-					  [REPLICATOR_REMOVE] = "removed",
-					  [REPLICATOR_PROMOTE] = "a voter once it has caught up",
-					  [REPLICATOR_MOVE] = "moved"};
-	replica_log_about(replica, (struct replica_about){index, change->id}, 5, "membership-change",
-			  "entry %llu changes the membership: member %llu is %s", (unsigned long long)index,
-			  (unsigned long long)change->id, did[change->type]);
-}
-
 int replica_change(struct replica *replica, const struct replicator_change *change, uint64_t now_us, uint64_t wall_ms,
 		   uint64_t *ret_index)
 {
-	uint64_t index = 0;
-	const struct raft_config *current = replica_config(replica, &index);
+	static const char *const outcomes[] = {[REPLICATOR_ADD] = "added",
+					       [REPLICATOR_REMOVE] = "removed",
+					       [REPLICATOR_PROMOTE] = "a voter once it has caught up",
+					       [REPLICATOR_MOVE] = "moved"};
+
 	if (replica->failed != 0)
 		return replica->failed;
 	replica->now_us = now_us;
 	replica->wall_ms = wall_ms;
-	if (!replica_leads(replica) || current == NULL || replica_is_former(replica))
+	if (!replica_leads(replica) || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
-	if (change->if_index != 0 && change->if_index != index)
+	if (change->if_index != 0 && change->if_index != replica->status.config_index)
 		return REPLICATOR_E_STALE;
-	struct raft_config config = *current;
+	struct raft_config config = *replica_config(replica);
 	int r = change_config(&config, change);
 	if (r == 0)
-		r = replica_propose_config(replica, &config, index, ret_index);
+		r = replica_propose_config(replica, &config, ret_index);
 	if (r == 0)
-		log_change(replica, change, *ret_index);
+		replica_log_about(replica, (struct replica_about){*ret_index, change->id}, 5, "membership-change",
+				  "entry %llu changes the membership: member %llu is %s",
+				  (unsigned long long)*ret_index, (unsigned long long)change->id,
+				  outcomes[change->type]);
 	return r;
+}
+
+/* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */
+
+/* Makes the sender a joining member with its new directory, in one change (../../raft/README.md says why that is safe). If the change
+ * cannot be made now, the next hello and the answer after it lead here again. */
+static int take_incarnation(struct replica *replica, const struct wire_message *wire)
+{
+	struct raft_config config = *replica_config(replica);
+	struct raft_config_member member = *raft_config_find(&config, wire->from);
+	uint64_t before = member.incarnation;
+
+	member.incarnation = wire->from_incarnation;
+	if (before != 0 && member.role == RAFT_MEMBER_VOTER)
+		member.role = RAFT_MEMBER_JOINING;
+	bool set = raft_config_set(&config, &member);
+	raft_assert(set); /* it replaces a member */
+	int r = replica_propose_config(replica, &config, NULL);
+	if (r == 0 && before != 0)
+		replica_log_about(replica, (struct replica_about){.peer = wire->from}, 4, "incarnation-changed",
+				  "member %llu came back with another data directory: it rejoins as a learner",
+				  (unsigned long long)wire->from);
+	return r < 0 ? r : 0;
+}
+
+/* Begins a new round of appends. Only an answer to that round shows that the directory is in use now. */
+static void expect_answer(struct replica *replica, struct replica_peer *peer, uint64_t incarnation)
+{
+	peer->returned = (struct replica_returned){.incarnation = incarnation,
+						   .term = replica_term(replica),
+						   .round = raft_number_appends(replica->core),
+						   .numbered_us = replica->now_us};
+}
+
+static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, uint64_t term)
+{
+	return peer->returned.incarnation == incarnation && peer->returned.term == term;
+}
+
+/* An answer from an earlier term counts for nothing: another directory may have taken this one's place since. */
+static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
+{
+	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term &&
+	       wire->append_reply.round >= peer->returned.round;
+}
+
+int replica_probe_directory(struct replica *replica, const struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+	struct replica_peer *peer = frame->peer;
+	uint64_t timeout_us = replica->options.raft.election_timeout_max_us;
+
+	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
+		return 0;
+	/* A directory that was this member's earlier may follow this leader and say no hello. It answers a hello with one. */
+	replica_greet(replica, peer);
+	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
+	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
+		return 0;
+	/* The answer may have been on its way while the configured directory came back. A directory in use answers the next round, too. */
+	if (peer->named_us >= peer->returned.numbered_us ||
+	    replica->now_us >= peer->returned.numbered_us + timeout_us) {
+		expect_answer(replica, peer, wire->from_incarnation);
+		return 0;
+	}
+	peer->returned = (struct replica_returned){0};
+	return take_incarnation(replica, wire);
+}
+
+/* Removed members ------------------------------------------------------------------------------------- */
+
+void replica_tell_outsider(struct replica *replica, const struct replica_frame *frame, uint64_t config_index)
+{
+	struct wire_message wire = replica_wire_message(replica, WIRE_NOT_A_MEMBER, frame->wire.from);
+
+	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->told_us, TELL_US))
+		return;
+	if (frame->wire.identity != 0)
+		wire.identity = replica->identity; /* the sender can read it, though it may never have said hello */
+	wire.term = replica_leader_directory(replica);
+	wire.not_a_member.config_index = config_index;
+	replica_send_wire(replica, &wire);
+}
+
+/* A removed member whose key was removed, too, cannot ask. But it still accepts connections, so it is told as soon as one is up. */
+void replica_on_peer_up(struct replica *replica, uint64_t id)
+{
+	const struct replica_frame unasked = {.wire.from = id, .peer = replica_find_peer(replica, id)};
+	const struct raft_status *status = &replica->status;
+
+	replica_send_hello(replica, id);
+	if (status->config_index != 0 && !status->config_pending && replica_find_member(replica, id) == NULL &&
+	    status->leader != RAFT_NO_MEMBER && status->leader != id)
+		replica_tell_outsider(replica, &unasked, status->config_index);
+}
+
+const struct raft_config_member *replica_find_self(const struct replica *replica, uint64_t *ret_index)
+{
+	const struct raft_config_member *self = NULL;
+
+	*ret_index = replica->status.last_index + 1;
+	while (self == NULL && *ret_index > replica->status.base_index) {
+		const struct raft_config *config = raft_config_at(replica->core, *ret_index - 1, ret_index);
+		if (config == NULL)
+			return NULL;
+		self = raft_config_find(config, replica->options.raft.id);
+	}
+	return self;
+}
+
+/* The sender's committed configuration does not name this member. This member was removed if that configuration is newer than the last one
+ * that names its directory. A directory that no configuration names yet may be about to join, while the sender is behind. A member with a
+ * leader learns of its removal from the log. */
+void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame)
+{
+	uint64_t named_index;
+	const struct raft_config_member *self = replica_find_self(replica, &named_index);
+
+	if (replica_config(replica) == NULL)
+		replica_log_lasting(replica, (struct replica_about){.peer = frame->wire.from}, 4, "not-a-member",
+				    "member %llu belongs to a cluster that this one is not part of: 'raftctl member "
+				    "add' makes it a member",
+				    (unsigned long long)frame->wire.from);
+	else if (frame->sender == SENDER_MEMBER && replica->status.leader == RAFT_NO_MEMBER && self != NULL &&
+		 self->incarnation == replica->incarnation && frame->wire.not_a_member.config_index > named_index)
+		replica->is_removed = true;
+}
+
+/* Hellos ---------------------------------------------------------------------------------------------- */
+
+int replica_on_hello(struct replica *replica, const struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+	struct replica_peer *peer = frame->peer;
+
+	if (peer == NULL)
+		return replica_note_level(replica, frame) ? 0 : replica->failed;
+	peer->hello.heard_us = replica->now_us;
+	peer->hello.incarnation = wire->from_incarnation;
+	peer->hello.number = wire->term;
+	peer->hello.blank = wire->hello.blank;
+	/* The peer may have been away for long. Frames to it should not wait for the next attempt to connect. */
+	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
+		replica->transport->ops->connect_now(replica->transport, wire->from);
+	replica_greet(replica, peer); /* so a program that is too old learns why */
+	bool works_together = replica_note_level(replica, frame);
+	bool is_outsider = frame->sender == SENDER_LISTED || frame->sender == SENDER_STRANGER;
+	if (is_outsider && replica->status.config_index != 0 && !replica->status.config_pending)
+		replica_tell_outsider(replica, frame, replica->status.config_index);
+	if (!works_together)
+		return replica->failed;
+	if (frame->sender != SENDER_STRANGER)
+		replica_offer_keys(replica, peer);
+	if (!replica_leads(replica) || wire->from_incarnation == 0)
+		return 0;
+	if (frame->sender == SENDER_INVITED)
+		return take_incarnation(replica, wire);
+	if (frame->sender == SENDER_OTHER_DIRECTORY && !is_awaited(peer, wire->from_incarnation, replica_term(replica)))
+		expect_answer(replica, peer, wire->from_incarnation);
+	return 0;
+}
+
+static void follow_config(struct replica *replica)
+{
+	if (replica->followed_config_index == replica->status.config_index || replica_config(replica) == NULL)
+		return;
+	replica->followed_config_index = replica->status.config_index;
+	replica_connect_members(replica, replica_config(replica), ENDPOINT_LOG);
+	replica->membership->hello_us = 0; /* the configuration may not name this member */
+	if (replica->level_look_us == UINT64_MAX)
+		replica->level_look_us = replica->now_us; /* the leader may have to ask a new member for its levels */
+}
+
+void replica_membership_start(struct replica *replica)
+{
+	replica->followed_config_index = UINT64_MAX;
+	replica->founding_number = replica->options.seed | 1;
+	replica->connections->review_us = UINT64_MAX;
+	replica->connections->settled_us = replica->now_us;
+	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
+	follow_config(replica);
+	/* A member that is alone can always lead: it takes the endpoints of its file at once. */
+	replica->connections->doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
+}
+
+int replica_tend_membership(struct replica *replica)
+{
+	struct replica_membership *membership = replica->membership;
+
+	follow_config(replica);
+	replica_look_for_other_clusters(replica);
+	int r = replica_tend_connections(replica);
+	if (r < 0)
+		return r;
+	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
+	bool is_named = replica->status.member && self != NULL && self->incarnation != 0;
+	if (is_named && replica->status.leader != RAFT_NO_MEMBER) {
+		membership->hello_us = UINT64_MAX;
+		return 0;
+	}
+	/* A member without a leader says hello as well: it may have been removed while it was down. */
+	if (membership->hello_us == UINT64_MAX)
+		membership->hello_us = replica->now_us + HELLO_US;
+	if (replica->now_us < membership->hello_us)
+		return 0;
+	membership->hello_us = replica->now_us + (is_named ? LEADERLESS_HELLO_US : HELLO_US);
+	replica_number_hellos(replica);
+	const struct raft_config *config = replica_config_or_file(replica);
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (config->members[k].id != replica->options.raft.id)
+			replica_send_hello(replica, config->members[k].id);
+	return replica_tend_founding(replica);
 }

@@ -148,7 +148,7 @@ static int restoring_end(struct replica *replica)
 	restoring_close(replica);
 	if (r == 0) {
 		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
-		replica->applying->applied_ms = restoring->time_ms;
+		replica->applied_ms = restoring->time_ms;
 		replica->submitted->applied_runs = restoring->runs;
 		replica->taking->known_index = restoring->index;
 	}
@@ -274,7 +274,7 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_c
 		return r == REPLICA_E_REFUSED ? r : replica_result_from_storage(r);
 	*ret_config = replica->installing->restoring.config;
 	*ret_config_index = replica->installing->restoring.config_index;
-	replica->applying->applied = index;
+	replica->applied = index;
 	return 0;
 }
 
@@ -428,15 +428,15 @@ static int install(struct replica *replica, struct replica_receiving received)
  * takes as well. */
 static int finish(struct replica *replica, const struct raft_event *event)
 {
-	uint64_t index = event->snapshot.index, applied_before = replica->applying->applied;
+	uint64_t index = event->snapshot.index, applied_before = replica->applied;
 	int r = restoring_end(replica);
 	if (r != 0)
 		return give_up(replica, r);
 	r = replica_step(replica, event, NULL, NULL);
 	if (r < 0)
 		return r;
-	raft_assert(r == RAFT_OK && replica->status.base_index == index && replica->applying->applied < index);
-	replica->applying->applied = index;
+	raft_assert(r == RAFT_OK && replica->status.base_index == index && replica->applied < index);
+	replica->applied = index;
 	replica->installing->refused = (struct replica_refused){0};
 	replica->installing->n_installed++;
 	/* An offer of a newer one may be under way from a leader that does not know this yet. */
@@ -507,7 +507,7 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	struct replica_receiving *receiving = &replica->installing->receiving;
 	uint64_t wanted = 0;
 	if (replica->machine->restore_begin == NULL || replica->installing->restoring.reader != NULL ||
-	    wire->term < replica->status.hard_state.term || replica_leads(replica) ||
+	    wire->term < replica_term(replica) || replica_leads(replica) ||
 	    wire->snapshot_offer.index <= replica->status.commit)
 		return 0;
 	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
@@ -586,7 +586,7 @@ void replica_drop_outrun(struct replica *replica)
 {
 	struct storage_snapshot_progress progress;
 	storage_received(replica->storage, &progress);
-	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.index > replica->applying->applied)
+	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.index > replica->applied)
 		return;
 	storage_receive_abort(replica->storage);
 	receiving_end(replica);
@@ -598,7 +598,7 @@ void replica_drop_unloaded(struct replica *replica)
 {
 	struct replica_installing *installing = replica->installing;
 	uint64_t older = 0, term;
-	if (installing->unloaded_index == 0 || installing->unloaded_index > replica->applying->applied)
+	if (installing->unloaded_index == 0 || installing->unloaded_index > replica->applied)
 		return;
 	(void)storage_snapshot_keeps(replica->storage, &older, &term);
 	if (installing->unloaded_index > replica->status.durable_index || older < replica->status.base_index)
@@ -628,7 +628,7 @@ bool replica_make_way_for_entries(struct replica *replica)
 {
 	if (replica_is_restoring(replica))
 		return false;
-	if (replica->applying->applied < replica->applying->commit)
+	if (replica->applied < replica->status.commit)
 		replica_ahead_drop(replica);
 	return true;
 }
@@ -662,7 +662,7 @@ static bool begin(struct replica *replica, const struct storage_received_block *
 {
 	struct replica_ahead *ahead = &replica->installing->ahead;
 	replica_ahead_drop(replica);
-	if (replica->applying->applied > 0 || replica_is_restoring(replica) ||
+	if (replica->applied > 0 || replica_is_restoring(replica) ||
 	    replica->machine->restore_begin(replica->machine_arg, block->index) != 0)
 		return false;
 	*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};

@@ -88,7 +88,7 @@ static bool has_news(const struct replica *replica, struct storage_snapshot_info
 {
 	*ret_newest = (struct storage_snapshot_info){0};
 	bool any = storage_snapshot_newest(replica->storage, ret_newest);
-	return replica->applying->applied > 0 && (!any || replica->applying->applied > ret_newest->index);
+	return replica->applied > 0 && (!any || replica->applied > ret_newest->index);
 }
 
 static bool is_due(const struct replica *replica)
@@ -99,9 +99,9 @@ static bool is_due(const struct replica *replica)
 	if (newest.index < replica->status.base_index)
 		return true; /* the one that the log begins behind is damaged: a start would have nothing to begin with */
 	if (replica->taking->wanted || newest.index < replica->damage->at ||
-	    (newest.index < replica->damage->until && replica->applying->applied >= replica->damage->until))
+	    (newest.index < replica->damage->until && replica->applied >= replica->damage->until))
 		return true;
-	if (storage_needs_compaction(replica->storage, replica->applying->applied))
+	if (storage_needs_compaction(replica->storage, replica->applied))
 		return true; /* the disk may be too small for the log to reach its share */
 	return log_bytes(replica) >= log_share(replica, &newest);
 }
@@ -148,7 +148,7 @@ _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONF
 static int taking_begin(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
-	uint64_t index = replica->applying->applied;
+	uint64_t index = replica->applied;
 	struct storage_snapshot_begin begin = {.index = index, .term = raft_term_at(replica->core, index)};
 	const struct raft_config *config = raft_config_at(replica->core, index, &begin.config_index);
 	begin.level = config != NULL ? config->level : RAFT_LEVEL_MIN;
@@ -159,7 +159,7 @@ static int taking_begin(struct replica *replica)
 	begin.config = taking->buf; /* free until the first slice is read; the storage copies it */
 	if (taking->buf != NULL)
 		begin.config_size = snapshot_meta_encode_with_runs(
-			replica->applying->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
+			replica->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
 	taking->snapshot = taking->buf != NULL ? replica->machine->snapshot_take(replica->machine_arg) : NULL;
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
@@ -245,7 +245,7 @@ static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_
 {
 	struct storage_snapshot_info newest;
 	uint64_t known = replica->taking->known_index;
-	bool needs_room = storage_needs_compaction(replica->storage, replica->applying->applied);
+	bool needs_room = storage_needs_compaction(replica->storage, replica->applied);
 	bool has_newest =
 		(needs_room || replica->damage->until != 0) && storage_snapshot_newest(replica->storage, &newest);
 	bool skips_damage = has_newest && replica->damage->until != 0 && newest.index >= replica->damage->at;
@@ -263,7 +263,7 @@ static int compact(struct replica *replica)
 	if (!is_superfluous(replica, &index, &term))
 		return 0;
 	/* What the log's own disk does not hold yet would rest on that one file alone. */
-	if (index > replica->applying->applied || index > replica->status.durable_index)
+	if (index > replica->applied || index > replica->status.durable_index)
 		return 0;
 	/* A start begins behind the newest snapshot, and the log on the disk farther back: a member that is started again after each snapshot
 	 * has to let go of that, too. */
