@@ -11,37 +11,32 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct lines {
-	char *text; /* REPLICATOR_MESSAGE_MAX bytes */
-	size_t len;
-};
-
-static void add_line(void *arg, const char *line)
+void mistakes_add(void *arg, const char *line)
 {
-	struct lines *lines = arg;
-	size_t room = REPLICATOR_MESSAGE_MAX - lines->len;
-	int n = snprintf(lines->text + lines->len, room, "%s%s", lines->len > 0 ? "\n" : "", line);
+	struct mistakes *mistakes = arg;
+	size_t room = REPLICATOR_MESSAGE_MAX - mistakes->len;
+	int n = snprintf(mistakes->text + mistakes->len, room, "%s%s", mistakes->len > 0 ? "\n" : "", line);
 
 	raft_assert(n >= 0);
-	lines->len += (size_t)n < room ? (size_t)n : room - 1;
+	mistakes->len += (size_t)n < room ? (size_t)n : room - 1;
 }
 
 /* The list of accepted keys, and this member's own. */
 static int read_files(const struct member_keys *keys, struct keyring **ret_ring, struct transport_keys *ret_zmq,
 		      char *message)
 {
-	struct lines lines = {.text = message};
+	struct mistakes mistakes = {.text = message};
 	char path[KEY_PATH_SIZE], own_name[40], why[KEY_WHY_SIZE];
 
 	message[0] = '\0';
 	if (key_path(keys->config_path, "authorized_keys", path) == NULL)
 		return -ENAMETOOLONG;
-	if (keyring_read(path, ret_ring, add_line, &lines) != 0)
+	if (keyring_read(path, ret_ring, mistakes_add, &mistakes) != 0)
 		return REPLICATOR_E_CONFIG;
 	(void)snprintf(own_name, sizeof(own_name), "member-%" PRIu64 ".key", keys->id);
 	if (curve_load(keys->config_path, *ret_ring, own_name, true, ret_zmq, why) == 0)
 		return 0;
-	add_line(&lines, why);
+	mistakes_add(&mistakes, why);
 	*ret_ring = keyring_free(*ret_ring);
 	return REPLICATOR_E_CONFIG;
 }
@@ -167,26 +162,28 @@ static const struct key_line *find_pair(const struct keyring *ring, const char *
 static int read_texts(const struct replicator_keys *texts, uint64_t id, struct keyring **ret_ring,
 		      struct transport_keys *ret_zmq, char *message)
 {
-	struct lines lines = {.text = message};
+	struct mistakes mistakes = {.text = message};
 	struct transport_keys zmq = {.serves = true};
 
 	message[0] = '\0';
-	if (keyring_parse("authorized", texts->authorized != NULL ? texts->authorized : "", ret_ring, add_line,
-			  &lines) != 0)
+	if (keyring_parse("authorized", texts->authorized != NULL ? texts->authorized : "", ret_ring, mistakes_add,
+			  &mistakes) != 0)
 		return REPLICATOR_E_CONFIG;
 	const struct key_line *cluster = find_pair(*ret_ring, texts->cluster_private, &zmq.server_private);
 	const struct key_line *own = find_pair(*ret_ring, texts->member_private, &zmq.own_private);
 	if (cluster == NULL || cluster->role != KEY_CLUSTER) {
-		add_line(&lines, "cluster_private: wanted is the private key for a line 'cluster' of authorized");
+		mistakes_add(&mistakes,
+			     "cluster_private: wanted is the private key for a line 'cluster' of authorized");
 	} else if (own == NULL || own->role != KEY_MEMBER || own->member != id) {
-		add_line(&lines, "member_private: wanted is the private key for this member's line of authorized");
+		mistakes_add(&mistakes,
+			     "member_private: wanted is the private key for this member's line of authorized");
 	} else {
 		zmq.own_public = own->key;
 		zmq.n_cluster_keys = keyring_cluster_keys(*ret_ring, zmq.cluster_keys);
 		*ret_zmq = zmq;
 	}
 	explicit_bzero(&zmq, sizeof(zmq));
-	if (lines.len == 0)
+	if (mistakes.len == 0)
 		return 0;
 	*ret_ring = keyring_free(*ret_ring);
 	return REPLICATOR_E_CONFIG;

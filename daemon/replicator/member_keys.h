@@ -1,8 +1,6 @@
 /*
- * The keys of one member: which of its ports use them, its private keys, and whose keys it accepts. All of it is read from
- * raft.conf and the files beside it. The replicator has one for the members' ports, raftd one for the clients'.
- *
- * What this must not know: a running member.
+ * The keys of one member: its private keys, which of its ports use them, and whose keys it accepts. The replicator has one struct
+ * member_keys for the members' port, raftd one for the clients' port. The list in the cluster's log is kept by members/access_keys.c.
  */
 #ifndef RAFT_KV_MEMBER_KEYS_H
 #define RAFT_KV_MEMBER_KEYS_H
@@ -34,7 +32,7 @@ struct replica_keys {
 	bool log_has_list;	  /* the configuration in force has a list, and it counts here */
 	uint64_t fitting_version; /* of the oldest list seen that has a key of this member; 0: none was seen */
 	bool confirmed;		  /* `list` is at least as new as the cluster's was when this member started */
-	bool leader_answered;	  /* to the question of this member for its list */
+	bool leader_answered;	  /* the leader has answered this member's question for its list */
 	uint64_t confirm_us;	  /* that question is not repeated before this time */
 
 	/* What `list` and `accepted` were made from. */
@@ -65,6 +63,13 @@ int replica_change_keys(struct replica *replica, const struct keyring *next, uin
 
 /* The keys of this host -------------------------------------------------------------------------------- */
 
+/* Collects the mistakes of a configuration, one a line. */
+struct mistakes {
+	char *text; /* REPLICATOR_MESSAGE_MAX bytes */
+	size_t len;
+};
+void mistakes_add(void *arg, const char *line); /* arg: a struct mistakes */
+
 struct member_keys {
 	char *config_path; /* NULL: the program has given the keys as texts */
 	uint64_t id;
@@ -79,7 +84,7 @@ struct member_keys {
  * negative errno: message (REPLICATOR_MESSAGE_MAX bytes) has the reasons, one a line. */
 int member_keys_new(const char *config_path, const struct config *config, uint64_t id, unsigned roles,
 		    struct member_keys **ret, char *message) __attribute__((warn_unused_result));
-/* The same for a program that gives its keys as texts. Only members' keys are accepted. */
+/* As member_keys_new, for a program that gives its keys as texts. Only members' keys are accepted. */
 struct replicator_keys;
 int member_keys_from_texts(const struct replicator_keys *texts, const struct config *config, uint64_t id,
 			   struct member_keys **ret, char *message) __attribute__((warn_unused_result));
@@ -98,8 +103,7 @@ int member_keys_reload(struct member_keys *keys, struct keyring **ret_file, char
  * the next call tries again. */
 bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_force);
 
-/* For raftd: the functions of access_keys.h. Programs that embed the library have no way to change a list in the log, so they keep
- * authorized_keys. */
+/* For raftd: the replica's functions above. Other programs have no way to change a list in the log, so they keep authorized_keys. */
 struct replicator;
 void replicator_keep_keys_in_log(struct replicator *replicator);
 const struct replica_keys *replicator_get_keys(const struct replicator *replicator);

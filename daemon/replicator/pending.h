@@ -1,5 +1,5 @@
 /*
- * What a leader's callers wait for: proposals by index, reads by id. Plain queues; no knowledge of Raft.
+ * Queues of proposals and reads that wait for their answers. They know nothing of Raft.
  */
 #ifndef RAFT_KV_PENDING_H
 #define RAFT_KV_PENDING_H
@@ -21,8 +21,8 @@ struct pending_read {
 	uint64_t read_index; /* UINT64_MAX while leadership is not confirmed */
 	uint64_t ticket;
 	bool failed;	/* leadership was lost first */
-	bool leased;	/* it is confirmed by a lease, not by a round */
-	bool submitted; /* it has no ticket: submit_leader.c knows who asked */
+	bool leased;	/* a lease has confirmed the read, not a round */
+	bool submitted; /* a member has submitted the read, so it has no ticket */
 };
 
 /* First-in first-out ring of fixed-size elements that grows by doubling. Zero-initialise, set element_size. */

@@ -12,7 +12,7 @@
 
 /* A replica and its parts, in one piece of memory. */
 struct replica_parts {
-	struct replica replica; /* the first one: its address is that of all */
+	struct replica replica; /* first, so that freeing the replica frees all parts */
 	struct replica_clock clock;
 	struct replica_connections connections;
 	struct replica_damage damage;
@@ -96,7 +96,6 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica->machine_arg = arg;
 	replica_requests_start(replica);
 	replica_submitted_start(replica);
-	replica_submitters_start(replica);
 	replica->entries = malloc(WIRE_ENTRIES_MAX * sizeof *replica->entries);
 	replica->sizes = malloc(WIRE_ENTRIES_MAX * sizeof *replica->sizes);
 	replica->warnings = replica_warnings_new();
@@ -126,13 +125,11 @@ struct replica *replica_free(struct replica *replica)
 		replica->transport->ops->close(replica->transport);
 	replica_keys_fini(replica);
 	replica_taking_fini(replica);
-	replica_sending_fini(replica);
 	replica_installing_fini(replica);
 	storage_free(replica->storage);
 	raft_free(replica->core);
 	replica_requests_fini(replica);
 	replica_submitted_fini(replica);
-	replica_submitters_fini(replica);
 	free(replica->every_entry);
 	free(replica->warnings);
 	free(replica->entries);
@@ -143,7 +140,7 @@ struct replica *replica_free(struct replica *replica)
 
 /* One turn -------------------------------------------------------------------------------------------- */
 
-/* What this member does besides following the log. */
+/* Everything that a member does besides following the log. */
 static int replica_tend(struct replica *replica)
 {
 	replica_tend_warnings(replica);
@@ -183,7 +180,7 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 		r = replica_note_durable(replica);
 	if (r == 0)
 		r = replica_receive(replica);
-	if (r == 0) /* in every turn: a busy leader's deadline moves on for ever */
+	if (r == 0) /* in every turn, because a busy leader's tick never comes */
 		r = replica_watch_disk(replica);
 	if (r == 0)
 		r = replica_tick(replica);
@@ -192,7 +189,7 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 	if (r == 0) {
 		/* What the steps queued goes to the disk before the time-consuming part. */
 		r = storage_process(replica->storage, now_us);
-		/* A write that has ended meanwhile took its signal with it: the core is told in the next turn, at once. */
+		/* That call has consumed the signal of writes that ended meanwhile. So the next turn must come at once. */
 		replica->work_left |= replica_has_durable_news(replica);
 	}
 	if (r == 0)
@@ -208,7 +205,7 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 	if (r == 0 && replica->machine->leader_changed != NULL)
 		replica_tell_leader_news(replica);
 	if (r == 0)
-		r = replica->failed; /* found out somewhere deep in this turn */
+		r = replica->failed; /* a function without a result may have set it */
 	if (r == 0 && replica->is_removed)
 		r = REPLICATOR_E_REMOVED;
 	replica->failed = r;

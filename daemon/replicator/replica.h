@@ -15,14 +15,14 @@
 struct replica_options {
 	uint64_t cluster;
 	uint64_t seed;
-	struct raft_config
-		founders; /* by the configuration file: whom to found the cluster with; roles do not matter */
-	uint64_t snapshot_log_bytes;   /* a snapshot is due when the log since the last one is larger than this … */
-	uint32_t snapshot_log_percent; /* … and than this share of the last snapshot */
-	uint64_t checkpoint_entries; /* states are compared at every multiple of this index; 0: the usual; all alike */
-	uint32_t apply_entries_max;  /* in one call of replica_process; 0: the usual */
-	unsigned level_max;	     /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
-	unsigned level_limit;	     /* this member lets the cluster rise no further; 0: as far as it knows */
+	struct raft_config founders;   /* the members of the configuration file; their roles do not matter */
+	uint64_t snapshot_log_bytes;   /* a snapshot is due when the log since the last one is larger than this */
+	uint32_t snapshot_log_percent; /* and larger than this share of the last snapshot */
+	uint64_t
+		checkpoint_entries; /* states are compared at multiples of this index, which all members share; 0: 1024 */
+	uint32_t apply_entries_max; /* in one call of replica_process; 0: the usual */
+	unsigned level_max;	    /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
+	unsigned level_limit;	    /* this member lets the cluster rise no further; 0: as far as it knows */
 	/* In place of the machine's log, for a program of release 0.1; NULL: it is a later one. */
 	void (*log_0_1)(void *arg, int level, const char *event, const char *text);
 	bool heal; /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
@@ -39,7 +39,7 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 		 char *message) __attribute__((warn_unused_result));
 struct replica *replica_free(struct replica *replica);
 
-/* The member is about to stop, at now_us: what it promised before its start need not be remembered any more if it is over. */
+/* Called before the member stops. If the promises from before its start are over, the directory forgets them. */
 void replica_end_promises(struct replica *replica, uint64_t now_us);
 
 /* Does all that is due at now_us. wall_ms: the wall clock, for the time in entries. Results as replicator_process. */
@@ -60,7 +60,7 @@ int replica_submit(struct replica *replica, const struct replicator_command *com
 int replica_submit_read(struct replica *replica, uint64_t ticket, uint64_t now_us) __attribute__((warn_unused_result));
 void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us);
 int replica_compare_every_entry(struct replica *replica) __attribute__((warn_unused_result));
-/* The owner says that the last call of replica_process took so long: it is reported. */
+/* Reports that the last call of replica_process took took_us. */
 void replica_note_slow_turn(const struct replica *replica, uint64_t took_us);
 /* The time that an entry would carry which is proposed now. */
 uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall_ms);

@@ -1,6 +1,5 @@
 /*
- * The embeddable replicator in a real process: configuration, descriptors, clocks and randomness around a replica.
- * What a member does is in replica.c; here is only when and with what.
+ * The library's interface: descriptors, clocks and callers in a real process around a replica. What a member does is in replica.c.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
@@ -41,11 +40,11 @@ struct replicator {
 	struct replica *replica;
 	struct transport *transport;	   /* the replica's */
 	struct member_keys *keys;	   /* NULL: no port uses keys */
-	struct replicator_machine machine; /* as much of it as the program knows; the rest is NULL */
-	unsigned forks;			   /* before it was made */
+	struct replicator_machine machine; /* the functions that the program knows; the others are NULL */
+	unsigned forks;			   /* n_forks when this replicator was made */
 	int epoll_fd;
 	int timer_fd;
-	uint64_t armed_us;    /* when the timer fires, or did, and is readable since; UINT64_MAX: not armed */
+	uint64_t armed_us;    /* when the timer fires or has fired; UINT64_MAX: it is not armed */
 	uint64_t patience_us; /* the longest election timeout */
 	uint64_t reminder_us; /* the timer fires then at the latest, if that is in the future: see end_request */
 	bool is_in_call;      /* a call that finds this set comes from a function of the machine */
@@ -111,21 +110,6 @@ const char *replicator_result_name(int result)
 	return result < 0 ? strerror(-result) : "unknown result";
 }
 
-/* Collects the mistakes of the configuration, one a line. */
-struct report {
-	char *message;
-	size_t used;
-};
-
-static void report_line(void *arg, const char *line)
-{
-	struct report *report = arg;
-	size_t room = REPLICATOR_MESSAGE_MAX - report->used;
-	int n = snprintf(report->message + report->used, room, "%s%s", report->used > 0 ? "\n" : "", line);
-	if (n > 0)
-		report->used += (size_t)n < room ? (size_t)n : room - 1;
-}
-
 static int open_transport(struct replicator *replicator, const struct config *config, uint64_t id, char *message)
 {
 	struct transport_peer peers[RAFT_MEMBERS_MAX];
@@ -164,9 +148,8 @@ static int open_descriptors(struct replicator *replicator, int transport_fd)
 	return r;
 }
 
-/* Setting a timer is dear, above all on a virtual machine. One that fires too early only costs a turn, so it is moved only
- * when that matters; and one that has fired stays readable as long as each turn leaves work for the next. One that would soon fire too
- * early is moved, because the turn costs more: a follower's election timeout moves with each heartbeat. */
+/* Setting a timer is expensive, above all on a virtual machine. A timer that fires too early only costs a turn, so it is moved only if
+ * that would be soon. A timer that has fired stays readable while each turn leaves work for the next. */
 static int arm_timer(struct replicator *replicator, uint64_t deadline_us, uint64_t now_us)
 {
 	bool fired = replicator->armed_us <= now_us;
@@ -180,7 +163,7 @@ static int arm_timer(struct replicator *replicator, uint64_t deadline_us, uint64
 	when.it_value.tv_nsec = (long)(deadline_us % 1000000u) * 1000;
 	if (timerfd_settime(replicator->timer_fd, TFD_TIMER_ABSTIME, &when, NULL) < 0)
 		return -errno;
-	replicator->armed_us = deadline_us; /* and what it had fired before is forgotten */
+	replicator->armed_us = deadline_us; /* setting the timer has cleared its earlier expiry */
 	return 0;
 }
 
@@ -218,7 +201,7 @@ static int copy_machine(struct replicator *replicator, const struct replicator_m
 	return -EINVAL;
 }
 
-/* A start that takes long, and must be seen to go on. */
+/* Tells the owner the progress of a long start. */
 struct start {
 	const struct replicator_machine *machine;
 	void *arg;
@@ -230,7 +213,7 @@ static void count_bytes(void *arg, const char *name, uint64_t size)
 	struct start *start = arg;
 	(void)name;
 	if (size != DISK_NO_FILE)
-		start->bytes_max += 2 * size; /* once to verify it, once to take it in */
+		start->bytes_max += 2 * size; /* each file is read once to verify it, and once to load it */
 }
 
 static void on_read(void *arg, size_t bytes)
@@ -300,8 +283,8 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 static int read_file(struct replicator *replicator, const char *path, uint64_t id, struct config *ret_config,
 		     char *message)
 {
-	struct report report = {message, 0};
-	if (config_read(path, ret_config, report_line, &report) != 0)
+	struct mistakes mistakes = {message, 0};
+	if (config_read(path, ret_config, mistakes_add, &mistakes) != 0)
 		return REPLICATOR_E_CONFIG;
 	if (config_find_member(ret_config, id) == NULL) {
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s: there is no section [member %llu]", path,
@@ -314,8 +297,8 @@ static int read_file(struct replicator *replicator, const char *path, uint64_t i
 static int read_struct(struct replicator *replicator, const struct replicator_config *given, struct config *ret_config,
 		       char *message)
 {
-	struct report report = {message, 0};
-	if (code_config_read(given, ret_config, report_line, &report) != 0)
+	struct mistakes mistakes = {message, 0};
+	if (code_config_read(given, ret_config, mistakes_add, &mistakes) != 0)
 		return REPLICATOR_E_CONFIG;
 	if (given->keys == NULL)
 		return 0;
@@ -381,7 +364,7 @@ struct replicator *replicator_free(struct replicator *replicator)
 		(void)close(replicator->epoll_fd); /* nothing was written to it */
 	if (replicator->timer_fd >= 0)
 		(void)close(replicator->timer_fd);
-	if (replicator->forks == n_forks) { /* else it is up to the process before the fork */
+	if (replicator->forks == n_forks) { /* after a fork the replica belongs to the parent process */
 		if (replicator->replica != NULL)
 			replica_end_promises(replicator->replica, clock_us(CLOCK_BOOTTIME));
 		replica_free(replicator->replica);
@@ -549,7 +532,7 @@ int replicator_transfer(struct replicator *replicator, uint64_t target)
 	return r != 0 ? r : end_request(replicator, replica_transfer(replicator->replica, target, now), now);
 }
 
-/* As in raft.conf. A program whose clients never connect to a member by itself has no endpoint for them. */
+/* Ids and endpoints follow the rules of raft.conf. The endpoint for clients may be empty. */
 static bool is_possible(const struct replicator_change *change)
 {
 	const char *why;
@@ -702,7 +685,7 @@ void replicator_get_membership(const struct replicator *replicator, struct repli
 	replica_get_membership(replicator->replica, ret_membership);
 }
 
-/* What this library knows, into the caller's struct, which may be older or newer. */
+/* Copies a struct into the caller's, which may be older and smaller, or newer and larger. */
 static void copy_known(void *to, size_t to_size, const void *from, size_t from_size)
 {
 	size_t known = to_size < from_size ? to_size : from_size;
@@ -710,6 +693,7 @@ static void copy_known(void *to, size_t to_size, const void *from, size_t from_s
 	memset((char *)to + known, 0, to_size - known);
 }
 
+/* Fields were inserted twice where they should have been appended, and programs of releases 0.1 and 0.2 still run with this library. */
 struct status_0_1 {
 	uint64_t common[COMMON_SIZE / sizeof(uint64_t)];
 	bool blank;
@@ -790,5 +774,3 @@ uint64_t replicator_oldest_write_age_us(const struct replicator *replicator)
 {
 	return storage_oldest_write_age_us(replica_storage(replicator->replica));
 }
-
-/* The status of releases 0.1 and 0.2 ------------------------------------------------------------------ */

@@ -16,6 +16,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+static uint64_t random_u64(void)
+{
+	uint64_t value = 0;
+	while (value == 0) {
+		ssize_t n = getrandom(&value, sizeof value, 0);
+		raft_assert(n == (ssize_t)sizeof value || (n < 0 && errno == EINTR));
+	}
+	return value;
+}
+
 void setup_founders(const struct config *config, struct raft_config *ret)
 {
 	*ret = (struct raft_config){0};
@@ -28,21 +38,11 @@ void setup_founders(const struct config *config, struct raft_config *ret)
 	}
 }
 
-/* Entries on their way to one follower; uncommitted entries of a leader. Reasons: one batch fits a frame and a flush; the
- * window keeps a link of 10 Gbit/s and 5 ms busy; uncommitted data bound a leader's memory when a quorum is slow. */
+/* One batch fits a frame and a flush. The window of one follower keeps a link of 10 Gbit/s and 5 ms busy. The limit for uncommitted
+ * entries bounds a leader's memory when a quorum is slow. */
 #define BATCH_BYTES_MAX (512u * 1024u)
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
-
-static uint64_t random_u64(void)
-{
-	uint64_t value = 0;
-	while (value == 0) {
-		ssize_t n = getrandom(&value, sizeof value, 0);
-		raft_assert(n == (ssize_t)sizeof value || (n < 0 && errno == EINTR));
-	}
-	return value;
-}
 
 void setup_options(const struct config *config, uint64_t id, struct replica_options *ret)
 {
@@ -96,7 +96,7 @@ int setup_disk(const struct config_member *member, struct disk **ret_disk, char 
 	return r;
 }
 
-/* A configuration as a struct ------------------------------------------------------------------------- */
+/* A configuration as a struct. It is written as the text of a raft.conf, so both have one reader ------ */
 
 struct reporter {
 	void (*report)(void *arg, const char *line);
@@ -138,7 +138,7 @@ static const char *check_struct(const struct replicator_config *given)
 	return is_member ? NULL : "id: none of the members has this id";
 }
 
-/* To be freed. NULL: no memory. */
+/* Returns the text, which the caller frees. NULL: no memory. */
 static char *write_text(const struct replicator_config *given)
 {
 	char *text = NULL;
@@ -203,10 +203,10 @@ int code_config_read(const struct replicator_config *given, struct config *ret_c
 	return 0;
 }
 
-/* Files of other users -------------------------------------------------------------------------------- */
+/* Files of other users, which a member leaves that was started by hand as root ------------------------ */
 
 struct user {
-	char name[64]; /* or the number, when it has none */
+	char name[64]; /* the user's number if there is no name */
 };
 
 static struct user find_user(uid_t uid)
@@ -250,7 +250,7 @@ bool owner_explain(const char *directory, char *ret_text, size_t size)
 	DIR *entries = opendir(directory);
 	for (const struct dirent *entry; !foreign && entries != NULL && (entry = readdir(entries)) != NULL;) {
 		if (strcmp(entry->d_name, "..") == 0 || strcmp(entry->d_name, "lost+found") == 0)
-			continue; /* they are root's, as a rule */
+			continue; /* these usually belong to root */
 		foreign = is_foreign(dirfd(entries), entry->d_name, &found);
 		if (foreign)
 			describe_owner(directory, entry->d_name, &found, ret_text, size);

@@ -16,7 +16,7 @@
 #define SNAPSHOT_META_SIZE_MAX (SNAPSHOT_META_HEADER_SIZE + RAFT_CONFIG_SIZE_MAX) /* without access keys and runs */
 #define SNAPSHOT_RUNS_MAX 64u
 
-/* The newest applied command of one start of one member (submit.h). */
+/* The newest applied command of one start of one member (entries/submit.c). */
 struct snapshot_run {
 	uint64_t run, number, index;
 };
@@ -29,11 +29,10 @@ struct snapshot_runs {
 
 /* Into SNAPSHOT_META_HEADER_SIZE + raft_config_size_max bytes; config NULL, or without members: none. Returns how many were used. */
 uint32_t snapshot_meta_encode(uint64_t time_ms, const struct raft_config *config, uint8_t *buf);
-/* False: these bytes are not what the other writes. No configuration: *ret_config has no members.
- * ret_config->keys points into the bytes. */
+/* False: the bytes are malformed. Without a configuration *ret_config has no members. ret_config->keys points into the bytes. */
 bool snapshot_meta_decode(const uint8_t *bytes, size_t len, uint64_t *ret_time_ms, struct raft_config *ret_config);
 
-/* The same with runs, which take at most sizeof *runs bytes more. */
+/* Encoding and decoding with runs, which take at most sizeof *runs bytes more. */
 uint32_t snapshot_meta_encode_with_runs(uint64_t time_ms, const struct snapshot_runs *runs,
 					const struct raft_config *config, uint8_t *buf);
 bool snapshot_meta_decode_with_runs(const uint8_t *bytes, size_t len, uint64_t *ret_time_ms,

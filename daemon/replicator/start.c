@@ -1,6 +1,5 @@
 /*
- * From what the storage recovered to a member that can take its first step: the snapshot loaded, the core told of every
- * entry behind it.
+ * From a data directory to a member that can take its first step: the snapshot is loaded, and the core knows every entry behind it.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
@@ -13,17 +12,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#define READ_BYTES_MAX (2u * 1024u * 1024u) /* of the log in one go */
+#define READ_BYTES_MAX (2u * 1024u * 1024u) /* bytes of the log that are read at once */
 
 #define PROMISE_REMEDY                                                                                                 \
 	"Remove the file when the member has been stopped for longer than the longest election_timeout_min_ms that "   \
 	"it ever had"
 
-#define TEMPORARY_FILE PROMISE_FILE DISK_TEMPORARY_SUFFIX /* what a crash leaves of it is removed by the next start */
+#define TEMPORARY_FILE PROMISE_FILE DISK_TEMPORARY_SUFFIX /* the next start removes what a crash leaves */
 #define FILE_SIZE 32u
 #define CHECKED_SIZE 24u
 
-/* A program that knows no leases looks at no such file, nor need it: no leader counts on its promises (../raft/lease.c). */
+/* A program that knows no leases ignores the file. That is safe, because no leader counts on its promises (../raft/lease.c). */
 static int begin_promises(struct replica *replica, char *message)
 {
 	struct raft_options *options = &replica->options.raft;
@@ -56,9 +55,8 @@ void replica_end_promises(struct replica *replica, uint64_t now_us)
 				  replica->options.raft.promise_us); /* else the next start waits longer */
 }
 
-/* A damaged directory may be given up if the cluster has, or is about to have, other voters to learn from. Without any, all
- * that there is lies in this directory, and only a person may decide. If no configuration can be read any more, the file
- * says whom the cluster was founded with. */
+/* A damaged directory may be given up if the cluster has, or is about to have, other voters. Otherwise this directory is the only copy,
+ * and only a person may decide. If no configuration can be read, the configuration file counts. */
 static bool may_give_up(void *arg, const uint8_t *bytes, uint32_t size, bool in_snapshot)
 {
 	const struct replica *replica = arg;
@@ -74,7 +72,7 @@ static bool may_give_up(void *arg, const uint8_t *bytes, uint32_t size, bool in_
 	return false;
 }
 
-/* Snapshots that the state machine has refused in this start: of these entries, and between. */
+/* The range of entries whose snapshots the state machine has refused in this start. */
 struct unusable {
 	uint64_t from, until; /* 0: there is none */
 };
@@ -159,7 +157,7 @@ static void log_healed(const struct replica *replica, const struct storage_state
 					   : "");
 }
 
-/* What opening has repaired, and is not found again. */
+/* Repairs are reported at once, because the next opening does not find them again. */
 static void log_repairs(const struct replica *replica, const struct storage_state *state)
 {
 	if (state->torn_bytes > 0)
@@ -200,7 +198,7 @@ static int replica_reset_log(struct replica *replica, struct storage_state *stat
 	return r;
 }
 
-/* What lies before the newest snapshot is applied by loading it, so for the core the log begins after it. */
+/* Loading the newest snapshot applies all entries before it, so the core's log begins after it. */
 static int replica_recover_snapshot(struct replica *replica, struct storage_state *state,
 				    struct raft_recovered *recovered, char *message)
 {
@@ -228,11 +226,9 @@ static void add_unusable(struct unusable *unusable, uint64_t index)
 		unusable->until = index;
 }
 
-/* The newest snapshot is verified while it is loaded. If it is damaged, the directory is opened again, and all of it is verified first.
- *
- * A snapshot that the state machine refuses is none: the directory is opened once more without it, and begins with the one before
- * and the log, or is damaged. Each time round there is one less. A newer one that could not be read is no refused one: it may be read
- * now. */
+/* The newest snapshot is verified while it is loaded. If it is damaged, the directory is opened again, and verified completely first. If
+ * the state machine refuses it, the directory is opened again without it. A snapshot that could not be read does not count as refused: it
+ * may be readable in the next attempt. */
 static int recover_state(struct replica *replica, struct storage_state *ret_state, struct raft_recovered *ret_recovered,
 			 char *message)
 {
@@ -278,7 +274,7 @@ static int start_core(struct replica *replica, struct storage_state *state, stru
 	replica->incarnation = state->incarnation;
 	replica->has_set_aside = state->aside;
 	replica->applied = state->base_index;
-	replica->core_deadline_us = replica->now_us; /* the first tick tells the real one */
+	replica->core_deadline_us = replica->now_us; /* the first tick brings the real deadline */
 	return 0;
 }
 
@@ -334,7 +330,7 @@ static int read_promise(struct disk *disk, uint64_t *ret_promise_us)
 	return n == FILE_SIZE && decode_promise(bytes, ret_promise_us) ? 0 : -EBADMSG;
 }
 
-/* The file is replaced whole, and only by one that is on the disk. */
+/* The new file is synced before it replaces the old one. */
 static int write_promise(struct disk *disk, uint64_t promise_us)
 {
 	uint8_t bytes[FILE_SIZE];

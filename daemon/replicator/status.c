@@ -1,4 +1,5 @@
 /* What a replica tells about itself: status, membership, entries of its log. It changes nothing. */
+#include "daemon/base/minmax.h"
 #include "daemon/base/untagged.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
@@ -123,18 +124,16 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 
 uint64_t replica_failed_checks(const struct replica *replica)
 {
-	struct raft_status core;
 	uint64_t failed = 0;
 
-	raft_get_status(replica->core, &core);
-	uint64_t committed = replica->leader_commit > core.commit ? replica->leader_commit : core.commit;
+	uint64_t committed = max_u64(replica->leader_commit, replica->status.commit);
 	if (storage_oldest_write_age_us(replica->storage) >= DISK_ALIVE_US)
 		failed |= REPLICATOR_CHECK_DISK;
 	if (replica_is_restoring(replica))
 		failed |= REPLICATOR_CHECK_RECOVERED;
-	if (is_blank(&core))
+	if (is_blank(&replica->status))
 		failed |= REPLICATOR_CHECK_MEMBER;
-	if (core.leader == RAFT_NO_MEMBER)
+	if (replica->status.leader == RAFT_NO_MEMBER)
 		failed |= REPLICATOR_CHECK_LEADER;
 	if (committed - replica->applied > LAG_MAX)
 		failed |= REPLICATOR_CHECK_APPLIED;
@@ -142,7 +141,7 @@ uint64_t replica_failed_checks(const struct replica *replica)
 		failed |= REPLICATOR_CHECK_FOUNDING;
 	if (replica->room->full)
 		failed |= REPLICATOR_CHECK_ROOM;
-	if (core.role != RAFT_LEADER && replica_is_unheard(replica))
+	if (replica->status.role != RAFT_LEADER && replica_is_unheard(replica))
 		failed |= REPLICATOR_CHECK_HEARD;
 	return failed;
 }
@@ -219,14 +218,12 @@ unsigned replica_get_beats(const struct replica *replica, uint64_t now_us, uint6
 int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_entry *ret_entries,
 		     uint32_t max_entries, uint64_t bytes_max, uint32_t *ret_n)
 {
-	struct raft_status status;
-	raft_get_status(replica->core, &status);
-	if (first_index > status.last_index || max_entries == 0) {
+	if (first_index > replica->status.last_index || max_entries == 0) {
 		*ret_n = 0;
 		return 0;
 	}
-	if (first_index <= status.base_index)
-		first_index = status.base_index + 1;
+	if (first_index <= replica->status.base_index)
+		first_index = replica->status.base_index + 1;
 	int r = storage_read(replica->storage, first_index, max_entries, bytes_max, ret_entries, ret_n);
 	for (uint32_t k = 0; r == 0 && k < *ret_n; k++)
 		if (ret_entries[k].type == RAFT_ENTRY_SUBMITTED)
@@ -236,12 +233,10 @@ int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_
 
 void replica_get_membership(const struct replica *replica, struct replicator_membership *ret_membership)
 {
-	struct raft_status status;
 	struct replicator_membership membership = {.index = replica->status.config_index};
 	const struct raft_config *config = replica_config(replica);
-	raft_get_status(replica->core, &status);
 	if (config != NULL) {
-		membership.committed = !status.config_pending;
+		membership.committed = !replica->status.config_pending;
 		membership.n_members = config->n_members;
 	}
 	for (unsigned k = 0; k < membership.n_members; k++) {

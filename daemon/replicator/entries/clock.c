@@ -1,13 +1,9 @@
 /*
- * The time that entries carry: milliseconds since 1970, by one clock for the whole cluster. README.md, "The time of entries", has the rules.
+ * The time that entries carry: milliseconds since 1970, by one clock for the whole cluster. ../README.md, "The time of entries", has the
+ * rules.
  *
- * Below feature level RAFT_LEVEL_CLOCK a leader stamps its wall clock, and never a time before that of the entry before. From that level on
- * it counts on from the time that it heard last, with the clock that its timeouts use. Appends carry the leader's time, so every member could
- * go on with it. clock_poll.c decides how wall clocks start and correct it.
- *
- * An entry can step the time, and the state machine moves its deadlines in the same entry. The time from one side of a step must therefore
- * never date entries of a log from the other side. So a leader tells only a time whose steps are committed, and a member forgets its time
- * when its log may have passed a step, or lost one.
+ * A leader counts on from the time that it heard last, with the clock of its timeouts. Appends carry the leader's time, so every member
+ * could go on with it. Wall clocks only start and correct this time, and only a majority of them.
  *
  * What this must not know: who reads the time.
  */
@@ -20,8 +16,8 @@
 
 #define POLL_US 2000000u
 #define URGENT_POLL_US 100000u /* while the time is unknown, and at first while it is provisional */
-#define READING_US 10000000u   /* an answer counts so long after its question */
-#define PATIENCE_US 1000000u   /* a leader waits so long for further clocks, if those that it has heard do not agree */
+#define READING_US 10000000u   /* an answer counts for this time after its question */
+#define PATIENCE_US 1000000u   /* how long a leader waits for further clocks, if those that it has heard disagree */
 #define AGREEMENT_MS 1000u
 #define PLAUSIBLE_MS 1000000000000u /* the year 2001: an earlier date is that of a clock that was never set */
 
@@ -69,7 +65,7 @@ static void forget(struct replica_clock *clock)
 	clock->heard_term = 0;
 }
 
-/* Following the log ------------------------------------------------------------------------------------ */
+/* Following the log ----------------------------------------------------------------------------------- */
 
 static bool raises(const struct replica_clock *clock, const struct raft_entry *entry)
 {
@@ -117,14 +113,8 @@ void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned l
 		forget(replica->clock);
 }
 
-/* The leader has said that its time is provisional. */
-static bool replica_poll_is_provisional(const struct replica *replica)
-{
-	return replica->poll->is_provisional;
-}
-
-/* Only the newest append counts. An old one that arrives late, or again, would set the clock back, or undo a step. That would be the last
- * word if the leader is gone. */
+/* Only the newest append counts. A late or repeated one would set the clock back or undo a step, and if the leader is gone nothing would
+ * correct that. */
 void replica_clock_hear(struct replica *replica, const struct wire_message *append)
 {
 	struct replica_clock *clock = replica->clock;
@@ -141,42 +131,25 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 	clock->heard_round = round;
 	clock->heard_ms = time_ms;
 	clock->has_led = false;
-	clock->state = replica_poll_is_provisional(replica) ? REPLICA_TIME_PROVISIONAL : REPLICA_TIME_KNOWN;
+	clock->state = replica->poll->is_provisional ? REPLICA_TIME_PROVISIONAL : REPLICA_TIME_KNOWN;
 	set(replica, time_ms);
 }
 
-/* Leading ---------------------------------------------------------------------------------------------- */
+/* Counting wall clocks -------------------------------------------------------------------------------- */
 
-uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
-{
-	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) ||
-	    commit < replica->clock->tell_index)
-		return 0;
-	return replica_clock_now_ms(replica);
-}
+/* The answers give a range. Its earliest time is the latest that a majority's clocks have reached. Its latest time is the earliest that a
+ * majority's clocks have not passed. A minority of wrong clocks can widen the range, but the true time stays within it. A median would not
+ * do: two wrong clocks of five can be two of the three that were heard. */
 
-/* For a leader: the time goes on from time_ms, or from the log's if that is later. */
-static void replica_clock_start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
-{
-	struct replica_clock *clock = replica->clock;
-
-	clock->state = state;
-	clock->n_steps++;
-	set(replica, time_ms > clock->last_ms ? time_ms : clock->last_ms);
-}
-
-/* The first entry of this leader's term. */
-static void begin_term(struct replica *replica, uint64_t index)
-{
-	struct replica_clock *clock = replica->clock;
-
-	clock->has_led = true;
-	clock->tell_index = has_steps(replica) ? index : 0; /* entries before it may be steps that are not committed */
-	if (clock->state != REPLICA_TIME_UNKNOWN)
-		set(replica, replica_clock_now_ms(replica));
-	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
-		replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->wall_ms); /* it may ask no other clock */
-}
+struct tally {
+	bool has_majority;
+	bool is_clear;	  /* no further answer would change much */
+	bool counts_file; /* the cluster has fewer voters than the configuration file has members */
+	unsigned n_old;	  /* members whose version cannot answer */
+	bool needs_old;	  /* the members that can answer are no majority */
+	uint64_t earliest_ms, latest_ms;
+	uint64_t known_ms; /* the latest cluster's time that another member knows; 0: none does */
+};
 
 static unsigned count_voters(const struct replica *replica)
 {
@@ -198,16 +171,6 @@ static bool is_fresh(const struct replica *replica, uint64_t since_us)
 {
 	return since_us != 0 && replica->now_us - since_us < READING_US;
 }
-
-struct tally {
-	bool has_majority;
-	bool is_clear;	  /* no further answer would change much */
-	bool counts_file; /* the cluster has fewer voters than the configuration file has members */
-	unsigned n_old;	  /* members whose version cannot answer */
-	bool needs_old;	  /* the others are no majority */
-	uint64_t earliest_ms, latest_ms;
-	uint64_t known_ms; /* the latest cluster's time that another member knows; 0: none does */
-};
 
 /* False: the member's clock was not heard. */
 static bool read_member(const struct replica *replica, uint64_t id, struct tally *tally, uint64_t *ret_wall_ms)
@@ -253,65 +216,6 @@ static struct tally count_clocks(const struct replica *replica)
 	return tally;
 }
 
-/* The time for such a configuration. */
-static uint64_t replica_poll_first_time_ms(struct replica *replica)
-{
-	struct tally tally = count_clocks(replica);
-	return tally.has_majority ? tally.earliest_ms : replica->wall_ms;
-}
-
-uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry)
-{
-	if (entry->type == RAFT_ENTRY_NOOP)
-		begin_term(replica, index);
-	if (!raises(replica->clock, entry))
-		return replica_clock_now_ms(replica);
-	/* No key has a deadline yet, so the time may go back, too. */
-	replica->clock->state = REPLICA_TIME_KNOWN;
-	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
-	set(replica, has_asked ? replica_poll_first_time_ms(replica) : replica->wall_ms);
-	return replica->clock->time.ms;
-}
-
-/* For a leader: the time approaches target_ms by a thousandth of the time that passes. */
-static void replica_clock_slew(struct replica *replica, uint64_t target_ms)
-{
-	struct replica_clock *clock = replica->clock;
-	/* Whole units of the slew only, so that no fraction of a millisecond is lost. */
-	uint64_t passed_ms = (replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR * SLEW_DIVISOR;
-
-	clock->time.ms += passed_ms + (uint64_t)slewed_ms(replica);
-	clock->time.at_us += passed_ms * 1000u;
-	clock->slew_ms = (int64_t)(target_ms - replica_running_ms(replica, clock->time));
-}
-
-static void replica_poll_soon(struct replica *replica)
-{
-	replica->poll->due_us = replica->now_us;
-}
-
-void replica_clock_step(struct replica *replica, int64_t step_ms)
-{
-	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
-		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
-	replica_poll_soon(replica);
-	replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
-}
-
-/* The majority's time --------------------------------------------------------------------------------- */
-
-/*
- * No single clock decides: the leader asks the members for their wall clocks, and only a majority of them starts or corrects the cluster's time.
- *
- * The answers give a range. Its earliest time is the latest that a majority's clocks have reached. Its latest time is the earliest that a
- * majority's clocks have not passed. A minority of wrong clocks can widen the range, but the true time stays within it. A median would not do:
- * two wrong clocks of five can be two of the three that were heard.
- *
- * What this must not know: how the time is counted and carried (clock.c).
- */
-
-/* Counting --------------------------------------------------------------------------------------------- */
-
 /* The answers are enough to start the cluster's time. */
 static bool is_decided(struct replica *replica, const struct tally *tally)
 {
@@ -332,7 +236,7 @@ bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_
 	return true;
 }
 
-/* Asking and answering --------------------------------------------------------------------------------- */
+/* Asking for wall clocks, and answering --------------------------------------------------------------- */
 
 /* Below the level, only members that have said that they know it are asked. */
 static void ask_member(struct replica *replica, uint64_t id)
@@ -397,8 +301,6 @@ void replica_on_clock_answer(struct replica *replica, const struct wire_message 
 		replica->level_look_us = replica->now_us; /* raising the level may wait for this answer */
 }
 
-/* The first time of a cluster -------------------------------------------------------------------------- */
-
 bool replica_poll_allows_level(struct replica *replica, unsigned level)
 {
 	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
@@ -411,6 +313,74 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 	if (replica->poll->asked_us == 0 || replica->now_us - replica->poll->asked_us >= URGENT_POLL_US)
 		ask(replica);
 	return false;
+}
+
+/* Leading --------------------------------------------------------------------------------------------- */
+
+uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
+{
+	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) ||
+	    commit < replica->clock->tell_index)
+		return 0;
+	return replica_clock_now_ms(replica);
+}
+
+/* For a leader: the time goes on from time_ms, or from the log's if that is later. */
+static void replica_clock_start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
+{
+	struct replica_clock *clock = replica->clock;
+
+	clock->state = state;
+	clock->n_steps++;
+	set(replica, time_ms > clock->last_ms ? time_ms : clock->last_ms);
+}
+
+/* Called for the first entry of this leader's term. */
+static void begin_term(struct replica *replica, uint64_t index)
+{
+	struct replica_clock *clock = replica->clock;
+
+	clock->has_led = true;
+	clock->tell_index = has_steps(replica) ? index : 0; /* entries before it may be steps that are not committed */
+	if (clock->state != REPLICA_TIME_UNKNOWN)
+		set(replica, replica_clock_now_ms(replica));
+	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
+		replica_clock_start(replica, REPLICA_TIME_KNOWN,
+				    replica->wall_ms); /* below level 5 a leader cannot ask other clocks */
+}
+
+uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+{
+	if (entry->type == RAFT_ENTRY_NOOP)
+		begin_term(replica, index);
+	if (!raises(replica->clock, entry))
+		return replica_clock_now_ms(replica);
+	/* No key has a deadline yet, so the time may go back, too. */
+	replica->clock->state = REPLICA_TIME_KNOWN;
+	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
+	struct tally tally = count_clocks(replica);
+	set(replica, has_asked && tally.has_majority ? tally.earliest_ms : replica->wall_ms);
+	return replica->clock->time.ms;
+}
+
+/* For a leader: the time approaches target_ms by a thousandth of the time that passes. */
+static void replica_clock_slew(struct replica *replica, uint64_t target_ms)
+{
+	struct replica_clock *clock = replica->clock;
+	/* Whole units of the slew only, so that no fraction of a millisecond is lost. */
+	uint64_t passed_ms = (replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR * SLEW_DIVISOR;
+
+	clock->time.ms += passed_ms + (uint64_t)slewed_ms(replica);
+	clock->time.at_us += passed_ms * 1000u;
+	clock->slew_ms = (int64_t)(target_ms - replica_running_ms(replica, clock->time));
+}
+
+void replica_clock_step(struct replica *replica, int64_t step_ms)
+{
+	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
+		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
+	replica->poll->due_us = replica->now_us; /* the next question tells the others */
+	replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
 }
 
 /* A time that a member has counted all along goes on. Otherwise all members were down, and only the wall clocks know for how long. */
@@ -428,7 +398,7 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
 		time_ms = own_ms; /* the clocks were set meanwhile: those decades have not passed */
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
-	replica_poll_soon(replica);
+	replica->poll->due_us = replica->now_us; /* the next question tells the others */
 }
 
 static void find_time(struct replica *replica, const struct tally *tally)
@@ -462,20 +432,20 @@ static void follow_majority(struct replica *replica, const struct tally *tally)
 }
 
 /* Once the leader's first entry is committed, a majority's logs end as its own, and the times that those members know can be used. */
-static bool is_polling(const struct replica *replica, const struct raft_status *status)
+static bool is_polling(const struct replica *replica)
 {
-	if (status->role != RAFT_LEADER || !replica->clock->shared)
+	if (!replica_leads(replica) || !replica->clock->shared)
 		return false;
 	if (replica->clock->state == REPLICA_TIME_KNOWN && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return false;
-	return status->term_committed || status->n_voters == 1;
+	return replica->status.term_committed || replica->status.n_voters == 1;
 }
 
 void replica_tend_poll(struct replica *replica)
 {
 	struct replica_poll *poll = replica->poll;
 
-	if (!is_polling(replica, &replica->status)) {
+	if (!is_polling(replica)) {
 		poll->term = 0;
 		return;
 	}

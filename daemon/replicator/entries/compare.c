@@ -1,14 +1,8 @@
 /*
- * Do all copies agree? (daemon/README.md, rule 6.)
+ * Compares the states of the members (daemon/README.md, rule 6). ../README.md, "Comparing states", says who stops when they differ.
  *
- * Every member remembers the hash of its state at the last checkpoints, entries with a round index.  The leader asks the
- * others for theirs of its newest one.  When most voters have the same hash, whoever has another one is wrong: a
- * member is told, the leader knows by itself, and it stops.  When no hash is that of most voters, nobody can say who is
- * right: then the leader stops and so does everybody who differs from it.  A member that stops keeps its
- * directory: what went wrong is in there.
- *
- * A question that is ahead of what a member has applied waits until it is reached.  One round of questions is under way at
- * a time; what is lost is asked again with the next heartbeat.
+ * Every member remembers the hash of its state at the last checkpoints, which are entries with a round index. The leader asks for the
+ * hashes at its newest checkpoint, and repeats the question with each heartbeat. A member answers when it has applied that entry.
  *
  * What this must not know: what the state is.
  */
@@ -26,7 +20,7 @@
 
 #define HASHES_KEPT 65536u
 
-static uint64_t distance(const struct replica *replica)
+static uint64_t checkpoint_entries(const struct replica *replica)
 {
 	uint64_t entries = replica->options.checkpoint_entries;
 	return entries > 0 ? entries : CHECKPOINT_ENTRIES;
@@ -36,14 +30,14 @@ static uint64_t distance(const struct replica *replica)
 static bool recall(const struct replica *replica, uint64_t index, uint64_t *ret_hash)
 {
 	const struct replica_checkpoint *checkpoint =
-		&replica->divergence->ring[index / distance(replica) % REPLICA_CHECKPOINTS];
+		&replica->divergence->ring[index / checkpoint_entries(replica) % REPLICA_CHECKPOINTS];
 	if (index == 0 || checkpoint->index != index)
 		return false;
 	*ret_hash = checkpoint->hash;
 	return true;
 }
 
-/* term: the leader's. */
+/* `term` is the leader's term. */
 static void send_checkpoint(struct replica *replica, uint64_t to, uint64_t term, uint64_t index, uint64_t hash)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_CHECKPOINT, to);
@@ -55,7 +49,7 @@ static void send_checkpoint(struct replica *replica, uint64_t to, uint64_t term,
 
 /* Members ---------------------------------------------------------------------------------------------- */
 
-/* Answers the question that waits, if it was reached. */
+/* Answers the leader's question once its entry is applied. */
 static void answer(struct replica *replica)
 {
 	struct replica_divergence *divergence = replica->divergence;
@@ -71,9 +65,9 @@ void replica_note_checkpoint(struct replica *replica)
 {
 	struct replica_divergence *divergence = replica->divergence;
 	uint64_t index = replica->applied;
-	if (index % distance(replica) != 0 || replica->machine->state_hash == NULL)
+	if (index % checkpoint_entries(replica) != 0 || replica->machine->state_hash == NULL)
 		return;
-	divergence->ring[index / distance(replica) % REPLICA_CHECKPOINTS] =
+	divergence->ring[index / checkpoint_entries(replica) % REPLICA_CHECKPOINTS] =
 		(struct replica_checkpoint){.index = index, .hash = replica->machine->state_hash(replica->machine_arg)};
 	if (index > divergence->newest)
 		divergence->newest = index;
@@ -95,13 +89,13 @@ static void on_verdict(struct replica *replica, const struct wire_message *wire)
 	replica->failed = REPLICATOR_E_DIVERGED;
 }
 
-/* From the leader that this member follows. */
 static void on_question(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_divergence *divergence = replica->divergence;
-	if (wire->checkpoint.index % distance(replica) != 0)
-		return; /* of a leader with another distance */
-	/* The first one first: under load the newest would never be reached. An earlier one takes the place of a number that is wrong. */
+	if (wire->checkpoint.index % checkpoint_entries(replica) != 0)
+		return; /* the leader has other checkpoints */
+	/* Keep the older question, because under load the newest entry would never be reached. A question about an earlier entry replaces
+	 * it, in case its index was wrong. */
 	if (divergence->wanted > replica->applied && divergence->wanted_term == wire->term &&
 	    divergence->wanted <= wire->checkpoint.index)
 		return;
@@ -122,13 +116,13 @@ static const uint64_t *answer_of(struct replica *replica, uint64_t id)
 
 struct tally {
 	unsigned answers; /* of voters, this one included */
-	unsigned most;	  /* voters that agree on … */
+	unsigned most;	  /* voters that have the most frequent hash */
 	uint64_t hash;
-	bool differs; /* somebody does, voter or not */
+	bool differs; /* a member, voter or not, has another hash than the leader */
 	bool all;     /* every member has answered as this one did */
 };
 
-/* Voters that have this hash. */
+/* The number of voters that have this hash. */
 static unsigned count(struct replica *replica, const struct raft_status *status, uint64_t hash)
 {
 	unsigned n = status->self_voter && replica->divergence->asked_hash == hash;
@@ -182,7 +176,7 @@ static void tell(struct replica *replica, const struct raft_status *status, cons
 	replica->divergence->reported = replica->divergence->asked;
 }
 
-/* What the answers so far mean. */
+/* Tells members with a wrong hash, and stops this leader if its own is wrong or no hash has a majority. */
 static void judge(struct replica *replica, const struct raft_status *status, const struct tally *tally)
 {
 	struct replica_divergence *divergence = replica->divergence;
@@ -216,7 +210,7 @@ static void ask(struct replica *replica, const struct raft_status *status)
 					divergence->asked_hash);
 }
 
-/* The round is over, or there never was one in this term: the next begins when there is a newer checkpoint. */
+/* Begins a round if there is a checkpoint that was not asked about in this term. */
 static void begin_round(struct replica *replica, const struct raft_status *status)
 {
 	struct replica_divergence *divergence = replica->divergence;
@@ -228,7 +222,7 @@ static void begin_round(struct replica *replica, const struct raft_status *statu
 	divergence->asked_us = replica->now_us;
 	divergence->asked_term = status->hard_state.term;
 	divergence->open = true;
-	/* It may be the entry of an earlier term's round: who answered then may have started again since. */
+	/* An earlier term may have asked about the same entry, and the members may have restarted since. */
 	for (unsigned k = 0; k < REPLICA_PEERS_MAX; k++)
 		replica->peers[k].checkpoint = (struct replica_checkpoint){0};
 }
@@ -245,7 +239,7 @@ void replica_tend_divergence(struct replica *replica)
 		return;
 	if (divergence->asked_term != status.hard_state.term) {
 		divergence->open = false;
-		divergence->asked = 0; /* asked in an earlier term: once more */
+		divergence->asked = 0; /* a new term asks about the newest checkpoint again */
 	}
 	if (!divergence->open)
 		begin_round(replica, &status);
@@ -278,7 +272,7 @@ void replica_on_checkpoint(struct replica *replica, const struct wire_message *w
 	if (wire->term != status.hard_state.term)
 		return;
 	bool verdict = wire->checkpoint.majority || wire->checkpoint.undecided;
-	/* Those may be the last words of a leader that stops: its connection can be seen to close before they arrive. */
+	/* A leader sends its verdict and stops. The end of its connection may be seen before the verdict arrives. */
 	bool gone = status.leader == RAFT_NO_MEMBER;
 	if (status.role == RAFT_LEADER && !verdict)
 		on_answer(replica, &status, wire);
@@ -290,12 +284,8 @@ void replica_on_checkpoint(struct replica *replica, const struct wire_message *w
 
 /* After every entry ----------------------------------------------------------------------------------- */
 
-/*
- * For tests of programs: compares the states of the members after every entry, and so finds the command whose effect differs.
- *
- * Each member sends its hashes to all others, and compares those that it gets with its own. Of two members, the one that applies an entry
- * first has its own hash when the other's arrives. It stops if they differ, whoever is right: divergence.c has the vote that production needs.
- */
+/* For tests of programs: finds the command whose effect differs. Each member sends its hashes to all others. Of two members, the one that
+ * applies an entry first has its own hash when the other's arrives. It stops if they differ, whoever is right. */
 
 struct replica_every_entry {
 	uint64_t first, end; /* the hashes of entries first … end - 1 are kept */

@@ -2,7 +2,6 @@
 #ifndef RAFT_KV_REPLICA_ENTRIES_H
 #define RAFT_KV_REPLICA_ENTRIES_H
 
-#include "daemon/base/bytes.h"
 #include "daemon/replicator/common.h"
 
 /* step.c ---------------------------------------------------------------------------------------------- */
@@ -10,12 +9,12 @@
 /* Entries that are applied need no log once a snapshot holds them. Both are 0 without damage. */
 struct replica_damage {
 	uint64_t at;	/* a snapshot of this entry or a later one is due at once: other members may need it */
-	uint64_t until; /* … and one of this entry or a later one when this entry is applied */
+	uint64_t until; /* a second snapshot is due when this entry is applied */
 };
 
 struct replica_writes {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	bool is_held;		/* a newer one is durable, but there is no room for what the core would do then */
+	bool is_held;		/* a newer write is durable, but there is no room for the core's reaction */
 	bool is_stall_reported; /* the core knows that the disk does not answer */
 };
 
@@ -81,12 +80,6 @@ void replica_tell_leader_news(struct replica *replica);
 
 #define REPLICA_SUBMITTED_READS_MAX 65536u
 
-/* The first RAFT_ENTRY_TAG_SIZE bytes of a submitted entry. */
-struct submit_tag {
-	uint64_t run;	 /* random, for one start of one member */
-	uint64_t number; /* counts the commands of that run from 1 */
-};
-
 /* The counts n_* are of elements at the front of their queue. */
 struct replica_submitted {
 	uint64_t run;
@@ -95,22 +88,21 @@ struct replica_submitted {
 	uint64_t refusals;   /* as that leader has counted them in its newest refusal */
 
 	struct pending_queue commands;
-	uint64_t first_command; /* the number of the oldest one */
-	uint64_t bytes;		/* that all of them take */
-	size_t n_exposed;	/* were sent in this term and not refused, and so may be in the log */
-	size_t n_sent;		/* were sent since the last retry began; more than n_exposed after a refusal */
+	uint64_t first_command; /* the number of the oldest command */
+	uint64_t bytes;		/* of all commands in the queue */
+	size_t n_exposed;	/* commands that were sent in this term and not refused, and so may be in the log */
+	size_t n_sent;		/* commands sent since the last retry began; more than n_exposed after a refusal */
 	uint64_t sent_bytes;
 	uint64_t commands_retry_us;
 	unsigned n_retries; /* since a command was applied */
 
 	struct pending_queue reads;
-	uint64_t first_read; /* the number of the oldest one */
+	uint64_t first_read; /* the number of the oldest read */
 	size_t n_asked;
 	size_t n_confirmed;
 	uint64_t reads_retry_us;
 
-	struct snapshot_runs
-		applied_runs; /* of all members; snapshot_install.c replaces them together with the state */
+	struct snapshot_runs applied_runs; /* of all members; a snapshot replaces them */
 };
 
 /* One more than there can be members: the run that makes room for a new one has ended. */
@@ -134,11 +126,6 @@ struct replica_submitters {
 	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may lack the commit index of their read */
 };
 
-static inline struct submit_tag submit_tag_read(const struct raft_entry *entry)
-{
-	return (struct submit_tag){get_le64(entry->data), get_le64(entry->data + 8)};
-}
-
 static inline bool replica_has_submitted(const struct replica *replica)
 {
 	return (replica->submitted->commands.count | replica->submitted->reads.count) != 0;
@@ -157,8 +144,6 @@ void replica_on_submit_refusal(struct replica *replica, const struct wire_messag
 void replica_answer_submitted(struct replica *replica);
 void replica_on_read_reply(struct replica *replica, const struct wire_message *wire);
 uint64_t replica_submitted_deadline_us(const struct replica *replica);
-void replica_submitters_start(struct replica *replica);
-void replica_submitters_fini(struct replica *replica);
 /* The entries of a WIRE_SUBMIT are commands of one run, with consecutive numbers. */
 bool replica_is_submission(const struct wire_message *wire);
 /* Takes a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. This member may be the sender.
@@ -173,23 +158,23 @@ int replica_tell_submitters(struct replica *replica) __attribute__((warn_unused_
 
 /* The clients that the owner counts. */
 struct replica_reach {
-	unsigned n_served; /* that use this leader */
-	unsigned n_lost;   /* that ask this follower for the leader and cannot reach the leader */
+	unsigned n_served; /* clients that use this leader */
+	unsigned n_lost;   /* clients that ask this follower for the leader and cannot reach the leader */
 	uint64_t counted_us;
 	uint64_t look_us; /* when the leader compares itself with the others again */
 };
 
 struct replica_room {
-	uint64_t tick_held_us; /* no tick before: there would be no room for its write */
+	uint64_t tick_held_us; /* no tick comes before then, because its write would have no room */
 	bool full;	       /* as last reported */
-	bool refused_entries;  /* since the disk is full; smaller ones may still fit */
+	bool refused_entries;  /* entries were refused since the disk is full; smaller ones may still fit */
 	uint64_t tried;	       /* the voter that leadership was offered to last */
-	uint64_t again_us;     /* no other voter is tried before */
+	uint64_t again_us;     /* no further voter is tried before then */
 
 	/* A proposal was refused because too much waits for the disk, and the disk has written nothing since. */
 	bool refused;
 	uint64_t refused_us;
-	uint64_t written_bytes; /* to the log, by then */
+	uint64_t written_bytes; /* to the log, at the time of the refusal */
 };
 
 uint64_t replica_lost_clients(const struct replica *replica);
@@ -205,7 +190,7 @@ void replica_note_refusal(struct replica *replica);
 
 /* compare.c ------------------------------------------------------------------------------------------- */
 
-#define REPLICA_CHECKPOINTS 64u /* remembered: some heartbeats' worth of entries under the heaviest load */
+#define REPLICA_CHECKPOINTS 64u /* hashes kept: enough for some heartbeats under the heaviest load */
 struct replica_divergence {
 	struct replica_checkpoint ring[REPLICA_CHECKPOINTS]; /* by number */
 	uint64_t newest;
@@ -225,7 +210,7 @@ void replica_note_checkpoint(struct replica *replica); /* after each entry that 
 /* replica->failed may say that this member must stop. The same holds for replica_tend_divergence. */
 void replica_on_checkpoint(struct replica *replica, const struct wire_message *wire);
 void replica_tend_divergence(struct replica *replica);
-/* The first two only if replica->every_entry is set. */
+/* These two are called only if replica->every_entry is set. */
 void replica_note_hash(struct replica *replica);   /* after each entry that was applied */
 void replica_send_hashes(struct replica *replica); /* at the end of a turn */
 /* replica->failed may say afterwards that this member must stop. */
@@ -248,25 +233,24 @@ struct replica_clock {
 
 	enum replica_time_state state;
 	struct replica_running_time time;
-	int64_t slew_ms; /* leader: the time gains so much on the clock of the timeouts, little by little */
+	int64_t slew_ms; /* leader: the correction that the time still has to take, little by little */
 	uint64_t n_steps;
 
-	bool has_led; /* since it last heard another leader's time */
-	uint64_t
-		tell_index; /* leader: appends carry the time once this entry is committed. requests.c sets it for a step */
+	bool has_led;	     /* this member has led since it last heard another leader's time */
+	uint64_t tell_index; /* leader: appends carry the time once this entry is committed */
 	uint64_t heard_term; /* of the newest append whose time was taken; 0: none */
 	uint64_t heard_round, heard_ms;
 };
 
 struct replica_poll {
-	uint64_t term;	      /* in which this member leads and asks; 0: it does not */
-	uint64_t began_us;    /* when it began to ask in that term */
-	uint64_t asked_us;    /* when it asked last; 0: never */
-	uint64_t due_us;      /* when it asks next, while it leads */
+	uint64_t term;	      /* the term in which this member leads and asks for clocks; 0: it does not */
+	uint64_t began_us;    /* when this member began to ask in that term */
+	uint64_t asked_us;    /* when the last questions were sent; 0: never */
+	uint64_t due_us;      /* when the next questions are due */
 	uint64_t majority_us; /* since when a majority's answers are there; 0: they are not */
 	bool has_news;	      /* an answer has come since the last look */
 
-	/* What the leader found: this member, or the one that asked it last. */
+	/* The leader's findings. A follower has them from its last question. */
 	struct replica_running_time majority; /* at_us 0: too few clocks were heard */
 	bool is_provisional;
 };
@@ -292,7 +276,7 @@ bool replica_clock_is_waiting(const struct replica *replica);
 uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit);
 /* For a leader: the time of the core's own entry at index. Only the entry's type and data count. */
 uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry);
-/* For a leader: the entry that it has just appended has stepped the time by so much. */
+/* For a leader: the entry that it has just appended has moved the time by step_ms. */
 void replica_clock_step(struct replica *replica, int64_t step_ms);
 void replica_tend_poll(struct replica *replica);
 uint64_t replica_poll_deadline_us(const struct replica *replica);

@@ -1,28 +1,18 @@
 /*
- * A member whose disk is full: it refuses writes, keeps running, and takes writes again when there is room
- * (daemon/README.md, rule 2).
+ * A member whose disk is full, and leaders that hand over by themselves. ../README.md, "A full disk", has the rules.
  *
- * The storage keeps some room free in its last segment for term, vote and the core's own entries. An event whose write does not
- * fit even there is not handed to the core: a message counts as lost, a tick and the disk's confirmations come later. So the
- * member is silent instead of stopping. The storage asks the disk for room twice a second.
- *
- * A leader without room refuses writes, so it hands over. It cannot know which voters have room and tries one after the other;
- * a voter without room ignores the request. Small entries may still fit where large ones do not: the leader hands over as soon
- * as it has refused one. A follower without room lets others campaign first, and campaigns itself only when nobody has led for a
- * long time: when all disks are full, reads still need a leader.
- *
- * A leader also hands over when its log waits for a snapshot that its disk does not get on with, and when its entries wait too
- * long for a segment file while the others commit them: it refuses every write then, and nothing else would show that the disk
- * hangs.
+ * An event whose write has no room is not handed to the core: a message counts as lost, a tick and the disk's confirmations come later. So
+ * the member is silent instead of stopping. Small entries may still fit where large ones do not: a leader hands over as soon as it has
+ * refused one.
  */
 #include "daemon/replicator/entries/entries.h"
 
 #define MORE_THAN_ANY ((uint64_t)1 << 40) /* bytes: no segment has so much room, no event needs it */
 #define PATIENCE 4u			  /* election timeouts that a follower without room waits longer than others */
-#define HELD_TICK_US 500000u		  /* a tick whose write has no room is tried again after this */
+#define HELD_TICK_US 500000u		  /* retry delay for a tick whose write has no room */
 #define HAND_OVER_PAUSE_US 5000000u	  /* after all voters were tried */
 
-#define COUNT_KEPT_US 3000000u	 /* a number that is not repeated is forgotten */
+#define COUNT_KEPT_US 3000000u	 /* the owner's count is forgotten unless it is repeated within this time */
 #define SERVED_KEPT_US 12000000u /* clients that reach the leader ask it for something every few seconds */
 #define LOOK_US 500000u
 #define AGAIN_US 30000000u /* between two hand-overs */
@@ -43,7 +33,7 @@ bool replica_has_room(struct replica *replica, const struct raft_event *event)
 	if (!disk_is_full(replica))
 		return true;
 	if (event->type == RAFT_EVENT_MESSAGE && event->message->type == RAFT_MESSAGE_TIMEOUT_NOW)
-		return takes_entries(replica); /* the sender is a leader without room: another one is of no use */
+		return takes_entries(replica); /* the sender has no room, and a successor without room is of no use */
 	struct raft_write_need need = raft_write_need(replica->core, event);
 	if (!need.any || storage_takes(replica->storage, need.n_entries, need.data_bytes, need.own))
 		return true;
@@ -119,8 +109,8 @@ void replica_note_refusal(struct replica *replica)
 	room->written_bytes = written_bytes(replica);
 }
 
-/* Since a proposal was refused the disk has written nothing of what waits for it, for an election timeout. A record of it is enough:
- * one write of the core may be many, and is durable with the last. */
+/* True if the disk has written nothing for an election timeout since a proposal was refused. One record counts as progress, because one
+ * write of the core may take many records. */
 static bool queue_waits_in_vain(struct replica *replica)
 {
 	struct replica_room *room = replica->room;
@@ -153,14 +143,8 @@ int replica_tend_room(struct replica *replica, bool log_waits_in_vain)
 
 /* Clients that cannot reach the leader ---------------------------------------------------------------- */
 
-/*
- * A leader that clients cannot reach although the other members can: a packet filter on its host lets the members' port in and not the
- * clients' one. The owner counts the clients that ask this member who leads, again and again, although it told them. Followers report that
- * number with their acknowledgements. A leader that more clients miss than reach hands leadership over to the follower that they ask.
- *
- * Each hand-over raises the number of clients that reach the leader, so it ends. Where no member is better than this one it stays, and the
- * clients' own messages name the endpoint that they cannot reach.
- */
+/* The owner counts the clients that keep asking this member for the leader although it has named one. Followers report that number with
+ * their acknowledgements. If no member is better than the leader, it stays, and the clients' own messages name the endpoint. */
 
 void replica_set_clients(struct replica *replica, unsigned n_served, unsigned n_lost, uint64_t now_us)
 {

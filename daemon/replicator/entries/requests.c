@@ -1,6 +1,8 @@
 /*
- * What the owner asks for: proposals, reads, a hand-over. Each becomes one step of the core. Its ticket waits in a queue until the entry is
- * applied, the read is confirmed, or the leadership is lost.
+ * What the owner asks for, and its answers. A proposal, a read or a hand-over becomes one step of the core.
+ *
+ * Every proposal has a ticket, and ends in exactly one call of `apply` or `dropped`. After `dropped` the entry may still be applied,
+ * without a ticket.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/untagged.h"
@@ -9,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-/* Entries taken from the log to be applied in one go: bounds the time between two looks at the network. */
+/* Entries that are read from the log at once. This bounds the time between two looks at the network. */
 #define APPLY_ENTRIES_MAX 1024u
 #define APPLY_BYTES_MAX (2u * 1024u * 1024u)
 #define APPLY_ROUNDS_MAX 8u
@@ -45,11 +47,11 @@ void replica_requests_fini(struct replica *replica)
 
 int replica_admit(const struct replica *replica)
 {
-	/* First: clients stay with a member that answers "disk full" or "busy". */
+	/* Check the role first, because clients stay with a member that answers "disk full" or "busy". */
 	if (!replica_leads(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica_is_former(replica))
-		return REPLICATOR_E_NOT_LEADER; /* so they look for the recovered cluster */
+		return REPLICATOR_E_NOT_LEADER; /* clients then look for the recovered cluster */
 	if (!storage_has_room(replica->storage))
 		return REPLICATOR_E_DISK_FULL;
 	if (replica->log_size != REPLICA_LOG_FITS)
@@ -130,7 +132,7 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
-	/* First: the append that carries the entry must not carry the time from before the step. */
+	/* Set this before proposing: the append with the entry must not carry the time from before the step. */
 	uint64_t tell_index = replica->clock->tell_index;
 	replica->clock->tell_index = replica->status.last_index + 1;
 	int r = propose_at(replica, command, 1, ticket, time_ms);
@@ -280,7 +282,7 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 {
 	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
 	uint32_t n_commands = 0;
-	if (replica->machine->ahead == NULL || n < 2) /* it helps only with several commands at once */
+	if (replica->machine->ahead == NULL || n < 2) /* looking ahead helps only with several commands */
 		return;
 	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
 		struct raft_entry entry = raft_entry_untagged(entries[k]);
@@ -368,8 +370,6 @@ void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
 				    "one call of replicator_process took %llu.%llu s, and applied nothing. %s",
 				    tenths / 10, tenths % 10, advice);
 }
-
-/* Who leads ------------------------------------------------------------------------------------------- */
 
 void replica_tell_leader_news(struct replica *replica)
 {

@@ -1,7 +1,6 @@
 /*
- * Carries out what the consensus core decides, in the only legal order (raft.h, "obligations of the caller"): queue the
- * write, send what rests on nothing that is not durable, note the commit index, mark reads. Applying comes later, in apply.c, so that no
- * callback of the state machine runs while an update is being carried out.
+ * Carries out what the consensus core decides, in the only legal order (raft.h, "obligations of the caller"): queue the write, send the
+ * messages, mark reads. Applying comes later, in requests.c, so that no function of the state machine runs during a step.
  */
 #include "daemon/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -96,15 +95,9 @@ int replica_watch_disk(struct replica *replica)
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
 
-/*
- * Entries that were good when they were written and can no longer be read (daemon/README.md, rule 4).
- *
- * What is applied already is in the state machine: a snapshot of it, taken now, makes the damaged entries superfluous. The log
- * is compacted up to that snapshot, the newest one, and whoever needed those entries is sent the snapshot: this
- * member heals itself. A second one follows when all that the log held then is applied, and takes the place of what else may
- * be damaged; the first does not wait for that, for whoever needs it may be needed to commit. Entries that are not applied
- * yet it cannot do without: then it stops, and heals from the others when it is started again (start.c).
- */
+/* Applied entries are in the state machine, so a snapshot replaces damaged ones (daemon/README.md, rule 4). One is taken at once, because
+ * a member that needs those entries may be needed to commit. A second one follows when the whole log of that moment is applied, and
+ * replaces whatever else may be damaged. Without entries that are not applied yet the member must stop. */
 
 static void stop_damaged(struct replica *replica, uint64_t index, int error)
 {
@@ -121,7 +114,7 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 		replica_log_lasting(replica, (struct replica_about){0}, 3, "log-unreadable",
 				    "cannot read entry %llu: %s; retrying", (unsigned long long)index,
 				    error > 0 ? storage_result_name(error) : strerror(-error));
-		return; /* no memory: it is tried again */
+		return; /* for want of memory; the caller tries again */
 	}
 	if (index > replica->applied || replica->machine->snapshot_take == NULL) {
 		stop_damaged(replica, index, error);
@@ -235,8 +228,7 @@ void replica_message_from_wire(const struct wire_message *wire, struct raft_mess
 	}
 }
 
-/* The log hands out what lies together, in memory or in one stretch of a file: one append of the core may become several
- * on the wire, each beginning where the one before ended. */
+/* The log hands out only entries that lie together, in memory or in a file. So one append of the core may become several frames. */
 static void replica_send_entries(struct replica *replica, struct wire_message *wire, uint32_t n_entries)
 {
 	while (n_entries > 0) {
@@ -280,7 +272,7 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 	if (n_peers == 0)
 		return;
 	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < replica->status.base_index)
-		return; /* the one that the log begins behind is damaged: the next one is due */
+		return; /* the snapshot before the log is damaged, and a new one is due */
 	for (size_t k = 0; k < n_peers; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
 		if (peer == NULL || replica->now_us < peer->snapshot_offered_us + replica->options.raft.heartbeat_us ||

@@ -1,27 +1,26 @@
 /*
- * Commands and reads on any member: the side of the member that was asked. README.md, "Requests on any member", has the reasoning.
+ * Commands and reads on any member. ../README.md, "Requests on any member", has the reasoning.
  *
- * A command is sent to the leader of one term only, as often as needed; that leader appends it at most once (submit_leader.c). This member
- * recognises it by its tag when it applies the log, or by the runs in a snapshot. When it applies an entry of a later term first, the
- * command can never be committed. Only then is it sent to the next leader.
+ * The member that was asked sends a command to the leader of one term, as often as needed. That leader appends it at most once, and answers
+ * only to refuse. The member recognises the command by its tag in the log, or by the runs in a snapshot.
  *
  * What this must not know: what a command means.
  */
 #include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
-#include <endian.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define TIMEOUT_US 5000000u
 #define COMMAND_OVERHEAD 64u /* bytes that count for a command besides its tag and data */
-#define WINDOW_BATCHES 4u    /* on their way to the leader: a retry sends all of them again */
+#define WINDOW_BATCHES 4u    /* batches in flight to the leader; a retry sends all of them again */
 #define RETRY_DOUBLINGS 3u
 
-/* Requests for reads that wait for a round. More are ignored, and their senders repeat them. */
+/* The most read requests that wait for a round. The leader ignores further ones, and their senders repeat them. */
 #define ASKERS_MAX 16384u
 
 struct command {
@@ -37,6 +36,22 @@ struct read {
 	uint64_t index; /* once it is confirmed: the state must have this entry */
 };
 
+/* A member that waits for the confirmation of its reads. */
+struct asker {
+	uint64_t member, run, number;
+};
+
+/* The first RAFT_ENTRY_TAG_SIZE bytes of a submitted entry. */
+struct submit_tag {
+	uint64_t run;	 /* random, for one start of one member */
+	uint64_t number; /* counts the commands of that run from 1 */
+};
+
+static struct submit_tag submit_tag_read(const struct raft_entry *entry)
+{
+	return (struct submit_tag){get_le64(entry->data), get_le64(entry->data + 8)};
+}
+
 void replica_submitted_start(struct replica *replica)
 {
 	*replica->submitted = (struct replica_submitted){.run = replica->options.seed,
@@ -45,9 +60,10 @@ void replica_submitted_start(struct replica *replica)
 							 .first_command = 1,
 							 .reads.element_size = sizeof(struct read),
 							 .first_read = 1};
+	replica->submitters->askers.element_size = sizeof(struct asker);
 }
 
-/* Removes the newest commands until so many are left. */
+/* Removes the newest commands until n are left. */
 static void keep_commands(struct replica_submitted *submitted, size_t n)
 {
 	for (; submitted->commands.count > n; submitted->commands.count--) {
@@ -62,6 +78,7 @@ void replica_submitted_fini(struct replica *replica)
 	keep_commands(replica->submitted, 0);
 	pending_free(&replica->submitted->commands);
 	pending_free(&replica->submitted->reads);
+	pending_free(&replica->submitters->askers);
 }
 
 void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us)
@@ -69,22 +86,20 @@ void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us)
 	replica->submitted->timeout_us = timeout_us;
 }
 
-/* Taking requests -------------------------------------------------------------------------------------- */
+/* The member takes requests --------------------------------------------------------------------------- */
 
 static int add_command(struct replica_submitted *submitted, const struct replicator_command *given, uint64_t ticket,
 		       uint64_t now_us)
 {
-	const uint64_t tag[2] = {htole64(submitted->run),
-				 htole64(submitted->first_command + submitted->commands.count)};
 	struct command command = {.ticket = ticket, .submitted_us = now_us, .size = RAFT_ENTRY_TAG_SIZE + given->size};
 	command.bytes = malloc(command.size);
 	if (command.bytes == NULL || pending_push(&submitted->commands, &command) < 0) {
 		free(command.bytes);
 		return -ENOMEM;
 	}
-	memcpy(command.bytes, tag, sizeof tag);
-	if (given->size > 0)
-		memcpy(command.bytes + sizeof tag, given->data, given->size);
+	put_le64(command.bytes, submitted->run);
+	put_le64(command.bytes + 8, submitted->first_command + submitted->commands.count - 1);
+	put_bytes(command.bytes + RAFT_ENTRY_TAG_SIZE, given->data, given->size);
 	submitted->bytes += command.size + COMMAND_OVERHEAD;
 	return 0;
 }
@@ -130,7 +145,7 @@ int replica_submit_read(struct replica *replica, uint64_t ticket, uint64_t now_u
 	return pending_push(&replica->submitted->reads, &read);
 }
 
-/* Outcomes --------------------------------------------------------------------------------------------- */
+/* The member learns outcomes -------------------------------------------------------------------------- */
 
 /* Removes the oldest command and returns its ticket. */
 static uint64_t pop_command(struct replica_submitted *submitted)
@@ -234,7 +249,7 @@ void replica_on_submit_refusal(struct replica *replica, const struct wire_messag
 		submitted->n_exposed = (size_t)n_appended;
 }
 
-/* Draws the conclusions from what the state machine has got. */
+/* An applied entry of a later term ends the old term: commands that were sent for that term and not seen can never be committed. */
 static void follow_state(struct replica *replica)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -306,17 +321,21 @@ void replica_on_read_reply(struct replica *replica, const struct wire_message *w
 		submitted->n_asked = submitted->n_confirmed;
 }
 
-/* Sending ---------------------------------------------------------------------------------------------- */
+/* The leader appends commands ------------------------------------------------------------------------- */
 
-/* To whom requests go now; RAFT_NO_MEMBER: they wait. */
-static uint64_t find_leader(const struct replica *replica)
+bool replica_is_submission(const struct wire_message *wire)
 {
-	if (replica_term(replica) != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
-		return RAFT_NO_MEMBER;
-	/* A member that lacks committed entries may get a snapshot next, and then has no index for its commands. */
-	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)
-		return RAFT_NO_MEMBER;
-	return replica->status.leader;
+	const struct raft_entry *entries = wire->submit.entries;
+	for (uint32_t k = 0; k < wire->submit.n_entries; k++)
+		if (entries[k].type != RAFT_ENTRY_SUBMITTED)
+			return false;
+	struct submit_tag first = submit_tag_read(&entries[0]);
+	for (uint32_t k = 1; k < wire->submit.n_entries; k++) {
+		struct submit_tag tag = submit_tag_read(&entries[k]);
+		if (tag.run != first.run || tag.number != first.number + k)
+			return false;
+	}
+	return wire->submit.oldest <= first.number && first.number <= RAFT_INDEX_MAX;
 }
 
 /* The slot of that run. If it has none, the slot that has been unused for longest. */
@@ -375,8 +394,8 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
-	/* The run may have lost its slot. Then its commands are all before this slot's newest, and a sender that has applied so far has
-	 * seen them. */
+	/* The run may have lost its slot. Then all its commands are before this slot's newest one, and a sender that has applied that
+	 * entry has seen them. */
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
@@ -409,9 +428,7 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 	return 0;
 }
 
-struct asker {
-	uint64_t member, run, number;
-};
+/* The leader confirms reads, and tells of commits ----------------------------------------------------- */
 
 static int confirm_read(struct replica *replica, const struct wire_message *wire)
 {
@@ -432,7 +449,75 @@ int replica_serve_submission(struct replica *replica, const struct wire_message 
 	return wire->type == WIRE_SUBMIT ? append_submitted(replica, wire) : confirm_read(replica, wire);
 }
 
-/* 0: the leader may have got it. A positive result: this member leads, and has not taken it. */
+static void add_reader(struct replica *replica, uint64_t member)
+{
+	struct replica_submitters *submitters = replica->submitters;
+	for (uint32_t k = 0; k < submitters->n_readers; k++)
+		if (submitters->readers[k] == member)
+			return;
+	if (submitters->n_readers < RAFT_MEMBERS_MAX)
+		submitters->readers[submitters->n_readers++] = member;
+	submitters->some_wait = replica->work_left = true;
+}
+
+void replica_reply_to_read(struct replica *replica, const struct pending_read *read)
+{
+	struct asker asker = *(struct asker *)pending_at(&replica->submitters->askers, 0);
+	pending_pop(&replica->submitters->askers);
+	if (read->failed)
+		return; /* the member asks again */
+	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REPLY, asker.member);
+	wire.read.run = asker.run;
+	wire.read.number = asker.number;
+	wire.read.index = read->read_index;
+	if (wire.to == wire.from) {
+		replica_on_read_reply(replica, &wire);
+		return;
+	}
+	replica_send_wire(replica, &wire);
+	add_reader(replica, asker.member); /* a round, if there was one, may not have gone to that member */
+}
+
+int replica_tell_submitters(struct replica *replica)
+{
+	struct replica_submitters *submitters = replica->submitters;
+	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
+	uint32_t n_readers = submitters->n_readers;
+	bool any = n_readers > 0;
+	submitters->some_wait = false;
+	submitters->n_readers = 0;
+	if (!replica_leads(replica) || !replica_has_room(replica, &tick))
+		return 0;
+	for (uint32_t k = 0; k < n_readers; k++)
+		raft_hurry_append(replica->core, submitters->readers[k]);
+	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
+		if (submitters->term != replica_term(replica) || slot->member == replica->status.id ||
+		    slot->told_index >= slot->last_index)
+			continue;
+		if (replica->status.commit > slot->told_index) {
+			raft_hurry_append(replica->core, slot->member);
+			slot->told_index = replica->status.commit;
+			any = true;
+		}
+		submitters->some_wait |= slot->told_index < slot->last_index;
+	}
+	return any ? replica_tell_core(replica, &tick) : 0;
+}
+
+/* The member sends ------------------------------------------------------------------------------------ */
+
+/* To whom requests go now; RAFT_NO_MEMBER: they wait. */
+static uint64_t find_leader(const struct replica *replica)
+{
+	if (replica_term(replica) != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
+		return RAFT_NO_MEMBER;
+	/* A member that lacks committed entries may get a snapshot next, and then has no index for its commands. */
+	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)
+		return RAFT_NO_MEMBER;
+	return replica->status.leader;
+}
+
+/* 0: the leader may have got the frame. A positive result: this member is the leader, and has refused it. */
 static int deliver(struct replica *replica, const struct wire_message *wire)
 {
 	if (wire->to == wire->from)
@@ -534,100 +619,4 @@ uint64_t replica_submitted_deadline_us(const struct replica *replica)
 	if (submitted->n_asked > submitted->n_confirmed)
 		deadline = min_u64(deadline, submitted->reads_retry_us);
 	return deadline;
-}
-
-/* The leader ------------------------------------------------------------------------------------------ */
-
-/*
- * Commands and reads on any member: the leader's side. submit.c has the other side.
- *
- * A leader appends only commands that were sent for its own term, each at most once, and in the order of their numbers. It needs only its
- * memory for that, because a leader that restarts never leads that term again. It answers only to refuse: the sender finds its commands in
- * the log, and repeats what is missing there.
- */
-
-void replica_submitters_start(struct replica *replica)
-{
-	replica->submitters->askers.element_size = sizeof(struct asker);
-}
-
-void replica_submitters_fini(struct replica *replica)
-{
-	pending_free(&replica->submitters->askers);
-}
-
-/* Commands --------------------------------------------------------------------------------------------- */
-
-bool replica_is_submission(const struct wire_message *wire)
-{
-	const struct raft_entry *entries = wire->submit.entries;
-	for (uint32_t k = 0; k < wire->submit.n_entries; k++)
-		if (entries[k].type != RAFT_ENTRY_SUBMITTED)
-			return false;
-	struct submit_tag first = submit_tag_read(&entries[0]);
-	for (uint32_t k = 1; k < wire->submit.n_entries; k++) {
-		struct submit_tag tag = submit_tag_read(&entries[k]);
-		if (tag.run != first.run || tag.number != first.number + k)
-			return false;
-	}
-	return wire->submit.oldest <= first.number && first.number <= RAFT_INDEX_MAX;
-}
-
-/* Reads ------------------------------------------------------------------------------------------------ */
-
-static void add_reader(struct replica *replica, uint64_t member)
-{
-	struct replica_submitters *submitters = replica->submitters;
-	for (uint32_t k = 0; k < submitters->n_readers; k++)
-		if (submitters->readers[k] == member)
-			return;
-	if (submitters->n_readers < RAFT_MEMBERS_MAX)
-		submitters->readers[submitters->n_readers++] = member;
-	submitters->some_wait = replica->work_left = true;
-}
-
-void replica_reply_to_read(struct replica *replica, const struct pending_read *read)
-{
-	struct asker asker = *(struct asker *)pending_at(&replica->submitters->askers, 0);
-	pending_pop(&replica->submitters->askers);
-	if (read->failed)
-		return; /* the member asks again */
-	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REPLY, asker.member);
-	wire.read.run = asker.run;
-	wire.read.number = asker.number;
-	wire.read.index = read->read_index;
-	if (wire.to == wire.from) {
-		replica_on_read_reply(replica, &wire);
-		return;
-	}
-	replica_send_wire(replica, &wire);
-	add_reader(replica, asker.member); /* a round, if there was one, may not have gone to that member */
-}
-
-/* Both ------------------------------------------------------------------------------------------------- */
-
-int replica_tell_submitters(struct replica *replica)
-{
-	struct replica_submitters *submitters = replica->submitters;
-	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
-	uint32_t n_readers = submitters->n_readers;
-	bool any = n_readers > 0;
-	submitters->some_wait = false;
-	submitters->n_readers = 0;
-	if (!replica_leads(replica) || !replica_has_room(replica, &tick))
-		return 0;
-	for (uint32_t k = 0; k < n_readers; k++)
-		raft_hurry_append(replica->core, submitters->readers[k]);
-	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
-		if (submitters->term != replica_term(replica) || slot->member == replica->status.id ||
-		    slot->told_index >= slot->last_index)
-			continue;
-		if (replica->status.commit > slot->told_index) {
-			raft_hurry_append(replica->core, slot->member);
-			slot->told_index = replica->status.commit;
-			any = true;
-		}
-		submitters->some_wait |= slot->told_index < slot->last_index;
-	}
-	return any ? replica_tell_core(replica, &tick) : 0;
 }

@@ -12,8 +12,8 @@
 #include <string.h>
 
 #define ANSWERS_US 1000000u /* answers to a question count for this long after their time is over */
-#define OFFER_US                                                                                                       \
-	900000u /* a member gets the list at most once in this time; without a leader it says hello each second */
+/* the shortest interval between lists to a member; a leaderless one says hello every second */
+#define OFFER_US 900000u
 
 _Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX &&
 		       KEY_SIZE == WIRE_KEY_SIZE,
@@ -89,12 +89,12 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 		keyring_set_stamp(list, (struct key_stamp){0}); /* the file may be a copy from before a restore */
 	struct keyring *accepted = list != NULL ? make_accepted(list, newest) : NULL;
 	if (accepted == NULL) {
-		(void)keyring_free(list); /* always NULL */
+		(void)keyring_free(list);
 		return -ENOMEM;
 	}
 	report_list(replica, list);
-	(void)keyring_free(keys->list);	    /* always NULL */
-	(void)keyring_free(keys->accepted); /* always NULL */
+	(void)keyring_free(keys->list);
+	(void)keyring_free(keys->accepted);
 	keys->list = list;
 	keys->accepted = accepted;
 	keys->log_has_list = newest != NULL;
@@ -142,8 +142,8 @@ static int follow_log(struct replica *replica)
 		r = read_list(keys, newest, &newest_list);
 	if (r == 0)
 		r = put_in_force(replica, committed_list, newest_list, committed != NULL ? committed->identity : 0);
-	(void)keyring_free(committed_list); /* always NULL */
-	(void)keyring_free(newest_list);    /* always NULL */
+	(void)keyring_free(committed_list);
+	(void)keyring_free(newest_list);
 	keys->outdated = r != 0;
 	keys->newest_index = newest_index;
 	keys->newest_term = newest_term;
@@ -160,7 +160,7 @@ bool replica_keys_are_current(const struct replica *replica)
 int replica_set_keys(struct replica *replica, struct keyring *file, const struct replica_own_keys *own)
 {
 	struct replica_keys *keys = replica->keys;
-	(void)keyring_free(keys->file); /* always NULL */
+	(void)keyring_free(keys->file);
 	keys->file = file;
 	keys->file_digest = keyring_digest(file);
 	keys->own = *own;
@@ -184,7 +184,7 @@ void replica_keys_fini(struct replica *replica)
 	struct keyring *rings[] = {replica->keys->file, replica->keys->heard, replica->keys->list,
 				   replica->keys->accepted};
 	for (size_t k = 0; k < sizeof rings / sizeof rings[0]; k++)
-		(void)keyring_free(rings[k]); /* always NULL */
+		(void)keyring_free(rings[k]);
 }
 
 /* Frames ----------------------------------------------------------------------------------------------- */
@@ -258,17 +258,17 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	    keyring_decode(bytes, size, &heard) != 0)
 		return;
 	if (newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity)
-		heard = keyring_free(heard); /* a later one has come in this turn */
+		heard = keyring_free(heard); /* a later list has come in this turn */
 	if (heard == NULL || !counts(keys, heard)) {
-		(void)keyring_free(heard); /* always NULL */
+		(void)keyring_free(heard);
 		return;
 	}
-	(void)keyring_free(keys->heard); /* always NULL */
+	(void)keyring_free(keys->heard);
 	keys->heard = heard;
 	keys->outdated = true;
 }
 
-/* A member without keys answers, too, with digest 0: it may lead while the others get keys. */
+/* A member without keys answers, too, with digest 0, because it may lead while the others get keys. */
 void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -395,7 +395,7 @@ static int propose_list(struct replica *replica, const struct keyring *next)
 		config.keys_size = keyring_encoded_size(next);
 		r = replica_propose_config(replica, &config, NULL);
 	}
-	(void)keyring_free(stamped); /* always NULL */
+	(void)keyring_free(stamped);
 	free(bytes);
 	return r;
 }
@@ -478,7 +478,7 @@ static int adopt_file(struct replica *replica, const struct raft_config *config)
 	ask(replica, config);
 	keys->due_us = answers_due_us(replica) + ANSWERS_US;
 	int r = files_agree(replica, config) ? propose_list(replica, keys->file) : 0;
-	return r < 0 ? r : 0; /* what stands in the way now is gone at the next attempt */
+	return r < 0 ? r : 0; /* after a refusal the next turn tries again */
 }
 
 int replica_tend_keys(struct replica *replica)

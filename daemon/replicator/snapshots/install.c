@@ -1,12 +1,8 @@
 /*
- * Snapshots into this member: received from a leader piece by piece, verified and made durable by the storage, loaded into
- * the state machine, and then told to the core, upon which the log begins behind it; and the newest one of the disk loaded
- * at the start. The machine comes before the core: that the file is as it was written does not say that the state in it is
- * one, and a log that was let go for it does not come back.
+ * Snapshots into this member: from a leader, or at the start from its own disk.
  *
- * The receiver asks for what it has room for, and asks again when nothing comes: memory stays
- * bounded on both sides, and after a lost connection, or a restart of either side, the transfer goes on where it was.
- * While the state machine is being loaded nothing is applied.
+ * A received file is verified and made durable by the storage, then loaded into the state machine, and only then told to the core, which
+ * drops the log. The machine comes first because an intact file may still hold a wrong state, and a dropped log does not come back.
  *
  * What this must not know: what the bytes mean.
  */
@@ -20,8 +16,98 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define VERIFIED_FASTER 4u   /* a turn reads this much more of what the state machine has already */
-#define REFUSED_DOUBLINGS 6u /* of the time until a refused snapshot is taken from the same member again */
+#define VERIFIED_FASTER 4u   /* a turn reads this many times more of the blocks that the state machine has already */
+#define REFUSED_DOUBLINGS 6u /* of the pause before a refused snapshot is taken from the same member again */
+
+int replica_result_from_storage(int r)
+{
+	switch (r) {
+	case STORAGE_E_CORRUPT:
+		return REPLICATOR_E_DAMAGED;
+	case STORAGE_E_WRONG_CLUSTER:
+		return REPLICATOR_E_CLUSTER;
+	case STORAGE_E_VERSION:
+		return REPLICATOR_E_LEVEL;
+	case STORAGE_E_FULL:
+		return REPLICATOR_E_DISK_FULL;
+	default:
+		return r;
+	}
+}
+
+bool replica_is_restoring(const struct replica *replica)
+{
+	return replica->installing->restoring.reader != NULL;
+}
+
+/* Loading while receiving ----------------------------------------------------------------------------- */
+
+/* A member without a state has nothing else to do, and joins sooner this way. The machine gets each block as soon as it is verified.
+ * Installing then reads and verifies the file as always, and feeds only the blocks that the machine lacks. */
+
+/* The snapshot is not installed, or entries are to be applied: the state stays as it is. */
+static void replica_ahead_drop(struct replica *replica)
+{
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	if (ahead->index != 0)
+		(void)replica->machine->restore_end(replica->machine_arg, false);
+	ahead->index = 0;
+}
+
+static bool begin_ahead(struct replica *replica, const struct storage_received_block *block)
+{
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	replica_ahead_drop(replica);
+	if (replica->applied > 0 || replica_is_restoring(replica) ||
+	    replica->machine->restore_begin(replica->machine_arg, block->index) != 0)
+		return false;
+	*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};
+	return true;
+}
+
+static void take_block(void *arg, const struct storage_received_block *block)
+{
+	struct replica *replica = arg;
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	if (block->is_first && !begin_ahead(replica, block))
+		return;
+	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
+		return;
+	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
+		replica_ahead_drop(replica); /* installing finds out why, and says so */
+		return;
+	}
+	ahead->until = block->end;
+	ahead->checksum = block->checksum;
+}
+
+void replica_ahead_init(struct replica *replica)
+{
+	if (replica->machine->restore_begin != NULL)
+		storage_watch_received(replica->storage, take_block, replica);
+}
+
+/* The snapshot has arrived. True: the state machine goes on after *ret_ahead->until. False: it is not being loaded. */
+static bool replica_ahead_take(struct replica *replica, uint64_t index, uint64_t term, struct replica_ahead *ret_ahead)
+{
+	struct replica_ahead *ahead = &replica->installing->ahead;
+	if (ahead->index != index || ahead->term != term) {
+		replica_ahead_drop(replica);
+		return false;
+	}
+	*ret_ahead = *ahead;
+	ahead->index = 0;
+	return true;
+}
+
+bool replica_make_way_for_entries(struct replica *replica)
+{
+	if (replica_is_restoring(replica))
+		return false;
+	if (replica->applied < replica->status.commit)
+		replica_ahead_drop(replica);
+	return true;
+}
 
 /* Receiving ------------------------------------------------------------------------------------------- */
 
@@ -41,8 +127,7 @@ static void ask(struct replica *replica, uint64_t offset)
 	replica_send_wire(replica, &wire);
 }
 
-/* Asks for what lies ahead of the wanted offset and was not asked for yet: one piece, or as many as there is room for. What finds no room
- * when it arrives has to be sent again, and all that is under way after it. */
+/* Asks for the next pieces: one, or as many as there is room for. A piece that finds no room must be sent again, with all pieces after it. */
 static void ask_ahead(struct replica *replica)
 {
 	struct replica_receiving *receiving = &replica->installing->receiving;
@@ -57,15 +142,6 @@ static void ask_ahead(struct replica *replica)
 		receiving->requested += WIRE_CHUNK_BYTES_MAX;
 		expect_piece(replica);
 	}
-}
-
-/* The snapshot is not installed, or entries are to be applied: the state stays as it is. */
-static void replica_ahead_drop(struct replica *replica)
-{
-	struct replica_ahead *ahead = &replica->installing->ahead;
-	if (ahead->index != 0)
-		(void)replica->machine->restore_end(replica->machine_arg, false);
-	ahead->index = 0;
 }
 
 static void receiving_end(struct replica *replica)
@@ -84,14 +160,14 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 		return 0;
 	storage_received(replica->storage, &progress);
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || wire->snapshot_chunk.offset != progress.offset)
-		return 0; /* it came twice, or one before it was lost */
+		return 0; /* the piece is a repeated one, or an earlier piece was lost */
 	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data,
 				      wire->snapshot_chunk.size, &taken);
 	if (r == 0) {
 		receiving->in_vain = false;
 		expect_piece(replica);
 		receiving->first_us = 0;
-		/* What was not taken is asked for again, when the disk has caught up. */
+		/* The rest of the piece is requested again when the disk has caught up. */
 		if (taken < wire->snapshot_chunk.size)
 			receiving->requested = wire->snapshot_chunk.offset + taken;
 		else
@@ -111,9 +187,15 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 	return r > 0 ? 0 : r; /* the next offer begins anew */
 }
 
+uint64_t replica_receiving_deadline_us(const struct replica *replica)
+{
+	const struct replica_receiving *receiving = &replica->installing->receiving;
+	return receiving->index != 0 ? receiving->again_us : UINT64_MAX;
+}
+
 /* Loading --------------------------------------------------------------------------------------------- */
 
-/* What the machine says of bytes that are as they were written. */
+/* Translates the machine's result for a file that is intact. */
 static int machine_result(int r)
 {
 	if (r == -EPROTONOSUPPORT)
@@ -140,7 +222,7 @@ static void restoring_drop(struct replica *replica)
 	restoring_close(replica);
 }
 
-/* The machine has all of it. If it says so too, its state is the snapshot's. */
+/* Ends the loading after the last block. On success the machine's state is the snapshot's. */
 static int restoring_end(struct replica *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing->restoring;
@@ -170,7 +252,7 @@ static int read_block(struct replica_restoring *restoring, const uint8_t **ret_b
 	return is_other ? STORAGE_E_CORRUPT : 0;
 }
 
-/* Reads up to limit bytes and feeds them. 0: *ret_done says whether that was all. Otherwise nothing is to be fed any more. */
+/* Feeds up to `limit` bytes to the machine. On success *ret_done says whether the file has ended. */
 static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
@@ -195,8 +277,7 @@ static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 	return 0;
 }
 
-/* 0, REPLICA_E_REFUSED, or STORAGE_E_VERSION: the file's header, which was looked at before, may say less than the membership asks
- * for. */
+/* 0, REPLICA_E_REFUSED or STORAGE_E_VERSION. The configuration may need a higher level than the file's header says. */
 static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t len,
 		     struct replica_restoring *restoring)
 {
@@ -280,7 +361,7 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_c
 
 /* Installing ------------------------------------------------------------------------------------------ */
 
-/* What the core is told when the machine has loaded it. */
+/* The event for the core after the machine has loaded the snapshot. */
 static struct raft_event installed_event(const struct replica *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing->restoring;
@@ -295,14 +376,14 @@ static struct raft_event installed_event(const struct replica *replica)
 	};
 }
 
-/* False: it is stale, or the log has all of it, and is applied. */
+/* False: the snapshot is stale, or the log has all its entries. */
 static bool is_to_be_loaded(const struct replica *replica, const struct raft_event *event)
 {
 	return raft_snapshot_check(replica->core, event) == RAFT_OK &&
 	       raft_term_at(replica->core, event->snapshot.index) != event->snapshot.term;
 }
 
-/* Not to be loaded; but that it holds what is in the log may be news: that is committed. */
+/* A snapshot that is not loaded still tells the core that its entries are committed. */
 static int tell_core(struct replica *replica, const struct raft_event *event)
 {
 	replica->installing->unloaded_index = event->snapshot.index;
@@ -311,7 +392,7 @@ static int tell_core(struct replica *replica, const struct raft_event *event)
 	return replica_tell_core(replica, event);
 }
 
-/* The next offers of it are passed over for a while, and for longer if it is the same again. */
+/* Ignores offers of this snapshot for a while, and twice as long each time that it fails again. */
 static void wait_after(struct replica *replica, const struct replica_receiving *received)
 {
 	struct replica_refused *refused = &replica->installing->refused;
@@ -326,13 +407,13 @@ static void wait_after(struct replica *replica, const struct replica_receiving *
 	replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
 }
 
-/* Nothing rests on it yet: the log and the state are as they were. */
+/* The machine has rejected the snapshot. Log and state are unchanged. */
 static void refuse(struct replica *replica, const struct replica_receiving *received)
 {
 	unsigned long long from = received->from;
 	wait_after(replica, received);
 	(void)storage_snapshot_distrust(replica->storage,
-					received->index); /* else it is looked at again after the pause */
+					received->index); /* after a failure it is loaded again after the pause */
 	replica_log_lasting(
 		replica, (struct replica_about){received->index, from}, 2, "snapshot-refused",
 		"the snapshot of entry %llu from member %llu arrived intact, but the state machine rejects the state "
@@ -342,7 +423,7 @@ static void refuse(struct replica *replica, const struct replica_receiving *rece
 		(unsigned long long)((replica->installing->refused.after_us - replica->now_us) / 1000000u), from);
 }
 
-/* It could not be opened or loaded, and is closed. Returns why the member must stop, or 0. */
+/* The snapshot could not be opened or loaded, and is closed. Returns why the member must stop, or 0. */
 static int give_up(struct replica *replica, int r)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
@@ -359,26 +440,14 @@ static int give_up(struct replica *replica, int r)
 		wait_after(replica, &received);
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
-	if (r == STORAGE_E_CORRUPT || r == -EIO) { /* it has rotted here: the next offer brings it once more */
+	if (r == STORAGE_E_CORRUPT || r == -EIO) { /* damaged on this disk: the next offer brings it again */
 		(void)storage_snapshot_drop(replica->storage, received.index);
 		wait_after(replica, &received);
-		if (replica->installing->refused.times == 1) /* later not at once: the disk may never read it back */
+		if (replica->installing->refused.times ==
+		    1) /* later attempts pause, because the disk may never read it back */
 			replica->installing->refused.after_us = replica->installing->receive_after_us = replica->now_us;
 	}
 	return r == STORAGE_E_VERSION ? replica->failed : 0;
-}
-
-/* The snapshot has arrived. True: the state machine goes on after *ret_ahead->until. False: it is not being loaded. */
-static bool replica_ahead_take(struct replica *replica, uint64_t index, uint64_t term, struct replica_ahead *ret_ahead)
-{
-	struct replica_ahead *ahead = &replica->installing->ahead;
-	if (ahead->index != index || ahead->term != term) {
-		replica_ahead_drop(replica);
-		return false;
-	}
-	*ret_ahead = *ahead;
-	ahead->index = 0;
-	return true;
 }
 
 static int begin_installing(struct replica *replica, struct replica_receiving received)
@@ -402,7 +471,7 @@ static int begin_installing(struct replica *replica, struct replica_receiving re
 		restoring_close(replica);
 		return 0; /* at the next offer */
 	}
-	storage_snapshot_abort(replica->storage); /* one of this member's own, older state may be under way */
+	storage_snapshot_abort(replica->storage); /* this member may be writing a snapshot of its older state */
 	struct replica_restoring *restoring = &replica->installing->restoring;
 	if (!replica_ahead_take(replica, restoring->index, restoring->term, &restoring->ahead))
 		r = machine_result(replica->machine->restore_begin(replica->machine_arg, received.index));
@@ -414,7 +483,7 @@ static int begin_installing(struct replica *replica, struct replica_receiving re
 	return 0;
 }
 
-/* The file of that snapshot is durable here: the machine looks at what is in it before anything rests on it. */
+/* Begins to load a snapshot whose file is durable here. */
 static int install(struct replica *replica, struct replica_receiving received)
 {
 	replica->installing->receiving = (struct replica_receiving){0};
@@ -424,8 +493,7 @@ static int install(struct replica *replica, struct replica_receiving received)
 	return r;
 }
 
-/* The machine has all of it, and is asked before the core: it may refuse, and then nothing has happened. What it has taken the core
- * takes as well. */
+/* The machine has got all blocks. If it rejects them, nothing has changed. If it accepts them, the core must, too. */
 static int finish(struct replica *replica, const struct raft_event *event)
 {
 	uint64_t index = event->snapshot.index, applied_before = replica->applied;
@@ -439,7 +507,7 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	replica->applied = index;
 	replica->installing->refused = (struct replica_refused){0};
 	replica->installing->n_installed++;
-	/* An offer of a newer one may be under way from a leader that does not know this yet. */
+	/* The leader does not know of the installation yet, and may still offer a newer snapshot. */
 	replica->installing->receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	replica_log_about(replica, (struct replica_about){.index = index}, 5, "snapshot-installed",
 			  "installed the snapshot of entry %llu, term %llu", (unsigned long long)index,
@@ -448,7 +516,7 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	return 0;
 }
 
-/* A slice. Meanwhile the log may have caught up, or this member have become leader: then the log is applied. */
+/* Loads one slice. If the log has caught up meanwhile, or this member leads, the log is applied instead. */
 static int restoring_go_on(struct replica *replica)
 {
 	struct raft_event event = installed_event(replica);
@@ -468,8 +536,8 @@ static int restoring_go_on(struct replica *replica)
 	return r != 0 ? give_up(replica, r) : 0; /* without room: at the next offer */
 }
 
-/* It was received whole before, and could not be installed then. So may have been a later one, whose sender leads no more: that takes the
- * place of the offered one, for who leads now may have no newer one to offer before this member has its log. */
+/* True if the offered snapshot was received earlier and not installed. A newer one on the disk replaces *offered, because the leader may
+ * have no newer one to offer before this member has its log. */
 static bool is_here(const struct replica *replica, struct replica_receiving *offered)
 {
 	const struct replica_receiving *last = &replica->installing->restoring.received;
@@ -484,7 +552,7 @@ static bool is_here(const struct replica *replica, struct replica_receiving *off
 	return newest.term == offered->term;
 }
 
-/* Not in a new term: it may have been restarted, as the journal says that it should be, and have written a good one of the same entry. */
+/* A refusal ends with the term: the sender may have been restarted, and have written a good snapshot of the same entry. */
 static bool is_refused(const struct replica *replica, const struct replica_receiving *offered)
 {
 	const struct replica_refused *refused = &replica->installing->refused;
@@ -492,8 +560,8 @@ static bool is_refused(const struct replica *replica, const struct replica_recei
 	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
 }
 
-/* Where newer ones follow very fast, its sender may have removed it before it was asked for the first bytes, and says nothing then. Who
- * leads answers in less than an election timeout. */
+/* True if the current transfer makes progress. A sender that has removed the file says nothing, and a leader answers within an election
+ * timeout. */
 static bool arrives(const struct replica *replica)
 {
 	const struct replica_receiving *receiving = &replica->installing->receiving;
@@ -513,12 +581,13 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
 		receiving->from = wire->from;
 		receiving->leader_term = wire->term;
-		receiving->total = wire->snapshot_offer.size; /* of that member's file */
-		return 0; /* it is under way; what was lost is asked for again in time */
+		receiving->total =
+			wire->snapshot_offer.size; /* files of the same snapshot may differ between members */
+		return 0;			   /* the transfer is running, and lost pieces are requested again */
 	}
 	if (receiving->index > replica->status.commit && receiving->index < wire->snapshot_offer.index &&
 	    arrives(replica))
-		return 0; /* it arrives: where newer ones follow fast, none would ever be whole */
+		return 0; /* finish the transfer: if snapshots follow fast, none would ever be whole */
 	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
 					    .term = wire->snapshot_offer.term,
 					    .total = wire->snapshot_offer.size,
@@ -560,16 +629,16 @@ int replica_tend_installing(struct replica *replica)
 			return install(replica, *receiving);
 		if (progress.result == STORAGE_E_FULL)
 			replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
-		receiving_end(replica); /* no room, or not what it should be: offered again */
+		receiving_end(replica); /* no room, or a wrong file: the offer is repeated */
 		return 0;
 	}
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
-		/* The disk is at work, and its completion calls again: what is asked for meanwhile could not be taken. */
+		/* The disk is busy, so further pieces could not be taken. Its completion causes the next turn. */
 		expect_piece(replica);
 		return 0;
 	}
 	if (progress.offset >= receiving->total) {
-		/* That member's file is shorter than the one that it began with: there is nothing to go on with. */
+		/* The present sender's file is shorter than the part that was received from an earlier sender. */
 		storage_receive_abort(replica->storage);
 		receiving_end(replica);
 		return 0;
@@ -581,7 +650,7 @@ int replica_tend_installing(struct replica *replica)
 	return 0;
 }
 
-/* It is not offered any more, so nothing would ever end it; and while it is there this member writes none of the same entry. */
+/* Such a snapshot is not offered any more, so its transfer would never end. Its file keeps this member from writing its own of that entry. */
 void replica_drop_outrun(struct replica *replica)
 {
 	struct storage_snapshot_progress progress;
@@ -592,8 +661,8 @@ void replica_drop_outrun(struct replica *replica)
 	receiving_end(replica);
 }
 
-/* It may be none that can be loaded. Not while it holds what the log's own disk does not, or there is no other one that the log reaches
- * back to. */
+/* Such a file may hold a state that cannot be loaded. It stays while it has entries that are not durable in the log, or while the log
+ * reaches back to no other snapshot. */
 void replica_drop_unloaded(struct replica *replica)
 {
 	struct replica_installing *installing = replica->installing;
@@ -607,86 +676,8 @@ void replica_drop_unloaded(struct replica *replica)
 	installing->unloaded_index = 0;
 }
 
-bool replica_is_restoring(const struct replica *replica)
-{
-	return replica->installing->restoring.reader != NULL;
-}
-
-uint64_t replica_receiving_deadline_us(const struct replica *replica)
-{
-	const struct replica_receiving *receiving = &replica->installing->receiving;
-	return receiving->index != 0 ? receiving->again_us : UINT64_MAX;
-}
-
 void replica_installing_fini(struct replica *replica)
 {
 	free(replica->installing->keys);
 	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
-}
-
-bool replica_make_way_for_entries(struct replica *replica)
-{
-	if (replica_is_restoring(replica))
-		return false;
-	if (replica->applied < replica->status.commit)
-		replica_ahead_drop(replica);
-	return true;
-}
-
-int replica_result_from_storage(int r)
-{
-	switch (r) {
-	case STORAGE_E_CORRUPT:
-		return REPLICATOR_E_DAMAGED;
-	case STORAGE_E_WRONG_CLUSTER:
-		return REPLICATOR_E_CLUSTER;
-	case STORAGE_E_VERSION:
-		return REPLICATOR_E_LEVEL;
-	case STORAGE_E_FULL:
-		return REPLICATOR_E_DISK_FULL;
-	default:
-		return r;
-	}
-}
-
-/* Loading while receiving ----------------------------------------------------------------------------- */
-
-/*
- * Loading while receiving. A member without a state has nothing else to do, and joins sooner.
- *
- * The state machine gets each block as soon as it is verified, before the disk has it. Installing the snapshot reads and verifies
- * the file as always, and feeds only what the state machine does not have yet.
- */
-
-static bool begin(struct replica *replica, const struct storage_received_block *block)
-{
-	struct replica_ahead *ahead = &replica->installing->ahead;
-	replica_ahead_drop(replica);
-	if (replica->applied > 0 || replica_is_restoring(replica) ||
-	    replica->machine->restore_begin(replica->machine_arg, block->index) != 0)
-		return false;
-	*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};
-	return true;
-}
-
-static void take_block(void *arg, const struct storage_received_block *block)
-{
-	struct replica *replica = arg;
-	struct replica_ahead *ahead = &replica->installing->ahead;
-	if (block->is_first && !begin(replica, block))
-		return;
-	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
-		return;
-	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
-		replica_ahead_drop(replica); /* installing finds out why, and says so */
-		return;
-	}
-	ahead->until = block->end;
-	ahead->checksum = block->checksum;
-}
-
-void replica_ahead_init(struct replica *replica)
-{
-	if (replica->machine->restore_begin != NULL)
-		storage_watch_received(replica->storage, take_block, replica);
 }

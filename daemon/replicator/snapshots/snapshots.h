@@ -7,8 +7,8 @@
 struct replica_ahead {
 	uint64_t index; /* of the snapshot; 0: the state machine is not being loaded */
 	uint64_t term;
-	uint64_t until;	   /* the state machine has the file up to this offset … */
-	uint64_t checksum; /* … where its chained checksum is this one */
+	uint64_t until;	   /* the state machine has the file up to this offset */
+	uint64_t checksum; /* the file's chained checksum at that offset */
 };
 
 /* take.c ---------------------------------------------------------------------------------------------- */
@@ -21,7 +21,7 @@ struct replica_sending {
 	uint8_t *buf; /* WIRE_CHUNK_BYTES_MAX */
 };
 
-/* Bytes of a snapshot that are produced or loaded in one call of replica_process. Heartbeats wait for this long at most. */
+/* Bytes of a snapshot that are produced or loaded in one turn. This bounds the delay of heartbeats. */
 #define REPLICA_SNAPSHOT_SLICE (256u * 1024u)
 
 struct replica_taking {
@@ -30,19 +30,18 @@ struct replica_taking {
 	size_t filled, taken;
 	uint64_t next_us; /* when the next slice is due, after this one is taken */
 	bool read_all;
-	bool finishing; /* the storage has all of it */
+	bool finishing; /* the storage has all bytes, and makes them durable */
 	uint64_t retry_us;
-	bool no_room;	   /* the last one found no room, which was reported */
-	bool wanted;	   /* whatever the size of the log */
+	bool no_room;	   /* the last snapshot found no room, and the journal says so */
+	bool wanted;	   /* a snapshot is due, whatever the size of the log */
 	uint64_t moved_us; /* when the snapshot last made progress, or the log began to wait for one */
 	uint64_t n_taken;
 	uint64_t index;	      /* of the last snapshot that was begun */
-	uint64_t known_index; /* of the last snapshot that this process has written, or loaded (snapshot_install.c) */
+	uint64_t known_index; /* of the last snapshot that this process has written or loaded */
 };
 
 void replica_on_snapshot_request(struct replica *replica, const struct wire_message *wire);
 void replica_tend_sending(struct replica *replica);
-void replica_sending_fini(struct replica *replica);
 /* The log since the newest snapshot, in bytes, above which another one is due. */
 uint64_t replica_snapshot_due_bytes(const struct replica *replica);
 int replica_tend_taking(struct replica *replica) __attribute__((warn_unused_result));
@@ -61,7 +60,7 @@ struct replica_receiving {
 	uint64_t total;
 	uint64_t from;
 	uint64_t leader_term;
-	uint64_t requested; /* up to this offset of the file */
+	uint64_t requested; /* the pieces up to this offset were requested */
 	uint64_t again_us;  /* the request is repeated then */
 	bool in_vain;	    /* the last request got no answer */
 	uint64_t first_us;  /* when the first bytes were requested; 0: some have arrived */
@@ -76,14 +75,15 @@ struct replica_restoring {
 	uint64_t time_ms; /* of its last entry */
 	struct snapshot_runs runs;
 	struct raft_config config;
-	struct replica_receiving received; /* where it came from; index 0: from the own disk, at the start */
-	struct replica_ahead ahead;	   /* what the state machine had of it before */
+	struct replica_receiving
+		received;	    /* the transfer that brought the file; index 0: it was on the disk at the start */
+	struct replica_ahead ahead; /* the part that the state machine got while it was received */
 };
 
 /* The last received snapshot that this member could not load, since it installed one. */
 struct replica_refused {
 	uint64_t index, from; /* index 0: there was none */
-	unsigned times;	      /* in a row */
+	unsigned times;	      /* refusals of this snapshot in a row */
 	uint64_t term;	      /* of the sender's leadership: a new term counts as a new sender */
 	uint64_t after_us;    /* the sender's offers of this snapshot are ignored until then */
 };
@@ -94,7 +94,7 @@ struct replica_installing {
 	struct replica_restoring restoring;
 	uint8_t *keys; /* what restoring.config.keys points to: the core gets it after the reader is closed */
 	struct replica_refused refused;
-	uint64_t receive_after_us; /* no other one is received before: there was no room, or the last one was refused */
+	uint64_t receive_after_us; /* no snapshot is received before then, after a lack of room or a refusal */
 	uint64_t unloaded_index;   /* a received snapshot that was not loaded, as the log has overtaken it; 0: none */
 	uint64_t n_installed;
 };
@@ -120,7 +120,6 @@ void replica_drop_outrun(struct replica *replica);
 /* Deletes a received snapshot that was never loaded. Called before another snapshot lets the log before it go. */
 void replica_drop_unloaded(struct replica *replica);
 void replica_installing_fini(struct replica *replica);
-/* At the start. */
 void replica_ahead_init(struct replica *replica);
 int replica_result_from_storage(int r);
 

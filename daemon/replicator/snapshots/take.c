@@ -1,9 +1,8 @@
 /*
- * Taking snapshots: from the state machine to the disk, some bytes a turn, and then letting go of the log before them.
+ * Takes snapshots, compacts the log behind them, and sends them to members that need entries which the log no longer has.
  *
- * The machine hands out its state in constant time and unchanged by what is applied later; its bytes are produced here
- * in slices on the owner's thread and written by the disk's background lane. Nobody waits for it, and no thread shares
- * anything, so the simulator runs the same.
+ * The machine hands out its state in constant time. Its bytes are produced in slices on the owner's thread, and written by the disk's
+ * background lane. No thread shares anything, so the simulator runs the same code.
  *
  * What this must not know: what the bytes mean.
  */
@@ -15,11 +14,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A slice is produced this often, unless clients wait for the snapshot: 320 MiB/s leave them processor time and disk. */
+/* The interval between slices, unless clients wait for the snapshot. 320 MiB/s leave processor time and disk for the clients. */
 #define PACE_US 800u
 
-#define SENDING_KEEP_US 10000000u /* the file is closed when nobody has asked for so long */
-#define BLOCKS_PER_PIECE 2u /* verified for each piece: more than it holds, so that what was skipped is made up for */
+#define SENDING_KEEP_US                                                                                                \
+	10000000u	    /* an open file stays on the disk, so it is closed after this time without a request */
+#define BLOCKS_PER_PIECE 2u /* blocks verified for each piece: more than it holds, to make up for skipped ones */
 
 static void taking_end(struct replica *replica)
 {
@@ -29,11 +29,6 @@ static void taking_end(struct replica *replica)
 	free(taking->buf);
 	taking->snapshot = NULL;
 	taking->buf = NULL;
-}
-
-void replica_taking_fini(struct replica *replica)
-{
-	taking_end(replica);
 }
 
 static uint64_t log_bytes(const struct replica *replica)
@@ -68,8 +63,8 @@ int replica_snapshot(struct replica *replica)
 	return 0;
 }
 
-/* Log first and state second: small states are written again only after a good piece of log, large ones after as much log
- * as they are large, so that log and snapshots together stay within a multiple of the state. */
+/* The size of the log at which a snapshot is due. It grows with the state, so that log and snapshots together stay within a multiple of
+ * the state. */
 static uint64_t log_share(const struct replica *replica, const struct storage_snapshot_info *newest)
 {
 	uint64_t share = newest->file_bytes / 100 * replica->options.snapshot_log_percent;
@@ -83,7 +78,7 @@ uint64_t replica_snapshot_due_bytes(const struct replica *replica)
 	return log_share(replica, &newest);
 }
 
-/* Whether there is something that the newest snapshot lacks. */
+/* True if entries were applied since the newest snapshot. */
 static bool has_news(const struct replica *replica, struct storage_snapshot_info *ret_newest)
 {
 	*ret_newest = (struct storage_snapshot_info){0};
@@ -97,7 +92,7 @@ static bool is_due(const struct replica *replica)
 	if (!has_news(replica, &newest))
 		return false;
 	if (newest.index < replica->status.base_index)
-		return true; /* the one that the log begins behind is damaged: a start would have nothing to begin with */
+		return true; /* the snapshot before the log is damaged, so a start would have no state */
 	if (replica->taking->wanted || newest.index < replica->damage->at ||
 	    (newest.index < replica->damage->until && replica->applied >= replica->damage->until))
 		return true;
@@ -106,10 +101,9 @@ static bool is_due(const struct replica *replica)
 	return log_bytes(replica) >= log_share(replica, &newest);
 }
 
-/* The disk holds a multiple of the state, whatever the load: when the log outgrows its share twice before the snapshot that
- * lets go of it is durable, the clients wait for the disk. Followers take a little more than leaders, who should be the ones
- * to wait. Without news no snapshot would come: then what waits is what must be committed first, and its bound is the
- * leader's for uncommitted entries. */
+/* Clients wait when the log has twice its share before the next snapshot is durable. Followers take a little more, so that the leader is
+ * the one that waits. Without newly applied entries no snapshot would come: then the leader's limit for uncommitted entries bounds the
+ * log. */
 static enum replica_log_size measure_log(const struct replica *replica)
 {
 	struct storage_snapshot_info newest;
@@ -143,8 +137,7 @@ _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONF
 		       (size_t)REPLICA_SNAPSHOT_SLICE,
 	       "the buffer for a slice holds the meta data");
 
-/* 0 also when there is no memory or no room for it now, or what was received of one is still being removed: it is tried again
- * later. */
+/* Also returns 0 if memory or room is short, or a received snapshot is still being removed. It is called again a second later. */
 static int taking_begin(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
@@ -207,7 +200,7 @@ static int produce_slice(struct replica *replica)
 	return 0;
 }
 
-/* Hands on what was produced; produces more when all of it was taken. */
+/* Gives the slice to the storage, and produces the next one when the storage has taken all of it. */
 static int taking_feed(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
@@ -234,13 +227,12 @@ static int taking_feed(struct replica *replica)
 		taking->finishing = true;
 		taking_end(replica);
 	}
-	raft_assert(r <= 0); /* one that was given up is not fed */
+	raft_assert(r <= 0); /* a snapshot that the storage gave up is not fed */
 	return r;
 }
 
-/* Up to where the log is no longer needed: the older of the two newest snapshots. Starting from that one would lead over
- * the log behind it, so when that is damaged, the newest. The newest also when room is short: that frees a segment, or the
- * older snapshot's room for the next one, which does. */
+/* Finds the entry up to which the log can go. Usually that is the older of the two snapshots. It is the newest one if the log between them
+ * is damaged, or if room is short. */
 static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest;
@@ -262,11 +254,11 @@ static int compact(struct replica *replica)
 	uint64_t index, term;
 	if (!is_superfluous(replica, &index, &term))
 		return 0;
-	/* What the log's own disk does not hold yet would rest on that one file alone. */
+	/* Entries that are not durable in the log would rest on the snapshot file alone. */
 	if (index > replica->applied || index > replica->status.durable_index)
 		return 0;
-	/* A start begins behind the newest snapshot, and the log on the disk farther back: a member that is started again after each snapshot
-	 * has to let go of that, too. */
+	/* After a start the core's log begins behind the newest snapshot, and the log on the disk earlier. So the storage is compacted
+	 * even if the core has nothing to drop. */
 	int r = storage_compact(replica->storage, index, term);
 	if (r != 0 || index <= replica->status.base_index)
 		return r;
@@ -282,7 +274,7 @@ static int compact(struct replica *replica)
 static void note_given_up(struct replica *replica, const struct storage_snapshot_progress *progress)
 {
 	if (progress->result != STORAGE_E_FULL)
-		return; /* a newer one came from the leader */
+		return; /* a newer snapshot has come from the leader */
 	replica->taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	if (!replica->taking->no_room)
 		replica_log_lasting(replica, (struct replica_about){0}, 4, "snapshot-no-room",
@@ -303,7 +295,7 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 	replica->taking->n_taken++;
 	replica->taking->known_index = replica->taking->index;
 	replica->taking->no_room = false;
-	replica->taking->retry_us = replica->now_us; /* the next one is due when there is enough new log, not before */
+	replica->taking->retry_us = replica->now_us; /* no pause: the size of the log decides about the next snapshot */
 	replica_log_about(replica, (struct replica_about){.index = newest.index}, 6, "snapshot-durable",
 			  "wrote the snapshot of entry %llu, %llu bytes", (unsigned long long)newest.index,
 			  (unsigned long long)newest.file_bytes);
@@ -320,7 +312,7 @@ int replica_tend_taking(struct replica *replica)
 		note_given_up(replica, &progress);
 	}
 	note_finished(replica, &progress);
-	int r = compact(replica); /* first: it may make the room for which a snapshot would be due */
+	int r = compact(replica); /* first, because it may free the room for which a snapshot would be due */
 	if (r == 0 && replica->taking->snapshot != NULL)
 		r = taking_feed(replica);
 	else if (r == 0 && progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
@@ -332,27 +324,14 @@ int replica_tend_taking(struct replica *replica)
 
 /* Sending --------------------------------------------------------------------------------------------- */
 
-/*
- * Sending snapshots to members that need what the log no longer has: an offer with each heartbeat until they have it, and
- * pieces of the file when they ask. The receiver sets the pace and knows how far it is; nothing is remembered here but
- * the file that is open.
- *
- * A file may rot after it was verified. The receiver finds that out and refuses it, but would be offered the same again and again:
- * so what is sent is verified here as well, and a new snapshot takes the place of a damaged one.
- *
- * What this must not know: what the bytes mean.
- */
+/* The receiver sets the pace and knows its position, so only the open file is kept here. A file may be damaged after it was verified, and
+ * the receiver would refuse it again and again. So the sender verifies it too, and replaces a damaged file with a new snapshot. */
 
 static void sending_end(struct replica *replica)
 {
 	replica->sending->reader = snapshot_reader_free(replica->sending->reader);
 	free(replica->sending->buf);
 	replica->sending->buf = NULL;
-}
-
-void replica_sending_fini(struct replica *replica)
-{
-	sending_end(replica);
 }
 
 /* Disks, and file systems with checksums, report their damage as an error. */
@@ -364,10 +343,11 @@ static bool is_damage(int r)
 static void replace_damaged(struct replica *replica, uint64_t index)
 {
 	const struct snapshot_reader *reader = replica->sending->reader;
-	uint64_t offset = reader != NULL ? snapshot_reader_offset(reader) : 0; /* no reader: its header is */
+	uint64_t offset =
+		reader != NULL ? snapshot_reader_offset(reader) : 0; /* without a reader the header is damaged */
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
-		return; /* it is being read: the next request finds out again */
+		return; /* the file is being read; the next request finds the damage again */
 	replica_log_about(replica, (struct replica_about){.index = index}, 2, "damaged",
 			  "the file snapshot-%016llx is damaged or unreadable at offset %llu. This member sends it to "
 			  "nobody and writes a new snapshot",
@@ -375,8 +355,8 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 	replica_want_snapshot(replica);
 }
 
-/* Opens the snapshot that is asked for; anew for its first piece: whoever refuses it asks for that again, and what was good before
- * may not be any more. False: it is not here any more, and the next offer will be of another. */
+/* Opens the requested snapshot. A request for offset 0 opens it anew, because the receiver may have refused a file that is damaged by now.
+ * False: the snapshot is gone, and the next offer names another. */
 static bool sending_open(struct replica *replica, uint64_t index, uint64_t term, uint64_t offset)
 {
 	struct replica_sending *sending = replica->sending;
@@ -405,8 +385,8 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 	return sending->term == term;
 }
 
-/* Verifies the file from where that ended the last time, no further than it takes for a piece that ends at `end`. 0: nothing is
- * wrong so far. A member that had the beginning from somebody else is ahead of this: it verifies all of it anyway. */
+/* Goes on verifying the file, at most up to `end`. 0: nothing is wrong so far. A receiver that got the beginning elsewhere may be ahead of
+ * this; it verifies the whole file itself. */
 static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 {
 	for (unsigned k = 0; k < BLOCKS_PER_PIECE && snapshot_reader_offset(reader) < end; k++) {
@@ -454,9 +434,14 @@ void replica_on_snapshot_request(struct replica *replica, const struct wire_mess
 	replica_send_wire(replica, &chunk);
 }
 
-/* An open file is kept on the disk: it must not be for ever. */
 void replica_tend_sending(struct replica *replica)
 {
 	if (replica->sending->reader != NULL && replica->now_us >= replica->sending->used_us + SENDING_KEEP_US)
 		sending_end(replica);
+}
+
+void replica_taking_fini(struct replica *replica)
+{
+	taking_end(replica);
+	sending_end(replica);
 }
