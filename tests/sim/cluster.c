@@ -231,6 +231,16 @@ static void diverge(struct sim *sim, unsigned number)
 	sim_fault_restart(sim, number, 100000 + sim_random_below(&sim->random_member, 1000000));
 }
 
+/* A leader that has refused a write for want of room must call itself full, even if smaller writes still fit. Only then does it hand over. */
+static void check_room(struct sim *sim, unsigned number)
+{
+	const struct replica *replica = sim->members[number].replica;
+	struct storage_stats stats;
+	storage_get_stats(replica_storage(sim->members[number].replica), &stats);
+	if (stats.full && (replica_failed_checks(replica) & REPLICATOR_CHECK_ROOM) == 0)
+		sim_fail(sim, "member %u has refused a write for want of room, and does not call itself full", number + 1);
+}
+
 /* What a turn decided was decided even if the member does not outlive it: some of its frames have left. */
 static void end_turn(struct sim *sim, unsigned number, int r)
 {
@@ -240,6 +250,9 @@ static void end_turn(struct sim *sim, unsigned number, int r)
 		sim_places_turn(sim, number);
 	sim_membership_update(sim, number);
 	sim_keys_turn(sim, number);
+	if (sim->members[number].refused_for_room && r == 0 && !sim->members[number].dying)
+		check_room(sim, number);
+	sim->members[number].refused_for_room = false;
 	if (sim->members[number].dying) {
 		sim->counts.deaths_within++;
 		die(sim, number);
@@ -468,6 +481,7 @@ void sim_member_start(struct sim *sim, unsigned number)
 	replica_get_status(member->replica, &status);
 	member->incarnation = status.incarnation;
 	member->up = true;
+	sim->members[number].refused_for_room = false;
 	sim_keys_started(sim, number);
 	member->went_on_us = sim->now_us;
 	member->view = (struct sim_view){0}; /* what its last life knew may never have reached the disk */

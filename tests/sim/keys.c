@@ -111,6 +111,7 @@ void sim_keys_started(struct sim *sim, unsigned member)
 	host->current = false;
 	read_files(sim, member);
 	replica_keep_keys_in_log(sim->members[member].replica);
+	sim_stale_heartbeats(sim, member); /* their commit index may be from before a change of the keys */
 }
 
 /* Returns true if the cluster key is the member's own, or is in the member's list of accepted keys. */

@@ -142,8 +142,10 @@ static void check_refusal(struct sim *sim, unsigned number, int why)
 	if ((why == REPLICATOR_E_DISK_FULL || why == REPLICATOR_E_BUSY) && status.role != RAFT_LEADER)
 		sim_fail(sim, "member %u does not lead, and refuses a write with: %s", number + 1,
 			 replicator_result_name(why));
-	if (why == REPLICATOR_E_DISK_FULL)
-		sim->members[number].full_term = status.hard_state.term;
+	if (why != REPLICATOR_E_DISK_FULL)
+		return;
+	sim->members[number].full_term = status.hard_state.term;
+	sim->members[number].refused_for_room = true;
 }
 
 void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket,

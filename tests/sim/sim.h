@@ -174,6 +174,7 @@ struct sim_member {
 	struct sim_doom doom;
 	bool follows_anew;  /* its configuration is another one since it was looked at last */
 	uint64_t full_term; /* the newest in which it led and refused a write because its disk is full */
+	bool refused_for_room; /* such a refusal has happened since its last turn */
 	bool wrong_state; /* its memory is damaged: the hash of its state differs from the others', in this life … */
 	uint64_t wrong_since; /* … and is looked for from this index on: when the calm began, or of a snapshot */
 	bool spoilt;	      /* in this life it wrote what is no state into a snapshot */
@@ -497,6 +498,8 @@ void sim_client_burst(struct sim *sim, unsigned member, unsigned commands, uint3
 void sim_stale_new(struct sim *sim);
 void sim_stale_free(struct sim *sim);
 void sim_stale_sent(struct sim *sim, unsigned from, unsigned to, const uint8_t *data, size_t len);
+/* The last heartbeats that were sent to this member before it went down arrive now. */
+void sim_stale_heartbeats(struct sim *sim, unsigned to);
 void sim_stale_said_hello(struct sim *sim, unsigned from, unsigned to, const uint8_t *data,
 			  size_t len); /* whole frames */
 /* A hello from a program that knew less than the level arrives now; false: this directory never sent one. */

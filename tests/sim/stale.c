@@ -40,6 +40,7 @@ struct said {
 /* Between two members: what the first sent to the second. */
 struct memory {
 	struct kept vote;
+	struct kept heartbeat;	     /* the last one while the receiver was up */
 	struct kept order;	     /* to campaign */
 	struct kept answer, older;   /* to appends: the newest, and the last one of an earlier term */
 	struct old_hello hello;	     /* of the oldest program */
@@ -63,6 +64,7 @@ void sim_stale_free(struct sim *sim)
 		for (unsigned to = 0; to < SIM_MEMBERS_MAX; to++) {
 			struct memory *memory = &sim->stale->memory[from][to];
 			free(memory->vote.data);
+			free(memory->heartbeat.data);
 			free(memory->order.data);
 			free(memory->answer.data);
 			free(memory->older.data);
@@ -124,8 +126,19 @@ void sim_stale_sent(struct sim *sim, unsigned from, unsigned to, const uint8_t *
 	} else if (message.type == WIRE_VOTE_REQUEST && !message.vote_request.pre_vote) {
 		bring_back(sim, to, from, &back->vote, message.term, 1);
 	} else if (message.type == WIRE_APPEND) {
+		if (message.append.n_entries == 0 && sim->members[to].up)
+			keep(&there->heartbeat, message.term, data, len);
 		bring_back(sim, to, from, &back->older, message.term, RARER);
 		bring_back(sim, from, to, &there->order, message.term, RARER);
+	}
+}
+
+void sim_stale_heartbeats(struct sim *sim, unsigned to)
+{
+	for (unsigned from = 0; from < sim_members(sim); from++) {
+		const struct kept *kept = &sim->stale->memory[from][to].heartbeat;
+		if (kept->data != NULL)
+			sim_network_put(sim, from, to, kept->data, kept->len, 0);
 	}
 }
 
