@@ -13,10 +13,10 @@
 
 /* Who may send what ----------------------------------------------------------------------------------- */
 
-enum purpose { GREETING, REQUEST, ANSWER, CLOCK, SERVICE, PURPOSES };
+enum purpose { GREETING, REJECTION, REQUEST, ANSWER, CLOCK, SERVICE, PURPOSES };
 
 static const enum purpose purposes[] = {
-	[WIRE_HELLO] = GREETING,	 [WIRE_ENDPOINT] = GREETING,	    [WIRE_NOT_A_MEMBER] = GREETING,
+	[WIRE_HELLO] = GREETING,	 [WIRE_ENDPOINT] = GREETING,	    [WIRE_NOT_A_MEMBER] = REJECTION,
 	[WIRE_VOTE_REQUEST] = REQUEST,	 [WIRE_APPEND] = REQUEST,	    [WIRE_TIMEOUT_NOW] = REQUEST,
 	[WIRE_SNAPSHOT_OFFER] = REQUEST, [WIRE_SNAPSHOT_REQUEST] = REQUEST, [WIRE_SNAPSHOT_CHUNK] = REQUEST,
 	[WIRE_KEYS] = REQUEST,		 [WIRE_SUBMIT_REFUSAL] = REQUEST,   [WIRE_READ_REPLY] = REQUEST,
@@ -34,15 +34,15 @@ enum verdict {
 
 /* clang-format off */
 static const enum verdict verdicts[][PURPOSES] = {
-	/*                           greeting request answer  clock   service */
-	[SENDER_MEMBER]          = { TAKE,    TAKE,   TAKE,   TAKE,   TAKE   },
-	[SENDER_INVITED]         = { TAKE,    TAKE,   TAKE,   TAKE,   TAKE   },
-	[SENDER_OTHER_DIRECTORY] = { TAKE,    TAKE,   PROBE,  TAKE,   DROP   },
-	[SENDER_LISTED]          = { TAKE,    TAKE,   TAKE,   TAKE,   DROP   },
-	[SENDER_STRANGER]        = { TAKE,    TAKE,   TAKE,   DROP,   DROP   },
-	[SENDER_FORMER]          = { REFUSE,  REFUSE, REFUSE, REFUSE, REFUSE },
-	[SENDER_SUCCESSOR]       = { REFUSE,  REFUSE, REFUSE, REFUSE, REFUSE },
-	[SENDER_OTHER_FOUNDING]  = { REFUSE,  REFUSE, REFUSE, REFUSE, REFUSE },
+	/*                           greeting rejection request answer  clock   service */
+	[SENDER_MEMBER]          = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   TAKE   },
+	[SENDER_INVITED]         = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   TAKE   },
+	[SENDER_OTHER_DIRECTORY] = { TAKE,    TAKE,     TAKE,   PROBE,  TAKE,   DROP   },
+	[SENDER_LISTED]          = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   DROP   },
+	[SENDER_STRANGER]        = { TAKE,    TAKE,     TAKE,   TAKE,   DROP,   DROP   },
+	[SENDER_FORMER]          = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
+	[SENDER_SUCCESSOR]       = { TAKE,    REFUSE,   TAKE,   DROP,   TAKE,   DROP   },
+	[SENDER_OTHER_FOUNDING]  = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
 };
 /* clang-format on */
 
@@ -51,27 +51,35 @@ static bool both_have_identity(const struct replica *replica, const struct wire_
 	return replica->identity != 0 && wire->identity != 0;
 }
 
+static enum replica_sender name_by_config(const struct replica *replica, const struct wire_message *wire)
+{
+	const struct raft_config_member *member = replica_find_member(replica, wire->from);
+
+	if (member == NULL)
+		return raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED
+											: SENDER_STRANGER;
+	if (member->incarnation == 0)
+		return SENDER_INVITED;
+	return member->incarnation == wire->from_incarnation ? SENDER_MEMBER : SENDER_OTHER_DIRECTORY;
+}
+
 static void name_sender(const struct replica *replica, struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	const struct raft_config_member *member = replica_find_member(replica, wire->from);
 	uint64_t generation = raft_identity_generation(wire->identity),
 		 own = raft_identity_generation(replica->identity);
 
 	frame->peer = replica_find_peer(replica, wire->from);
-	if (both_have_identity(replica, wire) && wire->identity != replica->identity)
-		frame->sender = generation < own   ? SENDER_FORMER
-				: generation > own ? SENDER_SUCCESSOR
-						   : SENDER_OTHER_FOUNDING;
-	else if (member == NULL)
-		frame->sender = raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED
-												 : SENDER_STRANGER;
-	else if (member->incarnation == 0)
-		frame->sender = SENDER_INVITED;
-	else
-		frame->sender = member->incarnation == wire->from_incarnation ? SENDER_MEMBER : SENDER_OTHER_DIRECTORY;
+	frame->sender = name_by_config(replica, wire);
 	if (!both_have_identity(replica, wire))
 		frame->sender = replica_infer_sender(replica, frame);
+	else if (generation > own)
+		frame->sender = SENDER_SUCCESSOR;
+	else if (generation == own && wire->identity != replica->identity)
+		frame->sender = SENDER_OTHER_FOUNDING;
+	else if (generation < own &&
+		 frame->sender != SENDER_MEMBER) /* a member keeps its old identity until it has a snapshot */
+		frame->sender = SENDER_FORMER;
 }
 
 /* Frames that no correct member sends ----------------------------------------------------------------- */
@@ -159,7 +167,7 @@ static void note_refusal(struct replica *replica, struct replica_frame *frame, c
 	replica->door->n_bad++;
 	if (result == RAFT_E_INVALID && !both_have_identity(replica, wire))
 		frame->sender = replica_infer_from_refusal(replica, frame, message);
-	if (verdicts[frame->sender][REQUEST] == REFUSE)
+	if (frame->sender >= SENDER_FORMER)
 		replica_meet_other_cluster(replica, frame);
 	else if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
 		 replica_is_repeated(replica, &replica->door->contradiction, wire->from))

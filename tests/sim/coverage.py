@@ -119,16 +119,16 @@ REASONS += [
     (NONSENSE, "daemon/replicator/start.c", "may_give_up|replica_recover_config|replica_recover_run", "return (false|STORAGE_E_VERSION|r);"),
     ("damage that could cost the cluster its data is not drawn", "daemon/replicator/start.c", "may_give_up", "return false"),
     ("a state machine that has no snapshots", "daemon/replicator/", "replica_snapshot|replica_load_snapshot|replica_tend_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return 0;"),
-    ("the simulator's transport takes every endpoint", "daemon/replicator/members/connections.c", "replica_on_endpoint|reconnect_members", "unreachable|cannot connect|endpoint"),
+    ("the simulator's transport takes every endpoint", "daemon/replicator/members/connections.c", "connect_at", "unreachable|cannot connect|endpoint"),
     ("no frame holds an endpoint that is too long", "daemon/replicator/members/membership.c", "set_endpoints|change_config", "return (false|-EINVAL)"),
-    (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_question", "another distance"),
+    (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_question", "other checkpoints"),
     (NEVER_BROKEN, "daemon/replicator/members/membership.c", "result_from_change", "E_NOT_LEADER|E_STALE|return r;"),  # replica_change looks first
     (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "replica_propose_step|replica_propose", "EINVAL"),  # of its size
-    (NEVER_BROKEN, "daemon/replicator/entries/step.c", "replica_message_from_wire", "default|return false"),
-    (NEVER_BROKEN, "daemon/replicator/door.c", "replica_take_message|replica_take_frame|replica_take_event", "return 0;"),
-    (NEVER_BROKEN, "daemon/replicator/", "trace_progress|replica_find_read", r"TRACE_TERM|raft_assert\(false\)|return NULL"),
+    (NEVER_BROKEN, "daemon/replicator/entries/step.c", "replica_message_from_wire", "default|raft_assert"),
+    (NEVER_BROKEN, "daemon/replicator/door.c", "replica_take_message|admit|take_news", "return 0;"),
+    (NEVER_BROKEN, "daemon/replicator/", "replica_find_read", "return NULL"),
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "failed = r|return r;"),  # the disk fails between two writes
-    (SELDOM, "daemon/replicator/", "replica_note_durable|replica_release_reads|replica_take_frame", "once there is room|read.failed = true|return replica->failed"),
+    (SELDOM, "daemon/replicator/", "replica_note_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
     (SELDOM, "daemon/replicator/entries/hand_over.c", "replica_tick", "tick_held_us|return 0;"),  # a full disk when an election is due
     (SELDOM, "daemon/replicator/members/founding.c", "found|replica_bootstrap", r"DISK_FULL|return found"),  # told before it is founded
     (SELDOM, "daemon/replicator/entries/requests.c", "replica_propose_step", "DISK_FULL"),
@@ -142,13 +142,13 @@ REASONS += [
     (NO_MEMORY, "daemon/storage/flush.c", "flush_submit", "retry_memory_us"),
     (NO_MEMORY, "daemon/replicator/snapshots/install.c", "load_whole", r"restoring_close|return r;"),
     (NO_MEMORY, "daemon/replicator/snapshots/install.c", "give_up", "wait_after"),
-    (NO_MEMORY, "daemon/replicator/replica.c", "replica_deadline_us", "applying->retry_us"),
+    (NO_MEMORY, "daemon/replicator/replica.c", "replica_deadline_us", "apply_retry_us"),
     (READ_FAILS, "daemon/storage/", "see|find_configs_in|find_later_configs", "return r;"),
     (LOCKED, "daemon/storage/recovery_repair.c", "rewrite_part", "recovery_refuse_error"),
-    ("no program sends what a newer one alone knows: tests/unit", "daemon/replicator/members/level.c", "complain_of_newer|replica_may_take", ""),
+    ("no program sends what a newer one alone knows: tests/unit", "daemon/replicator/members/level.c", "replica_may_take", ""),
     (NONSENSE, "daemon/replicator/snapshots/install.c", "read_meta", "REPLICA_E_REFUSED"),
     (SELDOM, "daemon/storage/snapshot_list.c", "storage_snapshot_distrust|storage_snapshot_drop", "return false"),  # it is being read
-    (SELDOM, "daemon/replicator/snapshots/take.c", "replace_damaged", "it is being read"),
+    (SELDOM, "daemon/replicator/snapshots/take.c", "replace_damaged", "is being read"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "is_here", r"newest.index|struct replica_receiving"),  # unit: older_offer_brings_…
     (SELDOM, "daemon/replicator/snapshots/install.c", "replica_tend_installing", "storage_receive_abort|receiving_end|return 0"),  # unit: …_may_be_shorter
 ]

@@ -216,15 +216,15 @@ void replica_on_endpoint(struct replica *replica, const struct replica_frame *fr
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
 
-	if (frame->sender <= SENDER_OTHER_DIRECTORY) {
+	if (replica_find_member(replica, wire->from) != NULL) {
+		if (frame->sender == SENDER_FORMER || frame->sender == SENDER_OTHER_FOUNDING)
+			return; /* it has only the id of a member, and must not take that member's connection */
 		/* A peer that was found at the file's endpoint may still announce that of its log. */
 		if (peer != NULL && !(peer->source == ENDPOINT_FILE && replica_is_connected(replica, peer->id)))
 			choose_endpoint(replica, peer, wire);
 		return;
 	}
-	/* A sender from another cluster may have the id of a member, and must not take that member's connection. */
-	if (replica_find_member(replica, wire->from) != NULL ||
-	    (!is_known(replica, wire->from) && !admit_guest(replica, wire->from)))
+	if (!is_known(replica, wire->from) && !admit_guest(replica, wire->from))
 		return;
 	peer = make_peer(replica, wire->from);
 	memcpy(peer->endpoints[ENDPOINT_ANNOUNCED], wire->endpoint.peer, sizeof wire->endpoint.peer);
@@ -256,8 +256,9 @@ static void announce_endpoint(struct replica *replica)
 	if ((!replica_leads(replica) && status.leader != RAFT_NO_MEMBER) || self == NULL ||
 	    self->peer_endpoint[0] == '\0')
 		return;
-	if (replica->connections->doubts_log && find_listed(replica, self) != NULL)
-		self = find_listed(replica, self); /* this member listens at the endpoint of its file */
+	const struct raft_config_member *listed = find_listed(replica, self);
+	if (replica->connections->doubts_log && listed != NULL)
+		self = listed; /* this member listens at the endpoint of its file */
 	for (unsigned k = 0; k < status.n_peers; k++) {
 		if (replica->now_us < status.peers[k].last_contact_us + replica->options.raft.election_timeout_max_us)
 			continue;

@@ -1,10 +1,10 @@
 /*
- * How a cluster begins, and what happens when it has begun more than once.
+ * How a cluster begins, and what happens when it has begun more than once. ../README.md, "Several clusters with one name", says which goes
+ * on.
  *
  * A cluster is founded with members that are all known to be blank, or because an operator says so. `raftctl restore`, `recover` and
- * `bootstrap` can leave several clusters with one name. A successor replaces the cluster that it was made from, even if that has a majority.
- * Among other foundings, the one whose voters are a majority of the file's members goes on. All others refuse writes and reads, so that
- * nothing is acknowledged that vanishes when the operator decides which one to keep.
+ * `bootstrap` can leave several clusters with one name. All but one refuse writes and reads, so that nothing is acknowledged that vanishes
+ * when the operator decides which one to keep.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
