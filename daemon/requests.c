@@ -62,6 +62,8 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 		return kv_watch_waits(item->body, item->size) ? SMALL_ANSWER_WORK : 0;
 	case KV_REQUEST_LEADER:
 		return 1;
+	case KV_REQUEST_APPLICATIONS:
+		return WORK_SHARE / 2; /* it adds up the reports of all bridges */
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:

@@ -1,11 +1,15 @@
 /*
- * Compares the estimated cost of each store command (kv_store_effort) with the instructions that callgrind counts. Every command and
+ * Compares the estimated cost of each store command and read (kv_store_effort) with the instructions that callgrind counts. Every command and
  * step runs with small arguments, the longest keys and large values. No clock is involved.
  *
  * The test starts itself under valgrind with the argument "count". PRICES=1 prints the table.
  */
 #include "daemon/base/assert.h"
+#include "daemon/changes.c"
+#include "daemon/member.h"
+#include "kv/store/garbage.h"
 #include "kv/store/pack.h"
+#include "kv/store/range.h"
 #include "tests/unit/kv_steps.h"
 
 #include <unistd.h>
@@ -40,13 +44,30 @@ static const char *name_key(const struct trial *trial, unsigned number, char *re
 }
 
 /* callgrind counts this function only, and writes a file after each call. */
-void counted(struct bench *bench, const uint8_t *bytes, size_t size);
-__attribute__((noinline)) void counted(struct bench *bench, const uint8_t *bytes, size_t size)
+uint64_t counted(uint64_t (*work)(struct trial *trial, const void *arg), struct trial *trial, const void *arg);
+__attribute__((noinline)) uint64_t counted(uint64_t (*work)(struct trial *trial, const void *arg), struct trial *trial,
+					   const void *arg)
 {
-	if (bytes != NULL)
-		bench->reply = kv_store_apply(bench->store, ++bench->index, bench->time_ms, bytes, size);
-	else
-		(void)kv_store_pack(bench->store, &(struct kv_pack){.tree = 0});
+	uint64_t before = kv_store_effort(trial->bench.store);
+	uint64_t units = work(trial, arg);
+
+	return units + kv_store_effort(trial->bench.store) - before;
+}
+
+/* `work` returns the part of its price that the store does not count itself. */
+static void count(struct trial *trial, const char *name, uint64_t (*work)(struct trial *trial, const void *arg),
+		  const void *arg)
+{
+	printf("%s/%s %llu\n", name, shape_names[trial->shape], (unsigned long long)counted(work, trial, arg));
+}
+
+static uint64_t apply_entry(struct trial *trial, const void *arg)
+{
+	const struct raft_entry *entry = arg;
+	struct bench *bench = &trial->bench;
+
+	bench->reply = kv_store_apply(bench->store, ++bench->index, bench->time_ms, entry->data, entry->size);
+	return 0;
 }
 
 static void count_command(struct trial *trial, const char *name, struct kv_command command)
@@ -58,13 +79,10 @@ static void count_command(struct trial *trial, const char *name, struct kv_comma
 	}
 	size_t size = kv_command_size(&command);
 	uint8_t *bytes = malloc(size);
-	uint64_t before = kv_store_effort(trial->bench.store);
 
 	kv_command_encode(&command, bytes);
-	counted(&trial->bench, bytes, size);
+	count(trial, name, apply_entry, &(struct raft_entry){.data = bytes, .size = (uint32_t)size});
 	assert_true(trial->bench.reply.status == KV_OK || trial->bench.reply.status == KV_DONE);
-	printf("%s/%s %llu\n", name, shape_names[trial->shape],
-	       (unsigned long long)(kv_store_effort(trial->bench.store) - before));
 	free(bytes);
 }
 
@@ -176,6 +194,96 @@ static void count_commands(struct trial *trial)
 	}
 }
 
+/* Reads and the heap. The prices are added up as in daemon/reads.c ------------------------------------------ */
+
+static uint8_t page[KV_WATCH_DATA_SIZE_MAX + KV_RANGE_DATA_SIZE_MAX];
+static struct raft_entry log_entries[STEPS];
+static uint64_t log_begin;
+static struct kv_garbage garbage;
+
+static uint64_t read_range(struct trial *trial, const void *arg)
+{
+	const struct kv_range *range = arg;
+	struct kv_range_page read;
+	size_t size = kv_range_read(trial->bench.store, range, page, &read);
+
+	return 1 + (KV_RANGE_BODY_SIZE(range->from_size, range->end_size) + size) / WORK_BYTES +
+	       (range->flags == KV_RANGE_COUNT ? KV_RANGE_COUNT_EFFORT : read.count / KV_RANGE_ITEMS_PER_EFFORT);
+}
+
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
+		    uint64_t bytes_max, uint32_t *ret_n)
+{
+	(void)arg;
+	(void)bytes_max;
+	memcpy(ret_entries, log_entries + (first_index - log_begin - 1), max_entries * sizeof *ret_entries);
+	*ret_n = max_entries;
+	return 0;
+}
+
+static uint64_t read_changes(struct trial *trial, const void *arg)
+{
+	uint64_t work = 0;
+	const struct changes_source source = {.store = trial->bench.store,
+					      .first_index = log_begin + 1,
+					      .applied = trial->bench.index,
+					      .work = &work,
+					      .read_log = read_log};
+
+	assert_true(changes_write_page(&source, arg, page) > 0);
+	return 1 + work + kv_watch_size(arg) / WORK_BYTES;
+}
+
+static uint64_t pack_some(struct trial *trial, const void *arg)
+{
+	(void)arg;
+	(void)kv_store_pack(trial->bench.store, &(struct kv_pack){.tree = 0});
+	return 0;
+}
+
+static uint64_t collect_some(struct trial *trial, const void *arg)
+{
+	(void)trial;
+	(void)arg;
+	return kv_garbage_collect(&garbage, WORK_SHARE);
+}
+
+static void count_reads(struct trial *trial)
+{
+	uint16_t key_size = (uint16_t)strlen(trial->keys[0]);
+	struct kv_watch watch = {.position.after = log_begin = trial->bench.index, .n_prefixes = KV_WATCH_PREFIXES_MAX};
+
+	for (unsigned k = 0; k < trial->n; k++) {
+		const struct kv_command put = {.operation = KV_PUT,
+					       .key = (const uint8_t *)trial->keys[k],
+					       .key_size = key_size,
+					       .value = digits,
+					       .value_size = trial->value_size};
+		uint8_t *bytes = malloc(kv_command_size(&put));
+		kv_command_encode(&put, bytes);
+		log_entries[k] = (struct raft_entry){
+			.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(&put)};
+		apply_entry(trial, &log_entries[k]);
+	}
+	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++) /* they differ from the keys only at their ends */
+		watch.prefixes[k] = (struct kv_watch_prefix){(const uint8_t *)trial->keys[STEPS + k], key_size};
+	count(trial, "watch-nothing", read_changes, &watch);
+	watch.prefixes[KV_WATCH_PREFIXES_MAX - 1].size = 0;
+	count(trial, "watch-all", read_changes, &watch);
+	for (unsigned k = 0; k < trial->n; k++)
+		free((void *)(uintptr_t)log_entries[k].data);
+
+	struct kv_range range = {.from = (const uint8_t *)trial->keys[0],
+				 .from_size = key_size,
+				 .end = (const uint8_t *)trial->keys[STEPS + 80],
+				 .end_size = key_size};
+	count(trial, "range", read_range, &range);
+	range.flags = KV_RANGE_KEYS;
+	count(trial, "range-keys", read_range, &range);
+	range.flags = KV_RANGE_COUNT;
+	count(trial, "range-count", read_range, &range);
+}
+
 static void count_shape(enum shape shape)
 {
 	static struct trial trial;
@@ -194,9 +302,12 @@ static void count_shape(enum shape shape)
 		put(&trial.bench, name_key(&trial, k, k < 2 * STEPS ? trial.keys[k] : key), "1");
 	count_steps(&trial);
 	count_commands(&trial);
-	uint64_t before = kv_store_effort(trial.bench.store);
-	counted(&trial.bench, NULL, 0);
-	printf("pack/%s %llu\n", shape_names[shape], (unsigned long long)(kv_store_effort(trial.bench.store) - before));
+	count_reads(&trial);
+	count(&trial, "pack", pack_some, NULL);
+	kv_store_discard(trial.bench.store, &garbage);
+	trial.bench.store = kv_store_new();
+	count(&trial, "garbage", collect_some, NULL);
+	(void)kv_garbage_collect(&garbage, UINT64_MAX);
 	bench_free(&trial.bench);
 }
 
