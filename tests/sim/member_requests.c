@@ -79,15 +79,17 @@ static struct admission_limit limit_of(const struct sim *sim, const struct kv_st
 					.max = {ADMISSION_UNLIMITED, sim->plan.store_bytes / 8, ADMISSION_UNLIMITED}};
 }
 
-void sim_member_check_memory(struct sim *sim, unsigned number)
+/* A tree that was loaded from a snapshot has other nodes. So only the leader that accepted a write answers for the nodes that it adds. */
+void sim_member_check_memory(struct sim *sim, unsigned number, bool grew_as_leader)
 {
 	const struct kv_store *store = sim->members[number].store;
 	if (sim->plan.store_bytes == 0 || sim->calm)
 		return;
 	struct admission_limit limit = limit_of(sim, store);
-	if (limit.used.bytes > limit.max.bytes || limit.used.memory > limit.max.memory)
+	uint64_t bytes = grew_as_leader && limit.used.memory > 0 ? limit.used.memory : kv_prefix_usage(store, NULL, 0).bytes;
+	if (bytes > limit.max.bytes || bytes > limit.max.memory)
 		sim_fail(sim, "member %u runs out of memory: its keys take %llu bytes", number + 1,
-			 (unsigned long long)(limit.used.bytes + limit.used.memory));
+			 (unsigned long long)bytes);
 }
 
 /* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a refused command are refused
