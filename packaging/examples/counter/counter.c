@@ -16,12 +16,12 @@
 
 static int64_t total; /* the state machine: equal on all members that have applied the same commands */
 
-/* Committed: every member is told the same commands in the same order. ticket: this member proposed it, and waits. */
+/* Applies a committed command, in the same order on every member. `ticket` is 0 unless this member proposed it. */
 static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
 	int64_t amount;
 	(void)arg, (void)time_ms;
-	if (size == sizeof amount) { /* anything else changes nothing, on all members alike */
+	if (size == sizeof amount) { /* every member ignores a command of another size */
 		memcpy(&amount, data, sizeof amount);
 		total = (int64_t)((uint64_t)total + (uint64_t)amount); /* wraps around instead of overflowing */
 	}
@@ -35,7 +35,7 @@ static void dropped(void *arg, uint64_t ticket, int why)
 	printf("%s: %s\n", why == REPLICATOR_E_UNKNOWN ? "unknown" : "no", replicator_result_name(why));
 }
 
-/* No write that ended before this read began is missing from the total. */
+/* Answers a read. The total includes every write that ended before the read began. */
 static void readable(void *arg, uint64_t ticket)
 {
 	(void)arg, (void)ticket;
@@ -80,7 +80,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "%s\n", argc == 3 ? message : "usage: counter ID CONFIGURATION");
 		return 1;
 	}
-	setvbuf(stdin, NULL, _IONBF, 0); /* poll must see what waits */
+	setvbuf(stdin, NULL, _IONBF, 0); /* poll() cannot see lines in stdio's buffer */
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	struct pollfd polled[2] = {{.fd = replicator_fd(replicator), .events = POLLIN}, {.fd = 0, .events = POLLIN}};
 	for (uint64_t ticket = 1; (r = replicator_process(replicator)) == 0; ticket++) {
