@@ -1,7 +1,7 @@
 /*
  * raftctl lock: runs a job (job.h) while holding a key. Without a command, raftctl holds the key until it gets a signal.
  *
- * raftctl is a client of the bridge on this host. The bridge removes the key when the connection ends (bridge/engine/holds.h). After a
+ * raftctl is a client of the bridge on this host. The bridge removes the key when the connection ends (bridge/engine/holds.c). After a
  * restart of the bridge, raftctl takes the key again with the same value and gets a new token. The job knows only its first token, so the
  * job is ended then, unless --keep-running is given.
  *
