@@ -99,6 +99,10 @@ enum admission_verdict applications_judge(struct applications *applications, con
 			*ret_name = quota->name;
 			return verdict;
 		}
+		if (verdict == ADMISSION_WAIT && !waits && quota->admission.inherited == 0)
+			quota->crowded_us = now_us;
+		if (verdict == ADMISSION_WAIT && quota->crowded_us == now_us)
+			*ret_name = quota->name;
 		waits |= verdict == ADMISSION_WAIT;
 	}
 	return waits ? ADMISSION_WAIT : ADMISSION_ACCEPT;

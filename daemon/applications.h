@@ -20,6 +20,7 @@ struct quota {
 	struct admission_limit limit;
 	struct admission admission;
 	uint64_t counted_at; /* the store's applied index plus 1 when limit.used was counted; 0: never */
+	uint64_t crowded_us; /* the time of the last frame in which a write had to wait for this quota */
 	uint64_t refused;    /* writes, since the quota was set */
 };
 
@@ -46,7 +47,8 @@ void applications_fini(struct applications *applications);
 /* As admission_update. */
 void applications_update(struct applications *applications, uint64_t term, uint64_t last_index, uint64_t applied);
 /* As admission_judge, for all quotas. A write that must wait for another reason (`waits`) reserves nothing.
- * With ADMISSION_FULL, *ret_name is the application whose quota is too small. */
+ * With ADMISSION_FULL, *ret_name is the application whose quota is too small. With ADMISSION_WAIT it is set if this write, or an earlier
+ * one of the same frame (`now_us`), waits for room in the quota of this application. */
 enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store,
 					  const struct kv_command *command, bool waits, uint64_t now_us,
 					  const char **ret_name);

@@ -165,7 +165,7 @@ static uint8_t *client_try_add(struct client *client, uint64_t id, struct kv_ans
 		return NULL;
 	if (frame->len + item_size > frame->capacity && !client_grow(client, frame->len + item_size))
 		return NULL;
-	uint8_t *body = kv_frame_add(frame, id, 0, KV_REPLY_BODY_SIZE(size));
+	uint8_t *body = kv_frame_add(frame, id, answer->pace ? KV_REPLY_PACE : 0, KV_REPLY_BODY_SIZE(size));
 	answer->term = client->all->member->status.term;
 	kv_reply_encode(body, answer);
 	return body + KV_REPLY_HEADER_SIZE;
@@ -181,10 +181,11 @@ static uint8_t *client_add(struct client *client, uint64_t id, struct kv_answer_
 	return data;
 }
 
-void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply)
+void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply, bool pace)
 {
 	struct kv_answer_body answer = {.answer = KV_ANSWER_OK,
 					.status = reply->status,
+					.pace = pace,
 					.number = reply->revision,
 					.data = reply->results,
 					.size = reply->results_size};

@@ -61,7 +61,7 @@ static inline bool client_has_room(const struct client *client)
 
 /* All answers get the member's term. One that finds no room is replaced by a short one, so that the client asks again: "unknown" for a write
  * that was applied, "busy" for others. */
-void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply);
+void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply, bool pace);
 void client_answer(struct client *client, uint64_t id, struct kv_answer_body answer);
 void client_answer_plain(struct client *client, uint64_t id, enum kv_answer answer, uint64_t number);
 /* Room for a successful answer with size bytes of data, which the caller fills. NULL: there was no room. */

@@ -14,6 +14,7 @@
 #define RETURNING_MAX (16U * 1024U * 1024U)
 /* Four rewritten bytes count as one returned byte. The writes and reads of all clients wait while they are applied. */
 #define REWRITTEN_PER_RETURNED 4U
+#define PACED_SIZE (256U * 1024U) /* a write that rewrites this many stored bytes is answered with KV_REPLY_PACE */
 #define RETURNING_SMALL 4096U /* a client that reads slowly gets no larger answers */
 #define UNSEEN_MAX 16U	      /* one transaction in 16 is measured */
 #define LOOKS 1000U	      /* after a large transaction, the next 1,000 are measured */
@@ -24,6 +25,7 @@ struct proposal {
 	struct client *client; /* NULL: a command of the leader itself */
 	uint64_t id;
 	uint32_t returning; /* bytes of values that its answer will have, about */
+	bool pace;
 };
 
 #define PROPOSAL_MEMORY (2 * sizeof(struct proposal)) /* the queue grows by doubling */
@@ -90,7 +92,7 @@ void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_repl
 	if (proposal.client == NULL)
 		return;
 	writes->outcomes[KV_ANSWER_OK]++;
-	client_answer_write(proposal.client, proposal.id, reply);
+	client_answer_write(proposal.client, proposal.id, reply, proposal.pace);
 }
 
 void writes_dropped(struct writes *writes, uint64_t ticket, int why)
@@ -123,18 +125,20 @@ static void propose_taken(struct writes *writes)
 /* Writes of clients ------------------------------------------------------------------------------------ */
 
 /* A look at the store costs as much as the rest of a small read. So it is taken for a few, and for all when some are large. */
-static uint32_t expect_returning(const struct kv_store *store, struct client *client, const struct kv_command *command)
+static void measure(const struct kv_store *store, const struct kv_command *command, struct proposal *proposal)
 {
+	struct client *client = proposal->client;
 	if (client->looks > 0)
 		client->looks--;
 	else if (++client->unseen < UNSEEN_MAX)
-		return 0;
+		return;
 	client->unseen = 0;
-	uint64_t size = kv_store_answer_size(store, command) +
-			(kv_store_rewritten_size(store, command) / REWRITTEN_PER_RETURNED);
+	uint64_t rewritten = kv_store_rewritten_size(store, command);
+	uint64_t size = kv_store_answer_size(store, command) + (rewritten / REWRITTEN_PER_RETURNED);
 	if (size > RETURNING_SMALL)
 		client->looks = LOOKS;
-	return (uint32_t)size;
+	proposal->returning = (uint32_t)size;
+	proposal->pace = rewritten >= PACED_SIZE;
 }
 
 /* The client reads its answers slowly, or has asked for so much that the rest must wait. One is always taken. */
@@ -183,7 +187,7 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 		writes->refused_growth++;
 	if (verdict == ADMISSION_WAIT) {
 		writes->outcomes[KV_ANSWER_BUSY]++;
-		*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_BUSY};
+		*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_BUSY, .pace = application != NULL};
 	}
 	return verdict == ADMISSION_ACCEPT;
 }
@@ -207,11 +211,12 @@ void writes_take(struct writes *writes, struct client *client, const struct kv_f
 	if (member->status.role == RAFT_LEADER) { /* a follower only says who leads */
 		struct kv_answer_body refusal;
 		if (command.operation == KV_TRANSACTION)
-			proposal.returning = expect_returning(member->store, client, &command);
+			measure(member->store, &command, &proposal);
 		bool waits =
 			returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0);
 		if (!admit(writes, &command, waits, &refusal)) {
 			frame->out_of_order |= command.session != 0;
+			refusal.pace |= proposal.pace;
 			client_answer(client, item->id, refusal);
 			return;
 		}

@@ -23,6 +23,8 @@
 #define VALUES_EXPECTED (2u * 1024u * 1024u) /* reads under way, times the size of recent values */
 #define READS_MIN 4u			     /* may be under way whatever size is expected */
 #define READS_AFTER_WRITES_MAX 200u	     /* the writes may have made the values much larger than expected */
+#define PACE_MS_MIN 2u			     /* the pause after a paced write is this much longer than the write took */
+#define PACE_MS_MAX 100u		     /* from one paced write to the next, even without an answer */
 #define MANY_KEYS 1u			     /* stands for the hash of one key; real hashes are larger */
 
 /* Requests -------------------------------------------------------------------------------------------- */
@@ -170,6 +172,44 @@ static bool keep(struct stream *stream, struct request *request, const uint8_t *
 	return true;
 }
 
+/* Pacing ---------------------------------------------------------------------------------------------- */
+
+/*
+ * A write of 50 bytes can make every member rewrite a megabyte, or wait at the edge of a quota. All later writes of the session wait with it.
+ * So the leader asks for such a stream to be paced. The paced writes of all streams go one at a time. While other streams are active, a pause
+ * follows each of them.
+ */
+
+/* Without a leader, paced writes must reach the session, where their time runs. */
+static bool is_pacing(const struct engine *engine)
+{
+	return members_leader(engine->members, engine->now_ms) != MEMBERS_NONE;
+}
+
+static bool paced_write_may_go(const struct engine *engine)
+{
+	return engine->now_ms >= engine->pace_ms || !is_pacing(engine);
+}
+
+static void begin_paced(struct stream *stream, struct request *request)
+{
+	struct engine *engine = stream->engine;
+	if (stream->paced == 0)
+		engine->unpaced_ms = engine->now_ms;
+	request->paced = stream->paced > 0 && request->kind == REQUEST_WRITE && is_pacing(engine);
+	if (!request->paced)
+		return;
+	stream->paced--;
+	engine->pace_ms = engine->now_ms + PACE_MS_MAX;
+}
+
+static void end_paced(struct engine *engine, const struct request *write)
+{
+	bool others_are_active = engine->now_ms < engine->unpaced_ms + PACE_MS_MAX;
+	uint64_t pause_ms = others_are_active ? PACE_MS_MIN + engine->now_ms - write->since_ms : 0;
+	engine->pace_ms = min_u64(engine->pace_ms, engine->now_ms + pause_ms);
+}
+
 /* Answers ---------------------------------------------------------------------------------------------- */
 
 static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t size)
@@ -180,20 +220,31 @@ static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t s
 	request_release(options->pool, take_head(stream));
 }
 
-/* Rule 3. The session has just let go of `first`. */
+/* Rule 3. The session has just let go of `first`. If that is a write, the writes after it are taken back too. */
 static void rewind_to(struct stream *stream, struct request *first)
 {
+	bool is_before_next = stream->next == NULL;
 	first->answer = ANSWER_NONE;
-	first->again = true;
+	first->again = is_read(first);
 	for (struct request *request = first->next; request != NULL; request = request->next) {
-		if (!is_read(request) || !request->in_session)
+		is_before_next |= request == stream->next;
+		if (!request->in_session || (is_read(first) && !is_read(request)))
 			continue;
 		session_withdraw(stream->engine->session, request);
-		stream->n_reads_sent--;
-		request->again = true;
+		request->again = is_read(request);
+		stream->n_reads_sent = (uint16_t)(stream->n_reads_sent - request->again);
 	}
-	stream->next = first;
+	if (is_before_next)
+		stream->next = first;
 	stream->rewound = true;
+}
+
+void stream_take_back(struct request *write)
+{
+	struct stream *stream = write->stream;
+	session_withdraw(stream->engine->session, write);
+	rewind_to(stream, write);
+	enlist(stream, &stream->engine->resumed);
 }
 
 /* Rule 2. */
@@ -207,6 +258,8 @@ static bool takes_value(struct stream *stream, const struct request *request, ui
 static void finish(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
 {
 	count_unanswered(stream, request, -1);
+	if (request->paced)
+		end_paced(stream->engine, request);
 	if (request->kind == REQUEST_HOLD || request->repeats)
 		stream->exclusive = false;
 	if (request == stream->head) {
@@ -413,6 +466,8 @@ static bool may_send(struct stream *stream, struct request *request)
 		enlist(stream, &engine->starved);
 	else if (request->returns && !session_has_room_for_values(engine->session))
 		enlist(stream, &engine->returning);
+	else if (stream->paced > 0 && request->kind == REQUEST_WRITE && !paced_write_may_go(engine))
+		enlist(stream, &engine->paced);
 	else
 		return true;
 	return false;
@@ -436,6 +491,7 @@ static void send_request(struct stream *stream, struct request *request)
 	uint64_t read_ms = request->since_ms > stream->room_since_ms ? request->since_ms : stream->room_since_ms;
 	stream->rewound = stream->lacked_room = false;
 	stream->exclusive = request->kind == REQUEST_HOLD || request->repeats;
+	begin_paced(stream, request);
 	if (is_read(request)) {
 		stream->n_reads_sent++;
 		request->expected_size = stream->estimate != 0 ? stream->estimate : engine->estimate;
@@ -509,6 +565,8 @@ static void streams_turn(struct engine *engine)
 		go_on(TAILQ_FIRST(&engine->starved));
 	while (!TAILQ_EMPTY(&engine->returning) && session_has_room_for_values(engine->session))
 		go_on(TAILQ_FIRST(&engine->returning));
+	while (!TAILQ_EMPTY(&engine->paced) && paced_write_may_go(engine))
+		go_on(TAILQ_FIRST(&engine->paced));
 	while (!TAILQ_EMPTY(&engine->resumed))
 		go_on(TAILQ_FIRST(&engine->resumed));
 }
@@ -601,6 +659,7 @@ int engine_new(const struct engine_options *options, struct engine **ret_engine)
 	TAILQ_INIT(&engine->resumed);
 	TAILQ_INIT(&engine->starved);
 	TAILQ_INIT(&engine->returning);
+	TAILQ_INIT(&engine->paced);
 	int r = members_new(&engine->options, &engine->members);
 	if (r == 0) {
 		engine->session = session_new(engine);
@@ -653,6 +712,7 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 	struct kv_answer_body answer;
 	if (!kv_reply_decode(item->body, item->size, &answer))
 		return; /* as if it was lost */
+	answer.pace = (item->type & KV_REPLY_PACE) != 0;
 	switch (request_id_type(item->id)) {
 	case ID_MEMBERS:
 		members_reply(engine->members, member, item->id, &answer, engine->now_ms);
@@ -704,6 +764,8 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 	if (streams_are_due(engine))
 		return now_ms;
 	uint64_t due_ms = min_u64(session_due_ms(engine->session, now_ms), watches_due_ms(engine->watches, now_ms));
+	if (!TAILQ_EMPTY(&engine->paced))
+		due_ms = min_u64(due_ms, engine->pace_ms);
 	return engine->holds != NULL ? min_u64(due_ms, holds_due_ms(engine->holds)) : due_ms;
 }
 

@@ -8,6 +8,8 @@
 
 #include <sys/queue.h>
 
+#define PACED_WRITES 16u /* of a stream, after each KV_REPLY_PACE */
+
 TAILQ_HEAD(stream_list, stream);
 
 /* Most connections are idle most of the time, so every byte counts. */
@@ -26,6 +28,7 @@ struct stream {
 	uint16_t n_requests;
 	uint16_t n_writes, n_reads, n_stale; /* unanswered; stale reads count in n_reads, too */
 	uint16_t n_reads_sent;
+	uint8_t paced;	  /* this many of its next writes are paced */
 	bool rewound;	  /* `next` was sent before, and waits until it is the head */
 	bool exclusive;	  /* a request is unanswered that nothing may follow yet: a hold, or a write in several steps */
 	bool lacked_room; /* `next` waited because the owner had no room */
@@ -44,6 +47,9 @@ struct engine {
 	struct stream_list resumed;   /* streams that got an answer, so that their next request may be free to go */
 	struct stream_list starved;   /* streams that wait for room in the session */
 	struct stream_list returning; /* streams that wait for room for a write that returns values */
+	struct stream_list paced;     /* streams whose next write is paced */
+	uint64_t pace_ms;	      /* no paced write is sent before this time */
+	uint64_t unpaced_ms;	      /* when a stream that is not paced last sent a request */
 	size_t kept_bytes;
 	uint32_t estimate; /* as in struct stream, of all streams */
 };
@@ -59,6 +65,8 @@ static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
 
 /* request->answer is set. A read is asked again if its answer cannot be handed out now. */
 void stream_take_answer(struct request *request, const uint8_t *data, uint32_t size);
+/* The write has no number. It waits in its stream again, and so do all requests after it. */
+void stream_take_back(struct request *write);
 void stream_give_up(struct stream *stream); /* ends all its requests without an answer */
 
 /* session.c ------------------------------------------------------------------------------------------- */
@@ -72,7 +80,7 @@ bool session_submit(struct session *session, struct request *request, uint64_t r
 	__attribute__((warn_unused_result));
 /* When the time of a write would begin that was read at read_ms, and submitted now. */
 uint64_t session_write_begins_ms(const struct session *session, uint64_t read_ms, uint64_t now_ms);
-/* Forgets an unanswered read, as if it had not been submitted. */
+/* Forgets an unanswered read, or a write without a number, as if it had not been submitted. */
 void session_withdraw(struct session *session, struct request *request);
 void session_reply(struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms);

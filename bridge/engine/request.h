@@ -57,6 +57,7 @@ struct request {
 	uint16_t key_size;
 	bool returns; /* the write's answer has stored values, which the members keep until it is acknowledged */
 	bool urgent;  /* the write goes before all writes that wait */
+	bool paced;   /* the write was sent as one of those that go one at a time */
 	bool in_session;
 	bool over_quota;    /* the write was refused because of a quota, not because the store is full */
 	bool lacks_time;    /* the write was refused because the cluster's time is provisional */

@@ -83,6 +83,7 @@ struct session {
 	struct window window;
 	uint64_t write_progress_ms;
 	uint64_t write_hold_until_ms;
+	uint64_t yielding;	 /* the number of a refused write that is to make way for other streams; 0: none */
 	uint64_t muted_until_ms; /* the cluster has refused a message: until then, new writes carry none */
 	uint64_t write_pace_ms;
 	uint64_t write_resend_ms;
@@ -149,7 +150,7 @@ static void remove_read(struct session *session, struct request *request)
 {
 	struct read_table *table = &session->table;
 	struct read_queue *queue = queue_of(session, request);
-	raft_assert(request->in_session && table->slots[request->slot] == request);
+	raft_assert(table->slots[request->slot] == request);
 	land(queue, request);
 	table->slots[request->slot] = NULL;
 	table->free[table->n_free++] = request->slot;
@@ -209,8 +210,12 @@ void session_free(struct session *session)
 	struct request *request;
 	if (session == NULL)
 		return;
-	while ((write = window_forget(&session->window)) != NULL || (write = window_drop(&session->window)) != NULL)
+	while ((write = window_forget(&session->window)) != NULL)
 		session_end(session, request_of_write(write));
+	while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL) {
+		window_remove(&session->window, write);
+		session_end(session, request_of_write(write));
+	}
 	while ((request = TAILQ_FIRST(&session->status.waiting)) != NULL) {
 		TAILQ_REMOVE(&session->status.waiting, request, entry);
 		session_end(session, request);
@@ -313,8 +318,14 @@ bool session_submit(struct session *session, struct request *request, uint64_t r
 void session_withdraw(struct session *session, struct request *request)
 {
 	deadlines_clear(&session->deadlines, &request->deadline);
-	remove_read(session, request);
 	request->in_session = false;
+	if (request->kind != REQUEST_WRITE) {
+		remove_read(session, request);
+		return;
+	}
+	window_remove(&session->window, &request->write);
+	session->n_returning -= request->returns;
+	session->counters.writes--;
 }
 
 /* Answers ---------------------------------------------------------------------------------------------- */
@@ -645,6 +656,29 @@ static void session_hold_writes(struct session *session, uint64_t now_ms)
 	session_restart_writes(session, now_ms);
 	session->write_hold_until_ms = now_ms + session->write_pace_ms;
 	double_up(&session->write_pace_ms, HOLD_MS_MAX);
+}
+
+/* Once no write from the yielding one on can be in a log, the writes of paced streams return to these, and the others go without a pause. */
+static void make_way(struct session *session, uint64_t now_ms)
+{
+	struct window *window = &session->window;
+	struct window_write *write, *kept = NULL;
+	if (now_ms >= session->write_hold_until_ms)
+		session->yielding = 0; /* the write is sent again, and a next refusal is the next chance */
+	if (session->yielding == 0)
+		return;
+	while ((write = window_give_back(window)) != NULL)
+		session_end(session, request_of_write(write));
+	if (window->numbered.tail > session->yielding)
+		return;
+	session->yielding = session->write_hold_until_ms = 0;
+	while ((write = kept != NULL ? TAILQ_NEXT(kept, entry) : TAILQ_FIRST(&window->waiting)) != NULL) {
+		struct request *request = request_of_write(write);
+		if (request->stream != NULL && request->stream->paced > 0 && !request->paced)
+			stream_take_back(request);
+		else
+			kept = write;
+	}
 }
 
 /* The session is lost, or its numbers are used up. Its writes move to a new session. Writes that may have been applied in the old one are
@@ -992,6 +1026,11 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	struct request *request = request_of_write(write);
 	/* An older epoch is as good as any other older one. */
 	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
+	if (answer->pace && request->stream != NULL) {
+		request->stream->paced = PACED_WRITES;
+		if (answer->answer == KV_ANSWER_BUSY && epoch == window->epoch && !request->paced)
+			session->yielding = write->sequence;
+	}
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 		/* Only one member's answers come in order: another one may have answered a read before this write was applied. */
@@ -1399,6 +1438,7 @@ void session_turn(struct session *session, uint64_t now_ms)
 	    (session->lost != SESSION_KNOWN &&
 	     (session->window.n_in_flight == 0 || now_ms >= session->write_progress_ms + RESEND_MS_MIN)))
 		leave_session(session, now_ms);
+	make_way(session, now_ms);
 	session_send(session, now_ms);
 	members_tick(session->members, now_ms, wants_leader(session));
 }

@@ -81,20 +81,12 @@ void window_push(struct window *window, struct window_write *write, bool first)
 	window->waiting_bytes += write->size;
 }
 
-static void take_waiting(struct window *window, struct window_write *write)
+void window_remove(struct window *window, struct window_write *write)
 {
 	raft_assert(write->sequence == 0 && window->n_waiting > 0 && window->waiting_bytes >= write->size);
 	TAILQ_REMOVE(&window->waiting, write, entry);
 	window->n_waiting--;
 	window->waiting_bytes -= write->size;
-}
-
-struct window_write *window_drop(struct window *window)
-{
-	struct window_write *write = TAILQ_FIRST(&window->waiting);
-	if (write != NULL)
-		take_waiting(window, write);
-	return write;
 }
 
 /* Sending ---------------------------------------------------------------------------------------------- */
@@ -110,7 +102,7 @@ static bool number_front(struct window *window)
 		return false;
 	if (ring_reserve(numbered) < 0)
 		return false; /* no memory now: it waits */
-	take_waiting(window, write);
+	window_remove(window, write);
 	ring_push_tail(numbered, write);
 	window->numbered_bytes += write->size;
 	write->sequence = numbered->tail - 1;
@@ -260,6 +252,19 @@ static void give_numbers_back(struct window *window)
 		window->next = numbered->tail;
 }
 
+struct window_write *window_give_back(struct window *window)
+{
+	give_numbers_back(window);
+	struct window_write *write = window_find(window, window->numbered.tail - 1);
+	if (write == NULL || !write->voided || write->copies > 0)
+		return NULL;
+	window->numbered.tail--;
+	window->numbered_bytes -= write->size;
+	if (window->next > window->numbered.tail)
+		window->next = window->numbered.tail;
+	return write;
+}
+
 enum window_verdict window_expire(struct window *window, struct window_write *write)
 {
 	raft_assert(!write->abandoned && !write->voided);
@@ -273,7 +278,7 @@ enum window_verdict window_expire(struct window *window, struct window_write *wr
 		write->voided = true;
 		return WINDOW_VOIDED;
 	}
-	take_waiting(window, write);
+	window_remove(window, write);
 	return WINDOW_FAILED;
 }
 

@@ -114,7 +114,9 @@ void window_settle(struct window *window);
  * window, to be answered as unknown (if it still has a client); voided ones likewise; the others wait again. Call
  * until NULL. */
 struct window_write *window_forget(struct window *window);
-/* Takes out a write that waits, whatever its deadline; NULL: none does. For the end of the process. */
-struct window_write *window_drop(struct window *window);
+/* The newest writes give their numbers back and wait again, as far as no copy of them can be in a log. A voided write among them leaves the
+ * window and is returned. Call until NULL. */
+struct window_write *window_give_back(struct window *window);
+void window_remove(struct window *window, struct window_write *write); /* a write that waits */
 
 #endif

@@ -178,9 +178,13 @@ bool kv_transfer_decode(const uint8_t *body, size_t size, uint64_t *ret_target);
  *   STATUS: data as in facts.h
  *   DUMP, LOG: data as below */
 #define KV_REPLY_HEADER_SIZE 24u
+/* A flag in the type of a reply's item, which clients before 0.5 ignore. The write rewrites large values, or has to wait at the edge of a
+ * quota. The bridge should send the next writes of that connection one at a time, so that they do not delay other connections. */
+#define KV_REPLY_PACE 1u
 struct kv_answer_body {
 	uint8_t answer; /* enum kv_answer */
 	uint8_t status; /* enum kv_status, COMMAND only */
+	bool pace;	/* stands for KV_REPLY_PACE, which is not part of the body */
 	uint64_t number;
 	uint64_t term;	     /* the answering member's term: a newer one beats an older leader hint */
 	const uint8_t *data; /* not owned; encode: copied; decode: points into the body */

@@ -81,6 +81,36 @@ def test_counters_go_on_in_a_full_quota(env):
         assert redis(path, *[b"INCR n"] * 1000) == [b":%d" % k for k in range(2, 1002)]
 
 
+def length_behind(cluster, path, pipeline):
+    """Sends a pipeline that lengthens the key `log`, and right after it a write on another connection. Returns the length at that write."""
+    with Connection(path) as busy, Connection(cluster.socket) as other:
+        for client in busy, other:
+            client.send(b"PING\r\n")
+            client.receive_line()
+        cluster.bridge.pause()
+        busy.send(b"".join(command + b"\r\n" for command in pipeline))
+        other.send(b"MULTI\r\nSET other 1\r\nSTRLEN shop/log\r\nEXEC\r\n")
+        cluster.bridge.resume()
+        length = int([other.receive_line() for _ in range(6)][-1][1:])
+        lengths = [int(busy.receive_line()[1:]) for _ in pipeline]
+        assert lengths == list(range(lengths[0], lengths[0] + len(pipeline))), lengths
+        return length
+
+
+def test_writes_at_the_edge_of_a_quota_make_way(env):
+    """The quota has room for one of these SETRANGE in flight. A write of another application does not wait for all of them."""
+    with Cluster(env, n_members=1, sockets=SOCKETS) as cluster:
+        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
+        assert length_behind(cluster, f"{cluster.dir}/shop.sock", [b"SETRANGE log %d x" % (150000 + k) for k in range(400)]) < 150200
+
+
+def test_writes_that_rewrite_large_values_make_way(env):
+    """A write does not wait for a whole pipeline of SETRANGE on a value of 1 MB."""
+    with Cluster(env, n_members=1) as cluster:
+        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
+        assert length_behind(cluster, cluster.socket, [b"SETRANGE shop/log %d x" % (1000000 + k) for k in range(400)]) < 1000200
+
+
 def test_operators_see_what_each_application_uses(env):
     """raftctl status, the web pages and the metrics show each application's memory, connections and requests, summed over all hosts."""
     with Cluster(env, n_members=3, sockets=SOCKETS, **PLACES) as cluster:

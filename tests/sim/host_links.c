@@ -182,7 +182,8 @@ static void reply(struct host *host, unsigned member, struct host_item *request,
 	struct raft_status status;
 	raft_get_own_status(replica_core(host->sim->members[member].replica), &status);
 	answer.term = status.hard_state.term;
-	uint8_t *body = kv_frame_add(&frame, request->id, 0, KV_REPLY_BODY_SIZE(answer.size));
+	bool pace = request->type == KV_REQUEST_COMMAND && host_mishap(host, answer.answer == KV_ANSWER_BUSY ? 2 : 300);
+	uint8_t *body = kv_frame_add(&frame, request->id, pace ? KV_REPLY_PACE : 0, KV_REPLY_BODY_SIZE(answer.size));
 	raft_assert(body != NULL);
 	kv_reply_encode(body, &answer);
 	kv_frame_finish(&frame, KV_FRAME_REPLIES, SIM_CLUSTER);
@@ -336,6 +337,7 @@ struct work {
 	uint32_t n_commands;
 	uint64_t read_ticket;
 	bool reads;
+	bool refuses; /* a command was refused, so the later ones of the frame would be out of order */
 };
 
 static void propose(struct host *host, unsigned member, struct work *work)
@@ -367,7 +369,10 @@ static void take_request(struct host *host, unsigned member, struct work *work, 
 		tell_about_itself(host, member, &status, request);
 	} else if (is_unknown(host->sim, member, &status, request)) {
 		refuse(host, member, request, KV_ANSWER_BAD_REQUEST);
-	} else if (!is_wait(request) && host_mishap(host, 200)) {
+	} else if (work->refuses && request->type == KV_REQUEST_COMMAND) {
+		refuse(host, member, request, KV_ANSWER_BUSY);
+	} else if (!is_wait(request) && host_mishap(host, request->type == KV_REQUEST_COMMAND ? 50 : 200)) {
+		work->refuses |= status.role == RAFT_LEADER && request->type == KV_REQUEST_COMMAND && host_below(host, 4) > 0;
 		refuse(host, member, request, status.role == RAFT_LEADER ? KV_ANSWER_BUSY : KV_ANSWER_NOT_LEADER);
 	} else if (request->type == KV_REQUEST_COMMAND) {
 		request->ticket = sim_ticket_write(SIM_HOST_CLIENT + host->number, ++host->ticket);

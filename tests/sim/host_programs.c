@@ -356,12 +356,12 @@ static void go_on(struct host *host, unsigned number)
 {
 	struct host_program *program = &host->programs[number];
 	uint64_t draw = host_below(host, 200);
-	program->next_us = host->sim->now_us + host_below(host, 1000000);
-	if (draw < 6 || (program->listens && program->redis))
+	program->next_us = host->sim->now_us + host_below(host, 400000);
+	if (draw < 4 || (program->listens && program->redis))
 		host_close(host, &host->sockets[number]);
-	else if (draw < 7 && !host->sim->calm)
+	else if (draw < 5 && !host->sim->calm)
 		ask_much(host, number);
-	else if (draw < 30 && !program->listens && program->first == program->end)
+	else if (draw < 20 && !program->listens && program->first == program->end)
 		listen_now(host, number);
 	else
 		ask_some(host, number); /* any new request also ends a running watch */
@@ -375,6 +375,16 @@ static bool has_subscriber(const struct sim *sim)
 			if (host->sockets[n].open && host->programs[n].redis && host->programs[n].begun)
 				return true;
 		}
+	return false;
+}
+
+static bool has_leader(const struct host *host)
+{
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && host->cut_us <= host->sim->now_us; k++) {
+		const struct engine_member member = engine_get_member(host->engine, k, host_now_ms(host));
+		if (member.leads)
+			return !member.silent;
+	}
 	return false;
 }
 
@@ -397,6 +407,9 @@ void host_program_step(struct host *host, unsigned number)
 	else if (waits)
 		host_check_patience(host, socket, 0);
 	if (!socket->open || sim->silent || unanswered >= 40)
+		return;
+	/* The faults leave the cluster without a leader half of the time. Requests that can only fail check little, so they are rare. */
+	if ((waits || !has_leader(host)) && host_below(host, waits && has_leader(host) ? 4 : 60) > 0)
 		return;
 	if (program->next_us <= sim->now_us)
 		go_on(host, number);

@@ -41,7 +41,7 @@ static enum admission_verdict judge_put(struct applications *applications, const
 	const struct kv_command command = put_of(key);
 	const char *name = "";
 	enum admission_verdict verdict = applications_judge(applications, store, &command, false, 1, &name);
-	assert_string_equal(name, verdict == ADMISSION_FULL ? "shop" : "");
+	assert_string_equal(name, verdict != ADMISSION_ACCEPT ? "shop" : "");
 	return verdict;
 }
 
