@@ -24,7 +24,6 @@ struct client {
 	bool blocked;	    /* its queue was full at the last try: the frame waits, and nothing large is added to it */
 	uint32_t waiting;   /* requests that will be answered later; their parts count them */
 	uint64_t returning; /* writes.c: bytes of values that the answers to its writes will have */
-	uint16_t looks, unseen;	 /* writes.c: which writes are measured for that */
 	uint64_t read_round;	 /* reads.c: the round in which it has spent the share of a turn */
 	uint64_t kept;		 /* its part of the account */
 	struct reply *gathering; /* holds the bytes of `frame`; NULL: there are no replies */

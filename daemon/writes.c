@@ -125,18 +125,18 @@ static void propose_taken(struct writes *writes)
 /* Writes of clients ------------------------------------------------------------------------------------ */
 
 /* A look at the store costs as much as the rest of a small read. So it is taken for a few, and for all when some are large. */
-static void measure(const struct kv_store *store, const struct kv_command *command, struct proposal *proposal)
+static void measure(struct writes *writes, const struct kv_command *command, struct proposal *proposal)
 {
-	struct client *client = proposal->client;
-	if (client->looks > 0)
-		client->looks--;
-	else if (++client->unseen < UNSEEN_MAX)
+	const struct kv_store *store = writes->member->store;
+	if (writes->looks > 0)
+		writes->looks--;
+	else if (++writes->unseen < UNSEEN_MAX)
 		return;
-	client->unseen = 0;
+	writes->unseen = 0;
 	uint64_t rewritten = kv_store_rewritten_size(store, command);
 	uint64_t size = kv_store_answer_size(store, command) + (rewritten / REWRITTEN_PER_RETURNED);
 	if (size > RETURNING_SMALL)
-		client->looks = LOOKS;
+		writes->looks = LOOKS;
 	proposal->returning = (uint32_t)size;
 	proposal->pace = rewritten >= PACED_SIZE;
 }
@@ -211,7 +211,7 @@ void writes_take(struct writes *writes, struct client *client, const struct kv_f
 	if (member->status.role == RAFT_LEADER) { /* a follower only says who leads */
 		struct kv_answer_body refusal;
 		if (command.operation == KV_TRANSACTION)
-			measure(member->store, &command, &proposal);
+			measure(writes, &command, &proposal);
 		bool waits =
 			returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0);
 		if (!admit(writes, &command, waits, &refusal)) {

@@ -20,6 +20,7 @@ struct writes {
 	struct applications applications;
 	struct expiry expiry;
 	struct pending_queue proposals; /* struct proposal, in the order of their tickets */
+	uint16_t looks, unseen; /* which transactions are measured before they are accepted */
 	uint64_t first_ticket;
 	uint64_t outcomes[KV_ANSWERS], refused_growth;
 	struct timing timing;
