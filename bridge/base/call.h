@@ -46,6 +46,11 @@ struct request_call {
 	uint32_t timeout_ms; /* if it is shorter than request_timeout_ms; 0: no */
 };
 
+/* A read of another `type` is an operator's question, with `value` as its body. The engine repeats it like any read, but a question to any
+ * member only when it is refused or its connection ends. engine_events.replied gets the final reply, with `expected` as id. Then ANSWER_OK
+ * follows, with the number of earlier copies that may have been executed. Without a final reply the answer is LINE_E_UNKNOWN if a copy may
+ * have been executed, or LINE_E_NO_QUORUM; its number is the last refusal (enum kv_answer), or 0. */
+
 /* Of a REQUEST_STATUS: `type`. The answer is a struct kv_member_status as bytes, of the leader or of the member that is farthest. It is
  * empty if no member answered. */
 #define STATUS_CALL_FACTS 1u

@@ -51,7 +51,7 @@ struct engine_events {
 	/* The next engine of this host should get these as `remembered` and `former_lease`. */
 	void (*learned)(void *arg, const struct kv_membership *membership);
 	void (*leased)(void *arg, uint64_t lease);
-	/* The answer to engine_ask. */
+	/* The reply to engine_ask, or to an operator's question in a stream (base/call.h). */
 	void (*replied)(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 	void *arg;
 };

@@ -35,6 +35,7 @@ struct request {
 			uint16_t slot;		/* in the session's table */
 			uint8_t member;		/* to which the last copy went */
 			uint8_t cause;		/* the last refusal, enum kv_answer */
+			uint32_t copies;	/* sent, and not known to be refused */
 		};
 	};
 	struct deadline deadline; /* set while the request is in the session and unanswered */

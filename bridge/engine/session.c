@@ -134,6 +134,11 @@ static struct read_queue *queue_of(struct session *session, const struct request
 	return request->kind == REQUEST_READ ? &session->reads : &session->stale;
 }
 
+static bool is_question(const struct request *read)
+{
+	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE;
+}
+
 /* The read's copy is not in flight any more. */
 static void land(struct read_queue *queue, struct request *request)
 {
@@ -529,7 +534,11 @@ static void expire_read(struct session *session, struct read_queue *queue, struc
 		return;
 	uint8_t cause = note_failure(session, &queue->record, request->cause, now_ms);
 	remove_read(session, request);
-	answer_failure(session, request, cause);
+	request->number = request->cause;
+	if (is_question(request))
+		session_answer_problem(session, request, request->copies > 0 ? LINE_E_UNKNOWN : LINE_E_NO_QUORUM, "");
+	else
+		answer_failure(session, request, cause);
 	session_end(session, request);
 }
 
@@ -778,6 +787,8 @@ static void check_stale_progress(struct session *session, uint64_t now_ms)
 	const struct request *oldest = TAILQ_FIRST(&queue->all);
 	while (oldest->id == 0)
 		oldest = TAILQ_NEXT(oldest, entry);
+	if (is_question(oldest))
+		return; /* a page of a backup, or a snapshot, may take long */
 	int other = members_any(session->members, now_ms);
 	if (!members_is_silent(session->members, oldest->member, now_ms))
 		members_poke(session->members, oldest->member, now_ms);
@@ -1113,6 +1124,10 @@ static enum answer_kind read_answer(const struct request *request, const struct 
 {
 	struct kv_results results;
 	struct kv_range_page page;
+	if (is_question(request))
+		return ANSWER_OK;
+	if (answer->size > KV_RESULTS_SIZE_MAX)
+		return ANSWER_NONE;
 	if (answer->answer == KV_ANSWER_NOT_FOUND)
 		return ANSWER_NOT_FOUND;
 	if (request->type == KV_REQUEST_GET)
@@ -1139,6 +1154,11 @@ static void finish_read(struct session *session, struct read_queue *queue, struc
 	queue->record = (struct record){.worked_ms = now_ms};
 	request->number = answer->number;
 	request->answer = (uint8_t)kind;
+	if (kind == ANSWER_OK) {
+		const struct engine_events *events = &session->engine->options.events;
+		events->replied(events->arg, request->member, request->expected, answer);
+		request->number = request->copies;
+	}
 	session_answer(session, request, answer->data, answer->size);
 	session_end(session, request);
 }
@@ -1158,9 +1178,10 @@ static void take_read(struct session *session, unsigned member, uint64_t id, con
 {
 	uint32_t slot = (uint32_t)(id & 0xffff);
 	struct request *request = slot < session->table.capacity ? session->table.slots[slot] : NULL;
-	if (request == NULL || request->id != id || request->member != member || answer->size > KV_RESULTS_SIZE_MAX)
+	if (request == NULL || request->id != id || request->member != member)
 		return; /* sent again since, or its client is gone */
 	struct read_queue *queue = queue_of(session, request);
+	request->copies -= answer->answer != KV_ANSWER_UNKNOWN;
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 	case KV_ANSWER_NOT_FOUND:
@@ -1186,6 +1207,10 @@ static void take_read(struct session *session, unsigned member, uint64_t id, con
 		break;
 	case KV_ANSWER_BAD_REQUEST:
 	case KV_ANSWER_REFUSED:
+		if (is_question(request)) {
+			finish_read(session, queue, request, answer, now_ms);
+			break;
+		}
 		remove_read(session, request);
 		answer_refused(session, request);
 		session_end(session, request);
@@ -1306,7 +1331,7 @@ static void add_writes(struct session *session, struct batch *batch, uint64_t no
 
 static uint32_t read_size(const struct request *request)
 {
-	if (request->type == KV_REQUEST_RANGE)
+	if (request->type == KV_REQUEST_RANGE || is_question(request))
 		return request->asked_size;
 	return request->type == KV_REQUEST_READ ? KV_READ_BODY_SIZE(request->asked_size)
 						: KV_GET_BODY_SIZE(request->key_size);
@@ -1324,8 +1349,10 @@ static void encode_read(const struct session *session, const struct request *req
 		body[0] |= flags; /* it begins with its flags */
 	} else if (request->type == KV_REQUEST_READ) {
 		kv_read_encode(body, flags, request->bytes, request->asked_size);
-	} else {
+	} else if (request->type == KV_REQUEST_GET) {
 		kv_get_encode(body, flags, request->bytes, request->key_size);
+	} else {
+		memcpy(body, request->bytes, request->asked_size);
 	}
 }
 
@@ -1352,6 +1379,7 @@ static void add_reads(struct session *session, struct batch *batch, uint64_t now
 		queue->member = batch->member;
 		request->member = (uint8_t)batch->member;
 		request->id = id;
+		request->copies++;
 		if (batch->first_read == NULL)
 			batch->first_read = request;
 	}
@@ -1362,8 +1390,10 @@ static void take_reads_back(const struct batch *batch)
 {
 	batch->queue->cursor = batch->first_read;
 	for (struct request *request = batch->first_read; request != NULL; request = TAILQ_NEXT(request, entry))
-		if ((request->id & ID_REST_MASK) >> 16 > batch->counter)
+		if ((request->id & ID_REST_MASK) >> 16 > batch->counter) {
 			land(batch->queue, request);
+			request->copies--;
+		}
 }
 
 static bool send_batch(struct session *session, struct batch *batch, uint64_t now_ms)

@@ -13,7 +13,7 @@ struct ctl_question {
 	uint8_t type; /* enum kv_request_type */
 	const uint8_t *body;
 	uint32_t size;
-	bool write; /* executing the question twice may change something twice: give_up then says what is not known */
+	bool write; /* executing the question twice may change something twice: a failure then says what is not known */
 };
 
 struct ctl_call {
@@ -29,7 +29,7 @@ struct ctl_call {
 int ctl_call_leader(struct ctl_call *call, const struct ctl_question *question, struct kv_answer_body *ret_answer)
 	__attribute__((warn_unused_result));
 
-/* Like ctl_call_leader, but asks the first link that comes up. */
+/* Like ctl_call_leader, for links to one member, which need not lead. */
 int ctl_call_any(struct ctl_call *call, const struct ctl_question *question, struct kv_answer_body *ret_answer)
 	__attribute__((warn_unused_result));
 
@@ -40,8 +40,6 @@ int ctl_call_keys(struct ctl_call *call, const struct request_call *request,
 
 /* Reports a final answer that is a refusal, with the member's own words if it has sent any. Returns CTL_FAILED. */
 int ctl_call_refused(const struct kv_answer_body *answer);
-/* The same for KV_ANSWER_BAD_REQUEST to a question that older members do not know. */
-int ctl_call_refused_new(void);
 
 /* Waits until a member other than `not_id` (0: any) says that it leads. CTL_OK and its id and term, or as above. */
 int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_id, uint64_t *ret_term)
@@ -50,8 +48,8 @@ int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_i
 /* One question to all members, each of which answers for itself. */
 struct ctl_round {
 	uint8_t type;	     /* enum kv_request_type; the question has no body */
-	uint64_t connect_us; /* until when to wait for members that are not connected … */
-	uint64_t answer_us;  /* … and for the answers of those that are */
+	uint64_t connect_us; /* until when to wait for members that are not connected */
+	uint64_t answer_us;  /* until when to wait for the answers of connected members */
 	bool leader_will_do; /* when the leader has answered, the others are not waited for */
 	/* Takes a member's answer, a KV_ANSWER_OK. True: the other answers are not needed. */
 	bool (*take)(void *arg, unsigned link, const struct kv_answer_body *answer);
