@@ -191,7 +191,8 @@ static bool take_cluster_keys(struct bridge *bridge, const struct kv_membership 
 	struct transport_keys *keys = &bridge->access.keys;
 	size_t size = membership->n_cluster_keys * sizeof keys->cluster_keys[0];
 	if (size == 0 || keys->n_cluster_keys == 0 ||
-	    (keys->n_cluster_keys == membership->n_cluster_keys && memcmp(keys->cluster_keys, membership->cluster_keys, size) == 0))
+	    (keys->n_cluster_keys == membership->n_cluster_keys &&
+	     memcmp(keys->cluster_keys, membership->cluster_keys, size) == 0))
 		return false;
 	keys->n_cluster_keys = membership->n_cluster_keys;
 	memcpy(keys->cluster_keys, membership->cluster_keys, size);
@@ -477,7 +478,8 @@ static void bridge_fini(struct bridge *bridge)
 static void set_timer(struct bridge *bridge, uint64_t due)
 {
 	if (bridge->stop_ms != 0)
-		due = min_u64(due, bridge->hurry_ms != 0 ? min_u64(bridge->hurry_ms, bridge->stop_ms) : bridge->stop_ms);
+		due = min_u64(due,
+			      bridge->hurry_ms != 0 ? min_u64(bridge->hurry_ms, bridge->stop_ms) : bridge->stop_ms);
 	due = min_u64(due, min_u64(monitor_due_ms(bridge->monitor), bridge->usage.due_ms));
 	/* A timer that fires early does no harm, and most deadlines only move away. */
 	if (due >= bridge->timer_ms)
@@ -513,8 +515,10 @@ static bool bridge_turn(struct bridge *bridge)
 {
 	uint64_t begin = monitor_begin_turn(bridge->monitor);
 	bridge->now_ms = clock_now_ms();
-	if (bridge->has_frames)
-		wires_receive(bridge->wires, bridge->engine, bridge->now_ms);
+	uint32_t work_max = clients_work(bridge->clients) + CLIENTS_TURN_WORK;
+	for (unsigned n = 0;
+	     bridge->has_frames && n < WIRES_EVENTS_PER_TURN && clients_work(bridge->clients) < work_max; n++)
+		bridge->has_frames = wires_receive(bridge->wires, bridge->engine, bridge->now_ms);
 	if (bridge->hurry_ms != 0 && bridge->now_ms >= bridge->hurry_ms) {
 		bridge->hurry_ms = 0;
 		clients_hurry(bridge->clients);

@@ -52,6 +52,7 @@ struct output {
 	struct pool *pool;
 	struct buffer *buffer;
 	bool failed; /* memory was short, and the buffer's content is incomplete */
+	uint32_t work; /* that the writer has done beyond what the bytes cost, as in struct codec_input */
 };
 
 /* Returns room for `size` more bytes, or NULL. The caller says with output_use how many of them it has filled. */

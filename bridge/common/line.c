@@ -144,16 +144,16 @@ static int split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word 
 	size_t to = from;
 	raft_assert(*at < len && text[*at] == '"');
 	while (from < len && text[from] != '"') {
-		if (text[from] != '\\') {
-			size_t run = 1;
-			while (len - from - run >= 8 && eight_are_literal(text + from + run))
-				run += 8;
-			if (to != from)
-				memmove(text + to, text + from, run);
-			to += run;
-			from += run;
+		if (len - from >= 8 && eight_are_literal(text + from)) {
+			memmove(text + to, text + from, 8);
+			to += 8;
+			from += 8;
 			continue;
 		}
+		while (from < len && text[from] != '"' && text[from] != '\\')
+			text[to++] = text[from++];
+		if (from == len || text[from] == '"')
+			break;
 		uint8_t byte;
 		size_t size = decode_escape(text, len, from, &byte);
 		if (size == 0)

@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define EVENTS_PER_TURN 128u
-
 struct wire {
 	uint64_t id; /* 0: the engine wants no connection */
 	char endpoint[KV_ENDPOINT_MAX + 1];
@@ -151,17 +149,18 @@ static void take_event(struct wires *wires, struct engine *engine, unsigned memb
 	}
 }
 
-void wires_receive(struct wires *wires, struct engine *engine, uint64_t now_ms)
+bool wires_receive(struct wires *wires, struct engine *engine, uint64_t now_ms)
 {
 	struct transport_event event;
-	for (unsigned n = 0; n < EVENTS_PER_TURN && wires->transport->ops->receive(wires->transport, &event) == 1;
-	     n++) {
-		unsigned k = 0;
-		while (k < RAFT_MEMBERS_MAX && wires->all[k].id != event.peer)
-			k++;
-		if (k < RAFT_MEMBERS_MAX && event.peer != 0)
+	if (wires->transport->ops->receive(wires->transport, &event) != 1)
+		return false;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && event.peer != 0; k++) {
+		if (wires->all[k].id == event.peer) {
 			take_event(wires, engine, k, &event, now_ms);
+			break;
+		}
 	}
+	return true;
 }
 
 int wires_fd(const struct wires *wires)

@@ -29,7 +29,8 @@ void wires_set_keys(struct wires *wires);
 /* Call wires_receive when the descriptor is readable, or wires_pending is true. Ask that after the engine's turn, before sleeping. */
 int wires_fd(const struct wires *wires);
 bool wires_pending(const struct wires *wires);
-void wires_receive(struct wires *wires, struct engine *engine, uint64_t now_ms);
+#define WIRES_EVENTS_PER_TURN 128u
+bool wires_receive(struct wires *wires, struct engine *engine, uint64_t now_ms); /* one event; false: there was none */
 
 enum transport_refusal wires_refusal(const struct wires *wires, unsigned member); /* the last one */
 

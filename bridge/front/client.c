@@ -227,21 +227,24 @@ static bool begin_output(struct client *client, struct output *ret_output)
 	return client->writing;
 }
 
-static void end_output(struct client *client, const struct output *output, size_t capacity_before)
+/* `read`: the bytes that the codec has read to write this output. */
+static void end_output(struct client *client, const struct output *output, const struct buffer *before, size_t read)
 {
+	client->clients->work +=
+		1 + output->work + (uint32_t)((read + client->out.len - before->len) / ANSWER_BYTES_PER_WORK);
 	client->writing = false;
 	if (output->failed)
 		client_kill(client);
 	client_mark_dirty(client);
-	if (client->out.capacity != capacity_before)
-		client_count_growth(client, capacity_before);
+	if (client->out.capacity != before->capacity)
+		client_count_growth(client, before->capacity);
 }
 
 /* A request that the codec answered itself has the answer's bytes; the codec writes all others. */
 static void emit(struct client *client, const struct answer *answer)
 {
 	struct output output;
-	size_t before = client->out.capacity;
+	const struct buffer before = client->out;
 	raft_assert(answer->kind != ANSWER_NONE);
 	if (!begin_output(client, &output))
 		return;
@@ -249,7 +252,7 @@ static void emit(struct client *client, const struct answer *answer)
 		output_add(&output, answer->data, answer->size);
 	else
 		client->speaker.codec->write(&client->speaker, answer, &output);
-	end_output(client, &output, before);
+	end_output(client, &output, &before, (size_t)answer->size + answer->body_size + answer->notes_size);
 }
 
 static void on_answered(void *owner, const struct answer *answer)
@@ -272,11 +275,11 @@ static void on_changed(void *owner, uint8_t form, const struct kv_event *event, 
 {
 	struct client *client = owner;
 	struct output output;
-	size_t before = client->out.capacity;
+	const struct buffer before = client->out;
 	if (!begin_output(client, &output))
 		return;
 	client->speaker.codec->change(&client->speaker, form, event, at, &output);
-	end_output(client, &output, before);
+	end_output(client, &output, &before, 0);
 }
 
 static void on_lost(void *owner, const struct line_problem *why)
@@ -670,6 +673,8 @@ void client_readable(struct client *client)
 	}
 	if (n <= 0)
 		take_end(client, n);
+	else if (client->partial) /* an unfinished request was searched for its end, and copied */
+		clients->work += (uint32_t)n / (BYTES_PER_WORK / 2);
 }
 
 /* Going on --------------------------------------------------------------------------------------------- */
@@ -749,6 +754,11 @@ struct clients *clients_free(struct clients *clients)
 uint32_t clients_count(const struct clients *clients)
 {
 	return clients->n;
+}
+
+uint32_t clients_work(const struct clients *clients)
+{
+	return clients->work;
 }
 
 struct clients_stats clients_get_stats(const struct clients *clients)

@@ -20,7 +20,8 @@ struct clients;
 struct config;
 struct sockets;
 
-/* The budget of a turn. A request costs 1, 1 more for each 256 bytes, and what its codec adds. */
+/* A turn has this budget three times: for new requests, for answers, and for connections that have waited. A unit of work is about a thousand
+ * instructions. A request costs 1, 1 more for each 256 bytes, and what its codec adds. An answer costs 1, and 1 more for each 128 bytes. */
 #define CLIENTS_TURN_WORK 16384u
 
 struct clients_options {
@@ -43,6 +44,7 @@ int clients_new(const struct clients_options *options, struct clients **ret_clie
 	__attribute__((warn_unused_result));
 struct clients *clients_free(struct clients *clients); /* closes all; NULL is fine; returns NULL */
 uint32_t clients_count(const struct clients *clients);
+uint32_t clients_work(const struct clients *clients); /* grows with each request and answer of a turn */
 struct clients_stats {
 	uint64_t connections, connections_max;
 	uint64_t accepted;			 /* since the start */

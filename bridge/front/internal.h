@@ -29,7 +29,8 @@
 #define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)	    /* unread messages of one connection, beyond its answers */
 #define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* of memory_used */
 #define CLIENT_TURN_WORK 1024u /* after this much work for one connection, the others get their turn */
-#define BYTES_PER_WORK 256u
+#define BYTES_PER_WORK 256u    /* of a request */
+#define ANSWER_BYTES_PER_WORK 128u
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
 #define WATCH_GONE EV_ET /* nothing is read or written, but the end of the connection ends its holds and its watch */
 

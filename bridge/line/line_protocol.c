@@ -522,10 +522,14 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 /* The quotes and blanks of word processors and web pages are letters here, so the words are not those that the user meant. */
 static bool is_typographic(const uint8_t *text, size_t len)
 {
-	static const char *const marks[] = {"\xc2\xa0", "\xe2\x80\x9c", "\xe2\x80\x9d", "\xe2\x80\x9e", "\xe2\x80\xaf"};
-	for (size_t k = 0; k < sizeof marks / sizeof marks[0]; k++)
-		if (memmem(text, len < TYPOGRAPHIC_MAX ? len : TYPOGRAPHIC_MAX, marks[k], strlen(marks[k])) != NULL)
-			return true;
+	for (size_t k = 1; k < len && k < TYPOGRAPHIC_MAX; k++) {
+		if (text[k] < 0x80)
+			continue;
+		bool is_punctuation = k >= 2 && text[k - 2] == 0xe2 && text[k - 1] == 0x80;
+		if (is_punctuation ? (text[k] >= 0x9c && text[k] <= 0x9e) || text[k] == 0xaf
+				   : text[k - 1] == 0xc2 && text[k] == 0xa0)
+			return true; /* U+201C to U+201E, U+202F; U+00A0 */
+	}
 	return false;
 }
 

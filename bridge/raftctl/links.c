@@ -36,13 +36,14 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 	struct ctl_links *links = arg;
 	struct ctl_link *from = &links->links[member];
 	struct output output = {.pool = &links->pool, .buffer = &from->data};
-	if (id != from->asked_id)
+	if (id != from->asked_id && id != CTL_CALL_ID)
 		return; /* The answer belongs to an earlier question. */
 	from->data.len = 0;
 	output_add(&output, answer->data, answer->size);
 	from->answer = *answer;
-	from->answer.data = answer->size > 0 ? from->data.bytes : (const uint8_t *)"";
-	from->answered = !output.failed; /* If memory is short, the answer counts as lost. */
+	from->answer.data = output.failed ? NULL : answer->size > 0 ? from->data.bytes : (const uint8_t *)"";
+	links->replier = member;
+	from->answered = !output.failed && id != CTL_CALL_ID; /* If memory is short, the answer counts as lost. */
 	from->asked_id = 0;
 }
 
@@ -194,7 +195,9 @@ int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_eve
 	int r = 0;
 	while (r == 0) {
 		uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
-		wires_receive(links->wires, links->engine, now_ms);
+		for (unsigned n = 0; n < WIRES_EVENTS_PER_TURN && wires_receive(links->wires, links->engine, now_ms);
+		     n++)
+			;
 		engine_turn(links->engine, now_ms);
 		for (unsigned k = 0; k < links->n; k++) {
 			*ret_event = (struct ctl_event){

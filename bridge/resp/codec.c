@@ -14,7 +14,6 @@
 
 #define SHOWN_WORDS_MAX 128u	  /* bytes of a request that an error quotes, as in Redis */
 #define EFFORT_PER_WORK 250u	  /* nanoseconds per unit of codec_input.work */
-#define EXEC_EFFORT_MAX 50000000u /* nanoseconds for all commands of a transaction */
 
 static const char no_memory_text[] = "OVERLOADED the bridge is short of memory; nothing was written, try again";
 
@@ -117,7 +116,7 @@ void resp_add_note(struct resp_call *call, const void *bytes, size_t size)
 void resp_spend(struct resp_call *call, uint64_t effort)
 {
 	call->resp->effort += effort;
-	call->resp->overflow |= call->in_exec && call->resp->effort > EXEC_EFFORT_MAX;
+	call->resp->overflow |= call->in_exec && call->resp->effort > RESP_EFFORT_MAX;
 }
 
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size)
@@ -565,6 +564,7 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 	struct resp *resp = speaker->codec->arg;
 	struct resp_client *client = speaker->state;
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
+	resp->effort = 0;
 	if ((form == FORM_EXEC || form == FORM_NOTED) && answer->kind == ANSWER_RESULTS) {
 		resp->answered = client;
 		resp->answer = output;
@@ -573,6 +573,7 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 	}
 	uint32_t before = output->buffer->len;
 	resp_write_answer(speaker, answer, output);
+	output->work += (uint32_t)(resp->effort / EFFORT_PER_WORK);
 	resp->stats.errors += !output->failed && output->buffer->len > before &&
 			      output->buffer->bytes[output->buffer->at + before] == '-';
 }

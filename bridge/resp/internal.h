@@ -18,6 +18,7 @@
 #define RESP_NO_DATABASE                                                                                               \
 	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
 #define RESP_SHORT_WORDS_MAX 1000u
+#define RESP_EFFORT_MAX 50000000u /* nanoseconds for the commands of one transaction, or the patterns of one request */
 #define RESP_CHANNEL_SIZE_MAX 4096u
 #define RESP_NAME_MAX 64u /* size limit for CLIENT SETNAME and SETINFO */
 

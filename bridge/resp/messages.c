@@ -149,6 +149,7 @@ void resp_send_muted(struct resp *resp, const struct speaker *speaker, const str
 	while (delivery.audience != NULL && kv_steps_next(&steps, &step))
 		if (step.operation == KV_MUTED_OPERATION && step.condition == KV_MUTED_CONDITION)
 			deliver_message(&delivery, step.wanted, step.wanted_size);
+	resp->effort += delivery.effort;
 }
 
 /* Changes of keys ------------------------------------------------------------------------------------------ */

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #define SCAN_COUNT 10u /* default for SCAN's COUNT */
+#define PATTERN_SIZE_MAX 16384u
 #define SCAN_COUNT_MAX 100000u
 #define RANDOM_KEYS 1000u /* RANDOMKEY picks among the first 1000 keys */
 
@@ -50,12 +51,18 @@ void resp_free_cursors(struct resp *resp)
 
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
 {
-	bool fits = resp_glob_compile(&call->resp->glob, pattern, any_case);
-	resp_spend(call, call->resp->glob.effort);
-	if (fits)
-		return true;
-	resp_put_error(&call->reply, "LIMIT the pattern has more than 64 characters between two asterisks");
-	return false;
+	struct resp *resp = call->resp;
+	if (pattern->size > PATTERN_SIZE_MAX || resp->effort > RESP_EFFORT_MAX) {
+		resp_put_error(
+			&call->reply,
+			"LIMIT the patterns are too long; a pattern has at most 16384 bytes, use several requests");
+		return false;
+	}
+	bool fits = resp_glob_compile(&resp->glob, pattern, any_case);
+	resp_spend(call, resp->glob.effort);
+	if (!fits)
+		resp_put_error(&call->reply, "LIMIT the pattern has more than 64 characters between two asterisks");
+	return fits;
 }
 
 /* Sets the key range to the pattern's literal prefix, and saves the pattern for filtering the answer. */
@@ -221,6 +228,7 @@ static void write_matching(struct resp *resp, const struct answer *answer, struc
 		resp_put_string(&names, key.data, key.size);
 		n++;
 	}
+	resp->effort += resp->glob.effort;
 	writer->output->failed |= output.failed;
 	resp_put_array(writer, n);
 	if (list.len > 0)

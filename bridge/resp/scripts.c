@@ -186,6 +186,7 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 	struct resp *resp = call->resp;
 	uint8_t digest[SHA1_SIZE];
 	enum script script = recognise(text);
+	resp_spend(call, text->size <= SCRIPT_SIZE_MAX ? 20 * text->size : 0);
 	if (script == SCRIPT_NONE) {
 		resp_put_error(
 			&call->reply,

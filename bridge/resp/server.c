@@ -206,8 +206,9 @@ void resp_config_get(struct resp_call *call)
 	bool asks = false;
 	_Static_assert(N_SETTINGS <= 32, "a bit for each");
 	for (uint32_t k = 2; k < call->n; k++) {
-		bool fits = resp_glob_compile(glob, &call->words[k], true);
-		for (size_t j = 0; j < N_SETTINGS && fits; j++)
+		if (!resp_check_pattern(call, &call->words[k], true))
+			return;
+		for (size_t j = 0; j < N_SETTINGS; j++)
 			if (resp_glob_matches(glob, (const uint8_t *)settings[j][0], strlen(settings[j][0])))
 				wanted |= 1u << j;
 		resp_spend(call, glob->effort);

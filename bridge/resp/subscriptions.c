@@ -105,6 +105,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 {
 	struct resp *resp = call->resp;
 	struct resp_client *client = call->client;
+	resp_spend(call, 400);
 	if (find(client, find_topic(call, name, is_pattern)) != NULL)
 		return true;
 	if (client->n_subscriptions == SUBSCRIPTIONS_MAX || name->size > RESP_CHANNEL_SIZE_MAX) {

@@ -316,15 +316,7 @@ void resp_unwatch(struct resp_call *call)
 	resp_put_simple(&call->reply, "OK");
 }
 
-/* A key that is watched twice keeps its state from the first WATCH. */
-static bool is_watched(const struct resp_client *client, const uint8_t *key, size_t key_size)
-{
-	for (const struct resp_watched *other = client->watched; other != NULL; other = other->next)
-		if (other->key_size == key_size && memcmp(other->key, key, key_size) == 0)
-			return true;
-	return false;
-}
-
+/* A key that is watched twice is checked twice. The first check is the one that counts. */
 void resp_take_watched(struct resp_client *client, const struct answer *answer)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
@@ -341,8 +333,6 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer)
 		const uint8_t *bytes = step.key;
 		size_t key_size = step.key_size;
 		key_space_strip(client->speaker->space, &bytes, &key_size);
-		if (is_watched(client, bytes, key_size))
-			continue;
 		struct resp_watched *key = memory_get(sizeof *key + key_size);
 		if (key == NULL) {
 			client->watch_lost = true;
