@@ -29,7 +29,7 @@ struct speaker {
 	bool may_flush;	  /* not the codec's: one command may delete all keys of the space */
 };
 
-enum codec_result {
+enum codec_verdict {
 	CODEC_MORE = 0,	    /* the request is not complete */
 	CODEC_EMPTY = 1,    /* it asks for nothing and gets no answer */
 	CODEC_CALL = 2,	    /* `call` */

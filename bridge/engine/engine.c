@@ -634,6 +634,11 @@ bool stream_awaits_key(const struct stream *stream)
 	return stream->head != NULL && stream->head->kind == REQUEST_HOLD;
 }
 
+bool stream_is_paced(const struct stream *stream)
+{
+	return stream->paced > 0;
+}
+
 size_t stream_request_bytes(const struct stream *stream)
 {
 	size_t bytes = 0;

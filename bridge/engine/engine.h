@@ -118,6 +118,7 @@ bool stream_is_idle(const struct stream *stream);      /* every request was answ
 bool stream_watches(const struct stream *stream);      /* its first request is a watch that has begun */
 bool stream_holds(const struct stream *stream);	       /* it holds a key, or waits for one */
 bool stream_awaits_key(const struct stream *stream);   /* its first request takes or releases a key */
+bool stream_is_paced(const struct stream *stream);     /* its writes go one at a time, because they delay other streams */
 size_t stream_request_bytes(const struct stream *stream); /* of its requests. Takes time for each */
 size_t stream_kept_bytes(const struct stream *stream); /* of answers that wait for their turn */
 

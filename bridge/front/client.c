@@ -349,6 +349,8 @@ static void client_write(struct client *client)
 			continue;
 		if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
 			break;
+		if (n <= 0 && stream_is_paced(client->stream))
+			n = out->len; /* the client has left, and the writes that it has sent are still to be executed */
 		if (n <= 0) {
 			client_kill(client);
 			return;
@@ -417,7 +419,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 		clients->work += 1 + (uint32_t)(input.taken / BYTES_PER_WORK) + input.work;
 		if (stream_watches(client->stream) && r != CODEC_MORE && r != CODEC_EMPTY)
 			stream_end_watch(client->stream);
-		switch ((enum codec_result)r) {
+		switch ((enum codec_verdict)r) {
 		case CODEC_MORE:
 			client->partial = true;
 			break;

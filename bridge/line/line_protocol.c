@@ -61,6 +61,8 @@ static struct line_word next(struct parser *parser)
 	int r = parser->at < parser->len ? line_next_word(parser->text, parser->len, &parser->at, &word) : LINE_OK;
 	if (r != LINE_OK)
 		object(parser, line_result_text(r));
+	else if (word.data != NULL && parser->text[parser->at - 1] == '"')
+		parser->input->work += (uint32_t)(parser->text + parser->at - word.data) / 256; /* for its escapes */
 	return word;
 }
 

@@ -43,7 +43,7 @@ struct resp_words {
 void resp_words_fini(struct resp_words *words);
 bool resp_words_add(struct resp_words *words, const uint8_t *data, size_t size); /* false: out of memory */
 
-enum resp_result {
+enum resp_verdict {
 	RESP_MORE = 0,	  /* the request is not complete */
 	RESP_REQUEST = 1, /* a complete request; an empty request gets no reply */
 	RESP_TOO_BIG = 2, /* an oversized request was discarded */

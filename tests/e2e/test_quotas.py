@@ -105,10 +105,13 @@ def test_writes_at_the_edge_of_a_quota_make_way(env):
 
 
 def test_writes_that_rewrite_large_values_make_way(env):
-    """A write does not wait for a whole pipeline of SETRANGE on a value of 1 MB."""
+    """A write does not wait for a whole pipeline of SETRANGE on a value of 1 MB. The pipeline is executed even if its client leaves."""
     with Cluster(env, n_members=1) as cluster:
         wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
         assert length_behind(cluster, cluster.socket, [b"SETRANGE shop/log %d x" % (1000000 + k) for k in range(400)]) < 1000200
+        with Connection(cluster.socket) as leaver:
+            leaver.send(b"".join(b"SETRANGE shop/log %d x\r\n" % (1000400 + k) for k in range(200)))
+        wait_for(lambda: redis(cluster.socket, b"STRLEN shop/log") == [b":1000600"], 20, "the writes of a client that has left")
 
 
 def test_operators_see_what_each_application_uses(env):

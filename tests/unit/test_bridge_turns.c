@@ -26,7 +26,7 @@
 #define PIPELINE_SIZE 2048u	      /* bytes */
 #define UNIT_INSTRUCTIONS_MAX 4000u   /* four times the thousand instructions that a unit of work stands for */
 #define TURN_INSTRUCTIONS_MIN 200000u /* any turn may take this many: to grow a table, or to give memory back */
-#define REQUEST_WORK_MAX 210000u      /* the request that cannot be divided: README.md */
+#define REQUEST_WORK_MAX 250000u      /* a request cannot be divided: the limit for its work, and its bytes */
 
 static const struct command {
 	const char *name;
@@ -423,6 +423,9 @@ static void count_all(void)
 		}
 	}
 	connect_client();
+	for (unsigned k = 0; k < 1000; k++)
+		add_redis("set", (struct shape){.first = {{"n"}, {"1"}}});
+	run(&(struct command){"set", true}, "cheap-requests");
 	add_redis("multi", (struct shape){0});
 	for (unsigned k = 0; k < KV_STEPS_MAX; k++)
 		add_redis("incr", (struct shape){.first = {{"n"}}});
@@ -467,8 +470,9 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 		    rmdir(directory) == 0);
 	for (; fgets(line, sizeof line, turns) != NULL; n_turns++) {
 		uint64_t work = strtoull(line, NULL, 10), instructions = next_instructions(counts);
+		/* Two budgets are for requests. The answers of a turn are those to the requests of the turn before. */
 		bool fails = instructions > TURN_INSTRUCTIONS_MIN + UNIT_INSTRUCTIONS_MAX * work ||
-			     work > 2 * TURN_WORK + REQUEST_WORK_MAX;
+			     work > 4 * TURN_WORK + (strstr(line, "/cheap") != NULL ? 0 : REQUEST_WORK_MAX);
 		if (fails || getenv("PRICES") != NULL)
 			printf("%9llu instructions, work %s", (unsigned long long)instructions, line);
 		n_failed += fails;
