@@ -200,22 +200,16 @@ struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *pre
 /* Number of records to prefetch during a range read, whose time is dominated by cache misses. */
 #define AHEAD 6u
 
-static void prefetch_record(const struct kv_record *record)
-{
-	const uint8_t *bytes = (const uint8_t *)record;
-
-	for (unsigned at = 0; at < 320; at += 64) /* enough cache lines for a record with a 256-byte value */
-		__builtin_prefetch(bytes + at);
-}
-
-/* Prefetches the records that follow the path's current record in its leaf. */
-static void prefetch_ahead(const struct kv_path *path)
+/* Prefetches the records that follow the path's current record in its leaf.
+ * It must be inlined, because gcc removes calls of a function that does nothing but prefetch. */
+__attribute__((always_inline)) static inline void prefetch_ahead(const struct kv_path *path)
 {
 	const struct kv_node *leaf = path->steps[path->height - 1].node;
 	unsigned slot = path->steps[path->height - 1].slot;
 
 	for (unsigned k = slot == 0 ? 1 : AHEAD; k <= AHEAD && slot + k < leaf->count; k++)
-		prefetch_record(leaf->records[slot + k]);
+		for (unsigned at = 0; at < 320; at += 64) /* enough cache lines for a record with a 256-byte value */
+			__builtin_prefetch((const uint8_t *)leaf->records[slot + k] + at);
 }
 
 /* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
