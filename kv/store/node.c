@@ -287,28 +287,6 @@ struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned e
 	return sum;
 }
 
-uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t skip)
-{
-	size_t size;
-	uint64_t number = 0;
-
-	if (key_size <= skip)
-		return 0;
-	size = key_size - skip;
-	if (size >= sizeof(number)) {
-		memcpy(&number, key + skip, sizeof(number));
-		return be64toh(number);
-	}
-	if (key_size >= sizeof(number)) {
-		/* The last eight bytes hold them: shift the others out. */
-		memcpy(&number, key + key_size - sizeof(number), sizeof(number));
-		return be64toh(number) << (8 * (sizeof(number) - size));
-	}
-	for (size_t i = 0; i < size; i++)
-		number |= (uint64_t)key[skip + i] << (56 - 8 * i);
-	return number;
-}
-
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record)
 {
 	raft_assert(slot < KV_NODE_SLOTS);

@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Slots of a node. 64: the prefixes fill eight cache lines, a leaf is about 1 KiB. A multiple of 4; tests that want
  * a high tree of few keys compile it smaller. */
@@ -151,7 +152,29 @@ size_t kv_node_memory(const struct kv_node *node);
 struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned end);
 void kv_node_move_sum(struct kv_node *to, struct kv_node *from, struct kv_sum sum);
 
-uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t skip);
+/* The eight bytes of a key after `skip`, as in kv_node.prefixes. */
+static inline uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t skip)
+{
+	size_t size;
+	uint64_t number = 0;
+
+	if (key_size <= skip)
+		return 0;
+	size = key_size - skip;
+	if (size >= sizeof(number)) {
+		memcpy(&number, key + skip, sizeof(number));
+		return be64toh(number);
+	}
+	if (key_size >= sizeof(number)) {
+		/* The last eight bytes hold them: shift the others out. */
+		memcpy(&number, key + key_size - sizeof(number), sizeof(number));
+		return be64toh(number) << (8 * (sizeof(number) - size));
+	}
+	for (size_t i = 0; i < size; i++)
+		number |= (uint64_t)key[skip + i] << (56 - 8 * i);
+	return number;
+}
+
 /* Sets prefix and record of a slot. The record may be NULL in slot 0 of an inner node. */
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record);
 /* Makes room for one slot / closes the gap of one. The references are the caller's business. */

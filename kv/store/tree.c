@@ -39,6 +39,11 @@ static unsigned first_above(const uint64_t *prefixes, unsigned slot, unsigned en
 	return prefix == UINT64_MAX ? end : first_not_below(prefixes, slot, end, prefix + 1);
 }
 
+static uint64_t record_prefix(const struct kv_record *record, size_t skip)
+{
+	return kv_prefix(kv_record_key(record), kv_record_key_size(record), skip);
+}
+
 /* The first slot in [begin, count) whose record is not below the key. */
 static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_t *key, size_t key_size,
 			bool *ret_found)
@@ -51,6 +56,20 @@ static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_
 		end = slot + 1;
 		if (end < node->count && node->prefixes[end] == prefix)
 			end = first_above(node->prefixes, end, node->count, prefix);
+	}
+	if (end - slot > 1) {
+		/* Several keys have the same prefix. Their next eight bytes mostly decide, and are cheaper than a comparison. */
+		size_t skip = node->skip + sizeof(prefix);
+		uint64_t next = kv_prefix(key, key_size, skip);
+
+		for (unsigned n = end - slot; n > 0;) {
+			unsigned half = (n + 1) / 2;
+
+			slot += record_prefix(node->records[slot + half - 1], skip) < next ? half : 0;
+			n -= half;
+		}
+		if (slot < end && record_prefix(node->records[slot], skip) > next)
+			end = slot;
 	}
 	while (slot < end) {
 		unsigned middle = slot + (end - slot) / 2;
