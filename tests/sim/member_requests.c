@@ -115,6 +115,11 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 		sim->counts.growth_refused += *ret_verdict == ADMISSION_FULL;
 		if (*ret_verdict != ADMISSION_ACCEPT)
 			return k;
+		if (status.applied < status.last_index &&
+		    raft_term_at(replica_core(member->replica), status.applied + 1) != status.term &&
+		    kv_command_growth(NULL, &command, NULL, 0).most.memory > 0)
+			sim_fail(sim, "member %u gives away room before it knows what the entries of earlier terms take",
+				 number + 1);
 	}
 	return n;
 }
