@@ -141,7 +141,8 @@ def test_compose(env):
         leader = json.loads(engine.podman("exec", members[0], "raftctl", "status", "--json").stdout)["leader"]
         engine.podman("kill", members[leader - 1])
         assert ask("put greeting again", "--group-add=7401").stdout.startswith("OK ")
+        key = engine.podman("exec", members[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout
         engine.compose("down")
-        up()
+        assert engine.podman("exec", up()[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout == key
         assert ask("get greeting", "--group-add=7401").stdout.endswith(" again\n")
         engine.compose("down", "--volumes")
