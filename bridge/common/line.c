@@ -84,7 +84,7 @@ static int split_plain(const uint8_t *text, size_t len, size_t *at, struct line_
 	return LINE_OK;
 }
 
-static int hex_digit(uint8_t c)
+int line_hex_digit(uint8_t c)
 {
 	if (c >= '0' && c <= '9')
 		return c - '0';
@@ -120,9 +120,9 @@ static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t 
 	default:
 		return 0;
 	}
-	if (len - at < 4 || hex_digit(text[at + 2]) < 0 || hex_digit(text[at + 3]) < 0)
+	if (len - at < 4 || line_hex_digit(text[at + 2]) < 0 || line_hex_digit(text[at + 3]) < 0)
 		return 0;
-	*ret_byte = (uint8_t)(hex_digit(text[at + 2]) * 16 + hex_digit(text[at + 3]));
+	*ret_byte = (uint8_t)(line_hex_digit(text[at + 2]) * 16 + line_hex_digit(text[at + 3]));
 	return 4;
 }
 

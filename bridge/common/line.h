@@ -55,6 +55,7 @@ static inline bool line_word_is(const struct line_word *word, const char *text)
 	return word->size == strlen(text) && (word->size == 0 || memcmp(word->data, text, word->size) == 0);
 }
 
+int line_hex_digit(uint8_t c);						/* -1: the byte is no such digit */
 int line_compare(const struct line_word *a, const struct line_word *b); /* bytewise, as memcmp */
 
 enum line_error {

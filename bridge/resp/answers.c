@@ -139,20 +139,56 @@ static const char *encoding_of(const struct kv_result *size, const struct kv_res
 	return size->number <= EMBEDDED_SIZE_MAX ? "embstr" : "raw";
 }
 
+#define NIL "_"
+#define NO_INTEGER "-ERR value is not an integer or out of range"
+#define BAD_ARGUMENT "-ERR invalid expire time or number in script"
+
+/* Replies that depend only on the step's status: it was done, there is no such key, or its condition did not hold. */
+static const char *const fixed_replies[RESP_FORM_3][KV_STEP_MISMATCH + 1] = {
+	[FORM_OK] = {"+OK", "+OK", "+OK"},
+	[FORM_SET] = {"+OK", NIL, NIL},
+	[FORM_TYPE] = {"+string", "+none", "+none"},
+	[FORM_RENAME] = {"+OK", "-ERR no such key", "+OK"},
+	[FORM_FLAG_SOURCE] = {":1", "-ERR no such key", ":0"},
+	[FORM_FLAG] = {":1", ":0", ":0"},
+	[FORM_ALL] = {":1", ":0", ":0"},
+	[FORM_TRUE] = {":1", NIL, NIL},
+	[FORM_PRESENT] = {":0", NIL, NIL},
+	[FORM_SIGN] = {":1", ":-1", ":-1"},
+	[FORM_OK_OR_ZERO] = {"+OK", ":0", ":0"},
+	[FORM_GETEX_REFUSED] = {"-ERR invalid expire time in 'getex' command", NIL, NIL},
+	[FORM_GETEX_NO_TIME] = {NO_INTEGER, NIL, NIL},
+	[FORM_EXTEND_REFUSED] = {"-ERR invalid expire time in 'pexpire' command", ":0", ":0"},
+	[FORM_EXTEND_NO_TIME] = {NO_INTEGER, ":0", ":0"},
+	[FORM_ARGUMENT_REFUSED] = {BAD_ARGUMENT, BAD_ARGUMENT, NIL},
+	[FORM_OWN_TAKEN] = {"+OK", "+OK", "-ERR ERROR"},
+	[FORM_OWN_RELEASED] = {":1", "+OK", "-ERR ERROR"},
+	[FORM_OWN_TTL] = {NULL, "+OK", "-ERR ERROR"},
+	[FORM_FREQUENCY] =
+		{"-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "
+		 "when switching between policies at runtime LRU and LFU data will take some time to adjust.",
+		 NIL, NIL},
+	[FORM_DIGEST] = {NULL, NIL, NIL},
+	[FORM_MEMORY] = {NULL, NIL, NIL},
+	[FORM_COUNTER] = {NULL, NIL, NIL},
+};
+
 /* Writes the reply for a single step's result. */
 static void write_result(struct resp_writer *writer, uint8_t form, const struct kv_result *result, uint64_t time_ms)
 {
+	const char *fixed = fixed_replies[form][result->status < KV_STEP_MISMATCH ? result->status : KV_STEP_MISMATCH];
 	bool done = result->status == KV_STEP_OK;
-	switch ((enum resp_form)form) {
-	case FORM_OK:
-		resp_put_simple(writer, "OK");
-		break;
-	case FORM_SET:
-		if (done)
-			resp_put_simple(writer, "OK");
-		else
-			resp_put_null(writer);
-		break;
+	char digest[17];
+	if (fixed != NULL && fixed[0] == NIL[0]) {
+		resp_put_null(writer);
+		return;
+	}
+	if (fixed != NULL) {
+		resp_put_bytes(writer, fixed, strlen(fixed));
+		resp_put_bytes(writer, "\r\n", 2);
+		return;
+	}
+	switch (form) {
 	case FORM_VALUE:
 	case FORM_VALUES:
 	case FORM_DECIMAL:
@@ -162,156 +198,41 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 		resp_put_string(writer, result->value, result->value_size);
 		break;
 	case FORM_NUMBER:
-		resp_put_integer(writer, result->number);
+	case FORM_COUNTER:
+	case FORM_MEMORY:
+		resp_put_integer(writer, result->number + (form == FORM_MEMORY ? RECORD_OVERHEAD : 0));
 		break;
 	case FORM_TTL:
 	case FORM_PTTL:
 	case FORM_TIME:
 	case FORM_PTIME:
-		resp_put_integer(writer, resp_time_of(form, result, time_ms));
-		break;
-	case FORM_TYPE:
-		resp_put_simple(writer, done ? "string" : "none");
-		break;
-	case FORM_RENAME:
-	case FORM_FLAG_SOURCE:
-		if (result->status == KV_STEP_NOT_FOUND)
-			resp_put_error(writer, "ERR no such key");
-		else if (form == FORM_RENAME)
-			resp_put_simple(writer, "OK");
-		else
-			resp_put_integer(writer, done);
+	case FORM_OWN_TTL:
+		resp_put_integer(writer, resp_time_of(form == FORM_OWN_TTL ? FORM_TTL : form, result, time_ms));
 		break;
 	case FORM_RAFT_GET:
 		if (result->has_value) {
 			resp_put_array(writer, 2);
 			resp_put_integer(writer, (int64_t)result->revision);
-			resp_put_string(writer, result->value, result->value_size);
-		} else {
-			resp_put_null(writer);
 		}
+		write_value(writer, result);
 		break;
 	case FORM_RAFT_CAS:
 		resp_write_raft_pair(writer, done, result->revision, NULL, 0);
 		break;
-	case FORM_GETEX_REFUSED:
-	case FORM_GETEX_NO_TIME:
-		if (done)
-			resp_put_error(writer, form == FORM_GETEX_REFUSED
-						       ? "ERR invalid expire time in 'getex' command"
-						       : "ERR value is not an integer or out of range");
-		else
-			resp_put_null(writer);
-		break;
-	case FORM_EXTEND_NO_TIME:
-	case FORM_EXTEND_REFUSED:
-		if (done)
-			resp_put_error(writer, form == FORM_EXTEND_REFUSED
-						       ? "ERR invalid expire time in 'pexpire' command"
-						       : "ERR value is not an integer or out of range");
-		else
-			resp_put_integer(writer, 0);
-		break;
 	case FORM_FLAG_OR_MISSING:
 		resp_put_integer(writer, done ? 1 : result->revision == 0 ? -1 : 0);
 		break;
-	case FORM_OK_OR_ZERO:
-		if (done)
-			resp_put_simple(writer, "OK");
-		else
-			resp_put_integer(writer, 0);
-		break;
-	case FORM_SIGN:
-		resp_put_integer(writer, done ? 1 : -1);
-		break;
-	case FORM_OWN_TAKEN:
-	case FORM_OWN_RELEASED:
-	case FORM_OWN_TTL:
-		if (result->status == KV_STEP_MISMATCH)
-			resp_put_error(writer, "ERR ERROR");
-		else if (form == FORM_OWN_TAKEN || !done)
-			resp_put_simple(writer, "OK");
-		else
-			resp_put_integer(writer, form == FORM_OWN_TTL ? resp_time_of(FORM_TTL, result, time_ms) : 1);
-		break;
-	case FORM_FREQUENCY:
-		if (done)
-			resp_put_error(writer, "ERR An LFU maxmemory policy is not selected, access frequency not "
-					       "tracked. Please note that when switching between policies at runtime "
-					       "LRU and LFU data will take some time to adjust.");
-		else
-			resp_put_null(writer);
-		break;
 	case FORM_DIGEST:
-		if (done) {
-			char text[17];
-			(void)snprintf(text, sizeof text, "%016llx",
-				       (unsigned long long)hash_bytes(result->value, result->value_size));
-			resp_put_text(writer, text);
-		} else {
-			resp_put_null(writer);
-		}
-		break;
-	case FORM_PRESENT:
-		if (done)
-			resp_put_integer(writer, 0);
-		else
-			resp_put_null(writer);
-		break;
-	case FORM_MEMORY:
-		if (done)
-			resp_put_integer(writer, result->number + RECORD_OVERHEAD);
-		else
-			resp_put_null(writer);
-		break;
-	case FORM_FLAG:
-	case FORM_ALL:
-		resp_put_integer(writer, done);
-		break;
-	case FORM_COUNTER:
-		if (done)
-			resp_put_integer(writer, result->number);
-		else
-			resp_put_null(writer);
-		break;
-	case FORM_TRUE:
-		if (done)
-			resp_put_integer(writer, 1);
-		else
-			resp_put_null(writer);
+		(void)snprintf(digest, sizeof digest, "%016llx",
+			       (unsigned long long)hash_bytes(result->value, result->value_size));
+		resp_put_text(writer, digest);
 		break;
 	case FORM_VALUE_PTTL:
 		resp_put_array(writer, 2);
 		write_value(writer, result);
 		resp_put_integer(writer, resp_time_of(FORM_PTTL, result, time_ms));
 		break;
-	case FORM_ARGUMENT_REFUSED:
-		if (result->status == KV_STEP_MISMATCH)
-			resp_put_null(writer);
-		else
-			resp_put_error(writer, "ERR invalid expire time or number in script");
-		break;
-	case FORM_COUNT:
-	case FORM_ENCODING:
-	case FORM_SHORTEST_TTL:
-	case FORM_RAFT_TXN:
-	case FORM_RAFT_SCAN:
-	case FORM_HOLD:
-	case FORM_RAFT_WATCH:
-	case FORM_EXEC:
-	case FORM_WATCH:
-	case FORM_SUBSCRIBE:
-	case FORM_PSUBSCRIBE:
-	case FORM_NOTED:
-	case FORM_LIMITER:
-	case FORM_CLEARED:
-	case FORM_HELD:
-	case FORM_SCAN:
-	case FORM_KEYS:
-	case FORM_RANDOM:
-	case FORM_DBSIZE:
-	case FORM_INFO:
-	case FORM_CONFIG:
+	default:
 		raft_assert(false); /* these forms are written by other functions */
 	}
 }

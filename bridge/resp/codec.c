@@ -173,7 +173,7 @@ static bool writes(const struct kv_step *step)
 	       step->operation != KV_STEP_PART && step->operation != KV_STEP_KEYS;
 }
 
-void resp_finish(struct resp_call *call, struct codec_input *ret_input)
+static void resp_finish(struct resp_call *call, struct codec_input *ret_input)
 {
 	const struct resp *resp = call->resp;
 	struct request_call *made = &ret_input->call;

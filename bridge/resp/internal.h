@@ -289,8 +289,6 @@ const char *resp_missing_part(const struct line_word *name, const struct line_wo
 
 /* Runs the handler of call->command. On an error, discards the steps that the handler added. */
 void resp_run(struct resp_call *call);
-/* Turns the command's steps or key range into a request to the cluster. */
-void resp_finish(struct resp_call *call, struct codec_input *ret_input);
 
 /* transactions.c */
 void resp_enqueue(struct resp_call *call);

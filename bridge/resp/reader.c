@@ -46,21 +46,13 @@ static bool is_space(uint8_t c)
 	return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-static int hex_digit(uint8_t c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	if ((c | 0x20) >= 'a' && (c | 0x20) <= 'f')
-		return (c | 0x20) - 'a' + 10;
-	return -1;
-}
-
 /* Decodes the escape sequence at text[at] inside double quotes. Returns its length, including the backslash. */
 static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t *ret_byte)
 {
 	static const char names[] = "nrtba", meanings[] = "\n\r\t\b\a";
-	if (len - at >= 4 && text[at + 1] == 'x' && hex_digit(text[at + 2]) >= 0 && hex_digit(text[at + 3]) >= 0) {
-		*ret_byte = (uint8_t)(hex_digit(text[at + 2]) * 16 + hex_digit(text[at + 3]));
+	if (len - at >= 4 && text[at + 1] == 'x' && line_hex_digit(text[at + 2]) >= 0 &&
+	    line_hex_digit(text[at + 3]) >= 0) {
+		*ret_byte = (uint8_t)(line_hex_digit(text[at + 2]) * 16 + line_hex_digit(text[at + 3]));
 		return 4;
 	}
 	const char *name = text[at + 1] != '\0' ? strchr(names, text[at + 1]) : NULL;
