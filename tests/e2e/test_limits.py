@@ -164,7 +164,7 @@ def test_full_store_takes_deletes_and_says_so(env):
         for member in cluster.members.values():
             member.start()
         cluster.wait_leader()
-        replies = ask_all(cluster.socket, [join("put", b"new%d" % n, b"v") for n in range(50)] + [join("delete", b"k0")])
+        replies = ask_all(cluster.socket, [join("put", b"new%d" % n, b"v") for n in range(50)] + [join("delete", b"k0")], connections=1)
         assert all(words[1] == b"store_full" for words in replies[:-1]), f"{replies}"
         words_ok(replies[-1])
         words_ok(client.ask("put", b"more", b"v"))
