@@ -80,9 +80,11 @@ install-library: $(OUT)/$(SONAME) $(OUT)/libreplicator.pc
 # an upgrade.
 PACKAGE_VERSION ?= $(VERSION)
 .PHONY: deb rpm image
-deb: deps
+deb:
+	@packaging/install-deps deb
 	packaging/build-deb --out $(BUILD)/deb --version $(PACKAGE_VERSION)
-rpm: deps
+rpm:
+	@packaging/install-deps rpm
 	packaging/build-rpm --out $(BUILD)/rpm --version $(PACKAGE_VERSION)
 image:
 	@packaging/install-deps image
