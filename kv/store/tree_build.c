@@ -60,7 +60,7 @@ static void close_node(struct kv_tree_builder *builder, unsigned level, const st
 }
 
 /* The prefixes of a node are computed when it is closed: only then its bounds are known. */
-static void add_slot(struct kv_node *node, struct kv_record *record, struct kv_node *child)
+static void append_slot(struct kv_node *node, struct kv_record *record, struct kv_node *child)
 {
 	raft_assert(node->count < KV_NODE_SLOTS);
 	node->records[node->count] = record;
@@ -79,7 +79,7 @@ static bool alloc_branch(struct kv_node **nodes, unsigned levels)
 			return false;
 		}
 		if (i > 0)
-			add_slot(nodes[i], NULL, nodes[i - 1]);
+			append_slot(nodes[i], NULL, nodes[i - 1]);
 	}
 	return true;
 }
@@ -128,7 +128,7 @@ static bool open_leaf(struct kv_tree_builder *builder, const struct kv_record *r
 	for (unsigned i = 0; i < top; i++)
 		close_node(builder, i, separator);
 	open_branch(builder, nodes, top);
-	add_slot(builder->levels[top].node, separator, nodes[top - 1]);
+	append_slot(builder->levels[top].node, separator, nodes[top - 1]);
 	builder->tree.memory += kv_record_memory(separator);
 	return true;
 }
@@ -143,7 +143,7 @@ bool kv_tree_builder_append(struct kv_tree_builder *builder, struct kv_record *r
 		if (!open_leaf(builder, record))
 			return false;
 	}
-	add_slot(builder->levels[0].node, record, NULL);
+	append_slot(builder->levels[0].node, record, NULL);
 	builder->tree.memory += kv_record_memory(record);
 	builder->keys--;
 	return true;

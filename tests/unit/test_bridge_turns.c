@@ -46,6 +46,8 @@ struct word {
 	uint32_t size;
 };
 
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* most words have no size, and clang would report each */
+
 /* The arguments are `first`, and then `times` the words of `then`. Every command gets every shape, unless the shape names its commands. */
 static const struct shape {
 	const char *name, *only;
