@@ -61,7 +61,9 @@ static bool client_send(struct client *client)
 	struct reply *reply = client->gathering;
 	if (reply == NULL)
 		return true;
-	kv_frame_finish(&client->frame, KV_FRAME_REPLIES, client->all->member->status.cluster);
+	if (!client->blocked || client->last_size != client->frame.len) /* else the checksum of the last try is still right */
+		kv_frame_finish(&client->frame, KV_FRAME_REPLIES, client->all->member->status.cluster);
+	client->last_size = (uint32_t)client->frame.len;
 	int r = transport_lend(transport, reply->bytes, client->frame.len, &reply->returned)
 			? transport->ops->reply(transport, client->connection)
 			: -EAGAIN;
@@ -71,7 +73,6 @@ static bool client_send(struct client *client)
 	if (r < 0)
 		client->all->dropped_frames++; /* gone: if it comes back it asks again, under the same session */
 	STAILQ_INSERT_TAIL(&client->unwritten, reply, link);
-	client->last_size = (uint32_t)client->frame.len;
 	client->gathering = NULL;
 	client->frame = (struct kv_frame){.len = 0};
 	return true;

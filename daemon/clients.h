@@ -28,7 +28,7 @@ struct client {
 	uint64_t kept;		 /* its part of the account */
 	struct reply *gathering; /* holds the bytes of `frame`; NULL: there are no replies */
 	struct kv_frame frame;
-	uint32_t last_size;		/* of the frame that was sent last */
+	uint32_t last_size;		/* of the frame at the last try to send one */
 	STAILQ_HEAD(, reply) unwritten; /* frames that libzmq has */
 };
 
