@@ -67,7 +67,7 @@ int replica_tick(struct replica *replica)
 static uint64_t next_target(const struct replica *replica, const struct raft_status *status)
 {
 	for (unsigned k = 0; k < 2 * status->n_peers; k++) {
-		const struct raft_progress *peer = &status->peers[k % status->n_peers];
+		const struct raft_progress *peer = &status->peers[k < status->n_peers ? k : k - status->n_peers];
 		bool lags = peer->match < status->commit;
 		if (peer->voter && peer->id > replica->room->tried && lags == (k >= status->n_peers) &&
 		    replica->now_us < peer->last_contact_us + replica->options.raft.election_timeout_min_us)
