@@ -21,7 +21,7 @@
 #define INNER_MEMORY (sizeof(struct kv_node) + 16 + KV_NODE_SLOTS * sizeof(struct kv_node *))
 /* The node memory charged to each new key. After a split or merge, a node takes at least KV_NODE_SLOTS_MIN insertions to split again, so
  * these keys share the new node's cost. */
-#define SLOT_MEMORY ((LEAF_MEMORY + INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
+#define GROWTH_PER_SLOT ((LEAF_MEMORY + INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
 #define TREES 3U
 #define INNER_LEVELS_MAX 8U /* enough for 64 billion keys */
 
@@ -68,7 +68,7 @@ static uint64_t source_size(const struct estimate *estimate, const struct kv_ste
 static void add_slot(struct estimate *estimate)
 {
 	estimate->growth.slots++;
-	estimate->growth.most.memory += SLOT_MEMORY;
+	estimate->growth.most.memory += GROWTH_PER_SLOT;
 }
 
 static void add_bytes(struct estimate *estimate, uint64_t bytes)
