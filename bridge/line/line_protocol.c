@@ -2,6 +2,7 @@
 #include "bridge/line/line_protocol.h"
 
 #include "bridge/base/key_space.h"
+#include "daemon/base/bytes.h"
 #include "daemon/base/assert.h"
 #include "kv/protocol/request.h"
 
@@ -617,7 +618,7 @@ static void put_word(struct output *output, const uint8_t *data, size_t size, ch
 	if (buf == NULL)
 		return;
 	if (plain)
-		memcpy(buf, data, size);
+		put_bytes(buf, data, size);
 	else
 		(void)line_write_word(buf, data, size);
 	buf[written] = (uint8_t)after;

@@ -304,7 +304,7 @@ static unsigned add_word(struct output *output, bool is_redis, const struct word
 	size_t at = word->text[0] == '#' ? (size_t)sprintf((char *)bytes, "%u", number + 1) : 0;
 	const char *unit = word->text + (at > 0);
 	size_t size = word->size > 0 ? word->size : at + strlen(unit), n = strlen(unit);
-	memcpy(bytes + at, unit, n);
+	memcpy(bytes + at, unit, n); /* NOLINT(bugprone-not-null-terminated-result): words have a size */
 	for (; at + n < size; n *= 2)
 		memcpy(bytes + at + n, bytes + at, n < size - at - n ? n : size - at - n);
 	if (is_redis) {
