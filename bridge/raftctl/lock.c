@@ -96,7 +96,8 @@ static int take(struct lock *lock)
 			return ctl_fail(CTL_FAILED, "cannot hold %s: %s", lock->key, connection_explain(answer));
 		if (code == CTL_HELD && !waits)
 			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, answer + 5);
-		if (code == CTL_UNREACHABLE && !waits)
+		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;
+		if (code == CTL_UNREACHABLE && (!waits || is_denied))
 			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot hold %s: %s",
 					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : answer);
 		if (code == CTL_UNREACHABLE && !told)

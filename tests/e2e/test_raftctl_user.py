@@ -168,6 +168,8 @@ def test_a_user_is_told_about_the_socket(env):
             os.chmod(cluster.socket, 0o600)
             result = user.run("get", "k")
             assert result.returncode == UNREACHABLE and b"can read and write all data" in result.stderr, result
+            result = user.run("lock", "k", "--", "true")
+            assert result.returncode == UNREACHABLE and b"group raft-client" in result.stderr, result
             user.open_socket()
         cluster.bridge.stop()
         result = user.run("get", "k")

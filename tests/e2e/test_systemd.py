@@ -344,6 +344,7 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
 def test_a_failed_backup_is_repeated_and_can_be_started_by_hand(_env):
     """The service fails at once, a timer tries again and again, and systemctl start does not wait for that timer."""
     machine = healthy()
+    machine.run("raftctl", "put", "worth", "a backup")  # The service refuses to back up an empty store.
     units = machine.path("/run/systemd/system")
     drop_ins = {
         units / "raft-backup.service.d/fail.conf": "[Service]\nExecStartPre=/bin/false\n",
