@@ -1,4 +1,3 @@
-/* See remember.h. */
 #include "bridge/remember.h"
 
 #include "daemon/service/service.h"
@@ -12,10 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define FILE_SIZE_MAX 16384u /* 15 members with the longest endpoints take half of it */
+#define FILE_SIZE_MAX 16384u /* twice the size of 15 members with the longest endpoints */
 #define PATH_SIZE 4096u
 
-/* False: there is no directory for it. */
+/* Builds the path of a file in $STATE_DIRECTORY. Returns false if there is no such directory. */
 static bool find_path(const char *name, char path[PATH_SIZE])
 {
 	const char *directory = getenv("STATE_DIRECTORY");
@@ -71,7 +70,7 @@ static bool write_file(const char *path, const struct kv_frame *frame)
 	return fclose(file) == 0 && written;
 }
 
-/* Not synced: clients would wait for the disk. A file that a power failure cut off is recognised and ignored. */
+/* The file is not synced, because clients would wait for the disk. A file that a power failure truncated is detected and ignored. */
 void remember_write(const char *cluster_name, const struct kv_membership *membership)
 {
 	struct kv_frame frame = {0};
@@ -106,14 +105,14 @@ uint64_t remember_lease_read(const char *cluster_name)
 	return n == 2 && cluster == kv_cluster_id(cluster_name) ? lease : 0;
 }
 
-/* Not synced: a lease does not outlive the start of a machine. */
+/* The file is not synced, because a lease does not outlive a reboot. */
 void remember_lease_write(const char *cluster_name, uint64_t lease)
 {
 	char path[PATH_SIZE];
 	if (!find_path("lease", path))
 		return;
 	if (lease == 0) {
-		(void)unlink(path); /* a file that stays does no harm */
+		(void)unlink(path); /* a leftover file does no harm */
 		return;
 	}
 	FILE *file = fopen(path, "we");

@@ -11,13 +11,13 @@
 
 #include <stdbool.h>
 
-/* False: nothing was remembered, it is damaged, or of another cluster. */
+/* Reads the remembered members. Returns false if the file is missing, damaged, or from another cluster. */
 bool remember_read(const char *cluster_name, struct kv_membership *ret_membership);
-/* The members were remembered after this file last changed or was copied here. */
+/* Returns true if the members were remembered after `file` was last changed or copied here. */
 bool remember_is_newer(const char *file);
 void remember_write(const char *cluster_name, const struct kv_membership *membership);
 
-uint64_t remember_lease_read(const char *cluster_name); /* 0: none */
+uint64_t remember_lease_read(const char *cluster_name); /* returns 0 if no lease is remembered */
 void remember_lease_write(const char *cluster_name, uint64_t lease);
 
 #endif

@@ -1,4 +1,3 @@
-/* See usage.h. */
 #include "bridge/usage.h"
 
 #include "daemon/base/assert.h"
@@ -14,7 +13,7 @@ static void report(const struct usage *usage, struct engine *engine, const struc
 		if (now_ms >= usage->skip_until_ms[k] && engine_get_member(engine, k, now_ms).up)
 			(void)engine_ask(engine, k, USAGE_QUESTION_ID, KV_REQUEST_USAGE, body,
 					 applications->n * KV_APPLICATION_SIZE,
-					 now_ms); /* the next report follows soon */
+					 now_ms); /* a failure is ignored, because the next report follows soon */
 }
 
 void usage_turn(struct usage *usage, const struct clients *clients, struct engine *engine, uint64_t now_ms)

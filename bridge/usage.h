@@ -1,6 +1,6 @@
 /*
- * Tells all members how many connections and requests each application has on this host. They add the hosts up for operators.
- * Nothing runs while the bridge has no socket of an application, and nothing is sent while no application is connected.
+ * Tells all members how many connections and requests each application has on this host. The members sum the hosts up for operators.
+ * Nothing runs if the bridge has no application socket, and nothing is sent while no application is connected.
  */
 #ifndef RAFT_KV_BRIDGE_USAGE_H
 #define RAFT_KV_BRIDGE_USAGE_H
@@ -9,14 +9,14 @@
 #include "bridge/front/client.h"
 #include "kv/protocol/applications.h"
 
-#define USAGE_QUESTION_ID 0U /* for engine_ask */
+#define USAGE_QUESTION_ID 0U /* the id of a report, for engine_ask */
 
-/* Zero-initialise. */
+/* The state of the reports, which must be zero at first. */
 struct usage {
 	uint64_t due_ms;
 	uint64_t counted_ms;
 	uint64_t requests[KV_APPLICATIONS_MAX];	  /* of each application, at counted_ms */
-	uint64_t skip_until_ms[RAFT_MEMBERS_MAX]; /* the member is too old for reports, and may be upgraded later */
+	uint64_t skip_until_ms[RAFT_MEMBERS_MAX]; /* a member too old for reports gets none until this time; it may be upgraded later */
 };
 
 void usage_turn(struct usage *usage, const struct clients *clients, struct engine *engine, uint64_t now_ms);

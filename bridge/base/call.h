@@ -22,18 +22,18 @@ enum request_kind {
 	REQUEST_STATUS, /* from every member */
 	REQUEST_WATCH,	/* changes, until the next request of the connection */
 	REQUEST_LOCAL,	/* answered by the bridge: help, ping, quit, errors */
-	REQUEST_HOLD,	/* of the connection: KV_PUT takes a key, KV_DELETE gives it back (engine/holds.c) */
+	REQUEST_HOLD,	/* KV_PUT holds a key for the connection, KV_DELETE releases it (engine/holds.c) */
 };
 
 /*
- * What a client asks for, whatever protocol it speaks: a codec (codec.h) makes this of bytes, and bytes of the answer. Nothing
- * between the two knows the protocol.
+ * A client's request, independent of its protocol. A codec (codec.h) parses bytes into a call, and formats the answer. No code between
+ * these two steps knows the protocol.
  */
 struct request_call {
 	enum request_kind kind;
 	uint8_t operation; /* of a write: enum kv_operation */
 	uint8_t type;	   /* of a read: KV_REQUEST_GET, _READ or _RANGE */
-	uint8_t form;	   /* how the answer is written: the codec's own */
+	uint8_t form;	   /* tells the codec how to format the answer; opaque to the engine */
 	bool repeats;	   /* of a write: its only step is a KV_STEP_CLEAR, to be repeated while there are more keys */
 	uint64_t expected; /* cas; hold: how long to wait for the key, in ms */
 	struct line_word key;
@@ -41,21 +41,23 @@ struct request_call {
 	const struct kv_step *steps; /* KV_TRANSACTION, KV_REQUEST_READ */
 	size_t n_steps;
 	const struct kv_range *range; /* KV_REQUEST_RANGE, REQUEST_WATCH */
-	const void *notes;	      /* what the codec wants to know when it writes the answer */
+	const void *notes;	      /* the codec's own data, which it gets back with the answer */
 	uint32_t notes_size;
-	uint32_t timeout_ms; /* if it is shorter than request_timeout_ms; 0: no */
+	uint32_t timeout_ms; /* used if it is shorter than request_timeout_ms; 0: not set */
 };
 
-/* A read of another `type` is an operator's question, with `value` as its body. The engine repeats it like any read, but a question to any
- * member only when it is refused or its connection ends. engine_events.replied gets the final reply, with `expected` as id. Then ANSWER_OK
- * follows, with the number of earlier copies that may have been executed. Without a final reply the answer is LINE_E_UNKNOWN if a copy may
- * have been executed, or LINE_E_NO_QUORUM; its number is the last refusal (enum kv_answer), or 0. */
+/* A read with any other `type` is an operator's question, and `value` is its body. A question to the leader is retried like any read, so
+ * it may be executed twice. A REQUEST_STALE question is retried only when it is refused or its connection ends.
+ *
+ * engine_events.replied gets the final reply, with `expected` as its id. Then ANSWER_OK follows, whose number counts the earlier copies
+ * that may have been executed. Without a final reply, the answer is LINE_E_UNKNOWN if a copy may have been executed, and otherwise
+ * LINE_E_NO_QUORUM. Its number is then the last refusal (enum kv_answer), or 0. */
 
-/* Of a REQUEST_STATUS: `type`. The answer is a struct kv_member_status as bytes, of the leader or of the member that is farthest. It is
- * empty if no member answered. */
+/* A `type` for REQUEST_STATUS. The answer is the encoded kv_member_status of the leader, or else of the member that has applied most. It
+ * is empty if no member answered. */
 #define STATUS_CALL_FACTS 1u
 
-/* Of a REQUEST_WATCH: `type`. `expected` is the entry to go on after, and the range begins with the prefix. */
+/* Values of `type` for REQUEST_WATCH. The prefix is `range->from`. */
 #define WATCH_CALL_LIST 1u  /* begin with the present keys */
 #define WATCH_CALL_AFTER 2u /* begin after `expected` */
 
@@ -64,21 +66,21 @@ enum answer_kind {
 	ANSWER_OK,	 /* number: revision */
 	ANSWER_MISMATCH, /* number: revision */
 	ANSWER_NOT_FOUND,
-	ANSWER_VALUE, /* number: revision; the value is handed over with the answer. Of a hold: somebody else has the key */
-	ANSWER_RESULTS,	     /* of steps; number: revision of the write, or of the state that was read */
-	ANSWER_CHECK_FAILED, /* the same; the only result is that of the check */
-	ANSWER_PAGE,	     /* of a range; number: revision of the state */
+	ANSWER_VALUE, /* number: revision; data: the value. For a hold, it means that another client has the key */
+	ANSWER_RESULTS,	     /* data: results of steps; number: revision of the write, or of the state that was read */
+	ANSWER_CHECK_FAILED, /* like ANSWER_RESULTS, with only the result of the failed check */
+	ANSWER_PAGE,	     /* data: a page of a range; number: revision of the state */
 	ANSWER_PROBLEM,
-	ANSWER_TEXT, /* complete lines, handed over with the answer */
+	ANSWER_TEXT, /* data: complete lines */
 };
 
-/* What a codec writes an answer from. Keys are whole. */
+/* The answer that a codec formats. Its keys still have the socket's prefix. */
 struct answer {
 	enum answer_kind kind;
 	enum request_kind asked;
 	uint8_t form; /* as in struct request_call */
 	uint64_t number;
-	uint64_t total;			    /* of a request that repeats: the keys that it has deleted */
+	uint64_t total;			    /* the keys that a repeating request has deleted */
 	const struct line_problem *problem; /* ANSWER_PROBLEM */
 	const uint8_t *data;		    /* a value, results, a page or text */
 	uint32_t size;

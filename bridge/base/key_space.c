@@ -1,4 +1,3 @@
-/* See key_space.h. */
 #include "bridge/base/key_space.h"
 
 #include "daemon/base/assert.h"
@@ -34,7 +33,7 @@ size_t key_space_add(const struct key_space *space, const uint8_t *key, size_t s
 	return space->prefix_size + size;
 }
 
-/* The argument of these is a key, too. */
+/* Returns true if the step's argument is a key, too. */
 static bool has_other_key(const struct kv_step *step)
 {
 	return step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE ||

@@ -1,8 +1,8 @@
 /*
- * What a connection can reach: the keys that begin with a prefix, and whether it may change them.
+ * A key space is what a connection can reach: the keys that begin with a prefix, and whether it may change them.
  *
- * The client does not see the prefix. request_new adds it to every key of a request, whatever the protocol; a codec takes it off the
- * keys that it writes. Everything between the two knows whole keys only. The space of all keys has no prefix, and costs nothing.
+ * The client does not see the prefix. request_new adds it to every key of a request, and the codec strips it from the keys of answers.
+ * All code between these two sees whole keys, with the prefix. The space of all keys has no prefix, and costs nothing.
  */
 #ifndef RAFT_KV_BRIDGE_KEY_SPACE_H
 #define RAFT_KV_BRIDGE_KEY_SPACE_H
@@ -17,8 +17,8 @@ struct key_space {
 	const uint8_t *prefix; /* not owned */
 	size_t prefix_size;
 	bool may_write;
-	const char *name;   /* of its socket in raft.conf; "": of the main one */
-	char too_long[160]; /* what a client is told of a key that does not fit with the prefix */
+	const char *name;   /* of the socket's section in raft.conf; "" for the main socket */
+	char too_long[160]; /* the error text for a key that is too long with the prefix */
 };
 extern const struct key_space key_space_all;
 
@@ -31,24 +31,24 @@ static inline bool key_space_is_all(const struct key_space *space)
 	return space->prefix_size == 0 && space->may_write;
 }
 
-/* Whether both reach the same keys. */
+/* Returns true if both spaces have the same prefix. */
 bool key_space_is_same(const struct key_space *a, const struct key_space *b);
 
-/* Whether a connection with this space may ask for this. Before request_new, which relies on it. */
+/* Returns true if a connection with this space may make the call. request_new relies on this check. */
 bool key_space_allows(const struct key_space *space, const struct request_call *call, struct line_problem *ret_problem)
 	__attribute__((warn_unused_result));
 
 /* Adds the prefix to a key. Returns the size; buf has KV_KEY_SIZE_MAX bytes. */
 size_t key_space_add(const struct key_space *space, const uint8_t *key, size_t size, uint8_t *buf);
 
-/* Takes it off a key of an answer. */
+/* Strips the prefix from a key of an answer. */
 static inline void key_space_strip(const struct key_space *space, const uint8_t **key, size_t *size)
 {
 	*key += space->prefix_size;
 	*size -= space->prefix_size;
 }
 
-/* One step or range with whole keys. */
+/* Room for one step or range whose keys have the prefix added. */
 struct key_space_whole {
 	union {
 		struct kv_step step;
@@ -56,12 +56,12 @@ struct key_space_whole {
 	};
 	uint8_t keys[2][KV_KEY_SIZE_MAX];
 };
-/* Returns what it was given if there is no prefix, else a copy in *whole. */
+/* These two add the prefix to the keys, and return a copy in *whole. Without a prefix they return their argument. */
 const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step,
 				     struct key_space_whole *whole);
 const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range,
 				       struct key_space_whole *whole);
-/* The steps as bytes, with whole keys. */
+/* Returns the encoded size of the steps, with the prefix added to their keys. */
 size_t key_space_steps_size(const struct key_space *space, const struct kv_step *steps, size_t n_steps);
 
 #endif

@@ -1,4 +1,3 @@
-/* See memory.h. */
 #include "bridge/base/memory.h"
 
 #include "daemon/base/assert.h"

@@ -1,6 +1,6 @@
 /*
- * The one account of all memory that clients can cause in this process, and the pool and buffers on top of it. The engine, the codecs and
- * front/ allocate here. `make check-layering` forbids them malloc and free, so a new buffer is in the sum without anybody thinking of it.
+ * Counts all memory that clients can cause in this process, and offers a pool and buffers on top of that. The engine, the codecs and
+ * front/ allocate here. `make check-layering` forbids them malloc and free, so every new buffer is counted.
  */
 #ifndef RAFT_KV_BRIDGE_MEMORY_H
 #define RAFT_KV_BRIDGE_MEMORY_H
@@ -27,10 +27,10 @@ struct pool {
 		struct pool_item *items;
 		size_t bytes;
 	} classes[POOL_CLASSES];
-	size_t used_bytes; /* handed out, and not put back */
+	size_t used_bytes; /* allocated by pool_get, and not yet returned */
 };
 
-/* Returns at least `size` uninitialised bytes, or NULL. pool_put needs *ret_capacity, their real number. */
+/* Returns at least `size` uninitialised bytes, or NULL. *ret_capacity is the real size, which pool_put needs. */
 void *pool_get(struct pool *pool, size_t size, size_t *ret_capacity);
 void pool_put(struct pool *pool, void *memory, size_t capacity); /* memory may be NULL */
 void pool_fini(struct pool *pool);
@@ -38,7 +38,7 @@ void pool_fini(struct pool *pool);
 /* A buffer is a queue of bytes in memory of the pool. */
 struct buffer {
 	uint8_t *bytes; /* NULL: the buffer has no memory */
-	uint32_t at;	/* where the first byte stands that is not consumed */
+	uint32_t at;	/* the offset of the first unconsumed byte */
 	uint32_t len;	/* bytes from `at` on */
 	uint32_t capacity;
 };
@@ -52,7 +52,7 @@ struct output {
 	struct pool *pool;
 	struct buffer *buffer;
 	bool failed; /* memory was short, and the buffer's content is incomplete */
-	uint32_t work; /* that the writer has done beyond what the bytes cost, as in struct codec_input */
+	uint32_t work; /* the writer's cost beyond its bytes, in the units of codec_input.work */
 };
 
 /* Returns room for `size` more bytes, or NULL. The caller says with output_use how many of them it has filled. */

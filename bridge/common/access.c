@@ -1,4 +1,3 @@
-/* See access.h. */
 #include "bridge/common/access.h"
 
 #include "daemon/base/assert.h"
@@ -39,8 +38,8 @@ static bool is_listed(const struct keyring *ring, const struct key *private_key)
 	return curve_public(private_key, &public_key) == 0 && keyring_find(ring, &public_key) != NULL;
 }
 
-/* The first file whose key authorized_keys lists, otherwise the last that exists. NULL: there is none, or it cannot be read, and access->why
- * says so. */
+/* Returns the first file whose key is in authorized_keys, or else the last existing file. Returns NULL and sets access->why if no file
+ * exists, or a file cannot be read. */
 static const char *find_name(const char *config_path, const struct keyring *ring, const char *const names[],
 			     struct access *access)
 {
@@ -79,7 +78,7 @@ bool access_read(struct access *ret, const char *config_path, const struct confi
 	const char *name = find_name(config_path, ring, names, ret);
 	if (name != NULL && curve_load(config_path, ring, name, false, &ret->keys, ret->why) == 0)
 		ret->role = strcmp(name, "bridge.key") == 0 ? "client" : "operator";
-	(void)keyring_free(ring); /* always NULL */
+	(void)keyring_free(ring); /* the result is always NULL */
 	return ret->keys.n_cluster_keys > 0;
 }
 
@@ -88,7 +87,7 @@ const char *access_explain(const struct access *access, enum transport_refusal r
 	char text[KEY_TEXT_SIZE];
 	switch (refusal) {
 	case TRANSPORT_REFUSAL_KEY:
-		/* systemd hands a service its key when it starts: the host may have a newer one */
+		/* systemd copies the key when the service starts, so the host may have a newer key by now. */
 		(void)snprintf(
 			ret, ACCESS_TEXT_SIZE,
 			"it does not accept the key of this host.%s If this host was removed or its access "

@@ -1,7 +1,7 @@
 /*
  * The keys with which a bridge or raftctl connects to members: its private key and the cluster's public keys.
  *
- * What this must not know: who the members are, where problems are reported.
+ * This module must not know who the members are, or where problems are reported.
  */
 #ifndef RAFT_KV_COMMON_ACCESS_H
 #define RAFT_KV_COMMON_ACCESS_H
@@ -14,16 +14,16 @@
 
 struct access {
 	const char *role;	/* of the private key: "client" or "operator" */
-	struct transport_keys keys;	/* none (n_cluster_keys == 0) when something is missing … */
-	char why[KEY_WHY_SIZE]; /* … which this names, with what to do; otherwise "" */
+	struct transport_keys keys;	/* n_cluster_keys is 0 if a key is missing */
+	char why[KEY_WHY_SIZE]; /* says which key is missing and what to do; otherwise "" */
 };
 
-/* Reads the keys if the configuration has ports that use them. names: files of private keys as for key_read_private; NULL ends the list.
- * The first one whose key authorized_keys lists is used. If it lists none, as on hosts without members, the last one that exists is used:
- * the others may be left from another cluster. False: keys are needed, and something is missing. */
+/* Reads the keys if the configuration has ports that use them. `names` lists files for key_read_private, and ends with NULL. The first
+ * file whose key is in authorized_keys is used. If there is none, as on hosts without members, the last existing file is used, because
+ * earlier files may be left from another cluster. Returns false if a needed key is missing. */
 bool access_read(struct access *ret, const char *config_path, const struct config *config, const char *const names[]);
 
-/* Why a member has refused the connection, and what to do: one sentence. Returns ret. */
+/* access_explain says why a member has refused the connection, and what to do. It returns `ret`. */
 #define ACCESS_TEXT_SIZE 400u
 const char *access_explain(const struct access *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
 

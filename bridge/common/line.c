@@ -1,4 +1,3 @@
-/* See line.h. */
 #include "bridge/common/line.h"
 
 #include "daemon/base/assert.h"

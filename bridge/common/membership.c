@@ -1,4 +1,3 @@
-/* See membership.h. */
 #include "bridge/common/membership.h"
 
 #include "daemon/base/assert.h"

@@ -1,7 +1,7 @@
 /*
- * Who the members of a cluster are: by a configuration file, and by what a member tells. raft-bridge and raftctl both use it.
+ * Converts between a cluster's membership and the configuration, for raft-bridge and raftctl.
  *
- * Pure functions. What this must not know: connections, and what follows from a change.
+ * The functions are pure. They must not know connections, or what follows from a change.
  */
 #ifndef RAFT_KV_COMMON_MEMBERSHIP_H
 #define RAFT_KV_COMMON_MEMBERSHIP_H
@@ -12,13 +12,13 @@
 
 #include <stdbool.h>
 
-/* The answer to KV_REQUEST_MEMBERS. False: it names no members, or cannot be read. *ret is unchanged then. */
+/* Decodes the answer to KV_REQUEST_MEMBERS. Returns false and leaves *ret unchanged if the answer is malformed or names no members. */
 bool membership_from_answer(const struct kv_answer_body *answer, struct kv_membership *ret);
 
-/* The members of the file, of no entry: index is 0. */
+/* Makes a membership of the configured members. Its log index is 0. */
 void membership_from_config(const struct config *config, struct kv_membership *ret);
 
-/* Puts the members into the configuration. What only the file says of a member stays: its data directory, and endpoints that were not told. */
+/* Replaces the members in the configuration. A known member keeps its data directory, and any endpoint that the membership lacks. */
 void membership_to_config(const struct kv_membership *membership, struct config *config);
 
 #endif

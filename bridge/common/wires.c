@@ -1,4 +1,3 @@
-/* See wires.h. */
 #include "bridge/common/wires.h"
 
 #include <errno.h>
@@ -11,7 +10,7 @@ struct wire {
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	bool up;
 	bool keyed;
-	bool missing; /* the transport could not open it again */
+	bool missing; /* the transport could not reopen the connection */
 	enum transport_refusal refusal;
 };
 
@@ -32,7 +31,7 @@ static int open_wire(const struct wires *wires, struct wire *wire)
 	return wires->transport->ops->set_peer(wires->transport, wire->id, wire->endpoint);
 }
 
-/* A connection that is down begins or stops using keys, as the configuration says. */
+/* Reopens a connection that is down if the configuration has turned its keys on or off, or if the last reopening failed. */
 static void follow_config(const struct wires *wires, struct wire *wire)
 {
 	if (wire->id == 0 || wire->up ||

@@ -1,7 +1,7 @@
 /*
- * The connections of an engine to the members: its engine_links, on a transport.
+ * Connects an engine to the members: implements engine_links on a transport.
  *
- * What this must not know: what the frames mean, event loops.
+ * This module must not know what the frames mean, or any event loop.
  */
 #ifndef RAFT_KV_COMMON_WIRES_H
 #define RAFT_KV_COMMON_WIRES_H
@@ -12,26 +12,27 @@
 struct wires;
 
 struct wires_options {
-	const struct config *config; /* outlives the wires, as the next one does */
+	const struct config *config; /* `config` and `access` must outlive the wires */
 	const struct access *access;
 	void (*note)(void *arg, const struct engine_note *note); /* may be NULL */
 	void *arg;
 };
 
 int wires_new(const struct wires_options *options, struct wires **ret_wires) __attribute__((warn_unused_result));
-struct wires *wires_free(struct wires *wires); /* after the engine; NULL is fine; returns NULL */
+struct wires *wires_free(struct wires *wires); /* free the engine first; accepts and returns NULL */
 struct engine_links wires_links(struct wires *wires);
-/* The configuration or the keys have changed. Connections that are up stay as they are. */
+/* Applies a changed configuration or changed keys. Established connections stay as they are. */
 void wires_configure(struct wires *wires);
-/* Only the keys have changed. It may be called while the engine runs. */
+/* Applies changed keys only. It may be called from a callback of the engine. */
 void wires_set_keys(struct wires *wires);
 
-/* Call wires_receive when the descriptor is readable, or wires_pending is true. Ask that after the engine's turn, before sleeping. */
+/* Call wires_receive when the descriptor is readable or wires_pending is true. Check wires_pending after the engine's turn, before
+ * sleeping. */
 int wires_fd(const struct wires *wires);
 bool wires_pending(const struct wires *wires);
 #define WIRES_EVENTS_PER_TURN 128u
-bool wires_receive(struct wires *wires, struct engine *engine, uint64_t now_ms); /* one event; false: there was none */
+bool wires_receive(struct wires *wires, struct engine *engine, uint64_t now_ms); /* handles one event; returns false if there was none */
 
-enum transport_refusal wires_refusal(const struct wires *wires, unsigned member); /* the last one */
+enum transport_refusal wires_refusal(const struct wires *wires, unsigned member); /* why the member last refused a connection */
 
 #endif

@@ -1,4 +1,3 @@
-/* See deadlines.h. */
 #include "bridge/engine/deadlines.h"
 
 #include "daemon/base/assert.h"
@@ -27,7 +26,7 @@ static void insert(struct deadlines *deadlines, struct deadline *deadline)
 	if (tick <= deadlines->tick) {
 		deadline->slot = DEADLINES_SLOTS;
 	} else {
-		/* One that is further away than the wheel is long is looked at in each round. */
+		/* A deadline beyond one revolution of the wheel is looked at in each revolution. */
 		deadline->slot = tick % DEADLINES_SLOTS;
 		deadlines->used[deadline->slot / 64] |= UINT64_C(1) << deadline->slot % 64;
 		if (tick < deadlines->next)
@@ -55,7 +54,7 @@ void deadlines_clear(struct deadlines *deadlines, struct deadline *deadline)
 		deadlines->used[deadline->slot / 64] &= ~(UINT64_C(1) << deadline->slot % 64);
 }
 
-/* The first slot after `tick` that holds something, as a number of slots from there; 0: none. */
+/* Returns the distance from `tick` to the next slot that is in use, or 0 if all slots are empty. */
 static unsigned next_used(const struct deadlines *deadlines)
 {
 	for (unsigned distance = 1; distance <= DEADLINES_SLOTS;) {
@@ -86,12 +85,12 @@ struct deadline *deadlines_take(struct deadlines *deadlines, uint64_t now_ms)
 {
 	uint64_t now = now_ms / DEADLINES_SLOT_MS;
 	unsigned distance;
-	if (now < deadlines->next && TAILQ_EMPTY(&deadlines->passed)) { /* the usual case */
+	if (now < deadlines->next && TAILQ_EMPTY(&deadlines->passed)) { /* usually nothing is due */
 		deadlines->tick = now > deadlines->tick ? now : deadlines->tick;
 		return NULL;
 	}
 	if (now > deadlines->tick + DEADLINES_SLOTS)
-		deadlines->tick = now - DEADLINES_SLOTS; /* one round finds all that has passed */
+		deadlines->tick = now - DEADLINES_SLOTS; /* one revolution finds all deadlines that have passed */
 	while (TAILQ_EMPTY(&deadlines->passed) && deadlines->tick < now && (distance = next_used(deadlines)) != 0 &&
 	       deadlines->tick + distance <= now) {
 		deadlines->tick += distance;

@@ -1,8 +1,7 @@
 /*
- * Deadlines of any number of requests, in any order: a timer wheel. Adding and removing one takes constant time, however
- * many there are and whatever their deadlines.
+ * A timer wheel for the deadlines of any number of requests. Adding or removing a deadline takes constant time.
  *
- * Pure: no I/O, no clock; the time is handed in. bridge/engine/session.c drives it.
+ * It does no I/O and reads no clock: the caller passes the time in.
  */
 #ifndef RAFT_KV_BRIDGE_DEADLINES_H
 #define RAFT_KV_BRIDGE_DEADLINES_H
@@ -14,11 +13,11 @@
 #define DEADLINES_SLOT_MS 8u /* a deadline is noticed at most this late */
 #define DEADLINES_SLOTS 1024u
 
-/* Embedded in the caller's object, which must be zero-initialised. Belongs to the wheel but for ms, which may be read. */
+/* Embedded in the caller's object, and zero at first. The caller may read `ms`; only the wheel changes the fields. */
 struct deadline {
 	TAILQ_ENTRY(deadline) entry;
 	uint64_t ms;
-	uint16_t slot; /* DEADLINES_SLOTS: in `passed` */
+	uint16_t slot; /* DEADLINES_SLOTS means the list `passed` */
 	bool set;
 };
 TAILQ_HEAD(deadline_list, deadline);
@@ -28,16 +27,16 @@ struct deadlines {
 	struct deadline_list passed;	     /* to be handed out by deadlines_take */
 	uint64_t used[DEADLINES_SLOTS / 64]; /* a bit for each slot that may hold something */
 	uint64_t tick;			     /* time in units of DEADLINES_SLOT_MS; slots up to it have been emptied */
-	uint64_t next;			     /* nothing is due before this tick; UINT64_MAX: nothing ever */
+	uint64_t next;			     /* nothing is due before this tick; UINT64_MAX: no deadline is set */
 };
 
 void deadlines_init(struct deadlines *deadlines);
-void deadlines_set(struct deadlines *deadlines, struct deadline *deadline, uint64_t ms); /* it is not set yet */
-void deadlines_clear(struct deadlines *deadlines, struct deadline *deadline); /* does nothing if it is not set */
-/* The next deadline that has passed, which is not set any more; NULL: none. */
+void deadlines_set(struct deadlines *deadlines, struct deadline *deadline, uint64_t ms); /* the deadline must not be set yet */
+void deadlines_clear(struct deadlines *deadlines, struct deadline *deadline); /* accepts a deadline that is not set */
+/* Removes and returns a deadline that has passed, or returns NULL. */
 struct deadline *deadlines_take(struct deadlines *deadlines, uint64_t now_ms);
-/* When deadlines_take must be called next, at the latest; UINT64_MAX: nothing is set. It may be the time of one that was
- * cleared since, until deadlines_take is called then. */
+/* Returns when deadlines_take must be called next, or UINT64_MAX if no deadline is set. The time may belong to a deadline that was
+ * cleared since. */
 uint64_t deadlines_due_ms(const struct deadlines *deadlines);
 
 #endif

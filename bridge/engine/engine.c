@@ -1,5 +1,5 @@
 /*
- * See engine.h. This file has the streams and the turn; session.c takes a request from here to the members and back.
+ * The streams and the turn of the engine. session.c takes a request from here to the members and back.
  *
  * A read sees the writes before it on its connection, and none after it. Four rules do that:
  *
@@ -9,7 +9,7 @@
  * 4. A write waits until the earlier reads of its keys are answered.
  *
  * A member sends its answers in the order in which it executed the requests, so rule 2 puts the read after everything before it. A read that
- * follows a write asks the leader to wait for that write (KV_GET_ORDERED). That saves a repetition, and nothing rests on it.
+ * follows a write asks the leader to wait for that write (KV_GET_ORDERED). The flag only saves a retry.
  */
 #include "bridge/engine/internal.h"
 
@@ -19,17 +19,17 @@
 
 #include <errno.h>
 
-#define REQUESTS_MAX 1024u		     /* unanswered, of one stream */
-#define VALUES_EXPECTED (2u * 1024u * 1024u) /* reads under way, times the size of recent values */
-#define READS_MIN 4u			     /* may be under way whatever size is expected */
-#define READS_AFTER_WRITES_MAX 200u	     /* the writes may have made the values much larger than expected */
-#define PACE_MS_MIN 2u			     /* the pause after a paced write is this much longer than the write took */
-#define PACE_MS_MAX 100u		     /* from one paced write to the next, even without an answer */
+#define REQUESTS_MAX 1024u		     /* unanswered requests of one stream */
+#define VALUES_EXPECTED (2u * 1024u * 1024u) /* limits a stream's reads in flight, times the size of recent values */
+#define READS_MIN 4u			     /* this many reads may be in flight, whatever size is expected */
+#define READS_AFTER_WRITES_MAX 200u	     /* reads in flight after a write, which may have made the values much larger */
+#define PACE_MS_MIN 2u			     /* the pause after a paced write is its own duration plus this time */
+#define PACE_MS_MAX 100u		     /* the next paced write goes after this time, even if the last is unanswered */
 #define MANY_KEYS 1u			     /* stands for the hash of one key; real hashes are larger */
 
 /* Requests -------------------------------------------------------------------------------------------- */
 
-/* The bytes after the key: a value, steps or a range. */
+/* Returns the size of the request's bytes after the key: a value, steps or a range. */
 static size_t body_size(const struct request_call *call, const struct key_space *space)
 {
 	struct key_space_whole whole;
@@ -108,7 +108,7 @@ static size_t owner_room(const struct stream *stream)
 	return stream->engine->options.streams.room(stream->owner);
 }
 
-/* Moves the stream to the list. With NULL it is in no list. */
+/* Moves the stream to the list, or out of any list if `list` is NULL. */
 static void enlist(struct stream *stream, struct stream_list *list)
 {
 	if (stream->list == list)
@@ -155,7 +155,7 @@ static struct request *take_head(struct stream *stream)
 	return request;
 }
 
-/* Keeps the data of an answer until its turn. False: no memory. */
+/* Stores the data of an answer until the earlier answers are handed out. Returns false without memory. */
 static bool keep(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
 {
 	size_t capacity;
@@ -175,12 +175,12 @@ static bool keep(struct stream *stream, struct request *request, const uint8_t *
 /* Pacing ---------------------------------------------------------------------------------------------- */
 
 /*
- * A write of 50 bytes can make every member rewrite a megabyte, or wait at the edge of a quota. All later writes of the session wait with it.
- * So the leader asks for such a stream to be paced. The paced writes of all streams go one at a time. While other streams are active, a pause
- * follows each of them.
+ * A write of 50 bytes can make every member rewrite a megabyte, or wait because a quota is nearly full. That delays all later writes of
+ * the session, so the leader asks for the write's stream to be paced. The paced writes of all streams go one at a time. While other
+ * streams are active, a pause follows each paced write.
  */
 
-/* Without a leader, paced writes must reach the session, where their time runs. */
+/* Pacing stops while there is no leader, because writes can time out only in the session. */
 static bool is_pacing(const struct engine *engine)
 {
 	return members_leader(engine->members, engine->now_ms) != MEMBERS_NONE;
@@ -220,7 +220,8 @@ static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t s
 	request_release(options->pool, take_head(stream));
 }
 
-/* Rule 3. The session has just let go of `first`. If that is a write, the writes after it are taken back too. */
+/* Marks `first`, which has just left the session, and the later reads to be sent again (rule 3). If `first` is a write, later writes are
+ * included. */
 static void rewind_to(struct stream *stream, struct request *first)
 {
 	bool is_before_next = stream->next == NULL;
@@ -247,7 +248,7 @@ void stream_take_back(struct request *write)
 	enlist(stream, &stream->engine->resumed);
 }
 
-/* Rule 2. */
+/* Returns true if the answer to this read counts (rule 2), and updates the estimates of value sizes. */
 static bool takes_value(struct stream *stream, const struct request *request, uint32_t size)
 {
 	expect(&stream->estimate, size, 8);
@@ -394,7 +395,7 @@ static uint32_t hash_keys(const struct request *request)
 		uint32_t before = hash;
 		hash = hash_key(step.key, step.key_size);
 		if ((before != 0 && before != hash) ||
-		    step.operation >= KV_STEP_COPY) /* from COPY on, steps reach further keys */
+		    step.operation >= KV_STEP_COPY) /* steps from COPY on touch further keys */
 			return MANY_KEYS;
 	}
 	return hash != 0 ? hash : MANY_KEYS;
@@ -410,7 +411,7 @@ static bool requests_may_share_key(struct request *a, struct request *b)
 	return a->key_hash == b->key_hash || a->key_hash == MANY_KEYS || b->key_hash == MANY_KEYS;
 }
 
-/* Rule 4. */
+/* Returns true if the write must wait for an earlier read (rule 4). */
 static bool follows_read_of_its_key(const struct stream *stream, struct request *write)
 {
 	unsigned left = stream->n_reads;
@@ -424,7 +425,8 @@ static bool follows_read_of_its_key(const struct stream *stream, struct request 
 	return false;
 }
 
-/* Values for which the owner has no room are read in vain. Before the first value nothing is known, and all values may be large. */
+/* Returns true if enough reads are in flight, because values for which the owner has no room must be read again. Before the first
+ * answer, all values count as large. */
 static bool expects_enough(const struct stream *stream, const struct request *read)
 {
 	uint64_t n = stream->n_reads_sent;
@@ -454,7 +456,7 @@ static bool waits_for_earlier(const struct stream *stream, struct request *reque
 	return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
 }
 
-/* A stream that waits for room in the session joins the list for that. */
+/* Returns true if the request may be sent now. A stream that must wait for the session or for its pace joins the matching list. */
 static bool may_send(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
@@ -504,7 +506,7 @@ static void send_request(struct stream *stream, struct request *request)
 		stream_fail(request, LINE_E_BUSY, CALL_NO_MEMORY_TEXT);
 }
 
-/* Rule 1. */
+/* Sends the stream's requests in order, up to the first that must wait (rule 1). */
 static void send_next(struct stream *stream)
 {
 	struct request *request;
@@ -595,7 +597,7 @@ void stream_give_up(struct stream *stream)
 		(void)watch_close(stream->engine->watches, stream->watch);
 	while (stream->head != NULL) {
 		struct request *request = take_head(stream);
-		if (request->in_session && is_read(request)) /* a write goes on */
+		if (request->in_session && is_read(request)) /* a write stays in the session */
 			session_withdraw(stream->engine->session, request);
 		request_release(stream->engine->options.pool, request);
 	}
@@ -716,7 +718,7 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 	const struct engine_events *events = &engine->options.events;
 	struct kv_answer_body answer;
 	if (!kv_reply_decode(item->body, item->size, &answer))
-		return; /* as if it was lost */
+		return; /* a malformed reply counts as lost */
 	answer.pace = (item->type & KV_REPLY_PACE) != 0;
 	switch (request_id_type(item->id)) {
 	case ID_MEMBERS:
@@ -742,7 +744,7 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 	struct kv_frame_reader replies;
 	struct kv_frame_item item;
 	engine->now_ms = now_ms;
-	/* After a pause of the process, a client hears that its key is lost before it gets any other answer. */
+	/* Check the lease first: after a pause of the process, a client must hear of a lost key before any other answer. */
 	if (engine->holds != NULL && holds_due_ms(engine->holds) <= now_ms)
 		holds_turn(engine->holds, now_ms);
 	if (!members_read_frame(engine->members, member, frame, size, &replies, now_ms))

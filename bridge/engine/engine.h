@@ -31,24 +31,25 @@ struct engine_note {
 	int level; /* as in syslog */
 	const char *event;
 	const char *text;
-	bool lasting;		     /* the condition is noticed again and again */
-	uint64_t term, leader, peer; /* 0: the line is about none */
+	bool lasting;		     /* the condition recurs, so the journal should limit repetitions */
+	uint64_t term, leader, peer; /* 0: the line has no such field */
 };
 
 /* Neither these functions nor those of engine_events may call the engine. */
 struct engine_links {
-	/* Keep a connection to this member, and report it with engine_link. 0, or negative errno; -ENOKEY: this host has no keys. */
+	/* Keeps a connection to this member; the owner reports its state with engine_link. Returns 0 or a negative errno. -ENOKEY means
+	 * that this host has no keys. */
 	int (*connect)(void *arg, unsigned member, uint64_t id, const char *endpoint);
 	void (*disconnect)(void *arg, unsigned member);
-	/* 0, or negative errno: nothing was sent. */
+	/* Returns 0, or a negative errno if nothing was sent. */
 	int (*send)(void *arg, unsigned member, const uint8_t *frame, size_t size);
 	void *arg;
 };
 
-/* Each may be NULL. */
+/* Each of these callbacks may be NULL. */
 struct engine_events {
 	void (*note)(void *arg, const struct engine_note *note);
-	/* The next engine of this host should get these as `remembered` and `former_lease`. */
+	/* The owner saves these two values, and passes them to the next engine of this host as `remembered` and `former_lease`. */
 	void (*learned)(void *arg, const struct kv_membership *membership);
 	void (*leased)(void *arg, uint64_t lease);
 	/* The reply to engine_ask, or to an operator's question in a stream (base/call.h). */
@@ -60,13 +61,13 @@ struct engine_events {
 struct stream_events {
 	/* The next answer. The answer to a watch ends the watch. */
 	void (*answered)(void *owner, const struct answer *answer);
-	/* For a watch: a change. Without `event`: all changes up to entry `at` were told. */
+	/* Reports a change to a watch. If `event` is NULL, all changes up to entry `at` have been reported. */
 	void (*changed)(void *owner, uint8_t form, const struct kv_event *event, uint64_t at);
 	/* A key that the stream held is lost. Its unanswered requests are given up after the call. */
 	void (*lost)(void *owner, const struct line_problem *why);
-	/* Bytes of answers that the owner takes now. While it returns 0, reads and watches wait for stream_resume. */
+	/* Returns how many bytes of answers the owner accepts now. After 0, reads and watches wait for stream_resume. */
 	size_t (*room)(const void *owner);
-	/* A request that waited was sent, or the engine has room again: stream_takes may be true. May be NULL. */
+	/* Called when stream_takes may have become true. May be NULL. */
 	void (*ready)(void *owner);
 };
 
@@ -74,26 +75,27 @@ struct engine_options {
 	struct engine_links links;
 	struct engine_events events;
 	struct stream_events streams;
-	struct pool *pool;			/* all memory that grows with requests */
+	struct pool *pool;			/* for all memory that grows with requests */
 	uint64_t cluster;			/* kv_cluster_id */
-	const struct kv_membership *configured; /* whom to ask first; then the members say who they are */
-	const struct kv_membership *remembered; /* tried in turn with them; may be NULL */
-	bool only_configured; /* for short jobs: no other members, in this order; the leader is looked for only on demand */
+	const struct kv_membership *configured; /* the members to ask first; their answers name the real members */
+	const struct kv_membership *remembered; /* tried alternately with `configured`; may be NULL */
+	bool only_configured; /* for raftctl: use only `configured`, in its order, and look for the leader only on demand */
 	uint64_t former_lease;			/* 0: none */
 	uint64_t nonce;				/* random */
-	uint32_t timeout_ms;			/* of a request */
-	uint32_t silence_ms;			/* in which a healthy member answers something */
+	uint32_t timeout_ms;			/* the default timeout of a request */
+	uint32_t silence_ms;			/* a healthy member answers something within this time */
 };
 
 int engine_new(const struct engine_options *options, struct engine **ret_engine) __attribute__((warn_unused_result));
-struct engine *engine_free(struct engine *engine); /* after its streams; NULL is fine; returns NULL */
+struct engine *engine_free(struct engine *engine); /* free its streams first; accepts and returns NULL */
 void engine_configure(struct engine *engine, const struct kv_membership *configured);
-/* The owner ends soon. No new key is held and no watch begins. Held keys stay until their lease ends, for the next engine. */
+/* Prepares for the owner's exit: no new key is held and no watch begins. Held keys stay until their lease ends, so the next engine can
+ * take them over. */
 void engine_stop(struct engine *engine, uint64_t now_ms);
 
 enum engine_link { ENGINE_LINK_UP, ENGINE_LINK_DOWN, ENGINE_LINK_REFUSED /* because of keys */ };
 void engine_link(struct engine *engine, unsigned member, enum engine_link link, uint64_t now_ms);
-/* The frames of one connection must come in the order in which the member sent them. Some may be missing. */
+/* The frames of one connection must arrive in the order in which the member sent them. Frames may be lost. */
 void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame, size_t size, uint64_t now_ms);
 void engine_turn(struct engine *engine, uint64_t now_ms);
 uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms);
@@ -101,15 +103,16 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms);
 /* Streams: the requests of one connection. engine.c has the rules of their order --------------------------- */
 
 struct stream *stream_new(struct engine *engine, void *owner); /* NULL: no memory */
-/* Its writes go on, its reads and its watch end, and its keys are released. NULL is fine; returns NULL. */
+/* The session finishes the stream's submitted writes. Its other requests end, and its keys are released. Accepts and returns NULL. */
 struct stream *stream_free(struct stream *stream);
 
-/* Whether a request may be submitted. If not, `answered` or `ready` follows, unless the owner has no room. */
+/* Returns true if a request may be submitted. After false, `answered` or `ready` is called later, unless the owner has no room. */
 bool stream_takes(struct stream *stream);
-/* Copies the call, which `space` allows. read_ms: when it arrived. False: no memory, and no answer follows. */
+/* Copies the call, which must have passed key_space_allows. read_ms is its time of arrival. Returns false without memory; then no answer
+ * follows. */
 bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space,
 		   uint64_t read_ms, uint64_t now_ms) __attribute__((warn_unused_result));
-/* The owner's own answer, a text or a problem, which gets its place after those of earlier requests. False: no memory. */
+/* Queues an answer that the owner made itself, a text or a problem, after the answers to earlier requests. Returns false without memory. */
 bool stream_add_answer(struct stream *stream, const struct answer *answer) __attribute__((warn_unused_result));
 void stream_resume(struct stream *stream); /* the owner may have room again */
 void stream_end_watch(struct stream *stream);
@@ -119,30 +122,31 @@ bool stream_watches(const struct stream *stream);      /* its first request is a
 bool stream_holds(const struct stream *stream);	       /* it holds a key, or waits for one */
 bool stream_awaits_key(const struct stream *stream);   /* its first request takes or releases a key */
 bool stream_is_paced(const struct stream *stream);     /* its writes go one at a time, because they delay other streams */
-size_t stream_request_bytes(const struct stream *stream); /* of its requests. Takes time for each */
-size_t stream_kept_bytes(const struct stream *stream); /* of answers that wait for their turn */
+size_t stream_request_bytes(const struct stream *stream); /* the memory of its requests; walks the whole queue */
+size_t stream_kept_bytes(const struct stream *stream); /* the memory of answers that wait for earlier answers */
 
 /* Single members --------------------------------------------------------------------------------------- */
 
 struct engine_member {
 	uint64_t id; /* 0: no member has this number */
 	const char *endpoint;
-	uint64_t connection; /* counts its connections */
+	uint64_t connection; /* counts the connections to this member */
 	bool up;
 	bool refused; /* the last connection failed because of keys */
 	bool silent; /* it owes an answer for longer than silence_ms */
-	bool leads;  /* by its own word */
+	bool leads;  /* the member itself has said that it leads */
 };
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms);
 uint64_t engine_leader_id(const struct engine *engine); /* 0: none is known */
 void engine_want_leader(struct engine *engine);		/* from now on the engine looks for a leader, also without requests */
-/* Sends one request at once, and does not repeat it. id: below 2^61, for `replied`. False: it was not sent. */
+/* Sends one request at once, and does not repeat it. `id` must be below 2^61, and is passed to `replied`. Returns false if nothing was
+ * sent. */
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
 		uint64_t now_ms);
 /* Asks the leader for a sign of life. Without requests, nothing else shows that it has become silent. */
 void engine_probe(struct engine *engine, uint64_t now_ms);
 
-/* Changes of keys without a stream: watch.h. Numbers for metrics: stats.h. */
+/* watch.h has watches that need no stream, and stats.h has the numbers for metrics. */
 struct watches *engine_watches(const struct engine *engine);
 
 #endif

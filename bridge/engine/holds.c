@@ -1,13 +1,14 @@
 /*
- * Keys that streams hold: locks and registrations. A key is in the store as long as its client is connected, and one client holds it at a time.
- * Its revision is the token: a write on the condition that the key still has this revision is safe, whatever happened to the client meanwhile.
+ * Keys that streams hold: locks and registrations. A key is in the store as long as its client is connected, and one client holds it at
+ * a time. Its revision is the fencing token: a write on the condition that the key still has this revision is safe, whatever happened to
+ * the client.
  *
- * All holds of a bridge hang on one lease of the store (kv/store/lease.h), which the bridge renews while a client holds a key or waits for one.
- * The bridge tells its clients that their keys are lost before the lease can end, unless it was paused itself. Its own writes have no deadline,
- * so the outcome of each is always found out. A watch for each key tells when another request changes it, and when it becomes free.
+ * All held keys of a bridge are attached to one lease (kv/store/lease.h). The bridge renews it while a client holds or awaits a key.
+ * Unless the bridge itself was paused, it tells its clients that their keys are lost before the lease can end. The writes of this file
+ * have no deadline, so their outcome is always found out. A watch on each key reports when another request changes or removes the key.
  *
- * Clients of one bridge get a key in the order in which they asked. A client that comes back after a restart of the bridge, and asks for the
- * same key with the same value, gets it: the new bridge knows the lease of the one before, and renews it once.
+ * Clients of one bridge get a key in the order in which they asked. After a restart of the bridge, a client gets its key back if it asks
+ * with the same value. For that, the new bridge remembers the previous lease and renews it once.
  *
  * Reading order: proceed() decides what a key needs next, holds_written() what an answer means, holds_lease_turn() renews the lease.
  */
@@ -21,8 +22,8 @@
 #define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* keys and values of all holds */
 #define HOLDS_LEASE_MS 10000u
 #define HOLDS_RENEW_MS 3000u /* from one renewal to the next */
-/* Keys count as lost this long after the last confirmed renewal was handed over. The two seconds up to the end of the lease are for clocks
- * that run differently, and for an outage, which counts as one second however short it was. */
+/* Keys count as lost this long after the last confirmed renewal was submitted. The remaining two seconds of the lease cover clock drift,
+ * and an outage of the cluster, which always counts as one second. */
 #define HOLDS_LOST_MS 8000u
 #define HOLDS_FORMER_MAX 4u
 #define HOLDS_LEASE_WRITES_MAX 8u
@@ -37,10 +38,10 @@ enum holds_write_kind {
 	WRITE_TAKE,   /* puts a key that is not there */
 	WRITE_RETAKE, /* puts a key again that this host had, or that the client holds */
 	WRITE_DROP,   /* removes a key of the lease */
-	WRITE_LOOK,   /* changes nothing: whose is the key? */
+	WRITE_LOOK,   /* changes nothing, and returns the key's present state */
 };
 
-/* A stream's wish for a key, and then its hold on the key. */
+/* A stream's request for a key. Once it is granted, this is the stream's hold on the key. */
 struct hold {
 	LIST_ENTRY(hold) owned; /* in its stream */
 	TAILQ_ENTRY(hold) waiting;
@@ -48,26 +49,26 @@ struct hold {
 	struct held_key *key;
 	struct deadline deadline;
 	uint64_t token;	 /* once the key is held: its revision */
-	bool expired;	 /* the time to wait is over, and the next outcome is the answer */
+	bool expired;	 /* the wait has timed out, so the next outcome is the answer */
 	bool only_looks; /* the stream releases a key that it does not hold, and is told who holds it */
 	uint32_t value_size;
 	uint8_t value[];
 };
 
-/* These writes take effect in the order in which they are handed over, each of them once or never. */
+/* A write of this file. Such writes take effect in the order of their submission, each at most once. */
 struct holds_write {
 	struct held_key *key; /* NULL: the write concerns a lease */
 	uint64_t lease;
 	uint64_t handed_ms;
 	uint64_t
-		began; /* the entry at which the key's watch began meanwhile. An older outcome misses the changes up to there */
+		began; /* the entry at which the key's watch began during this write; an older outcome may miss changes */
 	uint8_t kind;
 	bool busy;
 };
 
 struct holds_outcome {
 	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN /* the write has taken effect, or never will */ } fate;
-	uint64_t number; /* KV_LEASE: the lease, 0: there is no such one. KV_TRANSACTION: the index of its entry */
+	uint64_t number; /* KV_LEASE: the lease, or 0 if it does not exist. KV_TRANSACTION: the index of the entry */
 	struct kv_result result;
 	struct line_problem problem;
 };
@@ -85,9 +86,9 @@ struct held_key {
 	struct watch *watch;   /* NULL: the watch has ended, or could not be opened */
 	struct holds_write write;
 	uint64_t
-		retake; /* this host had the key at this revision, with the value that the first waiting hold wants; 0: no */
+		retake; /* the revision at which this host had the key with the first waiting hold's value; 0: none */
 	uint64_t changed; /* the entry of the newest change by another request */
-	uint64_t lease;	  /* on which the key is, if `drop` is set */
+	uint64_t lease;	  /* the lease to which the key is attached; valid if `drop` is set */
 	bool gone;	  /* the change at `changed` removed the key */
 	bool foreign;	  /* the key belongs to another host or request, as far as is known */
 	bool drop;	  /* the key may be in the store, although no client holds it */
@@ -111,12 +112,12 @@ struct holds {
 	uint64_t mend_ms; /* missing watches are not opened before this time */
 
 	uint64_t lease;	     /* 0: none */
-	uint64_t renewed_ms; /* when the last renewal that was confirmed was handed over */
+	uint64_t renewed_ms; /* when the last confirmed renewal was submitted */
 	uint64_t next_ms;    /* when to renew the lease, or to open one */
 	bool opening;
 	uint64_t former[HOLDS_FORMER_MAX]; /* leases that this host had, the newest first; 0: none */
 	bool renews_former;
-	struct holds_write writes[HOLDS_LEASE_WRITES_MAX]; /* of leases */
+	struct holds_write writes[HOLDS_LEASE_WRITES_MAX]; /* the writes that open, renew or end leases */
 };
 
 static const struct line_problem lease_ended = {
@@ -157,7 +158,7 @@ static struct held_key *make_key(struct holds *holds, const uint8_t *bytes, size
 	return key;
 }
 
-/* The next turn looks at the key. */
+/* Queues the key for proceed() in the next turn. */
 static void mark(struct holds *holds, struct held_key *key)
 {
 	if (key->is_dirty)
@@ -198,10 +199,10 @@ static void stop_waiting(struct holds *holds, struct hold *hold)
 	TAILQ_REMOVE(&key->waiting, hold, waiting);
 	if (key->taker == hold)
 		key->taker = NULL;
-	key->retake = 0; /* the next one may want another value */
+	key->retake = 0; /* the next waiting hold may want another value */
 }
 
-/* A hold or release is sent when it is the head of its stream, and stays there until it is answered or given up. */
+/* Answers the hold or release at the head of the stream. Such a request stays at the head until it is answered or given up. */
 static void answer_stream(const struct stream *stream, enum answer_kind kind, uint64_t number, const uint8_t *value,
 			  uint32_t value_size)
 {
@@ -212,7 +213,7 @@ static void answer_stream(const struct stream *stream, enum answer_kind kind, ui
 	stream_take_answer(stream->head, value, value_size);
 }
 
-/* Answers a hold that does not get the key, and ends it. ANSWER_VALUE: another client has the key. */
+/* Answers and frees a hold that does not get the key. ANSWER_VALUE means that another client has the key. */
 static void answer(struct holds *holds, struct hold *hold, enum answer_kind kind, uint64_t number, const uint8_t *value,
 		   uint32_t value_size)
 {
@@ -232,7 +233,7 @@ static void answer_problem(struct holds *holds, struct hold *hold, const struct 
 	answer(holds, hold, ANSWER_PROBLEM, 0, NULL, 0);
 }
 
-/* Tells the holds whose time is over who has the key. */
+/* Answers the holds whose wait has timed out with the key's present value. */
 static void answer_expired(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value,
 			   uint32_t value_size)
 {
@@ -244,7 +245,7 @@ static void answer_expired(struct holds *holds, struct held_key *key, uint64_t r
 	}
 }
 
-/* Answers the requests that only ask who holds the key. revision 0: there is no such key. */
+/* Answers the requests that only ask who holds the key. Revision 0 means that the key does not exist. */
 static void answer_lookers(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value,
 			   uint32_t value_size)
 {
@@ -253,7 +254,7 @@ static void answer_lookers(struct holds *holds, struct held_key *key, uint64_t r
 		       value, value_size);
 }
 
-/* The holder has lost the key. Without `why` its stream has asked for the key again, and another hold takes the place of this one. */
+/* Takes the key from its holder. If `why` is NULL, the holder's stream has asked for the key again, and its new hold takes over. */
 static void end_hold(struct holds *holds, struct held_key *key, const struct line_problem *why)
 {
 	struct stream *stream = key->holder->owner;
@@ -278,10 +279,10 @@ static void judge(struct holds *holds, struct held_key *key)
 	if (key->holder == NULL || key->changed <= key->holder->token)
 		return;
 	end_hold(holds, key, key->gone ? &removed : &changed);
-	key->drop = !key->gone; /* what changes a value leaves the key on the lease */
+	key->drop = !key->gone; /* a change of the value leaves the key attached to the lease */
 }
 
-/* All holders have lost their keys. The holds that wait need another lease. */
+/* Takes every key from its holder. The waiting holds then need a new lease. */
 static void holds_lose_all(struct holds *holds, const struct line_problem *why)
 {
 	struct held_key *key;
@@ -317,7 +318,7 @@ static void holds_try_all(struct holds *holds)
 
 /* The lease -------------------------------------------------------------------------------------------- */
 
-/* False: there is no room for the write. */
+/* Submits a write to the session. Returns false if there is no room for it. */
 static bool submit(struct holds *holds, struct holds_write *write, const struct request_call *call, bool urgent)
 {
 	struct engine *engine = holds->engine;
@@ -332,7 +333,8 @@ static bool submit(struct holds *holds, struct holds_write *write, const struct 
 	return write->busy;
 }
 
-/* Renewals are urgent, so that no key is lost when clients write more than the members take. False: there is no room for the write. */
+/* Submits a write for a lease, or returns false if there is no room. Renewals go first, so that no key is lost when clients overload the
+ * members. */
 static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uint64_t lease, uint32_t lasts_ms,
 			    uint64_t now_ms)
 {
@@ -349,7 +351,7 @@ static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uin
 	return submit(holds, write, &call, lease != 0 && lasts_ms > 0);
 }
 
-/* The next bridge of this host must know this lease; 0: there is none. */
+/* Has the owner save the lease for the next bridge of this host. 0 means no lease. */
 static void remember(const struct holds *holds, uint64_t lease)
 {
 	const struct engine_events *events = &holds->engine->options.events;
@@ -365,19 +367,19 @@ static bool holds_lease_is_former(const struct holds *holds, uint64_t lease)
 	return false;
 }
 
-/* The lease ends `lasts_ms` after the members hear of this. */
+/* Gives the lease up. It ends `lasts_ms` after the members apply the write. */
 static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
 {
 	for (unsigned k = HOLDS_FORMER_MAX - 1; k > 0; k--)
 		holds->former[k] = holds->former[k - 1];
 	holds->former[0] = holds->lease;
-	/* If there is no room for this, the lease ends by itself: nobody renews it. */
+	/* If there is no room for the write, the lease expires by itself. */
 	(void)hand_over_lease(holds, WRITE_END, holds->lease, lasts_ms, now_ms);
 	holds->lease = 0;
 	holds->next_ms = now_ms;
 }
 
-/* The lease is lost: the store has forgotten it, or it was not renewed in time. */
+/* Handles a lost lease: the store has forgotten it, or it was not renewed in time. */
 static void holds_lease_lose(struct holds *holds, const struct line_problem *why, uint64_t now_ms)
 {
 	raft_assert(holds->lease != 0);
@@ -385,7 +387,7 @@ static void holds_lease_lose(struct holds *holds, const struct line_problem *why
 	holds_lose_all(holds, why);
 }
 
-/* Clients that held keys when the bridge before ended get the time of a whole lease to come back. */
+/* Renews the previous bridge's lease once, so that its clients have a whole lease period to come back. */
 static void renew_former(struct holds *holds, uint64_t now_ms)
 {
 	holds->renews_former = !hand_over_lease(holds, WRITE_RENEW, holds->former[0], HOLDS_LEASE_MS, now_ms);
@@ -423,7 +425,7 @@ static void holds_lease_turn(struct holds *holds, uint64_t now_ms)
 static uint64_t holds_lease_due_ms(const struct holds *holds)
 {
 	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
-	if (holds->lease == 0) /* there was no room to open one, if one is necessary */
+	if (holds->lease == 0) /* if a lease is needed, the session had no room for the write: retry soon */
 		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys)
 			       ? UINT64_MAX
 			       : holds->now_ms + HOLDS_AGAIN_MS;
@@ -509,7 +511,7 @@ static void look_at_key(struct holds *holds, struct held_key *key, uint64_t now_
 		  now_ms);
 }
 
-/* Hands over the write that the key needs next, or frees the key. */
+/* Submits the write that the key needs next, or frees the key. */
 static void proceed(struct holds *holds, struct held_key *key, uint64_t now_ms)
 {
 	if (key->write.busy)
@@ -551,12 +553,12 @@ static void take_key(struct holds *holds, struct held_key *key, uint64_t token)
 	deadlines_clear(&holds->deadlines, &taker->deadline);
 	taker->token = token;
 	key->holder = taker;
-	key->look = token < key->write.began; /* else no change since then can have been missed */
+	key->look = token < key->write.began; /* a watch that began after the put may have missed a change */
 	holds->stats.held++;
 	answer_stream(taker->owner, ANSWER_OK, token, NULL, 0);
 }
 
-/* Returns the first waiting hold that wants this very value. */
+/* Returns the first waiting hold that wants the value in `result`, or NULL. */
 static struct hold *find_value(const struct held_key *key, const struct kv_result *result)
 {
 	struct hold *hold;
@@ -569,12 +571,12 @@ static struct hold *find_value(const struct held_key *key, const struct kv_resul
 	return NULL;
 }
 
-/* The key is there, and not on the revision that was expected. index: of the entry that found that out. */
+/* Handles a put that did not find the expected revision. `index` is the log entry of that put. */
 static void meet_other(struct holds *holds, struct held_key *key, const struct kv_result *result, uint64_t index)
 {
 	uint64_t lease = (uint64_t)result->number;
 	if (result->revision == 0)
-		return; /* it was to be put again, and is gone */
+		return; /* the key that was to be put again is gone */
 	bool ours = lease != 0 && lease == holds->lease;
 	if (ours || holds_lease_is_former(holds, lease)) {
 		struct hold *hold = find_value(key, result);
@@ -585,7 +587,7 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 			return;
 		}
 	}
-	if (ours) { /* nobody on this host has it: what put it there was given up */
+	if (ours) { /* the key is on this host's lease without a holder: its request was given up */
 		key->drop = true;
 		key->lease = lease;
 		return;
@@ -612,7 +614,7 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 	} else if (result->status == KV_STEP_OK && valid) {
 		take_key(holds, key, result->revision);
 	} else if (result->status == KV_STEP_OK && !holds->engine->stopping) {
-		if (key->holder != NULL) /* its connection asked for the key again, and left */
+		if (key->holder != NULL) /* the holder asked for the key again, and then left */
 			end_hold(holds, key, &unsure);
 		key->drop = true;
 	} else if (result->status == KV_STEP_NOT_FOUND) {
@@ -633,7 +635,7 @@ static void take_drop(struct holds *holds, struct held_key *key, const struct ho
 {
 	const struct kv_result *result = &outcome->result;
 	struct hold *hold = key->releaser;
-	key->drop = outcome->fate == HOLDS_UNKNOWN; /* after a second drop the key is surely gone */
+	key->drop = outcome->fate == HOLDS_UNKNOWN; /* an unknown outcome is settled by dropping the key again */
 	if (hold == NULL)
 		return;
 	if (key->drop)
@@ -732,7 +734,7 @@ static bool add_hold(struct holds *holds, struct stream *stream, const struct re
 	hold->expired = request->expected == 0;
 	deadlines_set(&holds->deadlines, &hold->deadline,
 		      since_ms + (hold->expired ? holds->engine->options.timeout_ms : request->expected));
-	key->foreign = false; /* the client may come back for a key that it had, so the put is tried */
+	key->foreign = false; /* the client may be coming back for its own key, so the put is tried */
 	mark(holds, key);
 	return true;
 }
@@ -760,7 +762,7 @@ bool holds_submit(struct holds *holds, struct request *request, uint64_t since_m
 	return true;
 }
 
-/* The key is removed as soon as it is known to be in the store. */
+/* Ends the hold of a stream that leaves. A held key is deleted, unless the bridge is stopping. */
 static void leave_hold(struct holds *holds, struct hold *hold)
 {
 	struct held_key *key = hold->key;
@@ -789,17 +791,18 @@ static void on_change(void *arg, const struct kv_event *event)
 {
 	struct held_key *key = arg;
 	if (event->key_size != key->size || event->kind > KV_EVENT_EXPIRE || event->index < key->changed)
-		return; /* a transaction may change the key more than once: the last change counts */
+		return; /* an equal index passes, because a transaction may change the key more than once */
 	key->changed = event->index;
 	key->gone = event->kind != KV_EVENT_PUT;
 	if (key->gone)
 		key->foreign = false;
-	if (!key->write.busy) /* else the outcome of the write says first whose change this was */
+	if (!key->write.busy) /* a write in flight may have made this change, so its outcome is awaited */
 		judge(key->holds, key);
 	mark(key->holds, key);
 }
 
-/* The watch tells every change after the entry `index`. An earlier change may have been missed, so the key is looked at once. */
+/* Notes that the key's watch reports every change after entry `index`. An earlier change may have been missed, so the key is checked
+ * once. */
 static void on_position(void *arg, uint64_t index)
 {
 	struct held_key *key = arg;
@@ -829,7 +832,7 @@ static void open_watch(struct held_key *key)
 	key->holds->lacks_watch |= key->watch == NULL;
 }
 
-/* The changes that were missed without a watch are found by looking at the keys. */
+/* Opens the missing watches again, and checks their keys for changes that were missed. */
 static void mend_watches(struct holds *holds, uint64_t now_ms)
 {
 	struct held_key *key;
@@ -855,7 +858,7 @@ void holds_forget(struct holds *holds, uint64_t now_ms)
 		holds_lease_lose(holds, &restored, now_ms);
 	memset(holds->former, 0, sizeof holds->former);
 	TAILQ_FOREACH(key, &holds->keys, all)
-	key->changed = 0; /* indexes begin again */
+	key->changed = 0; /* the new log's indexes start over */
 }
 
 /* Turns ------------------------------------------------------------------------------------------------ */
@@ -954,7 +957,7 @@ void holds_stop(struct holds *holds, uint64_t now_ms)
 						     .text = "the bridge stops; the key is not held, ask the next one"};
 	holds_refuse_all(holds, &stopping);
 	if (holds->lease != 0)
-		holds->next_ms = now_ms; /* a whole lease for the clients to come back in */
+		holds->next_ms = now_ms; /* renew now, so that clients have a whole lease period to come back */
 }
 
 struct holds_stats holds_get_stats(const struct holds *holds)

@@ -8,11 +8,11 @@
 
 #include <sys/queue.h>
 
-#define PACED_WRITES 16u /* of a stream, after each KV_REPLY_PACE */
+#define PACED_WRITES 16u /* this many writes of a stream are paced after each KV_REPLY_PACE */
 
 TAILQ_HEAD(stream_list, stream);
 
-/* Most connections are idle most of the time, so every byte counts. */
+/* Keep this struct small, because there may be many thousands of idle connections. */
 struct stream {
 	struct engine *engine;
 	void *owner;
@@ -23,14 +23,14 @@ struct stream {
 	LIST_HEAD(, hold) holds;
 	struct watch *watch; /* of the request at the head */
 	size_t kept_bytes;
-	uint64_t room_since_ms; /* when the owner last had room again: the time of no request begins earlier */
+	uint64_t room_since_ms; /* when the owner last got room for answers again; no request's timeout starts earlier */
 	uint32_t estimate;	/* the expected size of a value; 0: no value was read yet */
 	uint16_t n_requests;
 	uint16_t n_writes, n_reads, n_stale; /* unanswered; stale reads count in n_reads, too */
 	uint16_t n_reads_sent;
 	uint8_t paced;	  /* this many of its next writes are paced */
 	bool rewound;	  /* `next` was sent before, and waits until it is the head */
-	bool exclusive;	  /* a request is unanswered that nothing may follow yet: a hold, or a write in several steps */
+	bool exclusive;	  /* later requests wait, because a hold or a write in several rounds is unanswered */
 	bool lacked_room; /* `next` waited because the owner had no room */
 };
 
@@ -40,7 +40,7 @@ struct engine {
 	struct session *session;
 	struct watches *watches;
 	struct holds *holds; /* NULL: nobody has held a key yet */
-	uint64_t now_ms;     /* as the owner said last */
+	uint64_t now_ms;     /* the time that the owner passed in last */
 	bool stopping;
 	bool wants_leader;
 
@@ -51,10 +51,10 @@ struct engine {
 	uint64_t pace_ms;	      /* no paced write is sent before this time */
 	uint64_t unpaced_ms;	      /* when a stream that is not paced last sent a request */
 	size_t kept_bytes;
-	uint32_t estimate; /* as in struct stream, of all streams */
+	uint32_t estimate; /* the expected size of a value, over all streams */
 };
 
-/* Follows the sizes of values: the estimate grows at once, and fades slowly. It never returns to 0, which means "not known". */
+/* Updates an estimate of value sizes, which grows at once and fades slowly. It never returns to 0, which means "not known". */
 static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
 {
 	uint32_t faded = *estimate - *estimate / fading;
@@ -63,9 +63,9 @@ static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
 
 /* engine.c -------------------------------------------------------------------------------------------- */
 
-/* request->answer is set. A read is asked again if its answer cannot be handed out now. */
+/* Takes the answer that is set in request->answer. A read is asked again if its answer cannot be handed out now. */
 void stream_take_answer(struct request *request, const uint8_t *data, uint32_t size);
-/* The write has no number. It waits in its stream again, and so do all requests after it. */
+/* Moves a write without a sequence number from the session back to its stream, together with all later requests of that stream. */
 void stream_take_back(struct request *write);
 void stream_give_up(struct stream *stream); /* ends all its requests without an answer */
 
@@ -75,10 +75,11 @@ struct session *session_new(struct engine *engine); /* NULL: no memory */
 void session_free(struct session *session);	    /* NULL is fine */
 bool session_has_room(const struct session *session);
 bool session_has_room_for_values(const struct session *session); /* for a write that returns stored values */
-/* Takes a write, a read or a status request that was read at read_ms. stream_take_answer or holds_written follows. False: no memory. */
+/* Takes a write, a read or a status request that arrived at read_ms. Its answer goes to stream_take_answer or holds_written. Returns
+ * false without memory. */
 bool session_submit(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 	__attribute__((warn_unused_result));
-/* When the time of a write would begin that was read at read_ms, and submitted now. */
+/* Returns when the timeout would start for a write that arrived at read_ms and is submitted now. */
 uint64_t session_write_begins_ms(const struct session *session, uint64_t read_ms, uint64_t now_ms);
 /* Forgets an unanswered read, or a write without a number, as if it had not been submitted. */
 void session_withdraw(struct session *session, struct request *request);
@@ -94,13 +95,13 @@ struct holds *holds_new(struct engine *engine); /* NULL: no memory */
 void holds_free(struct holds *holds);		/* NULL is fine */
 /* Takes the hold or release at the head of its stream. The answer comes in a later call. False: no memory, or too many holds. */
 bool holds_submit(struct holds *holds, struct request *request, uint64_t since_ms);
-void holds_leave(struct holds *holds, struct stream *stream); /* the stream's keys are released */
-/* The answer to a write with `own`. LINE_E_UNKNOWN means that the write was applied, or never will be. */
+void holds_leave(struct holds *holds, struct stream *stream); /* releases the stream's keys */
+/* Takes the answer to a write that holds.c submitted. LINE_E_UNKNOWN means that the write was applied already, or never will be. */
 void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
-void holds_forget(struct holds *holds, uint64_t now_ms); /* the cluster was restored or founded anew */
+void holds_forget(struct holds *holds, uint64_t now_ms); /* call when the cluster was restored or founded again */
 void holds_turn(struct holds *holds, uint64_t now_ms);
 uint64_t holds_due_ms(const struct holds *holds);
-void holds_stop(struct holds *holds, uint64_t now_ms); /* as engine_stop */
+void holds_stop(struct holds *holds, uint64_t now_ms); /* see engine_stop */
 struct holds_stats holds_get_stats(const struct holds *holds);
 
 #endif

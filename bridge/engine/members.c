@@ -1,4 +1,3 @@
-/* See members.h. */
 #include "bridge/engine/members.h"
 
 #include "daemon/base/assert.h"
@@ -10,14 +9,14 @@
 
 #define PACE_MS_MIN 5u
 #define PACE_MS_MAX 50u	       /* between two rounds of questions, when a request waits for a leader */
-#define PACE_IDLE_MS_MAX 1000u /* between two rounds, when no request waits */
-#define MISSED_MS 3000u	       /* without a leader for this long, the journal says why */
+#define PACE_IDLE_MS_MAX 1000u /* between two rounds of questions, when no request waits */
+#define MISSED_MS 3000u	       /* after this time without a leader, the journal says why */
 #define WITHOUT_DATA_MS 1000u  /* a member that lacks the data is asked again after this long */
 #define ASK_MS 500u	       /* the shortest time between two questions for the membership */
-#define ASK_AGAIN_MS 5000u     /* the longest such time: nobody reports a member that joins */
+#define ASK_AGAIN_MS 5000u     /* the longest time between two questions for the membership, because joins are not announced */
 #define OTHERS_MS 2000u	       /* after this time without any answer, other endpoints are tried */
-#define UNANSWERED_MAX 3u      /* questions to one member, so that the queue of a stopped member does not fill */
-#define UNANSWERED_MS 1000u    /* after this time, one more question is sent */
+#define UNANSWERED_MAX 3u      /* unanswered questions to one member, so that a stopped member's queue does not fill */
+#define UNANSWERED_MS 1000u    /* after this time, one question beyond UNANSWERED_MAX is sent */
 /* A claim of a lower term is believed after this time without any leader: the cluster may have been founded again. Until then the claim may
  * come from a leader that was paused and does not know that it was replaced. */
 #define LOWER_TERM_MS 1000u
@@ -32,7 +31,7 @@ struct leader_search {
 	uint64_t term; /* of the newest leader that was known */
 	uint64_t lost_ms;  /* when the last leader was denied */
 	uint64_t round_ms; /* when the last round of questions began */
-	uint64_t pace_ms;  /* from that round to the next one */
+	uint64_t pace_ms;  /* from the last round to the next */
 	struct {
 		uint64_t asked_ms;
 		unsigned unanswered;
@@ -43,9 +42,9 @@ struct member {
 	uint64_t id; /* 0: the number is free */
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	struct kv_frame frame;	  /* requests that were added and not sent yet */
-	uint64_t sent_ms;	  /* when the first frame since the last receipt was sent; 0: none was */
-	uint64_t follows;	  /* the leader that it named last, 0: none */
-	uint64_t without_data_ms; /* when it said last that it has not received the data; 0: never */
+	uint64_t sent_ms;	  /* when the first frame after the member's last reply was sent; 0: it owes no reply */
+	uint64_t follows;	  /* the leader that the member named last; 0: none */
+	uint64_t without_data_ms; /* when the member last said that it has not received the data; 0: never */
 	uint64_t connection;	  /* counts the connections to the member */
 	bool up;
 	bool refused; /* the last connection failed because of keys */
@@ -63,22 +62,22 @@ struct members {
 	bool leaderless_logged;
 
 	/* Who belongs to the cluster */
-	struct kv_membership file;  /* of the configuration: ids and endpoints for clients */
-	struct kv_membership known; /* as the members told last, in this process or an earlier one */
-	struct kv_membership heard; /* for members_follow, if has_heard */
+	struct kv_membership file;  /* from the configuration file: ids and endpoints for clients */
+	struct kv_membership known; /* the last membership that members reported, to this process or an earlier process */
+	struct kv_membership heard; /* waits for members_follow; valid if has_heard */
 	bool has_heard;
 	int heard_from;
-	uint64_t index;	    /* of the membership that is followed; 0: the file's */
+	uint64_t index;	    /* the log index of the membership in use; 0: the configuration file is in use */
 	uint64_t asked_ms;  /* when the membership was asked for last */
 	bool wanted;	    /* the membership should be asked for soon */
-	bool partial;	    /* a member could not be connected to; that is tried again with the next membership */
+	bool partial;	    /* a connection could not be opened; it is retried with the next membership */
 	bool lacks_keys;    /* a member could not be connected to because this host has no keys */
 	bool uses_known;    /* the connections are to `known`, not to `file` */
 	bool file_is_new;   /* the configuration file has changed, and its members were not tried yet */
 	uint64_t news_ms;   /* when anything was last received, or other members were tried */
-	uint64_t founding;  /* changes when the members turn out to be of another founding of the cluster */
-	uint64_t confirmed; /* the last generation whose leader has told the membership */
-	struct kv_membership confirmed_by; /* the membership that this leader told */
+	uint64_t founding;  /* see members_founding */
+	uint64_t confirmed; /* the last generation whose leader has reported the membership */
+	struct kv_membership confirmed_by; /* the membership that the leader of `confirmed` reported */
 
 	unsigned n;
 	struct member members[RAFT_MEMBERS_MAX];
@@ -114,11 +113,11 @@ static uint64_t leader_search_due_ms(const struct leader_search *search)
 	return search->round_ms + search->pace_ms;
 }
 
-/* Without a leader all members are asked in rounds, which become rarer until they are `pace_max_ms` apart. True: a round begins. */
+/* Returns true if a round of questions to all members is due. The interval between rounds doubles up to `pace_max_ms`. */
 static bool leader_search_begin_round(struct leader_search *search, uint64_t pace_max_ms, uint64_t now_ms)
 {
 	if (search->pace_ms > pace_max_ms)
-		search->pace_ms = PACE_MS_MIN; /* somebody has begun to wait */
+		search->pace_ms = PACE_MS_MIN; /* a request has begun to wait for a leader */
 	if (now_ms < leader_search_due_ms(search))
 		return false;
 	search->round_ms = now_ms;
@@ -155,7 +154,7 @@ static void leader_search_forget(struct leader_search *search, unsigned member, 
 	leader_search_deny(search, member, now_ms);
 }
 
-/* Takes a member's answer to KV_REQUEST_LEADER. True: the member is the leader from now on, and was not before. */
+/* Takes a member's answer to KV_REQUEST_LEADER. Returns true if that makes the member the new leader. */
 static bool leader_search_take(struct leader_search *search, unsigned member, const struct kv_answer_body *answer,
 			       uint64_t now_ms)
 {
@@ -411,13 +410,13 @@ static void note_new_leader(struct members *members, uint64_t term_before)
 	const struct member *leader = &members->members[members->search.leader];
 	struct engine_note fields = {.term = members->search.term, .leader = leader->id, .peer = leader->id};
 	if (members->search.term < term_before)
-		members->index = 0;	 /* of a log that is no more */
-	if (!members->leaderless_logged) /* else members_tick says it */
+		members->index = 0;	 /* the index belongs to the log of a former cluster */
+	if (!members->leaderless_logged) /* otherwise note_leader logs the new leader */
 		members_log(members, 6, "leader-found", &fields, "member %llu leads in term %llu",
 			    (unsigned long long)leader->id, (unsigned long long)members->search.term);
 	members->generation++;
 	members->wanted = true;
-	members->asked_ms = 0; /* at once: it is not confirmed before */
+	members->asked_ms = 0; /* ask at once, because writes wait for the membership */
 }
 
 static void take_claim(struct members *members, unsigned k, const struct kv_answer_body *answer, uint64_t now_ms)
@@ -486,7 +485,7 @@ static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *l
 	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* cut when too long */
 }
 
-/* The other members hear their leader, and this bridge is connected to it but gets no answer. */
+/* Returns true if other members follow a leader that this bridge is connected to, but that does not answer the bridge. */
 static bool is_stuck_to_leader(const struct members *members, uint64_t now_ms)
 {
 	for (unsigned k = 0; k < members->n; k++) {
@@ -526,7 +525,7 @@ static void explain(const struct members *members, uint64_t now_ms, char text[TE
 		add_text(text, &len, ". If this follows large writes, large packets get lost on the way there (MTU)");
 }
 
-/* Says once that there is no leader, and once that there is one again. */
+/* Logs once that there is no leader, and once that there is a leader again. */
 static void note_leader(struct members *members, int leader, uint64_t now_ms)
 {
 	char why[TEXT_MAX];
@@ -552,8 +551,8 @@ static void note_leader(struct members *members, int leader, uint64_t now_ms)
 
 /* Who belongs to the cluster --------------------------------------------------------------------------- */
 
-/* The log decides. Until a member has told it, the members of the configuration file are tried, and in turn with them those that were
- * remembered: either may be out of date. */
+/* The log decides who the members are. Until a member has answered, the configured and the remembered members are tried alternately,
+ * because either list may be out of date. */
 
 static bool is_open(const struct members *members, uint64_t id)
 {
@@ -563,7 +562,7 @@ static bool is_open(const struct members *members, uint64_t id)
 	return false;
 }
 
-/* Connects to these members and to no others. 0, or the last negative errno: not to all of them. */
+/* Connects to these members and disconnects from the rest. Returns 0, or the negative errno of the last connection that failed. */
 static int connect_to(struct members *members, const struct kv_membership *membership, bool quiet, uint64_t now_ms)
 {
 	int result = 0;
@@ -586,7 +585,7 @@ static int connect_to(struct members *members, const struct kv_membership *membe
 		int r = open_member(members, member);
 		if (r < 0)
 			result = r;
-		if (r < 0 && r != -ENOKEY && !members->partial) /* said once; missing keys are the owner's to report */
+		if (r < 0 && r != -ENOKEY && !members->partial) /* logged once; the owner reports missing keys */
 			members_log(members, 3, "member-unreachable", NULL,
 				    "cannot connect to member %llu at %s: %s; trying again",
 				    (unsigned long long)member->id, member->client, strerror(-r));
@@ -598,7 +597,7 @@ static int connect_to(struct members *members, const struct kv_membership *membe
 	return result;
 }
 
-/* The file and the memory -------------------------------------------------------------------------------- */
+/* The configured and the remembered members ---------------------------------------------------------- */
 
 void members_configure(struct members *members, const struct kv_membership *configured)
 {
@@ -606,24 +605,24 @@ void members_configure(struct members *members, const struct kv_membership *conf
 	members->file_is_new = true;
 }
 
-/* Nobody answers: the file may name members that are gone, or the members may have moved since they were heard. */
+/* Switches between the configured and the remembered members when nobody answers, because either list may be out of date. */
 static void try_others(struct members *members, uint64_t now_ms)
 {
 	if (members->news_ms == 0)
-		members->news_ms = now_ms; /* the start */
+		members->news_ms = now_ms; /* this is the first call */
 	if ((members->known.count == 0 && !members->file_is_new) || now_ms < members->news_ms + OTHERS_MS)
 		return;
 	members->news_ms = now_ms;
 	members->uses_known = !members->uses_known && !members->file_is_new;
 	members->file_is_new = false;
-	members->index = 0; /* whatever one of them tells is followed */
+	members->index = 0; /* follow any membership that these members report */
 	members->partial =
 		connect_to(members, members->uses_known ? &members->known : &members->file, true, now_ms) < 0;
 }
 
 /* What the members tell ---------------------------------------------------------------------------------- */
 
-/* A change adds or removes one member; all of a cluster that was founded anew are others, whatever their ids. */
+/* Returns true if the memberships share a member. In a cluster that was founded again, every member has a new incarnation. */
 static bool is_same_cluster(const struct kv_membership *before, const struct kv_membership *now)
 {
 	for (uint32_t k = 0; k < now->count; k++) {
@@ -631,7 +630,7 @@ static bool is_same_cluster(const struct kv_membership *before, const struct kv_
 		if (member != NULL && member->incarnation == now->members[k].incarnation)
 			return true;
 	}
-	return before->index == 0; /* nothing is known */
+	return before->index == 0; /* no earlier membership is known */
 }
 
 static void confirm(struct members *members)
@@ -687,11 +686,11 @@ static void take_membership(struct members *members, unsigned k, const struct kv
 	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &heard) ||
 	    heard.count == 0) {
 		if (members->search.leader == (int)k)
-			members->confirmed = members->generation; /* it is too old to tell */
+			members->confirmed = members->generation; /* the leader's release does not know this question */
 		return;
 	}
 	if (members->has_heard && members->heard_from == members->search.leader)
-		return; /* the leader's word counts */
+		return; /* the leader's answer takes precedence */
 	members->heard = heard;
 	members->heard_from = (int)k;
 	members->has_heard = true;
@@ -723,7 +722,8 @@ static uint64_t membership_due_ms(const struct members *members)
 	return members->asked_ms + (members->wanted ? ASK_MS : ASK_AGAIN_MS);
 }
 
-/* Asks the leader, or when there is none that answers everybody: the leader may be one that is not known here. */
+/* Asks the leader for the membership. Without a leader all members are asked, because the leader may be a member that this bridge does
+ * not know. */
 static void ask_membership(struct members *members, int leader, uint64_t now_ms)
 {
 	members->wanted |= leader == MEMBERS_NONE || !members_is_confirmed(members);

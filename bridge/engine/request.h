@@ -24,47 +24,47 @@ struct key_space;
 
 struct request {
 	struct request *next;	 /* in its stream */
-	struct stream *stream;	 /* NULL: its connection is gone, or needs no answer any more */
+	struct stream *stream;	 /* NULL: the connection is gone, or needs no answer any more */
 	struct holds_write *own; /* set for the writes of holds.c, which have no stream and no deadline */
 	union {
 		struct window_write write;
 		struct { /* of reads and status requests */
 			TAILQ_ENTRY(request) entry;
-			uint64_t id;		/* of the copy in flight; 0: none is */
+			uint64_t id;		/* of the copy in flight; 0: no copy is in flight */
 			uint32_t expected_size; /* of the answer, judged by earlier answers */
 			uint16_t slot;		/* in the session's table */
-			uint8_t member;		/* to which the last copy went */
+			uint8_t member;		/* the member that got the last copy */
 			uint8_t cause;		/* the last refusal, enum kv_answer */
-			uint32_t copies;	/* sent, and not known to be refused */
+			uint32_t copies;	/* the copies that were sent, and are not known to be refused */
 		};
 	};
 	struct deadline deadline; /* set while the request is in the session and unanswered */
-	uint64_t since_ms;	  /* when its time began; at first, when it was read */
+	uint64_t since_ms;	  /* when the request arrived; once it is submitted, when its timeout started */
 	uint64_t expected;	  /* as in struct request_call */
-	uint64_t number;	  /* of the answer */
-	uint64_t total;		  /* of a request that repeats: the keys that it has deleted */
+	uint64_t number;	  /* the revision in the answer */
+	uint64_t total;		  /* the keys that a repeating request has deleted so far */
 	struct line_problem problem;
-	uint8_t *kept; /* the data of an answer that waits for its turn; from the pool */
+	uint8_t *kept; /* the data of an answer that waits for earlier answers; from the pool */
 	uint32_t kept_size, kept_capacity;
 	uint32_t key_hash;   /* for rule 4 of engine.c; 0: not computed yet */
 	uint32_t asked_size; /* of the value, the steps or the range, in bytes[] after the key */
-	uint32_t value_size; /* how many of these bytes are sent: 0 once the write was made to do nothing */
+	uint32_t value_size; /* the part of asked_size that is sent: 0 once the write is replaced by a no-op */
 	uint32_t notes_size; /* of the codec's notes, which end bytes[] */
 	uint32_t capacity;   /* of this object, for the pool */
-	uint32_t timeout_ms; /* as in struct request_call, like the next five */
+	uint32_t timeout_ms; /* this field and the next five are as in struct request_call */
 	uint8_t kind, operation, type, form;
 	bool repeats;
 	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
 	bool returns; /* the write's answer has stored values, which the members keep until it is acknowledged */
 	bool urgent;  /* the write goes before all writes that wait */
-	bool paced;   /* the write was sent as one of those that go one at a time */
+	bool paced;   /* the write was sent under pacing: see engine.c */
 	bool in_session;
 	bool over_quota;    /* the write was refused because of a quota, not because the store is full */
 	bool lacks_time;    /* the write was refused because the cluster's time is provisional */
 	bool again;	    /* the stream asks for this read again */
-	bool follows_write; /* a write of its stream was unanswered when the request came */
-	bool aged;	    /* requests of its kind were failing when its turn came, so its time began earlier */
+	bool follows_write; /* a write of its stream was unanswered when this request arrived */
+	bool aged;	    /* the timeout started before the request was submitted, because requests of its kind were failing */
 	uint8_t bytes[];
 };
 TAILQ_HEAD(request_list, request);
@@ -78,7 +78,8 @@ static inline struct request *request_of_deadline(struct deadline *deadline)
 	return (struct request *)(void *)((uint8_t *)deadline - offsetof(struct request, deadline));
 }
 
-/* Copies all that the call points to, and adds the prefix to its keys. key_space_allows has allowed the call. NULL: no memory. */
+/* Copies the call with all its data, and adds the prefix to its keys. The call must have passed key_space_allows. Returns NULL without
+ * memory. */
 struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space);
 
 /* The request's answer, for its connection's codec. */
@@ -108,11 +109,11 @@ static inline void request_release(struct pool *pool, struct request *request)
 	pool_put(pool, request, request->capacity);
 }
 
-/* Ids of requests to members: three bits say what it is. */
+/* The top three bits of the id of a request to a member are its type. The comments describe the other bits. */
 enum request_id_type {
 	ID_MEMBERS = 0,	 /* questions of members.c */
-	ID_REGISTER = 1, /* the rest: generation of the session */
-	ID_WRITE = 2,	 /* generation of the session (5 bits), epoch (12), sequence (44) */
+	ID_REGISTER = 1, /* incarnation of the session */
+	ID_WRITE = 2,	 /* incarnation of the session (5 bits), epoch (12), sequence (44) */
 	ID_READ = 3,	 /* counter (45 bits), slot (16) */
 	ID_STATUS = 4,	 /* number of the round */
 	ID_WATCH = 5,	 /* counter, slot (8): watch.h */

@@ -1,6 +1,6 @@
 /*
- * Everything between the streams and the members: the one session in which all writes go, the reads that wait, deadlines, and repetition.
- * In the order of a request: it is submitted and answered; deadlines; status; repetition; replies of members; sending; the turn.
+ * The session carries requests from the streams to the members and back. It numbers the writes, queues the reads, keeps deadlines, and
+ * retries. The sections are: submitting and answering, deadlines, status, retries, replies of members, sending, the turn.
  */
 #include "bridge/engine/internal.h"
 
@@ -11,22 +11,22 @@
 #include <stdio.h>
 #include <string.h>
 
-#define HOLD_MS_MIN 5u /* after a rejection that says "try again" */
+#define HOLD_MS_MIN 5u /* the first pause after a rejection that says "try again" */
 #define HOLD_MS_MAX 50u
-#define RESEND_MS_MIN 1000u /* without any progress, answers must have been lost */
+#define RESEND_MS_MIN 1000u /* after this time without progress, answers count as lost */
 #define RESEND_MS_MAX 8000u
-#define CAUSE_STORE_FULL KV_ANSWERS /* KV_ANSWER_DISK_FULL, but it is the store that is full */
+#define CAUSE_STORE_FULL KV_ANSWERS /* a KV_ANSWER_DISK_FULL that means a full store */
 
-#define READS_MAX 65536u			 /* that wait; a slot number is 16 bits of an id */
+#define READS_MAX 65536u			 /* waiting reads; the slot number has 16 bits in a read's id */
 #define READS_EXPECTED_MAX (64u * 1024u * 1024u) /* bytes of the answers to reads in flight; one more read may follow */
 #define STATUS_WAIT_MS 500u
 #define STATUS_TEXT_MAX (RAFT_MEMBERS_MAX * 512u)
 
-/* What became of the last requests of a kind. */
+/* How the recent requests of one kind have ended: writes, reads or stale reads. */
 struct record {
-	uint64_t worked_ms; /* when a request was last done */
-	uint8_t refusal;    /* the last refusal since then, enum kv_answer; 0: none */
-	bool failed;	    /* a request has failed since then, and since the leader was found */
+	uint64_t worked_ms; /* when a request last succeeded */
+	uint8_t refusal;    /* the last refusal since worked_ms, enum kv_answer; 0: none */
+	bool failed;	    /* a request has failed since worked_ms, under the present leader */
 };
 
 /* Finds a read by the id of its last copy. */
@@ -34,23 +34,23 @@ struct read_table {
 	struct request **slots;
 	uint16_t *free; /* the numbers of the n_free slots that are empty */
 	uint32_t capacity, n_free;
-	uint64_t counter; /* of copies sent */
+	uint64_t counter; /* counts the copies that were sent */
 };
 
 struct read_queue {
 	struct request_list all; /* the oldest first */
 	struct request *cursor;	 /* the first read that may have to be sent; NULL: none */
-	unsigned member;	 /* to which the last copy went */
+	unsigned member;	 /* the member that got the last copy */
 	uint64_t n_in_flight;
 	uint64_t expected_bytes; /* of the answers to the reads in flight */
-	uint64_t progress_ms; /* when the oldest read was last answered, or sent after a time with nothing in flight */
+	uint64_t progress_ms; /* when the oldest read was last answered, or when a read was sent with nothing in flight */
 	uint64_t hold_until_ms;
 	uint64_t pace_ms;   /* the pause after the next refusal */
 	uint64_t resend_ms; /* after this time without progress, all reads are sent again */
 	struct record record;
 };
 
-/* `status` asks every member and waits for a moment. All requests that come meanwhile share the answer. */
+/* A round of `status` asks every member and waits up to STATUS_WAIT_MS. All status requests that arrive meanwhile share its answer. */
 struct status {
 	struct request_list waiting; /* empty: no round is under way */
 	uint64_t round, deadline_ms;
@@ -59,10 +59,10 @@ struct status {
 };
 
 enum session_loss {
-	SESSION_KNOWN,	 /* by the members, as far as this process knows */
-	SESSION_EXPIRED, /* the members have forgotten it */
-	SESSION_BROKEN,	 /* the members' idea of it is not one that this process ever had */
-	SESSION_FOREIGN, /* the cluster was founded, restored or recovered since */
+	SESSION_KNOWN,	 /* the members know the session, as far as this process can tell */
+	SESSION_EXPIRED, /* the members have forgotten the session */
+	SESSION_BROKEN,	 /* the members' record of the session contradicts this process */
+	SESSION_FOREIGN, /* the cluster was founded again, restored or recovered */
 };
 
 struct session {
@@ -74,23 +74,23 @@ struct session {
 	char denied[384];	  /* why a member has refused the key of this host, in its own words */
 
 	uint64_t id;	      /* of the session in the store, 0: none */
-	uint64_t incarnation; /* of the session in this process: ids from an earlier one do not count */
+	uint64_t incarnation; /* counts the sessions of this process; replies for an earlier session are ignored */
 	uint64_t nonce;
-	bool plain;		/* the members take no nonce yet: the session is registered without */
+	bool plain;		/* the members accept no nonce yet, so the session is registered without a nonce */
 	uint64_t registered_ms; /* when the unanswered KV_REGISTER was sent; 0: none is in flight */
 	uint8_t lost;		/* enum session_loss. A lost session sends nothing until its last answer is in */
 
 	struct window window;
 	uint64_t write_progress_ms;
 	uint64_t write_hold_until_ms;
-	uint64_t yielding;	 /* the number of a refused write that is to make way for other streams; 0: none */
-	uint64_t muted_until_ms; /* the cluster has refused a message: until then, new writes carry none */
+	uint64_t yielding;	 /* the sequence number of a refused write that should let other streams pass; 0: none */
+	uint64_t muted_until_ms; /* until this time new writes publish nothing, because the cluster has refused a message */
 	uint64_t write_pace_ms;
 	uint64_t write_resend_ms;
 	struct record write_record;
 	uint32_t n_returning;	 /* unanswered writes that return stored values */
 	uint32_t returned_bytes; /* the expected size of their answers; 0: no such answer came yet */
-	uint64_t send_again_ms;	 /* a frame could not be handed over; 0: none */
+	uint64_t send_again_ms;	 /* when to retry after a frame could not be sent; 0: no retry is due */
 
 	struct deadlines deadlines; /* one deadline for each unanswered request */
 	struct read_table table;
@@ -100,7 +100,8 @@ struct session {
 	struct session_counters counters;
 };
 
-/* Limits for writes in flight that return stored values. Four bridges with 16 results of 1 MiB fill the 64 MiB that members keep of them. */
+/* Limits for writes in flight that return stored values. Four bridges with 16 results of 1 MiB fill the 64 MiB that members keep for
+ * results. */
 #define RETURNING_MIN 16u
 #define RETURNING_BYTES_EXPECTED (16u * 1024u * 1024u)
 
@@ -139,7 +140,7 @@ static bool is_question(const struct request *read)
 	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE;
 }
 
-/* The read's copy is not in flight any more. */
+/* Stops counting the read as in flight. */
 static void land(struct read_queue *queue, struct request *request)
 {
 	if (request->id == 0)
@@ -164,7 +165,7 @@ static void remove_read(struct session *session, struct request *request)
 	TAILQ_REMOVE(&queue->all, request, entry);
 }
 
-/* The reads that went to this member, or with MEMBERS_NONE all reads, are to be sent again. */
+/* Marks the reads that went to this member to be sent again. MEMBERS_NONE marks all reads. */
 static void reads_restart(struct read_queue *queue, int member)
 {
 	queue->cursor = TAILQ_FIRST(&queue->all);
@@ -200,7 +201,7 @@ struct session *session_new(struct engine *engine)
 	return session;
 }
 
-/* The session is through with the request, which is freed unless its stream still holds it. */
+/* Takes the request out of the session, and frees it unless its stream still holds it. */
 static void session_end(struct session *session, struct request *request)
 {
 	raft_assert(request->in_session);
@@ -208,7 +209,7 @@ static void session_end(struct session *session, struct request *request)
 	request_release(session->engine->options.pool, request);
 }
 
-/* The streams are gone, and their reads with them. */
+/* The streams must have been freed, which has withdrawn their reads. */
 void session_free(struct session *session)
 {
 	struct window_write *write;
@@ -251,8 +252,8 @@ static uint64_t timeout_of(const struct session *session, const struct request *
 	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
 }
 
-/* A request that waited for others of its connection gets all its time when its turn comes. But while requests of its kind fail, its time runs
- * from when it was read. So a pipeline fails at once, and not one request after another. */
+/* Returns when a request's timeout starts: normally now, when it is submitted. While requests of its kind fail, the timeout starts at
+ * its arrival, so that a whole pipeline fails at once. */
 static uint64_t begins_ms(const struct session *session, enum request_kind kind, const struct record *record,
 			  uint64_t read_ms, uint64_t now_ms)
 {
@@ -384,7 +385,7 @@ static void session_answer_store_full(struct session *session, struct request *r
 				       "raise store_max in raft.conf");
 }
 
-/* Why the leader could not do what was asked; the text lives as long as the session. */
+/* Returns the error text for a request that no leader served. The text lives as long as the session. */
 static const char *no_leader_text(struct session *session, bool writes)
 {
 	uint64_t id;
@@ -405,7 +406,7 @@ static const char *no_leader_text(struct session *session, bool writes)
 	return text;
 }
 
-/* The problem that a request ends with whose last rejection was `cause` (enum kv_answer, 0: there was none). */
+/* Answers a failed request with the error for `cause`, its last rejection (enum kv_answer; 0: none). */
 static void answer_failure(struct session *session, struct request *request, uint8_t cause)
 {
 	bool writes = request->kind == REQUEST_WRITE;
@@ -451,15 +452,15 @@ static void make_nothing(struct request *request)
 	request->value_size = 0;
 }
 
-/* The write is refused, and an earlier copy of it may have been applied. A command that does nothing takes its place: the answer
- * to that is the answer to the earlier copy, if there was one. */
+/* Replaces a refused write, of which an earlier copy may have been applied, by a no-op. If a copy was applied, the members answer the
+ * no-op with that copy's result. */
 static void session_probe_write(struct session *session, struct request *request)
 {
 	make_nothing(request);
 	window_shrink(&session->window, &request->write, KV_COMMAND_HEADER_SIZE);
 }
 
-/* The write has failed, but its number must be used: a command that does nothing takes its place. */
+/* Replaces a failed write by a no-op, because its sequence number must be used. */
 static void session_void(struct session *session, struct request *request)
 {
 	raft_assert(request->write.copies == 0);
@@ -472,8 +473,8 @@ static const char unknown_text[] = "no answer within request_timeout_ms; the wri
 
 /* Deadlines -------------------------------------------------------------------------------------------- */
 
-/* Returns the cause of a failure. A request that was never refused itself fails for the reason that the leader gave for others of its kind,
- * or because too many others were before it. */
+/* Returns the cause of a failure. A request that was never refused itself gets the leader's last refusal of its kind. If other requests
+ * succeed meanwhile, the cause is "busy". */
 static uint8_t note_failure(const struct session *session, struct record *record, uint8_t cause, uint64_t now_ms)
 {
 	record->failed = true;
@@ -483,8 +484,8 @@ static uint8_t note_failure(const struct session *session, struct record *record
 	return record->refusal == 0 && others_work ? KV_ANSWER_BUSY : record->refusal;
 }
 
-/* The write's time is over, or it will not be accepted: answers its client by what is known of its copies. cause: enum kv_answer or
- * CAUSE_STORE_FULL, 0: none is known. */
+/* Fails a write that has timed out or will not be accepted. The answer depends on whether a copy may have been applied. `cause` is an
+ * enum kv_answer, CAUSE_STORE_FULL, or 0 if unknown. */
 static void session_fail_write(struct session *session, struct request *request, uint8_t cause)
 {
 	switch (window_expire(&session->window, &request->write)) {
@@ -502,7 +503,7 @@ static void session_fail_write(struct session *session, struct request *request,
 	}
 }
 
-/* A request whose time began before its turn gets all its time again when requests of its kind work again. */
+/* Extends the deadline of an `aged` request to a full timeout if requests of its kind succeed again. Returns true if it did. */
 static bool has_more_time(struct session *session, struct request *request, const struct record *record,
 			  uint64_t answer_ms)
 {
@@ -514,7 +515,7 @@ static bool has_more_time(struct session *session, struct request *request, cons
 	return true;
 }
 
-/* The earliest time for an answer to the next copy. A write whose deadline is earlier is not sent again. */
+/* Returns the earliest time for an answer to the next copy of a write. A write whose deadline is earlier is not sent again. */
 static uint64_t session_next_answer_ms(const struct session *session, uint64_t now_ms)
 {
 	return now_ms < session->write_hold_until_ms ? session->write_hold_until_ms + session->write_pace_ms : now_ms;
@@ -568,7 +569,7 @@ static void submit_status(struct session *session, struct request *request, uint
 	memset(status->answered, 0, sizeof status->answered);
 	for (unsigned k = 0; k < members_count(session->members); k++)
 		if (members_id(session->members, k) !=
-		    0) /* a member that cannot be asked is shown as unreachable, or silent */
+		    0) /* a member that cannot be asked is shown as unreachable or silent */
 			(void)members_ask(session->members, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS,
 					  NULL, 0, now_ms);
 }
@@ -603,7 +604,7 @@ static size_t status_write(const struct status *status, const struct members *me
 	return len + 3;
 }
 
-/* The facts of the leader, or of the member that has applied most. NULL: no member has answered. */
+/* Returns the status of the leader, or else of the member that has applied most. Returns NULL if no member has answered. */
 static const struct kv_member_status *status_newest(const struct status *status)
 {
 	const struct kv_member_status *newest = NULL;
@@ -659,7 +660,7 @@ static void session_restart_writes(struct session *session, uint64_t now_ms)
 	session->counters.restarts++;
 }
 
-/* All writes are to be sent again, after a while. */
+/* Schedules all unanswered writes to be sent again after a pause. */
 static void session_hold_writes(struct session *session, uint64_t now_ms)
 {
 	session_restart_writes(session, now_ms);
@@ -667,13 +668,14 @@ static void session_hold_writes(struct session *session, uint64_t now_ms)
 	double_up(&session->write_pace_ms, HOLD_MS_MAX);
 }
 
-/* Once no write from the yielding one on can be in a log, the writes of paced streams return to these, and the others go without a pause. */
+/* Lets other streams pass the yielding write. Once neither that write nor a later write can be in a log, the writes of paced streams
+ * return to their streams. The remaining writes are then sent without a pause. */
 static void make_way(struct session *session, uint64_t now_ms)
 {
 	struct window *window = &session->window;
 	struct window_write *write, *kept = NULL;
 	if (now_ms >= session->write_hold_until_ms)
-		session->yielding = 0; /* the write is sent again, and a next refusal is the next chance */
+		session->yielding = 0; /* the write is being sent again; its next refusal starts a new attempt */
 	if (session->yielding == 0)
 		return;
 	while ((write = window_give_back(window)) != NULL)
@@ -690,8 +692,8 @@ static void make_way(struct session *session, uint64_t now_ms)
 	}
 }
 
-/* The session is lost, or its numbers are used up. Its writes move to a new session. Writes that may have been applied in the old one are
- * answered with "unknown". */
+/* Moves the writes to a new session, because the old session is lost or has no numbers left. Writes that may have been applied in the
+ * old session are answered with "unknown". */
 static void leave_session(struct session *session, uint64_t now_ms)
 {
 	struct window_write *write;
@@ -722,7 +724,7 @@ static void leave_session(struct session *session, uint64_t now_ms)
 		holds_forget(session->engine->holds, now_ms);
 }
 
-/* In another founding of the cluster the session's number may be another bridge's, or will be. */
+/* Leaves the session if the cluster was founded again, because another bridge may get the same session number there. */
 static void check_founding(struct session *session, uint64_t now_ms)
 {
 	if (session->founding == members_founding(session->members))
@@ -788,20 +790,20 @@ static void check_stale_progress(struct session *session, uint64_t now_ms)
 	while (oldest->id == 0)
 		oldest = TAILQ_NEXT(oldest, entry);
 	if (is_question(oldest))
-		return; /* a page of a backup, or a snapshot, may take long */
+		return; /* questions are not resent on silence, because a page of a backup or a snapshot may take long */
 	int other = members_any(session->members, now_ms);
 	if (!members_is_silent(session->members, oldest->member, now_ms))
 		members_poke(session->members, oldest->member, now_ms);
 	else if (other != MEMBERS_NONE && !members_is_silent(session->members, (unsigned)other, now_ms))
 		reads_restart(queue,
-			      oldest->member); /* with all members silent, copies would only pile up in their queues */
+			      oldest->member); /* if all members were silent, copies would only pile up in their queues */
 	if (now_ms >= queue->progress_ms + queue->resend_ms) {
 		double_up(&queue->resend_ms, RESEND_MS_MAX);
 		restart_reads(queue, now_ms);
 	}
 }
 
-/* Replies. README.md, "Writes", says why each is treated as it is -------------------------------------- */
+/* Replies. The section "Writes" of bridge/README.md has the reasons ------------------------------------- */
 
 #define MUTED_MS 1000u /* each refusal delays all writes, so the next attempt to publish waits this long */
 
@@ -826,7 +828,7 @@ static void answer_refused(struct session *session, struct request *request)
 
 /* Replies to writes ------------------------------------------------------------------------------------ */
 
-/* Answers a transaction. True: it repeats, and its next round was submitted instead. */
+/* Answers a transaction. Returns true if the transaction repeats, and its next round was submitted instead. */
 static bool finish_transaction(struct session *session, struct request *request, const struct kv_answer_body *answer,
 			       uint64_t now_ms)
 {
@@ -855,7 +857,7 @@ static bool finish_transaction(struct session *session, struct request *request,
 static void finish_write(struct session *session, struct request *request, const struct kv_answer_body *answer,
 			 uint64_t now_ms)
 {
-	/* Answers come in order: those to later writes say nothing of one that was lost. */
+	/* Only an answer to the oldest write counts as progress, because later answers do not show that it is not lost. */
 	if (request->write.sequence == window_acknowledged(&session->window)) {
 		session->write_progress_ms = now_ms;
 		session->write_resend_ms = RESEND_MS_MIN;
@@ -867,7 +869,7 @@ static void finish_write(struct session *session, struct request *request, const
 		if (finish_transaction(session, request, answer, now_ms))
 			return;
 	} else if (request->answer == ANSWER_NONE && request->operation == KV_NOTHING && answer->number == 0) {
-		session_answer_store_full(session, request); /* and no earlier copy was applied */
+		session_answer_store_full(session, request); /* the no-op was applied, so no earlier copy was */
 	} else if (request->answer == ANSWER_NONE) {
 		request->number = answer->number;
 		request->answer = answer->status == KV_OK	   ? ANSWER_OK
@@ -878,26 +880,26 @@ static void finish_write(struct session *session, struct request *request, const
 	session_end(session, request);
 }
 
-/* The copy is in no log, or had no effect. Returns true if that is a cause to send again. */
+/* Notes that a copy of the write is in no log, or had no effect. Returns true if the writes must be sent again. */
 static bool reject_write(struct session *session, struct request *request, uint64_t epoch, uint8_t cause)
 {
 	bool current = window_reject(&session->window, &request->write, epoch, cause);
 	session->write_record.refusal = cause;
-	/* Its client was told that it may be applied; now it surely is not, and shall not be a surprise later. */
+	/* The client was told "unknown", and no copy was applied. Void the write, so that it cannot take effect much later. */
 	if (request->write.abandoned && !request->write.voided && request->write.copies == 0)
 		session_void(session, request);
 	return current;
 }
 
-/* The write will never be accepted: its place is filled with a command that does nothing. A transaction that publishes is first tried
- * without its messages, which clusters below KV_COMMAND_LEVEL_MESSAGE refuse. */
+/* Replaces a write that will never be accepted by a no-op. A transaction that publishes is first retried without its messages, which
+ * clusters below KV_COMMAND_LEVEL_MESSAGE refuse. */
 static void refuse_write(struct session *session, struct request *request, uint64_t epoch, uint64_t now_ms)
 {
 	bool current = reject_write(session, request, epoch, KV_ANSWER_BAD_REQUEST);
 	if (request->write.copies > 0) {
 		session_answer_problem(session, request, LINE_E_UNKNOWN, taken_before_text);
 		request->write.abandoned = true;
-		session_probe_write(session, request); /* or it would be refused for ever, and all writes after it */
+		session_probe_write(session, request); /* otherwise this write and all later writes would be refused for ever */
 	} else if (request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
 		session->muted_until_ms = now_ms + MUTED_MS;
 	} else {
@@ -909,7 +911,7 @@ static void refuse_write(struct session *session, struct request *request, uint6
 		session_hold_writes(session, now_ms);
 }
 
-/* The leader takes no write that adds to the store. Its client is told at once: deletes wait after it. */
+/* Fails a write at once because the store is full. Waiting would hold up the deletes that follow it. */
 static void take_store_full(struct session *session, struct request *request, uint64_t epoch, uint64_t now_ms)
 {
 	bool current = reject_write(session, request, epoch, CAUSE_STORE_FULL);
@@ -918,11 +920,11 @@ static void take_store_full(struct session *session, struct request *request, ui
 		session_probe_write(session, request);
 	else if (!write->voided)
 		session_fail_write(session, request, CAUSE_STORE_FULL);
-	if (current) /* without a pause: the writes behind it may be those of another application */
+	if (current) /* no pause, because later writes may belong to another application */
 		session_restart_writes(session, now_ms);
 }
 
-/* The write's deadline moves to now, so that its client is told at once. It ends after the frame, which may refuse later writes too. */
+/* Moves the write's deadline to now. The write then fails after the whole frame is read, which may refuse later writes too. */
 static void end_write_early(struct session *session, struct request *request, uint64_t now_ms)
 {
 	if (request->write.copies > 0 || !request->deadline.set)
@@ -931,16 +933,17 @@ static void end_write_early(struct session *session, struct request *request, ui
 	deadlines_set(&session->deadlines, &request->deadline, now_ms);
 }
 
-/* A copy that is sent shortly before the deadline has no answer by then, and the client would be told that the write may have been applied. */
+/* Fails a refused write early if a retry could not be answered before the deadline. Such a retry would turn a clear failure into
+ * "unknown". */
 static void end_last_try(struct session *session, struct request *request, uint64_t now_ms)
 {
-	/* The leader first returns the values of earlier writes. This write has more time while these are answered. */
+	/* The leader first returns the values of earlier writes, so this write gets more time while those writes succeed. */
 	request->aged |= request->returns && request->write.copies == 0;
 	if (request->deadline.ms <= session_next_answer_ms(session, now_ms))
 		end_write_early(session, request, now_ms);
 }
 
-/* The leader has no room now. */
+/* Handles a write that the leader refused for lack of room: all writes are retried after a pause. */
 static void take_no_room(struct session *session, struct request *request, uint64_t epoch, uint8_t cause,
 			 uint64_t now_ms)
 {
@@ -952,7 +955,7 @@ static void take_no_room(struct session *session, struct request *request, uint6
 		end_last_try(session, request, now_ms);
 }
 
-/* An earlier write was refused, or did not reach the log: all writes are sent again. */
+/* Handles a gap in the sequence numbers. An earlier write was refused or did not reach the log, so all writes are sent again. */
 static void take_out_of_order(struct session *session, struct request *request, uint64_t epoch, uint64_t expected,
 			      uint64_t now_ms)
 {
@@ -962,7 +965,7 @@ static void take_out_of_order(struct session *session, struct request *request, 
 		return;
 	}
 	if (expected < window_acknowledged(window) || expected > request->write.sequence) {
-		/* The members' idea of the session is not one that this process ever had. */
+		/* The members expect a sequence number that this process cannot have left open. */
 		members_log(session->members, 3, "session-broken", NULL,
 			    "session %llu: the members expect write %llu, but the first unanswered one is %llu; "
 			    "registering another session",
@@ -975,7 +978,8 @@ static void take_out_of_order(struct session *session, struct request *request, 
 	end_last_try(session, request, now_ms);
 }
 
-/* Another client has acknowledged the write: in a cluster that was founded again, another bridge got this session's number. */
+/* Handles a write that another client has acknowledged. This happens when a cluster was founded again, and another bridge got this
+ * session's number. */
 static void take_acknowledged(struct session *session, struct request *request, uint64_t epoch)
 {
 	if (session->lost == SESSION_KNOWN)
@@ -983,7 +987,7 @@ static void take_acknowledged(struct session *session, struct request *request, 
 			session->members, 3, "session-broken", NULL,
 			"another client uses session %llu and has acknowledged write %llu; registering another session",
 			(unsigned long long)session->id, (unsigned long long)request->write.sequence);
-	(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* lost whatever the epoch */
+	(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* the session is lost, whatever the epoch */
 	session->lost = SESSION_BROKEN;
 }
 
@@ -1000,7 +1004,7 @@ static void take_applied(struct session *session, struct request *request, uint6
 		finish_write(session, request, answer, now_ms);
 		return;
 	case KV_NO_SESSION:
-		(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* lost whatever the epoch */
+		(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* the session is lost, whatever the epoch */
 		if (session->lost == SESSION_KNOWN)
 			session->lost = SESSION_EXPIRED;
 		return;
@@ -1017,7 +1021,7 @@ static void take_applied(struct session *session, struct request *request, uint6
 		refuse_write(session, request, epoch, now_ms);
 		return;
 	}
-	/* No status that there is: a broken member. The write's fate cannot be found out any more. */
+	/* The status is unknown, so the member is broken. The outcome of the write cannot be found out any more. */
 	members_log(session->members, 3, "broken-answer", &(struct engine_note){.lasting = true},
 		    "a member answered write %llu with the unknown status %u",
 		    (unsigned long long)request->write.sequence, answer->status);
@@ -1033,9 +1037,9 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	struct window *window = &session->window;
 	struct window_write *write = window_find(window, id & ((UINT64_C(1) << 44) - 1));
 	if (((id >> 56) & 31) != (session->incarnation & 31) || write == NULL)
-		return; /* of an earlier session, or answered before */
+		return; /* the write belongs to an earlier session, or is answered already */
 	struct request *request = request_of_write(write);
-	/* An older epoch is as good as any other older one. */
+	/* The id has only 12 bits of the epoch. That is enough, because all older epochs are treated alike. */
 	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
 	if (answer->pace && request->stream != NULL) {
 		request->stream->paced = PACED_WRITES;
@@ -1044,7 +1048,7 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	}
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
-		/* Only one member's answers come in order: another one may have answered a read before this write was applied. */
+		/* Answers are ordered only within one member. Another member may have answered a read before this write was applied. */
 		if (session->reads.n_in_flight > 0 && member != session->reads.member)
 			reads_restart(&session->reads, MEMBERS_NONE);
 		take_applied(session, request, epoch, answer, now_ms);
@@ -1080,7 +1084,7 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	}
 }
 
-/* The access key of this host allows no writes. There is no session, so no write has a number. */
+/* Fails all writes, because the access key of this host allows none. There is no session, so no write has a number. */
 static void take_denial(struct session *session, const struct kv_answer_body *answer)
 {
 	struct window_write *write;
@@ -1106,20 +1110,20 @@ static void take_register(struct session *session, unsigned member, uint64_t id,
 		return;
 	}
 	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)
-		session->write_record.refusal = answer->answer; /* the writes that wait fail for this reason */
+		session->write_record.refusal = answer->answer; /* the waiting writes will fail with this cause */
 	if (answer->answer == KV_ANSWER_REFUSED)
 		take_denial(session, answer);
 	else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN)
 		members_deny(session->members, member, now_ms);
 	else if (answer->answer == KV_ANSWER_BAD_REQUEST && !session->plain)
-		session->plain = true; /* the cluster is of an older level */
+		session->plain = true; /* the cluster's feature level has no nonces */
 	else
 		session_hold_writes(session, now_ms);
 }
 
 /* Replies to reads ------------------------------------------------------------------------------------- */
 
-/* ANSWER_NONE: the answer makes no sense. */
+/* Returns the kind of the answer to a read, or ANSWER_NONE if the answer is malformed. */
 static enum answer_kind read_answer(const struct request *request, const struct kv_answer_body *answer)
 {
 	struct kv_results results;
@@ -1144,8 +1148,8 @@ static void finish_read(struct session *session, struct read_queue *queue, struc
 {
 	enum answer_kind kind = read_answer(request, answer);
 	if (kind == ANSWER_NONE)
-		return;				   /* as if lost */
-	if (request == TAILQ_FIRST(&queue->all)) { /* answers to later reads say nothing of one that was lost */
+		return;				   /* a malformed answer counts as lost */
+	if (request == TAILQ_FIRST(&queue->all)) { /* answers to later reads are no progress: the oldest may be lost */
 		queue->progress_ms = now_ms;
 		queue->resend_ms = RESEND_MS_MIN;
 	}
@@ -1179,7 +1183,7 @@ static void take_read(struct session *session, unsigned member, uint64_t id, con
 	uint32_t slot = (uint32_t)(id & 0xffff);
 	struct request *request = slot < session->table.capacity ? session->table.slots[slot] : NULL;
 	if (request == NULL || request->id != id || request->member != member)
-		return; /* sent again since, or its client is gone */
+		return; /* the read was sent again since, or its client is gone */
 	struct read_queue *queue = queue_of(session, request);
 	request->copies -= answer->answer != KV_ANSWER_UNKNOWN;
 	switch ((enum kv_answer)answer->answer) {
@@ -1249,9 +1253,9 @@ void session_reply(struct session *session, unsigned member, uint64_t id, const 
 struct batch {
 	unsigned member;
 	struct read_queue *queue;
-	uint64_t first_write; /* sequence, 0: none */
+	uint64_t first_write; /* a sequence number; 0: the frame has no write */
 	uint64_t end_write;
-	uint64_t counter; /* of the read table before */
+	uint64_t counter; /* the read table's counter before this frame */
 	struct request *first_read;
 	bool registers;
 	bool full;
@@ -1385,7 +1389,7 @@ static void add_reads(struct session *session, struct batch *batch, uint64_t now
 	}
 }
 
-/* The frame was not sent. */
+/* Marks the reads of a frame that could not be sent as unsent. */
 static void take_reads_back(const struct batch *batch)
 {
 	batch->queue->cursor = batch->first_read;
@@ -1439,7 +1443,7 @@ static void session_send(struct session *session, uint64_t now_ms)
 	if (now_ms < session->send_again_ms)
 		return;
 	session->send_again_ms = 0;
-	/* A leader that was found in this turn is followed in the next, once what was in flight is set back. */
+	/* A leader that was found in this turn gets requests in the next turn, after follow_leader has reset those in flight. */
 	if (session->generation_seen == members_generation(session->members))
 		send_to(session, members_leader(session->members, now_ms), &session->reads, now_ms);
 	if (session->stale.cursor != NULL)

@@ -7,28 +7,28 @@
 #include <stdint.h>
 
 struct session_counters {
-	uint64_t writes, reads, stale_reads; /* submitted; a read that is asked again counts again */
-	uint64_t frames;		     /* sent */
-	uint64_t restarts;		     /* of the window */
-	uint64_t unknown, failed;	     /* answered so */
+	uint64_t writes, reads, stale_reads; /* submitted requests; a read that is asked again counts again */
+	uint64_t frames;		     /* sent to members */
+	uint64_t restarts;		     /* how often all unanswered writes were sent again */
+	uint64_t unknown, failed;	     /* requests answered with "unknown", and with other errors */
 	uint64_t sessions;		     /* registered */
 };
 
-/* What waits, and how much may. */
+/* The lengths of the session's queues, and their limits. */
 struct session_queues {
-	uint64_t writes_waiting, writes_waiting_max; /* without a number */
+	uint64_t writes_waiting, writes_waiting_max; /* writes without a sequence number */
 	uint64_t writes_sent, writes_sent_max;	     /* numbered: sent, and not known to be applied */
 	uint64_t reads, reads_max;
 	uint64_t waiting_bytes, waiting_bytes_max; /* of the writes' commands */
 	uint64_t sent_bytes, sent_bytes_max;
 };
 
-#define HOLDS_MAX 65536u /* of all clients: held and waited for */
+#define HOLDS_MAX 65536u /* held and awaited keys of all clients */
 
 struct holds_stats {
 	uint64_t held, waiting; /* clients */
-	uint64_t lost;		/* since the start */
-	uint64_t renewed_ms;	/* when the last renewal that counts was handed over; 0: there is no lease */
+	uint64_t lost;		/* keys lost since the start */
+	uint64_t renewed_ms;	/* when the last confirmed renewal was submitted; 0: there is no lease */
 };
 
 struct engine_stats {

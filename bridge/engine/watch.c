@@ -1,8 +1,8 @@
 /*
- * See watch.h. In this order: the index of prefixes, subscribers, watches that are behind, the request that all others share, turns.
+ * Watches. The sections are: the index of prefixes, subscribers, watches that are behind, the shared request, turns.
  *
- * The leader answers the shared request as soon as there is a change. Once a second, and when a watch was opened, a request that a majority
- * confirms takes its place. Only its answer proves that nothing else was changed.
+ * The leader answers the shared request as soon as there is a change. Once a second, and when a watch was opened, the bridge sends a
+ * request that a majority confirms instead. Only a confirmed answer proves that nothing else was changed.
  */
 #include "bridge/engine/watch.h"
 
@@ -17,19 +17,19 @@
 #define WATCH_RETRY_MS 20u     /* the pause after a refusal */
 #define WATCH_ANSWER_MS 1000u  /* a request of a watch that is behind is sent again after this time */
 #define WATCH_READS_MAX 8u     /* requests in flight for watches that are behind */
-#define WATCH_STREAM_SLOT 255u /* in the id of the shared request */
+#define WATCH_STREAM_SLOT 255u /* the slot number in the id of the shared request */
 #define RATE_MS 60000u
-#define TOLD_BYTES_MAX (64u * 1024u * 1024u) /* of one answer, to all subscribers: more would hold up the bridge */
+#define TOLD_BYTES_MAX (64u * 1024u * 1024u) /* delivered to all subscribers from one answer; more would stall the bridge */
 #define REACH_PARTS 4u /* a subscriber is told its position before this fraction of the history has gone by */
 
 enum watch_state {
-	WATCH_STARTING,	 /* the next answer of the leader says where it begins */
-	WATCH_FOLLOWING, /* it gets what the stream brings */
-	WATCH_BEHIND,	 /* it reads on from the members' logs */
-	WATCH_LISTING, /* it reads the present keys, page by page, and between them the changes of those that it was told */
+	WATCH_STARTING,	 /* the leader's next confirmed answer gives the watch its position */
+	WATCH_FOLLOWING, /* the watch gets its changes from the shared request */
+	WATCH_BEHIND,	 /* the watch reads its changes from the members' logs */
+	WATCH_LISTING, /* the watch reads the present keys page by page, and between pages the changes of earlier keys */
 };
 
-/* The keys up to `last` were told, as they were at entry `applied`. */
+/* The progress of a listing. The keys up to `last` were delivered as they were at entry `applied`. */
 struct watch_listing {
 	uint64_t applied;
 	uint64_t
@@ -42,21 +42,21 @@ struct watch_listing {
 
 struct watch {
 	TAILQ_ENTRY(watch) in_group;
-	TAILQ_ENTRY(watch) in_list;    /* the list of its state; in none while it has a request in flight, or no room */
-	TAILQ_ENTRY(watch) in_touched; /* the watch was told changes of a page, and not yet the end of that page */
+	TAILQ_ENTRY(watch) in_list;    /* in the list of its state, unless it has a request in flight or no room */
+	TAILQ_ENTRY(watch) in_touched; /* the watch got changes of a page, but not yet the end of that page */
 	struct watch_group *group;
 	const struct watch_events *events;
 	void *arg;
 	struct watch_listing *listing;
-	struct kv_watch_position position; /* FOLLOWING: changes up to here were told. BEHIND: where it reads on */
-	uint64_t serial; /* STARTING: of the first confirmation that was asked for after it was opened */
+	struct kv_watch_position position; /* FOLLOWING: changes up to here were delivered. BEHIND: reading continues here */
+	uint64_t serial; /* STARTING: the serial of the first confirmation requested after the watch was opened */
 	uint64_t opened_ms;
 	uint64_t at_ms, at_index; /* when the watch was last told its position, and that position */
-	uint64_t refused_ms;	  /* when the first member could not tell what follows; 0: none */
-	uint32_t refused;	  /* bits: the members that cannot tell what follows */
+	uint64_t refused_ms;	  /* when the first bit of `refused` was set */
+	uint32_t refused;	  /* bits: the members that cannot supply the changes after `position` */
 	uint32_t unknown;	  /* bits: the members that do not know the request */
 	uint8_t state;
-	uint8_t slot; /* of the request under way + 1; 0: none */
+	uint8_t slot; /* the slot of its request in flight, plus 1; 0: none */
 	bool is_listed, is_touched;
 	bool lists, has_after;
 };
@@ -85,18 +85,18 @@ struct watch_cover {
 	uint8_t prefix[KV_WATCH_PREFIXES_MAX][KV_KEY_SIZE_MAX];
 };
 
-/* The request that all followers share. */
+/* The request to the leader that all watches in WATCH_FOLLOWING share. */
 struct watch_stream {
 	bool known; /* `position` is valid */
 	struct kv_watch_position position;
 	struct watch_cover cover;
 	bool uncovered;	     /* a subscriber wants keys outside the cover */
 	size_t cover_groups; /* the number of groups when the cover was chosen */
-	uint64_t id;	     /* of the request under way; 0: none */
-	uint64_t told_bytes; /* of the last answer, to all subscribers */
+	uint64_t id;	     /* of the request in flight; 0: none */
+	uint64_t told_bytes; /* delivered to all subscribers from the last answer */
 	unsigned member;
 	uint64_t generation;
-	/* The last leader that refused KV_WATCH_MESSAGES. No log has messages while it leads. */
+	/* The generation of the last leader that refused KV_WATCH_MESSAGES. No log has messages while that member leads. */
 	uint64_t older_generation;
 	uint64_t sent_ms;
 	bool asks_messages;    /* the request in flight has KV_WATCH_MESSAGES */
@@ -120,14 +120,14 @@ struct watches {
 	uint64_t timeout_ms;
 	struct watch_index index;
 	struct watch_queue starting, following, behind,
-		touched;	/* following: first the watch that was told the longest ago */
+		touched;	/* `following` is sorted by at_ms, the oldest first */
 	struct watch *listener; /* the watch that wants messages; NULL: there is none */
 	struct watch_stream stream;
 	struct watch_read reads[WATCH_READS_MAX];
 	uint64_t founding; /* members_founding of the cluster to which all positions belong */
-	uint64_t counter;  /* of requests */
+	uint64_t counter;  /* counts the requests, for their ids */
 	uint64_t behind_retry_ms;
-	uint64_t rate_ms, rate_index; /* for the rate: a position of some time ago */
+	uint64_t rate_ms, rate_index; /* an earlier time and position, from which `rate` is computed */
 	uint64_t rate;		      /* entries in a thousand seconds */
 	struct watches_stats stats;
 };
@@ -212,7 +212,7 @@ static void watch_index_remove(struct watch_index *index, struct watch *watch)
 	memory_free(group);
 }
 
-/* A watch that is in the index moves to the prefix. False: no memory, and nothing has changed. */
+/* Adds the watch under this prefix, or moves it there. Returns false without memory, and changes nothing. */
 static bool watch_index_add(struct watch_index *index, struct watch *watch, const uint8_t *prefix, size_t size)
 {
 	raft_assert(size <= KV_KEY_SIZE_MAX);
@@ -238,7 +238,7 @@ static bool watch_cover_has(const struct watch_cover *cover, const uint8_t *pref
 	return false;
 }
 
-/* Makes a cover of all prefixes, each cut to `size_max` bytes. False: there are too many. */
+/* Makes a cover of all prefixes, each cut to `size_max` bytes. Returns false if too many prefixes remain. */
 static bool cover_with(struct watch_cover *cover, const struct watch_index *index, size_t size_max)
 {
 	cover->n = 0;
@@ -319,16 +319,16 @@ static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t
 	watch->at_ms = now_ms;
 	watch->at_index = index;
 	if (watch->state == WATCH_FOLLOWING)
-		watch_enlist(watches, watch, WATCH_FOLLOWING); /* to the end */
+		watch_enlist(watches, watch, WATCH_FOLLOWING); /* moves it to the end of the list */
 	if (watch->events->at != NULL)
 		watch->events->at(watch->arg, index);
 }
 
-/* The watch goes on from its position, with the shared request if that can take over. */
+/* Continues the watch from its position: with the shared request if it has caught up, otherwise from the members' logs. */
 static void watch_go_on(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	const struct watch_stream *stream = &watches->stream;
-	/* All that the stream brings from its position on was asked for with this cover. It can be within an entry. */
+	/* The shared request has every change in the cover from its position on. That position may lie inside an entry. */
 	bool joins = stream->known && watch->position.skip == 0 &&
 		     watch->position.after >= stream->position.after + (stream->position.skip > 0) &&
 		     watch_cover_has(&stream->cover, watch->group->prefix, watch->group->size);
@@ -385,7 +385,7 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 		return NULL;
 	}
 	stream->uncovered |= !watch_cover_has(&stream->cover, wish->prefix, wish->prefix_size);
-	if (watches->stats.watches++ == 0) { /* no position is left that may be of an earlier founding */
+	if (watches->stats.watches++ == 0) { /* this is the only watch, so no position of an earlier founding is left */
 		watches->founding = members_founding(watches->members);
 		stream->known = false;
 		stream->id = 0;
@@ -393,7 +393,7 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 	if (wish->messages) {
 		raft_assert(watches->listener == NULL);
 		watches->listener = watch;
-		stream->id = 0; /* the request under way asks for no messages */
+		stream->id = 0; /* the request in flight asks for no messages */
 	}
 	watch_enlist(watches, watch, WATCH_STARTING);
 	return watch;
@@ -403,7 +403,7 @@ bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_
 {
 	if (!watch_index_add(&watches->index, watch, prefix, prefix_size))
 		return false;
-	/* The requests under way have the old prefix. */
+	/* The requests in flight have the old prefix, so they are dropped. */
 	watches->stream.uncovered = true;
 	watches->stream.id = 0;
 	watches->stream.confirmed_ms = 0;
@@ -475,12 +475,12 @@ static int choose_member(const struct watches *watches, const struct watch *watc
 	return MEMBERS_NONE;
 }
 
-/* Ends the watch if all members have refused it, or the others cannot be asked in time. True: it has ended. */
+/* Ends the watch if all members have refused it, or the remaining members cannot be asked in time. Returns true if the watch has ended. */
 static bool give_up(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	bool all = true;
 	if (watch->refused == 0)
-		return false; /* no member can be reached */
+		return false; /* no member has refused the watch, so it keeps waiting */
 	for (unsigned k = 0; k < members_count(watches->members); k++)
 		all = all && (members_id(watches->members, k) == 0 || (watch->refused >> k & 1) != 0);
 	if (!all && now_ms < watch->refused_ms + watches->timeout_ms)
@@ -559,7 +559,7 @@ static void watch_behind_turn(struct watches *watches, uint64_t now_ms)
 {
 	check_reads(watches, now_ms);
 	if (!members_is_confirmed(watches->members))
-		return; /* it may be another cluster, in which the positions mean nothing */
+		return; /* a new leader may belong to another cluster, where the positions mean nothing */
 	for (unsigned slot = 0; slot < WATCH_READS_MAX && now_ms >= watches->behind_retry_ms; slot++) {
 		struct watch *watch;
 		while (watches->reads[slot].watch == NULL && now_ms >= watches->behind_retry_ms &&
@@ -590,7 +590,7 @@ static uint64_t watch_behind_due_ms(const struct watches *watches)
 
 /* Answers for watches that are behind ----------------------------------------------------------------- */
 
-/* During a listing, changes are told only for the keys of earlier pages, and only up to the state of the last page. */
+/* During a listing, changes are delivered only for the keys of earlier pages, and only up to the revision of the last page. */
 static bool is_told(const struct watch *watch, const struct kv_event *event)
 {
 	const struct watch_listing *listing = watch->listing;
@@ -601,7 +601,7 @@ static bool is_told(const struct watch *watch, const struct kv_event *event)
 			    &(struct line_word){listing->former, listing->former_size}) <= 0;
 }
 
-/* All keys that were told are now as they were at entry `until`. */
+/* Continues the listing after all delivered keys have been brought up to entry `until`. */
 static void finish_changes(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	struct watch_listing *listing = watch->listing;
@@ -633,7 +633,7 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 	if (has_moved)
 		watch->refused = watch->unknown = 0;
 	else if (give_up(watches, watch, now_ms))
-		return; /* the others have refused, and this member gets no entries */
+		return; /* other members have refused the watch, and this member gets no new entries */
 	while (kv_watch_event_decode(&page, &event))
 		if (is_told(watch, &event))
 			watch_tell(watches, watch, &event);
@@ -646,7 +646,7 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 		watch_enlist(watches, watch, WATCH_LISTING);
 	else
 		watch_go_on(watches, watch, now_ms);
-	/* The member has not applied what the stream has brought. */
+	/* The member lags behind the shared request, so it is asked again after a pause. */
 	if (watch->state != WATCH_FOLLOWING && !has_moved)
 		watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
 }
@@ -673,7 +673,7 @@ static void take_keys(struct watches *watches, struct watch *watch, struct kv_ra
 	}
 	listing->more = page.more;
 	listing->until = applied;
-	/* Between the two pages the keys of the ones before may have changed. */
+	/* The keys of earlier pages may have changed since the last page was read. */
 	if (first || listing->applied >= applied)
 		finish_changes(watches, watch, now_ms);
 	else
@@ -773,7 +773,7 @@ static void watch_stream_turn(struct watches *watches, uint64_t now_ms)
 		       (newest != NULL && newest->serial > stream->serial);
 	if (confirm ? !asked : stream->id == 0)
 		send_stream(watches, (unsigned)leader, !confirm, now_ms);
-	/* Without an answer to anything the leader would count as silent. */
+	/* The shared request may wait for long, so poke the leader. Otherwise it would count as silent. */
 	if (stream->id != 0 && !stream->poked && now_ms >= stream->sent_ms + members_silence_ms(watches->members) / 2) {
 		members_poke(watches->members, (unsigned)leader, now_ms);
 		stream->poked = true;
@@ -794,7 +794,7 @@ static uint64_t watch_stream_due_ms(const struct watches *watches)
 
 /* Answers to the shared request ----------------------------------------------------------------------- */
 
-/* From here on the watch reads from the members' logs. */
+/* Takes the watch off the shared request. It will read from the members' logs. */
 static void leave_behind(struct watches *watches, struct watch *watch)
 {
 	if (watch->position.after <= watches->stream.position.after)
@@ -803,7 +803,7 @@ static void leave_behind(struct watches *watches, struct watch *watch)
 	watch->state = WATCH_BEHIND;
 }
 
-/* Subscribers without has_room keep nothing. */
+/* Returns true if the event exceeds TOLD_BYTES_MAX. Subscribers without has_room are exempt, because they buffer nothing. */
 static bool is_too_much(const struct watches *watches, const struct watch *watch, const struct kv_event *event)
 {
 	return watch->events->has_room != NULL &&
@@ -820,7 +820,7 @@ static void tell_follower(struct watches *watches, struct watch *watch, const st
 	}
 	if (!watch->is_touched && is_too_much(watches, watch, event)) {
 		leave_behind(watches, watch);
-		watch_enlist(watches, watch, WATCH_BEHIND); /* it has room, and reads on at once */
+		watch_enlist(watches, watch, WATCH_BEHIND); /* the watch has room, so it reads from the logs at once */
 		return;
 	}
 	if (!watch->is_touched)
@@ -846,7 +846,7 @@ static void tell_event(struct watches *watches, const struct kv_event *event)
 	}
 }
 
-/* A page can end between two changes of one entry: then its followers are told later where they are. */
+/* Reports the position to the watches that got changes. If the page ends inside an entry, this waits for a later page. */
 static void tell_end(struct watches *watches, uint64_t now_ms)
 {
 	const struct kv_watch_position *position = &watches->stream.position;
@@ -858,7 +858,7 @@ static void tell_end(struct watches *watches, uint64_t now_ms)
 	}
 }
 
-/* The leader has confirmed that there are no further changes: quiet watches are told their position. */
+/* Reports the position to quiet watches, after the leader has confirmed that there are no further changes. */
 static void tell_idle(struct watches *watches, uint64_t now_ms)
 {
 	uint64_t after = watches->stream.position.after;
@@ -892,7 +892,7 @@ static void start_watches(struct watches *watches, uint64_t applied, uint64_t no
 	}
 }
 
-/* The leader cannot tell what follows. Others may: each watch reads on by itself. */
+/* Makes every watch read from the members' logs by itself, because the leader's history begins too late. */
 static void lose_history(struct watches *watches)
 {
 	struct watch *watch;
@@ -968,7 +968,7 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 	case KV_ANSWER_UNKNOWN:
 		members_deny(watches->members, member, now_ms);
 		return;
-	case KV_ANSWER_BAD_REQUEST: /* an older program leads. Those that follow go on when another one does */
+	case KV_ANSWER_BAD_REQUEST: /* the leader runs an older release; running watches continue under a later leader */
 	case KV_ANSWER_REFUSED:
 		if (stream->asks_messages) {
 			stream->older_generation = stream->generation;
@@ -1009,7 +1009,8 @@ static void end_late(struct watches *watches, uint64_t now_ms)
 		watch_end(watches, watch, &late);
 }
 
-/* Positions in the log of the former cluster mean nothing in this one. What has not begun can begin here. */
+/* Ends the watches if the cluster was founded again, because their positions mean nothing in the new log. Watches without a position
+ * stay. */
 static void check_founding(struct watches *watches)
 {
 	static const struct line_problem replaced = {
@@ -1027,7 +1028,7 @@ static void check_founding(struct watches *watches)
 		for (; group != NULL; group = next_group) {
 			struct watch *next, *watch = TAILQ_FIRST(&group->watches);
 			next_group = group->next;
-			for (; watch != NULL; watch = next) { /* the last one takes the group with it */
+			for (; watch != NULL; watch = next) { /* ending the last watch frees the group */
 				next = TAILQ_NEXT(watch, in_group);
 				if (watch->state != WATCH_STARTING || watch->has_after)
 					watch_end(watches, watch, &replaced);
@@ -1060,9 +1061,9 @@ uint64_t watches_due_ms(const struct watches *watches, uint64_t now_ms)
 	uint64_t due = first != NULL ? first->opened_ms + watches->timeout_ms : UINT64_MAX;
 	uint64_t stream = watch_stream_due_ms(watches), behind = watch_behind_due_ms(watches);
 	if (members_leader(watches->members, now_ms) == MEMBERS_NONE)
-		stream = UINT64_MAX; /* a new leader brings a turn */
+		stream = UINT64_MAX; /* the reply that names a leader causes a turn */
 	if (!members_is_confirmed(watches->members))
-		stream = behind = UINT64_MAX; /* and so does its membership */
+		stream = behind = UINT64_MAX; /* the reply with the membership causes a turn */
 	return max_u64(min_u64(due, min_u64(stream, behind)), now_ms + 1);
 }
 

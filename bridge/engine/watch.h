@@ -1,10 +1,11 @@
 /*
- * Changes of keys, as a stream for each subscriber: clients of any protocol, and parts of the bridge itself.
+ * Delivers changes of keys to subscribers, which are clients of any protocol or parts of the bridge itself.
  *
  * All subscribers share one request to the leader, which answers when there is a change. A subscriber that wants older changes, or whose
- * connection is slow, is behind. It reads on from the members' logs at its own pace. Nothing is kept for it, and it costs the others nothing.
+ * connection is slow, is "behind". It reads from the members' logs at its own pace, so the bridge buffers nothing for it and other
+ * subscribers do not wait.
  *
- * What this must not know: connections, protocols, key spaces, the event loop.
+ * This module must not know connections, protocols, key spaces or the event loop.
  */
 #ifndef RAFT_KV_BRIDGE_WATCH_H
 #define RAFT_KV_BRIDGE_WATCH_H
@@ -23,41 +24,42 @@ struct members;
 struct watches;
 struct watch;
 
-/* What a subscriber is told. The functions may not open or close a watch. All but `event` may be NULL. */
+/* The callbacks of a subscriber. They must not open or close a watch. All but `event` may be NULL. */
 struct watch_events {
-	/* A change, in the order of the log. Keys are whole. Present keys come first as KV_EVENT_PUT, if `list` was set. */
+	/* Reports a change, in log order. Keys include their socket's prefix. With `list`, the present keys come first as KV_EVENT_PUT. */
 	void (*event)(void *arg, const struct kv_event *event);
-	/* All changes up to this entry were told. Comes when the watch begins to follow, after changes, and at least every five seconds while a
-	 * leader with a majority confirms that there was none. */
+	/* Reports that all changes up to this entry were delivered. It is called when the watch catches up, after changes, and every
+	 * five seconds while a leader with a majority confirms that nothing changed. */
 	void (*at)(void *arg, uint64_t index);
-	/* The watch is over, and freed after the call. LINE_E_COMPACTED: changes are missing. */
+	/* Reports that the watch has ended and is freed. LINE_E_COMPACTED means that changes are missing. */
 	void (*ended)(void *arg, const struct line_problem *why);
-	/* False: `event` is not called until watch_resume. One page of changes (256 KiB, or one change) may follow all the same. */
+	/* Returns false to stop events until watch_resume. One more page of changes (256 KiB, or one change) may still arrive. */
 	bool (*has_room)(void *arg);
 };
 
 struct watch_wish {
 	const struct watch_events *events; /* must outlive the watch */
 	void *arg;
-	const uint8_t *prefix; /* of whole keys; copied */
+	const uint8_t *prefix; /* includes the socket's prefix; copied */
 	size_t prefix_size;
-	bool messages;	/* also tell every KV_EVENT_MESSAGE, whatever its key. At most one watch has this */
+	bool messages;	/* also deliver every KV_EVENT_MESSAGE, whatever its key; at most one watch may set this */
 	bool list;	/* begin with the present keys */
-	bool has_after; /* begin after this entry, not now */
+	bool has_after; /* begin after the entry `after`, not now */
 	uint64_t after;
 };
 
 struct watches *watches_new(struct members *members, uint64_t timeout_ms); /* NULL: no memory */
 struct watches *watches_free(struct watches *watches);			   /* NULL is fine; returns NULL */
 
-/* Without `after` the watch begins at the entry that the first `at` names, which the leader confirms after this call. Changes between the call
- * and that entry are not told: a subscriber that needs them reads the keys after `at`. NULL: no memory, or too many. */
+/* Without `after`, the watch begins at the entry that the first `at` reports, which the leader confirms after this call. Earlier changes
+ * are not delivered, so a subscriber that needs them reads the keys after `at`. Returns NULL without memory, or with too many watches. */
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms);
-/* Returns the entry up to which everything was told; 0: the watch had not begun. `ended` is not called. */
+/* Returns the entry up to which all changes were delivered, or 0 if the watch had not begun. `ended` is not called. */
 uint64_t watch_close(struct watches *watches, struct watch *watch);
-/* Changes that were not told yet are chosen by this prefix. Not for a watch with `list`. False: no memory, and the old prefix stays. */
+/* Sets the prefix for the changes that are not delivered yet. The watch must not have `list`. Returns false without memory, and keeps
+ * the old prefix. */
 bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_t *prefix, size_t prefix_size);
-/* The subscriber has room again. */
+/* Call this when the subscriber has room for events again. */
 void watch_resume(struct watches *watches, struct watch *watch);
 
 /* These four are for the engine. The id of a reply has the type ID_WATCH. */
@@ -71,8 +73,9 @@ struct watches_stats {
 	uint64_t watches, watches_max;
 	uint64_t behind;    /* watches that read on from the members' logs */
 	uint64_t compacted; /* watches that ended because changes were missing, since the start */
-	uint64_t told;	    /* changes, to all watches, since the start */
-	/* How far back the leader can tell changes, as of its last answer: entries, and seconds at the rate of the last minute. 0: unknown. */
+	uint64_t told;	    /* changes delivered to all watches since the start */
+	/* How far back the leader's history reached at its last answer: in entries, and in seconds at the last minute's rate. 0:
+	 * unknown. */
 	uint64_t reach_entries, reach_seconds;
 };
 struct watches_stats watches_get_stats(const struct watches *watches);

@@ -1,4 +1,4 @@
-/* See client.h: a connection, from its bytes to the engine and back, and the memory that all of them take. */
+/* Takes a connection's bytes to the engine and its answers back, and limits the memory of all connections. */
 #include "bridge/front/internal.h"
 
 #include "bridge/base/memory.h"
@@ -114,11 +114,11 @@ bool client_new(struct listener *listener, int fd)
 /* Memory ----------------------------------------------------------------------------------------------- */
 
 /*
- * Two limits for what all connections take together. One is for answers, messages, subscriptions and watched keys,
- * and holds at every moment. The other is for all memory (base/memory.h), and is restored after each turn. At either, the connections that
- * take the most end.
+ * All connections together have two limits. The first covers answers, messages, subscriptions and watched keys, and is checked whenever
+ * they grow. The second covers all memory (base/memory.h), and is checked after each turn. At either limit, the largest connections are
+ * closed.
  */
-#define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections end until the sum is below this */
+#define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections are closed until their sum is below this */
 
 static size_t size_of(const struct client *client)
 {
@@ -167,7 +167,7 @@ static void shed_largest(struct clients *clients)
 	report_shed(clients->shed - before, OUTPUT_BYTES_MAX, "unread answers, messages and subscriptions");
 }
 
-/* The output has grown, and had this capacity before. Connections may end by it, this one as well. */
+/* Counts the growth of the output from the capacity `before`. This may close connections, including this client's. */
 static void client_count_growth(struct client *client, size_t before)
 {
 	struct clients *clients = client->clients;
@@ -181,7 +181,7 @@ static size_t all_of(const struct client *client)
 	return size_of(client) + client->in.capacity + stream_request_bytes(client->stream);
 }
 
-/* Works in rounds, as shed_largest does. */
+/* Closes the largest connections until all memory is below its limit. It works in rounds, as shed_largest does. */
 static void clients_limit_memory(struct clients *clients)
 {
 	const size_t target = MEMORY_MAX - MEMORY_MAX / 8;
@@ -219,7 +219,7 @@ static size_t get_room(const void *owner)
 
 /* What the engine tells -------------------------------------------------------------------------------- */
 
-/* False: nothing is written to this connection any more. */
+/* Returns false if nothing may be written to this connection any more. */
 static bool begin_output(struct client *client, struct output *ret_output)
 {
 	*ret_output = (struct output){.pool = client->clients->options.pool, .buffer = &client->out};
@@ -227,7 +227,7 @@ static bool begin_output(struct client *client, struct output *ret_output)
 	return client->writing;
 }
 
-/* `read`: the bytes that the codec has read to write this output. */
+/* Counts the work and memory of an output. `read` is the number of bytes that the codec read to produce it. */
 static void end_output(struct client *client, const struct output *output, const struct buffer *before, size_t read)
 {
 	client->clients->work +=
@@ -240,7 +240,7 @@ static void end_output(struct client *client, const struct output *output, const
 		client_count_growth(client, before->capacity);
 }
 
-/* A request that the codec answered itself has the answer's bytes; the codec writes all others. */
+/* Writes an answer to the output. A local answer already has its bytes; the codec formats every other answer. */
 static void emit(struct client *client, const struct answer *answer)
 {
 	struct output output;
@@ -259,7 +259,7 @@ static void on_answered(void *owner, const struct answer *answer)
 {
 	struct client *client = owner;
 	bool ends = answer->asked == REQUEST_WATCH && client->speaker.codec->ends_with_watch;
-	if (!ends || !client->clients->stopping) /* else the end of the connection says enough */
+	if (!ends || !client->clients->stopping) /* when the bridge stops, closing the connection is answer enough */
 		emit(client, answer);
 	if (ends) {
 		client->quitting = true;
@@ -285,7 +285,7 @@ static void on_changed(void *owner, uint8_t form, const struct kv_event *event, 
 static void on_lost(void *owner, const struct line_problem *why)
 {
 	struct client *client = owner;
-	if (!client->quitting || !stream_is_idle(client->stream)) /* else it has had its last answer */
+	if (!client->quitting || !stream_is_idle(client->stream)) /* a client that has quit and got its last answer is told nothing */
 		emit(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
 	client->quitting = true;
 }
@@ -314,7 +314,7 @@ static struct answer local_text(const void *data, size_t size)
 	return (struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size};
 }
 
-/* `form` is that of the call, if the codec has made one. */
+/* Answers a request with an error. `form` is the call's form, or 0 if the codec made no call. */
 static void refuse(struct client *client, uint8_t form, struct line_problem problem)
 {
 	answer_local(
@@ -396,8 +396,7 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
 		client_limit_silence(client);
 }
 
-/* Takes complete requests off the front as long as the client may go on, and returns how many bytes that were. With a long input the others
- * have their turn in between. */
+/* Handles complete requests until the client is blocked or has used its share of the turn. Returns the number of bytes consumed. */
 static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_t now_ms)
 {
 	struct clients *clients = client->clients;
@@ -437,7 +436,8 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			break;
 		case CODEC_WAIT:
 			raft_assert(input.taken == 0);
-			client->waits = !stream_is_idle(client->stream); /* else it was a watch, which has just ended */
+			/* an idle stream was waiting for its watch, which has just ended */
+			client->waits = !stream_is_idle(client->stream);
 			break;
 		}
 		if (input.last) {
@@ -459,13 +459,14 @@ static void release_input(struct client *client)
 	buffer_release(client->clients->options.pool, &client->in);
 }
 
-/* Room for size more bytes in the client's own buffer. False: no memory, or all connections together have too much. */
+/* Makes room for `size` more bytes in the client's own buffer. Returns false without memory, or if all connections together have too
+ * much input. */
 static bool reserve_input(struct client *client, size_t size)
 {
 	struct clients *clients = client->clients;
 	size_t before = client->in.capacity > SHARED_REST_MAX ? client->in.capacity : 0;
 	bool grows = client->in.capacity - client->in.at - client->in.len < size;
-	/* An empty input buffer may grow above the limit: it keeps the rest of one read, at most SHARED_SIZE bytes. */
+	/* An empty input buffer may exceed the limit, because it only keeps the rest of one read, at most SHARED_SIZE bytes. */
 	if (grows && client->in.len > 0 && clients->input_bytes >= INPUT_BYTES_MAX)
 		return false;
 	if (!buffer_reserve(clients->options.pool, &client->in, size))
@@ -475,21 +476,21 @@ static bool reserve_input(struct client *client, size_t size)
 	return true;
 }
 
-/* Keeps what consume left in the shared buffer. */
+/* Copies the input that consume() left in the shared buffer to the client's own buffer. */
 static void keep_rest(struct client *client, const uint8_t *bytes, size_t len)
 {
 	raft_assert(client->in.bytes == NULL && len <= SHARED_SIZE);
 	if (len == 0)
 		return;
 	if (!reserve_input(client, len)) {
-		client_kill(client); /* complete requests may be in it: they cannot be dropped in silence */
+		client_kill(client); /* the rest may have complete requests, which must not be dropped silently */
 		return;
 	}
 	memcpy(client->in.bytes, bytes, len);
 	client->in.len = (uint32_t)len;
 }
 
-/* A small rest may wait for long, so it must not keep a large buffer. */
+/* Moves a little leftover input to a small buffer, because it may stay for a long time. */
 static void shrink_input(struct client *client)
 {
 	struct buffer rest = {0};
@@ -513,7 +514,7 @@ static void consume_own(struct client *client, uint64_t now_ms)
 		shrink_input(client);
 }
 
-/* Where to read to, behind the rest that is not consumed; a small rest moves to the shared buffer. */
+/* Returns the buffer for the next read, which begins with the unconsumed input. Little input is moved to the shared buffer. */
 static uint8_t *choose_buffer(struct client *client, size_t *ret_room)
 {
 	struct clients *clients = client->clients;
@@ -531,7 +532,7 @@ static uint8_t *choose_buffer(struct client *client, size_t *ret_room)
 	return client->in.bytes + client->in.at;
 }
 
-/* The request that is being read cannot be kept: it is answered now and skipped up to its end. */
+/* Refuses the unfinished request for lack of memory, and skips the rest of it. */
 static void give_request_up(struct client *client)
 {
 	struct speaker *speaker = &client->speaker;
@@ -554,11 +555,11 @@ static void take_end(struct client *client, ssize_t n)
 	client_mark_ready(client);
 }
 
-/* Most Redis clients write a whole pipeline before they read the first answer. If the bridge stopped reading, both sides would wait for ever.
- * So it reads these requests and keeps them. Requests after QUIT are dropped. */
+/* Most Redis clients write a whole pipeline before they read the first answer. If the bridge stopped reading, both sides would wait for
+ * ever. So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
 static bool client_may_run_ahead(const struct client *client)
 {
-	size_t max = client->stuffed ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX; /* then in large pieces */
+	size_t max = client->stuffed ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX; /* the lower limit makes reading resume in large pieces */
 	bool keeps = client->speaker.codec->writes_first && client->in.len < max;
 	return client->out.len > 0 && !client->eof && (keeps || client->quitting);
 }
@@ -572,7 +573,8 @@ static void stuff(struct client *client)
 	client_mark_ready(client);
 }
 
-/* False: nothing more is read before the client takes answers, or other clients need less memory. */
+/* Reads ahead for a blocked client. Returns false if reading must wait until the client takes answers, or other clients need less
+ * memory. */
 static bool run_ahead(struct client *client)
 {
 	struct clients *clients = client->clients;
@@ -586,7 +588,7 @@ static bool run_ahead(struct client *client)
 		return false;
 	}
 	if (client->quitting) {
-		release_input(client); /* nobody will serve this, nor what is read here */
+		release_input(client); /* after QUIT, all input is discarded */
 	} else {
 		if (clients->input_bytes >= INPUT_BYTES_AHEAD) {
 			clients->holds_back = true;
@@ -612,7 +614,7 @@ static bool run_ahead(struct client *client)
 	return true;
 }
 
-/* Connections that were held back, or whose answers had little room, go on when there is memory again. */
+/* Continues the connections that were limited for lack of memory, once memory is available again. */
 static void clients_let_run_ahead(struct clients *clients)
 {
 	struct client *client;
@@ -622,7 +624,7 @@ static void clients_let_run_ahead(struct clients *clients)
 		TAILQ_FOREACH(client, &clients->all, all)
 		{
 			if (!client->dead && client->out.len > 0)
-				client_mark_ready(client); /* its answers may take more room again */
+				client_mark_ready(client); /* its limit for unread answers is back to normal */
 		}
 	}
 	if (!clients->holds_back || clients->input_bytes >= INPUT_BYTES_AHEAD)
@@ -641,17 +643,17 @@ void client_readable(struct client *client)
 	if (client->dead || client->eof)
 		return;
 	if (is_blocked(client)) {
-		/* Requests that wait here fail together with the earlier ones: see begins_ms in session.c. */
+		/* Note when the input arrived, so that its requests can fail together with earlier requests: see begins_ms in session.c. */
 		if (client->in.len == 0 && !client->late)
 			client->read_ms = clock_now_ms();
 		client->late = true;
-		/* The socket is watched until now, because most waits are over before more input comes. */
+		/* The socket is unwatched only now, because most waits end before more input arrives. */
 		if (!run_ahead(client))
 			client_watch(client, client->watched & EV_WRITE);
 		return;
 	}
 	if (client->in.len > 0 && !client->partial) {
-		client_mark_ready(client); /* it may go on, with what it has */
+		client_mark_ready(client); /* its buffer already has complete requests */
 		return;
 	}
 	size_t room, rest = client->in.len;
@@ -685,14 +687,14 @@ static void finish_input(struct client *client)
 {
 	if (client->in.len == 0 || !client->partial || is_blocked(client))
 		return;
-	/* What is left is cut off. When the bridge stops, the client may just not have come to the rest yet. */
+	/* The input ends inside a request. That is no error when the bridge stops, because the bridge ended the input. */
 	const char *text = client->speaker.codec->unfinished;
 	if (!client->clients->stopping && text != NULL)
 		refuse(client, 0, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
 	release_input(client);
 }
 
-/* Goes on with what waits: requests in its stream, then those in its buffer. */
+/* Continues a connection: first the requests in its stream, then the input in its buffer. */
 static void client_continue(struct client *client, uint64_t now_ms)
 {
 	if (client->dead)
@@ -707,7 +709,7 @@ static void client_continue(struct client *client, uint64_t now_ms)
 		consume_own(client, now_ms);
 	if (client->eof)
 		finish_input(client);
-	/* Also while nothing is read: a watch or a hold may have begun, which ends with the connection. */
+	/* A blocked client needs this call too: a watch or a hold may have begun, so its socket must be watched for closing. */
 	client_watch(client, is_blocked(client) || client->eof ? client->watched
 							       : (short)((client->watched & EV_WRITE) | EV_READ));
 	if (client_is_finished(client))
@@ -785,8 +787,8 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct client *client;
-	/* Connections that become ready meanwhile are left for the next turn, so none can keep the others waiting. Connections that have waited get a
-	 * budget of their own, or new input would always use it up before them. */
+	/* Connections that become ready meanwhile are left for the next turn, so that no connection can monopolise this loop. Waiting
+	 * connections get their own budget, because new input would otherwise always use it up. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	clients->work = 0;
 	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.turn_work) {

@@ -1,9 +1,8 @@
 /*
  * The clients' connections: bytes in, requests to the engine, answers out.
  *
- * A connection that waits costs some hundred bytes: buffers exist only while something is in them. Nothing that one
- * connection does makes another wait, but for the room that all share in the engine. What this must not know: members,
- * leaders, sequence numbers.
+ * An idle connection costs a few hundred bytes, because buffers exist only while they have content. Connections wait for each other only
+ * at the engine's shared limits. This module must not know members, leaders or sequence numbers.
  */
 #ifndef RAFT_KV_BRIDGE_CLIENT_H
 #define RAFT_KV_BRIDGE_CLIENT_H
@@ -31,14 +30,14 @@ struct clients_options {
 	const struct config *config;
 	struct sockets *sockets; /* at least one; not closed by clients_free */
 	uint32_t connections_max;
-	uint32_t turn_work; /* then the requests of further connections wait for the next turn */
+	uint32_t turn_work; /* after this much work in a turn, further requests wait for the next turn */
 	uint64_t random;
 };
 
 extern const struct stream_events clients_stream_events;
 
-uint64_t clock_now_ms(void);  /* never jumps, and goes on while the machine sleeps, as the engine needs it */
-uint64_t clock_wall_us(void); /* since 1970, for what clients are shown */
+uint64_t clock_now_ms(void);  /* never jumps, and keeps counting during suspend, as the engine requires */
+uint64_t clock_wall_us(void); /* since 1970; only for times that clients see */
 
 int clients_new(const struct clients_options *options, struct clients **ret_clients)
 	__attribute__((warn_unused_result));
@@ -54,21 +53,20 @@ struct clients_stats {
 	struct resp_stats redis;
 };
 struct clients_stats clients_get_stats(const struct clients *clients);
-/* Names, prefixes and connections of the sockets that have a section in raft.conf, always in the same order, and their requests since the
- * start. */
+/* Lists the sockets that have a section in raft.conf, always in the same order: name, prefix, connections, and requests since the start. */
 void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
-/* Connections that had to wait go on. Before the engine's turn. */
+/* Continues the connections that had to wait. Call it before the engine's turn. */
 void clients_resume(struct clients *clients, uint64_t now_ms);
-/* Writes what has piled up for each connection, and closes those that are through. At the end of a turn. */
+/* Writes each connection's pending output, and closes the finished connections. Call it at the end of a turn. */
 void clients_flush(struct clients *clients);
 /* True when clients_resume or clients_flush has something to do at once. */
 bool clients_pending(const struct clients *clients);
 
-/* No more connections, and nothing more can be sent on those that there are; what was sent is served, and each connection
- * closed when its answers are out. Codecs that end quietly go on until a connection has nothing unanswered, or clients_hurry is called.
- * Their connections are closed when the clients have read their answers. */
+/* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after
+ * its answers. A connection whose codec has `ends_quietly` is served until it is idle, or until clients_hurry. It is closed when its
+ * client has read the answers. */
 void clients_stop(struct clients *clients);
 void clients_hurry(struct clients *clients);
 

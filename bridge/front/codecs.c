@@ -10,8 +10,8 @@ static bool ends_word(uint8_t c)
 	return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-/* A connection speaks Redis's protocol if it begins with an array, or with the name of one of Redis's commands in capitals. NULL: more
- * bytes are needed. */
+/* Chooses Redis's protocol if the input begins with an array, or with a Redis command in capitals. Returns NULL if more bytes are
+ * needed. */
 static const struct codec *choose(const struct clients *clients, const uint8_t *bytes, size_t len)
 {
 	size_t size = 0;
@@ -41,7 +41,7 @@ static int read_first(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 	return codec->read(speaker, bytes, len, ret_input);
 }
 
-/* Before the first request, only problems of the bridge are written. */
+/* Writes the bridge's own errors in the line protocol, as long as the connection's protocol is unknown. */
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
 	const struct clients *clients = speaker->codec->arg;
@@ -124,13 +124,13 @@ void codecs_stop(struct clients *clients)
 /* While there is a subscription, one watch brings all published messages in the order of the log, and all changes of keys if a subscriber
  * wants these. The events wait in a backlog. Each turn hands some of them to the codec, which knows the subscribers. */
 
-#define BACKLOG_MAX (1024u * 1024u) /* above it the watch falls behind, and later reads on from the members' logs */
-#define TURN_EFFORT 1000000u	    /* for deliveries, about in nanoseconds */
+#define BACKLOG_MAX (1024u * 1024u) /* above this size the watch pauses, and later catches up from the members' logs */
+#define TURN_EFFORT 1000000u	    /* the budget of one turn for deliveries, roughly in nanoseconds */
 #define CROWDED_BYTES (OUTPUT_BYTES_MAX / 4)
-#define CROWDED_WAIT_MS 2000u /* clients that have not made room by then do not read, and are not waited for */
-#define OPEN_AGAIN_MS 1000u   /* after members have refused the watch */
+#define CROWDED_WAIT_MS 2000u /* delivery waits at most this long for clients to read their output */
+#define OPEN_AGAIN_MS 1000u   /* the pause after members have refused the watch */
 
-/* Every watch needs a prefix. Hardly any key has this one, and the codec drops changes that nobody wants. */
+/* The prefix of a watch that wants only messages. Hardly any key has it, and the codec drops unwanted changes. */
 static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
 
 static bool has_room(void *arg)
@@ -216,7 +216,8 @@ static bool is_crowded(const struct clients *clients)
 	return clients->output_bytes > CROWDED_BYTES;
 }
 
-/* A burst for many subscribers would reach the limit of all output before they can read. So delivery waits for them for a while. */
+/* Delays delivery for a while if much output is unread. Otherwise a burst for many subscribers would reach the output limit before they
+ * can read. */
 static bool may_deliver(struct clients *clients, uint64_t now_ms)
 {
 	struct notify *notify = &clients->notify;

@@ -21,15 +21,15 @@
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define MAIN_UNIT "raft-bridge.socket"
 #define ACCEPTS_PER_TURN 64u
-#define PROBE_AFTER_S 15 /* of silence on TCP, and then two more probes */
+#define PROBE_AFTER_S 15 /* TCP keepalive: the idle time before the first probe */
 #define PROBE_AGAIN_S 5
 #define PROBES 3
 #define OPEN_PAUSE_S 1	       /* until the next try to listen at redis_listen */
-#define ACCEPT_PAUSE_US 100000 /* when descriptors or memory are short: a listening socket stays readable */
+#define ACCEPT_PAUSE_US 100000 /* the pause when descriptors or memory are short, because a listening socket stays readable */
 
 /* The password of redis_listen ------------------------------------------------------------------------ */
 
-/* The file that systemd hands over, or the one beside raft.conf. False: the path is too long. */
+/* Finds the password file: systemd's credential, or else the file in private/ beside raft.conf. Returns false if the path is too long. */
 static bool find_file(const char *config_path, char path[KEY_PATH_SIZE], bool *ret_guarded)
 {
 	const char *credentials = getenv("CREDENTIALS_DIRECTORY");
@@ -41,7 +41,7 @@ static bool find_file(const char *config_path, char path[KEY_PATH_SIZE], bool *r
 	return *ret_guarded || key_path(config_path, "private/" PASSWORD_FILE, path) != NULL;
 }
 
-/* The first line of the file. An empty one is an error: an open port would be a surprise. */
+/* Reads the password from the first line of its file. An empty line is an error, because the operator would not expect an open port. */
 static int read_password(const char *config_path, char password[REDIS_PASSWORD_MAX + 1])
 {
 	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 2];
@@ -53,7 +53,8 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	if (fd < 0 && errno == ENOENT)
 		return 0;
-	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL) /* messages name the original */
+	/* errors name the original file, not the credential */
+	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL)
 		path[0] = '\0';
 	ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -1 : read(fd, text, sizeof text - 1);
 	int error = errno;
@@ -101,7 +102,7 @@ union address {
 	struct sockaddr_in6 v6;
 };
 
-/* Returns the size of the address; 0: the host is no address. */
+/* Returns the size of the address, or 0 if the host is not a numeric address. */
 static socklen_t make_address(const struct config_listen *listen, union address *address)
 {
 	memset(address, 0, sizeof *address);
@@ -125,7 +126,7 @@ static bool is_loopback(const union address *address)
 	return IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
 }
 
-/* Returns the descriptor, or negative errno with a line in the journal. Without a password only this host gets in. */
+/* Returns the listening descriptor, or logs and returns a negative errno. Without a password, only a loopback address is allowed. */
 static int redis_listen_open(const struct config_listen *listen_at, const char *config_path,
 			     char ret_password[REDIS_PASSWORD_MAX + 1])
 {
@@ -203,7 +204,7 @@ static void restrict_place(struct socket_place *place, const struct config_socke
 		place->may_flush = socket->redis_flush != 0;
 }
 
-/* NULL: there is no such section. */
+/* Returns the section [socket NAME], or NULL. */
 static const struct config_socket *find_socket(const struct config *config, const char *name)
 {
 	for (unsigned k = 0; k < config->n_sockets; k++)
@@ -212,7 +213,7 @@ static const struct config_socket *find_socket(const struct config *config, cons
 	return NULL;
 }
 
-/* Only a socket that was surely meant for everything gets all keys: one that lost its section, or the name of it, must not. */
+/* Returns true only if the socket was surely meant to reach all keys. A socket whose section was removed or renamed must not get them. */
 static bool is_main(const struct config *config, const char *name, unsigned n_passed)
 {
 	size_t size = strlen(name);
@@ -261,7 +262,7 @@ static int open_own(struct sockets *sockets, const struct config *config, const 
 	return 0;
 }
 
-/* The other sockets are served without it. */
+/* Opens redis_listen. If that fails, the other sockets are still served. */
 static void open_redis(struct sockets *sockets, const struct config *config, const char *config_path)
 {
 	if (config->redis_listen.port == 0)
@@ -272,7 +273,7 @@ static void open_redis(struct sockets *sockets, const struct config *config, con
 	add_place(sockets, config, fd, NULL)->redis = true;
 }
 
-/* Only the last socket can be missing, redis_listen: another program may have the port. False: it is still missing. */
+/* Tries again to open redis_listen, the last socket, whose port another program may have had. Returns true on success. */
 static bool sockets_open_again(struct sockets *sockets)
 {
 	struct socket_place *place = &sockets->places[sockets->n - 1];
@@ -303,7 +304,7 @@ int sockets_open(struct sockets *sockets, const struct config *config, const cha
 void sockets_close(struct sockets *sockets)
 {
 	for (unsigned k = 0; k < sockets->n; k++) {
-		/* In this order: a bridge that starts now may take the path of a socket that nobody listens at. */
+		/* Unlink before closing, because a new bridge may take over the path as soon as nobody listens there. */
 		if (sockets->places[k].path != NULL)
 			unlink(sockets->places[k].path);
 		if (sockets->places[k].fd >= 0)
@@ -350,18 +351,18 @@ static void pause_accepting(struct clients *clients, int error)
 
 static void refuse(struct clients *clients, int fd, const char *text)
 {
-	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* a courtesy */
+	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* the refusal is best effort */
 	client_drop_input(clients, fd);
 	close(fd);
 }
 
-/* The connection works without these, too. */
+/* Errors are ignored, because the connection also works without these options. */
 static void set_option(int fd, int level, int option, int value)
 {
 	(void)setsockopt(fd, level, option, &value, sizeof value);
 }
 
-/* Short replies leave at once, and a host that is gone is noticed after half a minute. */
+/* Makes short replies leave at once, and detects a dead host after half a minute. */
 static void set_tcp_options(int fd)
 {
 	set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -371,8 +372,8 @@ static void set_tcp_options(int fd)
 	set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 }
 
-/* The kernel sends no keepalive probes while sent data is unacknowledged, so this sets a limit for that, too. The limit also ends
- * connections whose clients do not read. So it applies only while a connection holds a key. */
+/* The kernel sends no keepalive probes while sent data is unacknowledged, so TCP_USER_TIMEOUT covers that case. That option also ends
+ * connections whose clients do not read, so it is set only while a connection holds a key. */
 void client_limit_silence(const struct client *client)
 {
 	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000 : 0;

@@ -1,4 +1,4 @@
-/* The clocks, the sockets of connections, and how these end when the bridge stops. The simulator has its own. */
+/* The clocks, the system calls on connections, and closing the connections when the bridge stops. The simulator replaces this file. */
 #include "bridge/front/internal.h"
 
 #include "daemon/base/clock.h"
@@ -13,9 +13,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define DROPPED_PIECES_MAX 64u /* of input that nobody reads any more: a Unix socket holds far less */
-#define LOOK_AGAIN_US 10000    /* a client that waits for nothing does not tell that it has read its answers */
-#define REMOTE_READING_MS 500u /* that a client on TCP has to read an answer when the bridge stops */
+#define DROPPED_PIECES_MAX 64u /* reads that discard input before a close; a Unix socket holds far less */
+#define LOOK_AGAIN_US 10000    /* the interval of polling whether closing clients have read their answers */
+#define REMOTE_READING_MS 500u /* the time that a TCP client gets to read an answer when the bridge stops */
 
 uint64_t clock_now_ms(void)
 {
@@ -27,7 +27,7 @@ uint64_t clock_wall_us(void)
 	return clock_us(CLOCK_REALTIME);
 }
 
-/* The client sends requests that will not be executed, or has closed the connection. */
+/* Discards input of a closing client, and notices when the client has closed the connection. */
 static void drop_piece(struct client *client)
 {
 	ssize_t n = recv(client->fd, client->clients->shared, SHARED_SIZE, MSG_DONTWAIT);
@@ -44,7 +44,7 @@ static void on_client(evutil_socket_t fd, short what, void *arg)
 		return;
 	}
 	if (client->watched == WATCH_GONE) {
-		/* A half-closed connection does not count: the client still reads. */
+		/* A half-closed connection stays, because its client still reads. */
 		struct pollfd closed = {.fd = fd, .events = client_leaves_at_end(client) ? POLLRDHUP : 0};
 		if (poll(&closed, 1, 0) > 0)
 			client_kill(client);
@@ -58,7 +58,7 @@ static void on_client(evutil_socket_t fd, short what, void *arg)
 
 bool client_socket_watch(struct client *client, short what)
 {
-	/* WATCH_GONE: one event for each change, and no more while input waits. */
+	/* WATCH_GONE is edge-triggered, so that unread input causes no further events. */
 	short events = (short)((what == WATCH_GONE ? EV_READ | EV_ET : what) | EV_PERSIST);
 	if (client->watched != 0)
 		event_del(&client->event);
@@ -79,7 +79,7 @@ ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t s
 
 void client_drop_input(struct clients *clients, int fd)
 {
-	if (shutdown(fd, SHUT_RD) < 0) /* no more comes, but by TCP */
+	if (shutdown(fd, SHUT_RD) < 0) /* stops further input, except on TCP */
 		return;
 	for (unsigned k = 0; k < DROPPED_PIECES_MAX && recv(fd, clients->shared, SHARED_SIZE, MSG_DONTWAIT) > 0; k++)
 		;
@@ -125,13 +125,13 @@ void client_report_refused(struct clients *clients, int fd, const char *name, co
 
 /* The end of the bridge --------------------------------------------------------------------------------- */
 
-/* What the client has sent is still read, up to the end of input that follows it now. What it sends from here on fails at once, with EPIPE:
- * it knows that nobody will execute it. */
+/* Shuts the connection's input down. Requests that were already sent are still read. Later sends fail with EPIPE, so the client knows
+ * that they are not executed. */
 static void end_input(struct client *client)
 {
 	client->leaving = true;
 	if (shutdown(client->fd, SHUT_RD) < 0)
-		client_kill(client); /* it is gone already */
+		client_kill(client); /* the client has already left */
 }
 
 static bool has_read_all(const struct client *client)
@@ -146,8 +146,8 @@ static bool has_read_all(const struct client *client)
 	       info.tcpi_last_data_sent >= REMOTE_READING_MS;
 }
 
-/* When a write fails, some libraries drop the answers that they have not read, and send those requests again. So writes of the client
- * succeed until it has read all answers and the end after them. */
+/* Shuts only the output down, so that the client's writes succeed until it has read all answers. After a failed write, some libraries
+ * drop unread answers and send those requests again. */
 static void begin_close(struct client *client)
 {
 	client->leaving = client->closing = true;
@@ -170,7 +170,8 @@ static void on_look_again(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
-/* Clients of some protocols send a whole series of requests again when the connection ends within it. So it ends between two. */
+/* With `ends_quietly`, a connection is closed only while it is idle. Such clients resend a whole pipeline if the connection ends inside
+ * it. */
 void client_socket_leave(struct client *client)
 {
 	int unread = 0;
@@ -188,7 +189,7 @@ void client_socket_leave(struct client *client)
 	}
 }
 
-/* For a client that is never quiet: the bridge answers the requests that it has read, and stops reading. */
+/* Stops reading from a client that is never idle. The requests that were already read are answered. */
 static void stop_reading(struct client *client)
 {
 	client->leaving = client->eof = true;

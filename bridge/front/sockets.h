@@ -1,7 +1,7 @@
 /*
- * The sockets at which clients connect: those that systemd passes, otherwise those that raft.conf describes. Each has its key space.
+ * The listening sockets: those that systemd passes, or else those that raft.conf describes. Each socket has its own key space.
  *
- * What this must not know: connections, the loop.
+ * This module must not know connections or the event loop.
  */
 #ifndef RAFT_KV_BRIDGE_SOCKETS_H
 #define RAFT_KV_BRIDGE_SOCKETS_H
@@ -15,13 +15,13 @@
 #define SOCKETS_MAX 128u /* a unit may have several ListenStream= */
 
 struct socket_place {
-	int fd; /* listens; non-blocking. Negative: redis_listen could not be opened yet */
+	int fd; /* a non-blocking listening socket; negative while redis_listen cannot be opened */
 	struct key_space space;
-	uint32_t connections_max; /* of this socket; they count for the limit of the bridge, too */
-	const char *path;	  /* made by this process, and removed by sockets_close; NULL: by systemd */
+	uint32_t connections_max; /* of this socket; its connections also count for the bridge's limit */
+	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
 	bool redis;		  /* only Redis's protocol is spoken here, over TCP */
 	bool may_flush;		  /* FLUSHALL and FLUSHDB are allowed */
-	char refusal[200];	  /* "": none; otherwise what each client is told, and nothing else */
+	char refusal[200];	  /* if not "", every client gets this error and is disconnected */
 };
 
 struct sockets {
@@ -32,8 +32,8 @@ struct sockets {
 	struct socket_place places[SOCKETS_MAX];
 };
 
-/* `path` names the main socket, for a start without systemd. The password lies beside `config_path`. These paths and the configuration must
- * outlive the sockets. Returns 0, or negative errno with a line in the journal; then sockets_close is still due. */
+/* `path` names the main socket, for a start without systemd. The password file is found relative to `config_path`. Both paths and the
+ * configuration must outlive the sockets. Returns 0, or logs and returns a negative errno; sockets_close must be called in both cases. */
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
 	__attribute__((warn_unused_result));
 void sockets_close(struct sockets *sockets);

@@ -1,4 +1,4 @@
-/* See line_protocol.h. commands.def has the commands, and raft-kv(7) is the specification. */
+/* The codec of the line protocol. commands.def has the commands, and raft-kv(7) is the specification. */
 #include "bridge/line/line_protocol.h"
 
 #include "bridge/base/key_space.h"
@@ -9,7 +9,7 @@
 #include <string.h>
 
 #define TYPOGRAPHIC_MAX                                                                                                \
-	4096u /* bytes of a line that are searched for typographic marks: what a person types is short */
+	4096u /* bytes of a line that are searched for typographic marks; lines typed by hand are short */
 
 _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 &&
 		       KV_STEPS_MAX == 4096 && KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 &&
@@ -29,7 +29,8 @@ enum form {
 
 /* Reading words ---------------------------------------------------------------------------------------- */
 
-/* The first mistake in a line counts. After it the line has no more words, so the functions of commands need not check each step. */
+/* Only the first mistake in a line is reported. After it the parser returns no more words, so the commands' functions need not check
+ * each step. */
 struct parser {
 	struct line_protocol *protocol;
 	uint8_t *text;
@@ -48,14 +49,14 @@ static void refuse(struct parser *parser, enum line_error error, const char *tex
 	parser->at = parser->len;
 }
 
-/* `mistake` may be NULL: nothing is wrong. */
+/* Refuses the line as a bad request, unless `mistake` is NULL. */
 static void object(struct parser *parser, const char *mistake)
 {
 	if (mistake != NULL)
 		refuse(parser, LINE_E_BAD_REQUEST, mistake);
 }
 
-/* At the end of the line, the word's data are NULL. */
+/* Returns the next word. At the end of the line, the word's data are NULL. */
 static struct line_word next(struct parser *parser)
 {
 	struct line_word word = {0};
@@ -93,8 +94,8 @@ static unsigned read_words(struct parser *parser, struct line_word ret_words[LIN
 	return n;
 }
 
-/* Reads n arguments. Before them `option` may stand, which has `option_words` words with its own argument. The number of words tells whether
- * the option is there, so keys may look like one. Returns where the n arguments begin; NULL: they are wrong. */
+/* Reads n arguments, which `option` may precede. The option takes `option_words` words, including its own argument. Only the number of
+ * words shows whether the option is there, so a key may look like an option. Returns the first argument, or NULL after a mistake. */
 static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n,
 					      const char *option, unsigned option_words)
 {
@@ -104,7 +105,8 @@ static const struct line_word *read_arguments(struct parser *parser, struct line
 	return parser->failed ? NULL : &words[found - n];
 }
 
-/* Takes the word after the options. "--" may stand before it; without that, a minus sign begins an unknown option. */
+/* Returns the first word after the options, and skips "--". Without "--", a leading minus sign is the error `unknown_option`, if that is
+ * set. */
 static struct line_word after_options(struct parser *parser, struct line_word word, const char *unknown_option)
 {
 	if (line_word_is(&word, "--"))
@@ -138,7 +140,7 @@ static struct line_word as_value(struct parser *parser, struct line_word word)
 
 /* Commands with one key -------------------------------------------------------------------------------- */
 
-/* Adds a step to the call, which is a transaction then. */
+/* Adds a step to the call, which makes the call a transaction. */
 static void add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form)
 {
 	struct line_protocol *protocol = parser->protocol;
@@ -522,7 +524,8 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 		       : "the first word is not a command (all are in lower case); try 'help'");
 }
 
-/* The quotes and blanks of word processors and web pages are letters here, so the words are not those that the user meant. */
+/* Returns true if the line has quotes or blanks from a word processor or a web page. The parser takes them for letters, so the error
+ * gets a hint. */
 static bool is_typographic(const uint8_t *text, size_t len)
 {
 	for (size_t k = 1; k < len && k < TYPOGRAPHIC_MAX; k++) {
@@ -540,7 +543,7 @@ static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, 
 {
 	struct parser parser = {
 		.protocol = protocol, .text = text, .len = len, .input = ret_input, .call = &ret_input->call};
-	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* some editors put this mark before a file */
+	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* some editors begin a file with a byte order mark */
 		parser.at = 3;
 	if (len > parser.at && text[len - 1] == '\r')
 		parser.len--;
@@ -583,7 +586,7 @@ static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 
 static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
 {
-	(void)bytes; /* they have no newline */
+	(void)bytes; /* these bytes contain no newline */
 	(void)len;
 	speaker->skipping = true;
 	speaker->scanned = 0;
@@ -792,7 +795,7 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 	}
 }
 
-/* Clients are not told of changed deadlines, nor of messages. */
+/* Formats a change for a watch. Changed deadlines and published messages are left out. */
 static void write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
 			 struct output *output)
 {

@@ -9,7 +9,7 @@ struct line_protocol {
 	struct codec codec;
 	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial); /* for a hint; may be NULL */
 
-	/* The last call points to these. */
+	/* The last parsed call points into these fields. */
 	struct kv_step *steps;
 	size_t steps_capacity;
 	struct kv_range range;
