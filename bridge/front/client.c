@@ -349,7 +349,7 @@ static void client_write(struct client *client)
 			continue;
 		if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
 			break;
-		if (n <= 0 && stream_is_paced(client->stream))
+		if (n < 0 && (errno == EPIPE || errno == ECONNRESET) && stream_is_paced(client->stream))
 			n = out->len; /* the client has left, and the writes that it has sent are still to be executed */
 		if (n <= 0) {
 			client_kill(client);
