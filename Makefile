@@ -190,7 +190,7 @@ NODES ?= 5
 DIR   ?= $(BUILD)/run
 
 .PHONY: help deps build-deps run check check-all tests unit sanitized unit-sanitized sim sim-replays sim-seeds sim-more sim-tests e2e e2e-quick e2e-slow \
-	bench bench-calls bench-large check-layering check-journal lint tidy format clean
+	bench bench-calls bench-large check-layering check-journal check-style check-docs lint tidy format clean
 
 help:
 	@echo 'make                        build everything, optimised, assertions on'
@@ -216,7 +216,7 @@ help:
 	@echo 'make image                  a container image, $(BUILD)/raft-kv-image.tar'
 	@echo 'make install DESTDIR=… PREFIX=/usr/local SYSCONFDIR=/etc LIBDIR=… UNITDIR=…'
 	@echo 'make lint                   clang-tidy, pyflakes and mypy on the files that are newer than this rule'
-	@echo 'make check-layering check-journal tidy format clean deps'
+	@echo 'make check-layering check-journal check-style check-docs tidy format clean deps'
 
 deps:
 	@packaging/install-deps
@@ -229,7 +229,7 @@ run: build-deps
 	packaging/run-local --bin $(OUT) --nodes $(NODES) --dir '$(DIR)'
 
 # What a change usually breaks, and what is left: tests/README.md. The first step stops everything when it fails.
-CHECK := 'compile=all tests' 'rules for layers and journal=check-layering check-journal' 'unit tests=unit' \
+CHECK := 'compile=all tests' 'rules for layers, journal, style and pages=check-layering check-journal check-style check-docs' 'unit tests=unit' \
 	'simulator: plans that once failed, the same 100 seeds=sim-replays sim-seeds' 'end-to-end tests=e2e-quick'
 CHECK_MORE := 'compile with sanitizers=sanitized' 'unit tests with sanitizers=unit-sanitized' 'simulator: more seeds, its own tests=sim-more sim-tests' \
 	'slow end-to-end tests=e2e-slow' 'linters=lint'
@@ -319,8 +319,8 @@ bench-large: all
 
 check-layering: $(LIBS) programs
 	@tests/check-layering $(OUT)
-check-journal:
-	@tests/check-journal
+check-journal check-style check-docs:
+	@tests/$@
 
 # What is newer than the linters: tests/lint. raftctl's source includes the generated file.
 lint: $(PAGE_TEXTS:%=$(OUT)/generated/%.inc) $(OUT)/generated/raft_conf.inc $(OUT)/generated/raft_catalog.inc

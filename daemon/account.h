@@ -7,8 +7,8 @@
  *
  * What this must not know: what is kept, and who the clients are.
  */
-#ifndef RAFT_KV_ACCOUNT_H
-#define RAFT_KV_ACCOUNT_H
+#ifndef RAFT_KV_DAEMON_ACCOUNT_H
+#define RAFT_KV_DAEMON_ACCOUNT_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -12,8 +12,8 @@
  *
  * What this must not know: clients, sockets, the event loop.
  */
-#ifndef RAFT_KV_ADMISSION_H
-#define RAFT_KV_ADMISSION_H
+#ifndef RAFT_KV_DAEMON_ADMISSION_H
+#define RAFT_KV_DAEMON_ADMISSION_H
 
 #include "kv/store/growth.h"
 

@@ -4,8 +4,8 @@
  *
  * What this must not know: clients, sockets, the event loop.
  */
-#ifndef RAFT_KV_APPLICATIONS_H
-#define RAFT_KV_APPLICATIONS_H
+#ifndef RAFT_KV_DAEMON_APPLICATIONS_H
+#define RAFT_KV_DAEMON_APPLICATIONS_H
 
 #include "daemon/admission.h"
 

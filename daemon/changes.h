@@ -7,8 +7,8 @@
  *
  * What this must not know: sockets, who leads, the event loop.
  */
-#ifndef RAFT_KV_CHANGES_H
-#define RAFT_KV_CHANGES_H
+#ifndef RAFT_KV_DAEMON_CHANGES_H
+#define RAFT_KV_DAEMON_CHANGES_H
 
 #include "daemon/account.h"
 #include "daemon/base/entry.h"

@@ -8,8 +8,8 @@
  *
  * What this must not know: timers, tickets, clients.
  */
-#ifndef RAFT_KV_EXPIRY_H
-#define RAFT_KV_EXPIRY_H
+#ifndef RAFT_KV_DAEMON_EXPIRY_H
+#define RAFT_KV_DAEMON_EXPIRY_H
 
 #include "daemon/replicator/replicator.h"
 #include "kv/store/command.h"

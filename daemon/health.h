@@ -1,8 +1,8 @@
 /*
  * What a member knows of itself, for everybody who asks: its facts, alarms and checks, and what happened lately. It only reads the other parts.
  */
-#ifndef RAFT_KV_HEALTH_H
-#define RAFT_KV_HEALTH_H
+#ifndef RAFT_KV_DAEMON_HEALTH_H
+#define RAFT_KV_DAEMON_HEALTH_H
 
 #include "daemon/machine.h"
 #include "daemon/reload.h"

@@ -4,8 +4,8 @@
  *
  * What this must not know: clients.
  */
-#ifndef RAFT_KV_LIMIT_H
-#define RAFT_KV_LIMIT_H
+#ifndef RAFT_KV_DAEMON_LIMIT_H
+#define RAFT_KV_DAEMON_LIMIT_H
 
 #include "daemon/member.h"
 #include "kv/store/pack.h"

@@ -2,8 +2,8 @@
  * The store as the replicator's state machine: applies commands, writes and loads snapshots, and tells writes.h and reads.h the fate of
  * their tickets.
  */
-#ifndef RAFT_KV_MACHINE_H
-#define RAFT_KV_MACHINE_H
+#ifndef RAFT_KV_DAEMON_MACHINE_H
+#define RAFT_KV_DAEMON_MACHINE_H
 
 #include "daemon/reads.h"
 

@@ -3,8 +3,8 @@
  *
  * What this must not know: clients, how a member is started.
  */
-#ifndef RAFT_KV_MANAGER_H
-#define RAFT_KV_MANAGER_H
+#ifndef RAFT_KV_DAEMON_MANAGER_H
+#define RAFT_KV_DAEMON_MANAGER_H
 
 #include "daemon/member.h"
 

@@ -1,8 +1,8 @@
 /*
  * What all parts of raftd work on: the configuration, the replicator, the store, and the work of the present turn of the loop.
  */
-#ifndef RAFT_KV_MEMBER_H
-#define RAFT_KV_MEMBER_H
+#ifndef RAFT_KV_DAEMON_MEMBER_H
+#define RAFT_KV_DAEMON_MEMBER_H
 
 #include "daemon/base/role.h"
 #include "daemon/config/config.h"

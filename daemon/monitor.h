@@ -1,8 +1,8 @@
 /*
  * The member's HTTP endpoint: metrics for Prometheus, health checks, and the page for browsers. Nothing is rendered before somebody asks.
  */
-#ifndef RAFT_KV_MONITOR_H
-#define RAFT_KV_MONITOR_H
+#ifndef RAFT_KV_DAEMON_MONITOR_H
+#define RAFT_KV_DAEMON_MONITOR_H
 
 #include "daemon/health.h"
 #include "daemon/metrics/endpoint.h"

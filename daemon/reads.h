@@ -3,8 +3,8 @@
  * a frame wait together until the replicator has confirmed them. They are answered in pieces, so that no turn gets too long and no slow client
  * holds up the others.
  */
-#ifndef RAFT_KV_READS_H
-#define RAFT_KV_READS_H
+#ifndef RAFT_KV_DAEMON_READS_H
+#define RAFT_KV_DAEMON_READS_H
 
 #include "daemon/changes.h"
 #include "daemon/writes.h"

@@ -1,8 +1,8 @@
 /*
  * The member's files after its start: reading them again, and whether the member could start again with them.
  */
-#ifndef RAFT_KV_RELOAD_H
-#define RAFT_KV_RELOAD_H
+#ifndef RAFT_KV_DAEMON_RELOAD_H
+#define RAFT_KV_DAEMON_RELOAD_H
 
 #include "daemon/access.h"
 #include "daemon/applications.h"

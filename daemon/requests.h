@@ -1,8 +1,8 @@
 /*
  * Takes the frames of clients, and hands each request to the part that serves it.
  */
-#ifndef RAFT_KV_REQUESTS_H
-#define RAFT_KV_REQUESTS_H
+#ifndef RAFT_KV_DAEMON_REQUESTS_H
+#define RAFT_KV_DAEMON_REQUESTS_H
 
 #include "daemon/admin.h"
 

@@ -2,8 +2,8 @@
  * Writes, from the request to the answer: whether the leader accepts one, and who waits for it. The leader's own commands go the same way:
  * they remove keys that are due, or step the cluster's time (expiry.h).
  */
-#ifndef RAFT_KV_WRITES_H
-#define RAFT_KV_WRITES_H
+#ifndef RAFT_KV_DAEMON_WRITES_H
+#define RAFT_KV_DAEMON_WRITES_H
 
 #include "daemon/applications.h"
 #include "daemon/clients.h"

@@ -2,8 +2,8 @@
  * Requests of clients, and the answers to them, as codecs and the rest of the bridge exchange them. They depend neither on the client's
  * protocol nor on members.
  */
-#ifndef RAFT_KV_BRIDGE_CALL_H
-#define RAFT_KV_BRIDGE_CALL_H
+#ifndef RAFT_KV_BRIDGE_BASE_CALL_H
+#define RAFT_KV_BRIDGE_BASE_CALL_H
 
 #include "bridge/common/line.h"
 #include "kv/store/range.h"

@@ -4,8 +4,8 @@
  *
  * line/line_protocol.h and resp/resp.h have the two codecs.
  */
-#ifndef RAFT_KV_BRIDGE_CODEC_H
-#define RAFT_KV_BRIDGE_CODEC_H
+#ifndef RAFT_KV_BRIDGE_BASE_CODEC_H
+#define RAFT_KV_BRIDGE_BASE_CODEC_H
 
 #include "bridge/base/memory.h"
 #include "bridge/base/call.h"

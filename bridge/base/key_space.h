@@ -4,8 +4,8 @@
  * The client does not see the prefix. request_new adds it to every key of a request, and the codec strips it from the keys of answers.
  * All code between these two sees whole keys, with the prefix. The space of all keys has no prefix, and costs nothing.
  */
-#ifndef RAFT_KV_BRIDGE_KEY_SPACE_H
-#define RAFT_KV_BRIDGE_KEY_SPACE_H
+#ifndef RAFT_KV_BRIDGE_BASE_KEY_SPACE_H
+#define RAFT_KV_BRIDGE_BASE_KEY_SPACE_H
 
 #include "bridge/base/call.h"
 

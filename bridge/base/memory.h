@@ -2,8 +2,8 @@
  * Counts all memory that clients can cause in this process, and offers a pool and buffers on top of that. The engine, the codecs and
  * front/ allocate here. `make check-layering` forbids them malloc and free, so every new buffer is counted.
  */
-#ifndef RAFT_KV_BRIDGE_MEMORY_H
-#define RAFT_KV_BRIDGE_MEMORY_H
+#ifndef RAFT_KV_BRIDGE_BASE_MEMORY_H
+#define RAFT_KV_BRIDGE_BASE_MEMORY_H
 
 #include <stdbool.h>
 #include <stddef.h>

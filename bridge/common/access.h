@@ -3,8 +3,8 @@
  *
  * This module must not know who the members are, or where problems are reported.
  */
-#ifndef RAFT_KV_COMMON_ACCESS_H
-#define RAFT_KV_COMMON_ACCESS_H
+#ifndef RAFT_KV_BRIDGE_COMMON_ACCESS_H
+#define RAFT_KV_BRIDGE_COMMON_ACCESS_H
 
 #include "daemon/config/config.h"
 #include "daemon/keys/keys.h"

@@ -3,8 +3,8 @@
  *
  * The functions are pure. They must not know connections, or what follows from a change.
  */
-#ifndef RAFT_KV_COMMON_MEMBERSHIP_H
-#define RAFT_KV_COMMON_MEMBERSHIP_H
+#ifndef RAFT_KV_BRIDGE_COMMON_MEMBERSHIP_H
+#define RAFT_KV_BRIDGE_COMMON_MEMBERSHIP_H
 
 #include "daemon/config/config.h"
 #include "kv/protocol/admin.h"

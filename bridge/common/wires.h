@@ -3,8 +3,8 @@
  *
  * This module must not know what the frames mean, or any event loop.
  */
-#ifndef RAFT_KV_COMMON_WIRES_H
-#define RAFT_KV_COMMON_WIRES_H
+#ifndef RAFT_KV_BRIDGE_COMMON_WIRES_H
+#define RAFT_KV_BRIDGE_COMMON_WIRES_H
 
 #include "bridge/common/access.h"
 #include "bridge/engine/engine.h"

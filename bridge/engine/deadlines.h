@@ -3,8 +3,8 @@
  *
  * It does no I/O and reads no clock: the caller passes the time in.
  */
-#ifndef RAFT_KV_BRIDGE_DEADLINES_H
-#define RAFT_KV_BRIDGE_DEADLINES_H
+#ifndef RAFT_KV_BRIDGE_ENGINE_DEADLINES_H
+#define RAFT_KV_BRIDGE_ENGINE_DEADLINES_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -11,8 +11,8 @@
  * Times are milliseconds of one clock that never jumps, and that goes on while the machine sleeps: held keys rest on that.
  * Members are numbered from 0, below RAFT_MEMBERS_MAX. What a callback gets is valid during the call.
  */
-#ifndef RAFT_KV_BRIDGE_ENGINE_H
-#define RAFT_KV_BRIDGE_ENGINE_H
+#ifndef RAFT_KV_BRIDGE_ENGINE_ENGINE_H
+#define RAFT_KV_BRIDGE_ENGINE_ENGINE_H
 
 #include "bridge/base/call.h"
 #include "bridge/base/memory.h"

@@ -7,8 +7,8 @@
  *
  * This module must not know what the requests mean, or who waits for them.
  */
-#ifndef RAFT_KV_BRIDGE_MEMBERS_H
-#define RAFT_KV_BRIDGE_MEMBERS_H
+#ifndef RAFT_KV_BRIDGE_ENGINE_MEMBERS_H
+#define RAFT_KV_BRIDGE_ENGINE_MEMBERS_H
 
 #include "bridge/engine/engine.h"
 

@@ -4,8 +4,8 @@
  * A request is in up to two places: in its stream until its answer is handed out, and in the session
  * until its fate is known. It is freed when it has left both.
  */
-#ifndef RAFT_KV_BRIDGE_REQUEST_H
-#define RAFT_KV_BRIDGE_REQUEST_H
+#ifndef RAFT_KV_BRIDGE_ENGINE_REQUEST_H
+#define RAFT_KV_BRIDGE_ENGINE_REQUEST_H
 
 #include "bridge/base/call.h"
 #include "bridge/base/memory.h"

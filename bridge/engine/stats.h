@@ -1,6 +1,6 @@
 /* What the engine counts, for metrics. */
-#ifndef RAFT_KV_BRIDGE_STATS_H
-#define RAFT_KV_BRIDGE_STATS_H
+#ifndef RAFT_KV_BRIDGE_ENGINE_STATS_H
+#define RAFT_KV_BRIDGE_ENGINE_STATS_H
 
 #include "bridge/engine/watch.h"
 

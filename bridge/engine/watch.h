@@ -7,8 +7,8 @@
  *
  * This module must not know connections, protocols, key spaces or the event loop.
  */
-#ifndef RAFT_KV_BRIDGE_WATCH_H
-#define RAFT_KV_BRIDGE_WATCH_H
+#ifndef RAFT_KV_BRIDGE_ENGINE_WATCH_H
+#define RAFT_KV_BRIDGE_ENGINE_WATCH_H
 
 #include "bridge/common/line.h"
 #include "kv/store/changes.h"

@@ -4,8 +4,8 @@
  * An idle connection costs a few hundred bytes, because buffers exist only while they have content. Connections wait for each other only
  * at the engine's shared limits. This module must not know members, leaders or sequence numbers.
  */
-#ifndef RAFT_KV_BRIDGE_CLIENT_H
-#define RAFT_KV_BRIDGE_CLIENT_H
+#ifndef RAFT_KV_BRIDGE_FRONT_CLIENT_H
+#define RAFT_KV_BRIDGE_FRONT_CLIENT_H
 
 #include "bridge/engine/engine.h"
 #include "bridge/resp/resp.h"

@@ -3,8 +3,8 @@
  *
  * This module must not know connections or the event loop.
  */
-#ifndef RAFT_KV_BRIDGE_SOCKETS_H
-#define RAFT_KV_BRIDGE_SOCKETS_H
+#ifndef RAFT_KV_BRIDGE_FRONT_SOCKETS_H
+#define RAFT_KV_BRIDGE_FRONT_SOCKETS_H
 
 #include "bridge/base/key_space.h"
 #include "daemon/config/config.h"

@@ -1,6 +1,6 @@
 /* The line protocol as a codec (base/codec.h): from lines to calls, and from answers to lines. Pure. */
-#ifndef RAFT_KV_BRIDGE_LINE_PROTOCOL_H
-#define RAFT_KV_BRIDGE_LINE_PROTOCOL_H
+#ifndef RAFT_KV_BRIDGE_LINE_LINE_PROTOCOL_H
+#define RAFT_KV_BRIDGE_LINE_LINE_PROTOCOL_H
 
 #include "bridge/base/codec.h"
 

@@ -2,8 +2,8 @@
  * Asks the cluster a question. A call returns one answer, or reports why there is none: it finds the leader, follows it when it
  * changes, and asks again until the deadline. A round asks all members once. Knows nothing of what the commands of raftctl print.
  */
-#ifndef RAFTCTL_CALL_H
-#define RAFTCTL_CALL_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_CALL_H
+#define RAFT_KV_BRIDGE_RAFTCTL_CALL_H
 
 #include "bridge/raftctl/links.h"
 

@@ -4,8 +4,8 @@
  *
  * This module does no I/O and reads no clock.
  */
-#ifndef RAFTCTL_COMPARE_H
-#define RAFTCTL_COMPARE_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_COMPARE_H
+#define RAFT_KV_BRIDGE_RAFTCTL_COMPARE_H
 
 #include "daemon/base/entry.h"
 

@@ -1,8 +1,8 @@
 /*
  * Edits the text of a valid raft.conf. All other lines stay as they are, including comments.
  */
-#ifndef RAFTCTL_CONF_EDIT_H
-#define RAFTCTL_CONF_EDIT_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_CONF_EDIT_H
+#define RAFT_KV_BRIDGE_RAFTCTL_CONF_EDIT_H
 
 #include "daemon/config/config.h"
 #include "kv/protocol/admin.h"

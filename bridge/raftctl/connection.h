@@ -2,8 +2,8 @@
  * A connection to the bridge on this host. It speaks the line protocol, with one request at a time. `lock` and `watch` always use the
  * bridge. Other commands use it only for users without an access key.
  */
-#ifndef RAFTCTL_CONNECTION_H
-#define RAFTCTL_CONNECTION_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_CONNECTION_H
+#define RAFT_KV_BRIDGE_RAFTCTL_CONNECTION_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 /*
  * Reads the data directories of stopped members, and creates new data directories from a given state.
  */
-#ifndef RAFTCTL_DATA_H
-#define RAFTCTL_DATA_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_DATA_H
+#define RAFT_KV_BRIDGE_RAFTCTL_DATA_H
 
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/storage/storage.h"

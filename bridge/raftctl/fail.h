@@ -1,8 +1,8 @@
 /*
  * The exit statuses of raftctl, and its messages on stderr.
  */
-#ifndef RAFTCTL_FAIL_H
-#define RAFTCTL_FAIL_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_FAIL_H
+#define RAFT_KV_BRIDGE_RAFTCTL_FAIL_H
 
 /* raftctl(1) and `raftctl help` document these values. */
 enum ctl_exit {

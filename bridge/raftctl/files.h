@@ -1,8 +1,8 @@
 /*
  * Reads and writes small files. A written file appears completely or not at all. All functions print their errors.
  */
-#ifndef RAFTCTL_FILES_H
-#define RAFTCTL_FILES_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_FILES_H
+#define RAFT_KV_BRIDGE_RAFTCTL_FILES_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -2,8 +2,8 @@
  * Writes the files that the hosts of a cluster need: raft.conf, authorized_keys, and the private keys in private/. The files of this host
  * are written in place. The files of another host go to hosts/HOST/, and the operator copies them from there.
  */
-#ifndef RAFTCTL_HOSTFILES_H
-#define RAFTCTL_HOSTFILES_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_HOSTFILES_H
+#define RAFT_KV_BRIDGE_RAFTCTL_HOSTFILES_H
 
 #include "bridge/raftctl/places.h"
 #include "daemon/config/config.h"

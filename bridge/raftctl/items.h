@@ -1,8 +1,8 @@
 /*
  * Prints keys with their values, either as words of the line protocol or as JSON.
  */
-#ifndef RAFTCTL_ITEMS_H
-#define RAFTCTL_ITEMS_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_ITEMS_H
+#define RAFT_KV_BRIDGE_RAFTCTL_ITEMS_H
 
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/metrics/json.h"

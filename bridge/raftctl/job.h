@@ -4,8 +4,8 @@
  * A keeper process runs between raftctl and the command. The keeper inherits every orphan of the job, and exits when the last process has
  * ended. The keeper also enforces the deadlines, so the job ends in time even if raftctl is blocked or killed.
  */
-#ifndef RAFTCTL_JOB_H
-#define RAFTCTL_JOB_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_JOB_H
+#define RAFT_KV_BRIDGE_RAFTCTL_JOB_H
 
 #include <signal.h>
 #include <stdbool.h>

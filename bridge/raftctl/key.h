@@ -1,6 +1,6 @@
 /* The subcommands of `raftctl key`, and the functions that they share. */
-#ifndef RAFTCTL_KEY_H
-#define RAFTCTL_KEY_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_KEY_H
+#define RAFT_KV_BRIDGE_RAFTCTL_KEY_H
 
 #include "bridge/raftctl/key_list.h"
 

@@ -2,8 +2,8 @@
  * Finds and changes the list of access keys that a cluster uses. The list is in the cluster's log, or else in authorized_keys of each
  * member. This module hides that difference from the commands. All functions print their errors.
  */
-#ifndef RAFTCTL_KEY_LIST_H
-#define RAFTCTL_KEY_LIST_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_KEY_LIST_H
+#define RAFT_KV_BRIDGE_RAFTCTL_KEY_LIST_H
 
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/keys/view.h"

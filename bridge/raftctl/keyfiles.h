@@ -2,8 +2,8 @@
  * Reads and writes the key files beside raft.conf. A change of authorized_keys leaves all other lines as they are. All functions print
  * their errors.
  */
-#ifndef RAFTCTL_KEYFILES_H
-#define RAFTCTL_KEYFILES_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_KEYFILES_H
+#define RAFT_KV_BRIDGE_RAFTCTL_KEYFILES_H
 
 #include "daemon/keys/keys.h"
 

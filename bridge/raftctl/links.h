@@ -2,8 +2,8 @@
  * Runs an engine with a connection, called a link, to each member of a configuration. Each link has one question at a time, and answers to
  * earlier questions are dropped. This module does not interpret the questions.
  */
-#ifndef RAFTCTL_LINKS_H
-#define RAFTCTL_LINKS_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_LINKS_H
+#define RAFT_KV_BRIDGE_RAFTCTL_LINKS_H
 
 #include "bridge/base/memory.h"
 #include "bridge/common/access.h"

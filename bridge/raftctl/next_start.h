@@ -1,8 +1,8 @@
 /*
  * Checks whether a member on this host could start again with the host's present files and addresses.
  */
-#ifndef RAFTCTL_NEXT_START_H
-#define RAFTCTL_NEXT_START_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_NEXT_START_H
+#define RAFT_KV_BRIDGE_RAFTCTL_NEXT_START_H
 
 #include "bridge/raftctl/raftctl.h"
 

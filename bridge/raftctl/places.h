@@ -2,8 +2,8 @@
  * Groups the members by host, prints the commands that copy files to these hosts, and handles sets of TCP ports. A "place" is a host with
  * its members.
  */
-#ifndef RAFTCTL_PLACES_H
-#define RAFTCTL_PLACES_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_PLACES_H
+#define RAFT_KV_BRIDGE_RAFTCTL_PLACES_H
 
 #include "daemon/config/config.h"
 #include "daemon/transport/endpoint.h"

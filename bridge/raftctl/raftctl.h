@@ -4,8 +4,8 @@
  * raftctl.c parses the command line and calls a command. links.c connects to the members. call.c asks one member, the leader or all members
  * until a deadline. raftctl has no event loop: it asks, prints and exits.
  */
-#ifndef RAFTCTL_H
-#define RAFTCTL_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_RAFTCTL_H
+#define RAFT_KV_BRIDGE_RAFTCTL_RAFTCTL_H
 
 #include "bridge/raftctl/fail.h"
 #include "bridge/raftctl/links.h"

@@ -5,8 +5,8 @@
  * An ordinary directory is swapped with the new directory atomically. A mount point cannot be swapped, so its files are moved. During the
  * move, a subdirectory named STORAGE_CLOSED_NAME keeps members from starting.
  */
-#ifndef RAFTCTL_REPLACE_H
-#define RAFTCTL_REPLACE_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_REPLACE_H
+#define RAFT_KV_BRIDGE_RAFTCTL_REPLACE_H
 
 #include "daemon/config/config.h"
 

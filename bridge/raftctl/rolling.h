@@ -11,8 +11,8 @@
  * A cluster of one or two voters has no majority during a restart. There, all other voters must be well, and clients wait until the member
  * is back. Such a cluster also restarts no member while another member is joining, because that member will soon have a vote.
  */
-#ifndef RAFTCTL_ROLLING_H
-#define RAFTCTL_ROLLING_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_ROLLING_H
+#define RAFT_KV_BRIDGE_RAFTCTL_ROLLING_H
 
 #include "daemon/base/entry.h"
 

@@ -2,8 +2,8 @@
  * Asks every member for its status, and asks the leader how replication to each member is going. Both views are needed, because a member
  * that answers raftctl may be unable to reach the leader.
  */
-#ifndef RAFTCTL_SURVEY_H
-#define RAFTCTL_SURVEY_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_SURVEY_H
+#define RAFT_KV_BRIDGE_RAFTCTL_SURVEY_H
 
 #include "bridge/raftctl/links.h"
 #include "bridge/raftctl/raftctl.h"

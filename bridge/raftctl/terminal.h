@@ -1,8 +1,8 @@
 /*
  * Formats text for people: fits lines to the terminal, and writes durations.
  */
-#ifndef RAFTCTL_TERMINAL_H
-#define RAFTCTL_TERMINAL_H
+#ifndef RAFT_KV_BRIDGE_RAFTCTL_TERMINAL_H
+#define RAFT_KV_BRIDGE_RAFTCTL_TERMINAL_H
 
 #include <stddef.h>
 #include <stdint.h>

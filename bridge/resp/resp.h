@@ -4,8 +4,8 @@
  *
  * This code must not depend on sockets, the event loop or cluster members.
  */
-#ifndef RAFT_KV_BRIDGE_RESP_H
-#define RAFT_KV_BRIDGE_RESP_H
+#ifndef RAFT_KV_BRIDGE_RESP_RESP_H
+#define RAFT_KV_BRIDGE_RESP_RESP_H
 
 #include "bridge/base/codec.h"
 

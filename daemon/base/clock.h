@@ -5,8 +5,8 @@
  * use CLOCK_BOOTTIME, so that a lease has expired when its holder resumes. Neither clock notices when a hypervisor pauses the whole
  * machine. CLOCK_REALTIME is the date, and can jump.
  */
-#ifndef RAFT_KV_BASE_CLOCK_H
-#define RAFT_KV_BASE_CLOCK_H
+#ifndef RAFT_KV_DAEMON_BASE_CLOCK_H
+#define RAFT_KV_DAEMON_BASE_CLOCK_H
 
 #include "daemon/base/assert.h"
 

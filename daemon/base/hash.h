@@ -4,8 +4,8 @@
  * The *_dispatch functions exist only on x86, and only in some builds of the library. Without them the plain functions are used, which
  * return the same hashes.
  */
-#ifndef RAFT_KV_HASH_H
-#define RAFT_KV_HASH_H
+#ifndef RAFT_KV_DAEMON_BASE_HASH_H
+#define RAFT_KV_DAEMON_BASE_HASH_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
-#ifndef RAFT_KV_BASE_MINMAX_H
-#define RAFT_KV_BASE_MINMAX_H
+#ifndef RAFT_KV_DAEMON_BASE_MINMAX_H
+#define RAFT_KV_DAEMON_BASE_MINMAX_H
 
 #include <stdint.h>
 

@@ -1,8 +1,8 @@
 /*
  * The Raft roles of a member, and their names. The numbers are part of the wire protocol (kv/protocol/facts.def) and must never change.
  */
-#ifndef RAFT_KV_ROLE_H
-#define RAFT_KV_ROLE_H
+#ifndef RAFT_KV_DAEMON_BASE_ROLE_H
+#define RAFT_KV_DAEMON_BASE_ROLE_H
 
 #include <stdint.h>
 

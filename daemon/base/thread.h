@@ -1,6 +1,6 @@
 /* Starts helper threads. They block all signals, so that signals reach only the program's own threads. */
-#ifndef RAFT_KV_BASE_THREAD_H
-#define RAFT_KV_BASE_THREAD_H
+#ifndef RAFT_KV_DAEMON_BASE_THREAD_H
+#define RAFT_KV_DAEMON_BASE_THREAD_H
 
 #include <pthread.h>
 #include <signal.h>

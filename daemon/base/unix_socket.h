@@ -1,6 +1,6 @@
 /* Binds a Unix socket to a path, and replaces stale socket files. */
-#ifndef RAFT_KV_UNIX_SOCKET_H
-#define RAFT_KV_UNIX_SOCKET_H
+#ifndef RAFT_KV_DAEMON_BASE_UNIX_SOCKET_H
+#define RAFT_KV_DAEMON_BASE_UNIX_SOCKET_H
 
 #include <errno.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* Removes the tag from submitted entries (../replicator/entries/submit.c), for code that applies or displays the log. */
-#ifndef RAFT_KV_UNTAGGED_H
-#define RAFT_KV_UNTAGGED_H
+#ifndef RAFT_KV_DAEMON_BASE_UNTAGGED_H
+#define RAFT_KV_DAEMON_BASE_UNTAGGED_H
 
 #include "daemon/base/entry.h"
 

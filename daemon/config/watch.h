@@ -1,8 +1,8 @@
 /*
  * Detects changes of the configuration file, for programs that reload it automatically.
  */
-#ifndef RAFT_KV_CONFIG_WATCH_H
-#define RAFT_KV_CONFIG_WATCH_H
+#ifndef RAFT_KV_DAEMON_CONFIG_WATCH_H
+#define RAFT_KV_DAEMON_CONFIG_WATCH_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,8 +4,8 @@
  *
  * The owner's thread also replaces the keyring after a change, and collects refused connections in order to log them.
  */
-#ifndef RAFT_KV_KEYS_GUARD_H
-#define RAFT_KV_KEYS_GUARD_H
+#ifndef RAFT_KV_DAEMON_KEYS_GUARD_H
+#define RAFT_KV_DAEMON_KEYS_GUARD_H
 
 #include "daemon/keys/keys.h"
 

@@ -6,8 +6,8 @@
  *
  * This code must not depend on ZeroMQ, event loops, or the permissions of roles.
  */
-#ifndef RAFT_KV_KEYS_H
-#define RAFT_KV_KEYS_H
+#ifndef RAFT_KV_DAEMON_KEYS_KEYS_H
+#define RAFT_KV_DAEMON_KEYS_KEYS_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* Declarations that are private to daemon/keys. */
-#ifndef RAFT_KV_KEYS_INTERNAL_H
-#define RAFT_KV_KEYS_INTERNAL_H
+#ifndef RAFT_KV_DAEMON_KEYS_KEYS_INTERNAL_H
+#define RAFT_KV_DAEMON_KEYS_KEYS_INTERNAL_H
 
 #include "daemon/base/bytes.h"
 #include "daemon/keys/keys.h"

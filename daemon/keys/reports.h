@@ -4,8 +4,8 @@
  *
  * The caller passes in the time. The functions are not thread-safe.
  */
-#ifndef RAFT_KV_KEYS_REPORTS_H
-#define RAFT_KV_KEYS_REPORTS_H
+#ifndef RAFT_KV_DAEMON_KEYS_REPORTS_H
+#define RAFT_KV_DAEMON_KEYS_REPORTS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,8 +1,8 @@
 /*
  * Encodes and decodes the reply to KV_REQUEST_KEYS, in which a member describes its access keys. README.md has the layout.
  */
-#ifndef RAFT_KV_KEYS_VIEW_H
-#define RAFT_KV_KEYS_VIEW_H
+#ifndef RAFT_KV_DAEMON_KEYS_VIEW_H
+#define RAFT_KV_DAEMON_KEYS_VIEW_H
 
 #include "daemon/keys/keys.h"
 

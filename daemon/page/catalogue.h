@@ -1,8 +1,8 @@
 /*
  * Looks up the explanation of an event in systemd/raft.catalog, the text that `journalctl -x` shows.
  */
-#ifndef RAFT_KV_PAGE_CATALOGUE_H
-#define RAFT_KV_PAGE_CATALOGUE_H
+#ifndef RAFT_KV_DAEMON_PAGE_CATALOGUE_H
+#define RAFT_KV_DAEMON_PAGE_CATALOGUE_H
 
 #include "kv/protocol/story.h"
 

@@ -2,8 +2,8 @@
  * Formats the members of a cluster as JSON, for `raftctl status --json` and for the web page. raftctl(1) describes the format. This code
  * must not depend on how the members were queried.
  */
-#ifndef RAFT_KV_PAGE_MEMBERS_H
-#define RAFT_KV_PAGE_MEMBERS_H
+#ifndef RAFT_KV_DAEMON_PAGE_MEMBERS_H
+#define RAFT_KV_DAEMON_PAGE_MEMBERS_H
 
 #include "daemon/metrics/json.h"
 #include "kv/protocol/applications.h"

@@ -2,8 +2,8 @@
  * The web page that shows the cluster. Its files are compiled into the program, and its script polls a JSON document every second.
  * daemon/metrics/README.md describes the document. This code must not depend on HTTP, or on how the members were queried.
  */
-#ifndef RAFT_KV_PAGE_PAGE_H
-#define RAFT_KV_PAGE_PAGE_H
+#ifndef RAFT_KV_DAEMON_PAGE_PAGE_H
+#define RAFT_KV_DAEMON_PAGE_PAGE_H
 
 #include "daemon/metrics/endpoint.h"
 #include "daemon/page/members.h"

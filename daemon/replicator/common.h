@@ -3,8 +3,8 @@
  *
  * The rest of the state is in parts. A group's header defines its parts, so a file can look only into those of groups that it includes.
  */
-#ifndef RAFT_KV_REPLICA_COMMON_H
-#define RAFT_KV_REPLICA_COMMON_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
+#define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 
 #include "daemon/replicator/member_keys.h"
 #include "daemon/replicator/observer.h"

@@ -2,8 +2,8 @@
  * The keys of one member: its private keys, which of its ports use them, and whose keys it accepts. The replicator has one struct
  * member_keys for the members' port, raftd one for the clients' port. The list in the cluster's log is kept by members/access_keys.c.
  */
-#ifndef RAFT_KV_MEMBER_KEYS_H
-#define RAFT_KV_MEMBER_KEYS_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBER_KEYS_H
+#define RAFT_KV_DAEMON_REPLICATOR_MEMBER_KEYS_H
 
 #include "daemon/config/config.h"
 #include "daemon/keys/guard.h"

@@ -4,8 +4,8 @@
  * Beats show a leader's heartbeats: which members answered, and how fast. replicator_get_beats in replicator.h defines a beat.
  * A late vote shows why no candidate wins: the members are too far apart for their election timeouts.
  */
-#ifndef RAFT_KV_REPLICATOR_OBSERVER_H
-#define RAFT_KV_REPLICATOR_OBSERVER_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_OBSERVER_H
+#define RAFT_KV_DAEMON_REPLICATOR_OBSERVER_H
 
 #include "daemon/raft/raft.h"
 #include "daemon/replicator/replicator.h"

@@ -1,6 +1,6 @@
 /* What a member in a real process is made from. */
-#ifndef RAFT_KV_REPLICA_SETUP_H
-#define RAFT_KV_REPLICA_SETUP_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_SETUP_H
+#define RAFT_KV_DAEMON_REPLICATOR_SETUP_H
 
 #include "daemon/replicator/member_keys.h"
 #include "daemon/replicator/replica.h"

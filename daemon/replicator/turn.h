@@ -1,6 +1,6 @@
 /* What the files of the group "turn" share. replica.h has the interface of the group. */
-#ifndef RAFT_KV_REPLICA_TURN_H
-#define RAFT_KV_REPLICA_TURN_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_TURN_H
+#define RAFT_KV_DAEMON_REPLICATOR_TURN_H
 
 #include "daemon/replicator/common.h"
 

@@ -4,8 +4,8 @@
  *
  * The caller passes in the time. This code must not depend on where log lines go.
  */
-#ifndef RAFT_KV_SERVICE_CONDITIONS_H
-#define RAFT_KV_SERVICE_CONDITIONS_H
+#ifndef RAFT_KV_DAEMON_SERVICE_CONDITIONS_H
+#define RAFT_KV_DAEMON_SERVICE_CONDITIONS_H
 
 #include <stdbool.h>
 #include <stdint.h>

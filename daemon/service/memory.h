@@ -1,8 +1,8 @@
 /*
  * Determines how much memory this process may use, from the machine's size and cgroup limits.
  */
-#ifndef RAFT_KV_SERVICE_MEMORY_H
-#define RAFT_KV_SERVICE_MEMORY_H
+#ifndef RAFT_KV_DAEMON_SERVICE_MEMORY_H
+#define RAFT_KV_DAEMON_SERVICE_MEMORY_H
 
 #include <stdbool.h>
 #include <stdint.h>

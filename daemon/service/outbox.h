@@ -4,8 +4,8 @@
  *
  * Only one thread may call these functions. This code must not depend on where log lines go.
  */
-#ifndef RAFT_KV_SERVICE_OUTBOX_H
-#define RAFT_KV_SERVICE_OUTBOX_H
+#ifndef RAFT_KV_DAEMON_SERVICE_OUTBOX_H
+#define RAFT_KV_DAEMON_SERVICE_OUTBOX_H
 
 #include "daemon/service/service.h"
 

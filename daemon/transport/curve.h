@@ -1,6 +1,6 @@
 /* Key pairs for ZeroMQ's encryption, CURVE, and the keys that a process reads at its start. */
-#ifndef RAFT_KV_CURVE_H
-#define RAFT_KV_CURVE_H
+#ifndef RAFT_KV_DAEMON_TRANSPORT_CURVE_H
+#define RAFT_KV_DAEMON_TRANSPORT_CURVE_H
 
 #include "daemon/keys/keys.h"
 

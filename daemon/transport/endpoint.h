@@ -6,8 +6,8 @@
  *
  * What this must not know: ZeroMQ's sockets, who is behind an endpoint.
  */
-#ifndef RAFT_KV_ENDPOINT_H
-#define RAFT_KV_ENDPOINT_H
+#ifndef RAFT_KV_DAEMON_TRANSPORT_ENDPOINT_H
+#define RAFT_KV_DAEMON_TRANSPORT_ENDPOINT_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -7,8 +7,8 @@
  *
  * What this must not know: ZeroMQ, who is behind the name.
  */
-#ifndef RAFT_KV_LOOKUP_H
-#define RAFT_KV_LOOKUP_H
+#ifndef RAFT_KV_DAEMON_TRANSPORT_LOOKUP_H
+#define RAFT_KV_DAEMON_TRANSPORT_LOOKUP_H
 
 #include "daemon/transport/endpoint.h"
 

@@ -4,8 +4,8 @@
  * libzmq accepts every connection, and has one limit for the size of a message before and after the handshake. So a thread follows the
  * socket's monitor, asks the kernel how much each stranger has sent, and closes connections. README.md, "Strangers", has the rules.
  */
-#ifndef RAFT_KV_TRANSPORT_STRANGERS_H
-#define RAFT_KV_TRANSPORT_STRANGERS_H
+#ifndef RAFT_KV_DAEMON_TRANSPORT_STRANGERS_H
+#define RAFT_KV_DAEMON_TRANSPORT_STRANGERS_H
 
 #include "daemon/keys/guard.h"
 

@@ -4,8 +4,8 @@
  * libzmq asks through a socket inside the process, and the connection waits for the answer. Without this thread everybody
  * who knows the server's public key could connect. Connections to endpoints without keys are let in.
  */
-#ifndef RAFT_KV_ZAP_H
-#define RAFT_KV_ZAP_H
+#ifndef RAFT_KV_DAEMON_TRANSPORT_ZAP_H
+#define RAFT_KV_DAEMON_TRANSPORT_ZAP_H
 
 #include "daemon/keys/guard.h"
 

@@ -3,8 +3,8 @@
  *
  * A parameter "handle" is a socket of libzmq. Functions that can fail return 0 or negative errno.
  */
-#ifndef RAFT_KV_ZMQ_CONTEXT_H
-#define RAFT_KV_ZMQ_CONTEXT_H
+#ifndef RAFT_KV_DAEMON_TRANSPORT_ZMQ_CONTEXT_H
+#define RAFT_KV_DAEMON_TRANSPORT_ZMQ_CONTEXT_H
 
 #include "daemon/transport/zmq_socket.h"
 

@@ -1,8 +1,8 @@
 /*
  * Defines which roles may send each request type to a member, on ports that require access keys.
  */
-#ifndef KV_ACCESS_H
-#define KV_ACCESS_H
+#ifndef RAFT_KV_KV_PROTOCOL_ACCESS_H
+#define RAFT_KV_KV_PROTOCOL_ACCESS_H
 
 #include <stdint.h>
 

@@ -5,8 +5,8 @@
  * A row holds max, bytes, keys, connections and requests_per_s as u64. The name (72 bytes) and the prefix (256 bytes) follow, both
  * padded with zeros.
  */
-#ifndef KV_APPLICATIONS_H
-#define KV_APPLICATIONS_H
+#ifndef RAFT_KV_KV_PROTOCOL_APPLICATIONS_H
+#define RAFT_KV_KV_PROTOCOL_APPLICATIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>

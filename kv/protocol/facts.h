@@ -3,8 +3,8 @@
  *
  * This code must not depend on where the values come from, or on how they are printed.
  */
-#ifndef KV_FACTS_H
-#define KV_FACTS_H
+#ifndef RAFT_KV_KV_PROTOCOL_FACTS_H
+#define RAFT_KV_KV_PROTOCOL_FACTS_H
 
 #include <stdbool.h>
 #include <stddef.h>

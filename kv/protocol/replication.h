@@ -4,8 +4,8 @@
  * All values are little-endian u64: the number of rows, the number of values per row, then the rows. Later versions may append values to
  * a row.
  */
-#ifndef KV_REPLICATION_H
-#define KV_REPLICATION_H
+#ifndef RAFT_KV_KV_PROTOCOL_REPLICATION_H
+#define RAFT_KV_KV_PROTOCOL_REPLICATION_H
 
 #include "kv/protocol/admin.h"
 

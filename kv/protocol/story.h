@@ -5,8 +5,8 @@
  *
  * This code must not depend on what the events mean. systemd/raft.catalog explains them.
  */
-#ifndef KV_STORY_H
-#define KV_STORY_H
+#ifndef RAFT_KV_KV_PROTOCOL_STORY_H
+#define RAFT_KV_KV_PROTOCOL_STORY_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -5,8 +5,8 @@
  * The client keeps its position in the log and sends it with each request. Each page carries the new position. A page can end in the
  * middle of a large entry. `skip` then counts the changes of that entry that the client has passed.
  */
-#ifndef KV_WATCH_H
-#define KV_WATCH_H
+#ifndef RAFT_KV_KV_PROTOCOL_WATCH_H
+#define RAFT_KV_KV_PROTOCOL_WATCH_H
 
 #include "kv/store/changes.h"
 #include "kv/store/limits.h"

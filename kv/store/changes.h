@@ -10,8 +10,8 @@
  * A short step can compute a large value. Such values are stored apart from their notes, and are dropped first. That shortens the
  * history only for the keys concerned.
  */
-#ifndef KV_CHANGES_H
-#define KV_CHANGES_H
+#ifndef RAFT_KV_KV_STORE_CHANGES_H
+#define RAFT_KV_KV_STORE_CHANGES_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -16,8 +16,8 @@
  *
  * The entry itself is protected by the checksum of its log record.
  */
-#ifndef KV_COMMAND_H
-#define KV_COMMAND_H
+#ifndef RAFT_KV_KV_STORE_COMMAND_H
+#define RAFT_KV_KV_STORE_COMMAND_H
 
 #include "kv/store/limits.h"
 

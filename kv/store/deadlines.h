@@ -6,8 +6,8 @@
  *
  * This code knows nothing of commands, of the current time, or of how keys are removed.
  */
-#ifndef KV_DEADLINES_H
-#define KV_DEADLINES_H
+#ifndef RAFT_KV_KV_STORE_DEADLINES_H
+#define RAFT_KV_KV_STORE_DEADLINES_H
 
 #include "kv/store/limits.h"
 #include "kv/store/tree.h"

@@ -2,8 +2,8 @@
  * Frees large trees incrementally. A snapshot may hold the last references to a million keys, and freeing them at once would take as
  * long as an election timeout.
  */
-#ifndef KV_GARBAGE_H
-#define KV_GARBAGE_H
+#ifndef RAFT_KV_KV_STORE_GARBAGE_H
+#define RAFT_KV_KV_STORE_GARBAGE_H
 
 #include "kv/store/store.h"
 

@@ -4,8 +4,8 @@
  *
  * The size of the command itself is no guide, because a 45-byte step can create a value of 1 MiB.
  */
-#ifndef KV_GROWTH_H
-#define KV_GROWTH_H
+#ifndef RAFT_KV_KV_STORE_GROWTH_H
+#define RAFT_KV_KV_STORE_GROWTH_H
 
 #include "kv/store/store.h"
 

@@ -4,8 +4,8 @@
  * The results are stored in a tree, so that a snapshot can share them without copying. At the size limit the oldest results are dropped.
  * Each session tracks which results belong to it.
  */
-#ifndef KV_KEPT_RESULTS_H
-#define KV_KEPT_RESULTS_H
+#ifndef RAFT_KV_KV_STORE_KEPT_RESULTS_H
+#define RAFT_KV_KV_STORE_KEPT_RESULTS_H
 
 #include "kv/store/limits.h"
 #include "kv/store/tree.h"

@@ -9,8 +9,8 @@
  *
  * This code knows nothing of commands and records.
  */
-#ifndef KV_LEASE_H
-#define KV_LEASE_H
+#ifndef RAFT_KV_KV_STORE_LEASE_H
+#define RAFT_KV_KV_STORE_LEASE_H
 
 #include "kv/store/deadlines.h"
 

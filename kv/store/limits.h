@@ -2,8 +2,8 @@
  * The limits of the store. They are constants and not settings, because they affect the replicated state and must be equal on all
  * members.
  */
-#ifndef KV_LIMITS_H
-#define KV_LIMITS_H
+#ifndef RAFT_KV_KV_STORE_LIMITS_H
+#define RAFT_KV_KV_STORE_LIMITS_H
 
 #include <stdint.h>
 

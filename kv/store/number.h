@@ -3,8 +3,8 @@
  *
  * Only integer arithmetic is used. Floating-point results can differ between processors, which would make members diverge.
  */
-#ifndef KV_NUMBER_H
-#define KV_NUMBER_H
+#ifndef RAFT_KV_KV_STORE_NUMBER_H
+#define RAFT_KV_KV_STORE_NUMBER_H
 
 #include <stdbool.h>
 #include <stddef.h>

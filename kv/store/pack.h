@@ -4,8 +4,8 @@
  * After many small values are deleted, the survivors keep the free blocks between them from merging, and larger values do not fit. The
  * allocator puts a moved record into the smallest free block that fits. So records end up close together, and their old blocks merge.
  */
-#ifndef KV_PACK_H
-#define KV_PACK_H
+#ifndef RAFT_KV_KV_STORE_PACK_H
+#define RAFT_KV_KV_STORE_PACK_H
 
 #include "kv/store/store.h"
 

@@ -4,8 +4,8 @@
  * Each page is read from a single state of the store. The next page continues after the last key, but may see a newer state, because the
  * member keeps nothing between pages.
  */
-#ifndef KV_RANGE_H
-#define KV_RANGE_H
+#ifndef RAFT_KV_KV_STORE_RANGE_H
+#define RAFT_KV_KV_STORE_RANGE_H
 
 #include "kv/store/store.h"
 

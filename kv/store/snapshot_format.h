@@ -1,8 +1,8 @@
 /*
  * Offsets and sizes of the fields in a serialized snapshot, shared by the writer and the loader. kv/README.md describes the format.
  */
-#ifndef KV_SNAPSHOT_FORMAT_H
-#define KV_SNAPSHOT_FORMAT_H
+#ifndef RAFT_KV_KV_STORE_SNAPSHOT_FORMAT_H
+#define RAFT_KV_KV_STORE_SNAPSHOT_FORMAT_H
 
 #include "kv/store/node.h"
 

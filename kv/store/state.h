@@ -1,8 +1,8 @@
 /*
  * The internal structures of the store and its snapshots. Code outside kv/store must use store.h instead.
  */
-#ifndef KV_STATE_H
-#define KV_STATE_H
+#ifndef RAFT_KV_KV_STORE_STATE_H
+#define RAFT_KV_KV_STORE_STATE_H
 
 #include "kv/store/changes.h"
 #include "kv/store/deadlines.h"

@@ -9,8 +9,8 @@
  *
  * kv/README.md describes the encoding, and execute.c runs the steps.
  */
-#ifndef KV_TRANSACTION_H
-#define KV_TRANSACTION_H
+#ifndef RAFT_KV_KV_STORE_TRANSACTION_H
+#define RAFT_KV_KV_STORE_TRANSACTION_H
 
 #include "kv/store/command.h"
 

@@ -206,6 +206,15 @@ exit 0
   Programs built for 0.1 and 0.2 run again
 - No function of the C library is replaced, so builds with clang work; single
   requests are slower. local_sockets has no effect
+- Frames between members carry the identity of their cluster, so members
+  recognise another founding and data from before a recovery
+- Connections that rewrite large values or write at the edge of a quota are
+  paced, so that others wait less. Patterns of subscriptions have at most
+  16,384 bytes
+- A member that cannot hold its snapshot names the memory that it needs.
+  Sessions have a limit of their own and no longer count for store_max or
+  raftkv_store_memory_bytes
+- raftctl lock exits with 4 if the user may not open the socket
 
 * Sun Dec 20 2026 raft-kv authors - 0.4.0-1
 - Locks and registration of services: a key that is there as long as a client's

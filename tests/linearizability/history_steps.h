@@ -1,8 +1,8 @@
 /*
  * Parses the lines of a history file that describe transactions, ranges and deadlines. Only history_file.c uses this header.
  */
-#ifndef RAFT_KV_LIN_HISTORY_STEPS_H
-#define RAFT_KV_LIN_HISTORY_STEPS_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_HISTORY_STEPS_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_HISTORY_STEPS_H
 
 #include "tests/linearizability/words.h"
 

@@ -5,8 +5,8 @@
  * better. The search branches only on writes without a known revision, writes with an unknown outcome, and expiries of keys. It tries
  * the last two kinds only where another transaction needs them. This code must not know where transactions come from.
  */
-#ifndef RAFT_KV_LIN_ORDER_H
-#define RAFT_KV_LIN_ORDER_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_ORDER_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_ORDER_H
 
 #include "tests/linearizability/plan.h"
 

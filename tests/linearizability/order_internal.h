@@ -1,6 +1,6 @@
 /* The state of the search for a serial order. order.c runs the search, and dead_end.c explains a failure. */
-#ifndef RAFT_KV_LIN_ORDER_INTERNAL_H
-#define RAFT_KV_LIN_ORDER_INTERNAL_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_ORDER_INTERNAL_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_ORDER_INTERNAL_H
 
 #include "tests/linearizability/fingerprints.h"
 #include "tests/linearizability/order.h"

@@ -2,8 +2,8 @@
  * Analyses a history before the search for a serial order. The plan lists the keys and the revisions that clients saw, and matches these
  * revisions with writes where possible. This code must not know how the search works.
  */
-#ifndef RAFT_KV_LIN_PLAN_H
-#define RAFT_KV_LIN_PLAN_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_PLAN_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_PLAN_H
 
 #include "tests/linearizability/transaction.h"
 

@@ -2,8 +2,8 @@
  * A model of all keys of the store, with an undo log. It checks a transaction's conditions and applies its changes. This code must not
  * know how the search for a serial order works.
  */
-#ifndef RAFT_KV_LIN_STORE_H
-#define RAFT_KV_LIN_STORE_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_STORE_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_STORE_H
 
 #include "tests/linearizability/transaction.h"
 

@@ -2,8 +2,8 @@
  * The calls and returns of completed operations in time order, as Lowe's doubly linked list. Placing an operation unlinks its call and
  * its return. The candidates for the next position are the calls before the first remaining return.
  */
-#ifndef RAFT_KV_LIN_TIMELINE_H
-#define RAFT_KV_LIN_TIMELINE_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_TIMELINE_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_TIMELINE_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -2,8 +2,8 @@
  * Represents an operation as a list of rules, each a condition on keys or a change to a key. Multi-step operations are recorded in this
  * form. Single-key operations are converted to it if the history also has multi-step operations.
  */
-#ifndef RAFT_KV_LIN_TRANSACTION_H
-#define RAFT_KV_LIN_TRANSACTION_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_TRANSACTION_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_TRANSACTION_H
 
 #include "tests/linearizability/register.h"
 

@@ -1,8 +1,8 @@
 /*
  * Checks a history that contains transactions across all its keys together. Only checker.c and explain.c use this header.
  */
-#ifndef RAFT_KV_LIN_WHOLE_H
-#define RAFT_KV_LIN_WHOLE_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_WHOLE_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_WHOLE_H
 
 #include "tests/linearizability/checker.h"
 #include "tests/linearizability/transaction.h"

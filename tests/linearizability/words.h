@@ -2,8 +2,8 @@
  * Reads and writes lines of words. As in the line protocol, a word is plain, or in double quotes with escapes. This code must not know
  * what the words mean.
  */
-#ifndef RAFT_KV_LIN_WORDS_H
-#define RAFT_KV_LIN_WORDS_H
+#ifndef RAFT_KV_TESTS_LINEARIZABILITY_WORDS_H
+#define RAFT_KV_TESTS_LINEARIZABILITY_WORDS_H
 
 #include "tests/linearizability/linearizability.h"
 

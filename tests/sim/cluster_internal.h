@@ -1,6 +1,6 @@
 /* Internal functions for simulated members, shared by cluster.c, membership.c and member_requests.c. */
-#ifndef RAFT_KV_SIM_CLUSTER_INTERNAL_H
-#define RAFT_KV_SIM_CLUSTER_INTERNAL_H
+#ifndef RAFT_KV_TESTS_SIM_CLUSTER_INTERNAL_H
+#define RAFT_KV_TESTS_SIM_CLUSTER_INTERNAL_H
 
 #include "tests/sim/sim.h"
 

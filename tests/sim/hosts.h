@@ -6,8 +6,8 @@
  *   host_programs.c  programs that pipeline requests, watch keys and subscribe, and checks of their replies
  *   host_locks.c     programs that take locks
  */
-#ifndef RAFT_KV_SIM_HOSTS_H
-#define RAFT_KV_SIM_HOSTS_H
+#ifndef RAFT_KV_TESTS_SIM_HOSTS_H
+#define RAFT_KV_TESTS_SIM_HOSTS_H
 
 #include "tests/sim/model.h"
 #include "tests/sim/sim.h"

@@ -1,6 +1,6 @@
 /* Internal types of the simulated client hosts, each of which runs a bridge and some client programs. */
-#ifndef RAFT_KV_SIM_HOSTS_INTERNAL_H
-#define RAFT_KV_SIM_HOSTS_INTERNAL_H
+#ifndef RAFT_KV_TESTS_SIM_HOSTS_INTERNAL_H
+#define RAFT_KV_TESTS_SIM_HOSTS_INTERNAL_H
 
 #include "tests/sim/hosts.h"
 

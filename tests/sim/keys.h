@@ -1,6 +1,6 @@
 /* Simulates access keys and their rotation. These functions do nothing in a run without keys. */
-#ifndef SIM_KEYS_H
-#define SIM_KEYS_H
+#ifndef RAFT_KV_TESTS_SIM_KEYS_H
+#define RAFT_KV_TESTS_SIM_KEYS_H
 
 #include "tests/sim/sim.h"
 

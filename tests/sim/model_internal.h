@@ -2,8 +2,8 @@
  * The state of the reference model of the store. Only model.c (commands, sessions) and model_steps.c (transactions, deadlines, leases)
  * include this header.
  */
-#ifndef RAFT_KV_SIM_MODEL_INTERNAL_H
-#define RAFT_KV_SIM_MODEL_INTERNAL_H
+#ifndef RAFT_KV_TESTS_SIM_MODEL_INTERNAL_H
+#define RAFT_KV_TESTS_SIM_MODEL_INTERNAL_H
 
 #include "tests/sim/model.h"
 

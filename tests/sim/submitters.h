@@ -1,6 +1,6 @@
 /* Simulated programs that submit commands and reads on any member, including followers. */
-#ifndef RAFT_KV_SIM_SUBMITTERS_H
-#define RAFT_KV_SIM_SUBMITTERS_H
+#ifndef RAFT_KV_TESTS_SIM_SUBMITTERS_H
+#define RAFT_KV_TESTS_SIM_SUBMITTERS_H
 
 #include "tests/sim/sim.h"
 

@@ -2,8 +2,8 @@
  * Generates random transactions for simulated clients. The steps derive from a single seed, so a retried request has identical bytes.
  * These transactions use separate keys, which the linearizability checker does not see.
  */
-#ifndef RAFT_KV_SIM_TRANSACTIONS_H
-#define RAFT_KV_SIM_TRANSACTIONS_H
+#ifndef RAFT_KV_TESTS_SIM_TRANSACTIONS_H
+#define RAFT_KV_TESTS_SIM_TRANSACTIONS_H
 
 #include "tests/sim/sim.h"
 

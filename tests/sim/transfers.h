@@ -2,8 +2,8 @@
  * Generates the transactions that the linearizability checker verifies: revision checks, followed by gets, puts and deletes. They use
  * the same keys as the single-key requests, and the whole history must be strictly serializable.
  */
-#ifndef RAFT_KV_SIM_TRANSFERS_H
-#define RAFT_KV_SIM_TRANSFERS_H
+#ifndef RAFT_KV_TESTS_SIM_TRANSFERS_H
+#define RAFT_KV_TESTS_SIM_TRANSFERS_H
 
 #include "tests/linearizability/linearizability.h"
 

@@ -1,8 +1,8 @@
 /*
  * Simulated clients that watch keys. They move between members, and compare every reply with the changes of the reference model.
  */
-#ifndef RAFT_KV_SIM_WATCHERS_H
-#define RAFT_KV_SIM_WATCHERS_H
+#ifndef RAFT_KV_TESTS_SIM_WATCHERS_H
+#define RAFT_KV_TESTS_SIM_WATCHERS_H
 
 #include "tests/sim/sim.h"
 

@@ -1,6 +1,6 @@
 /* Fixture that writes a text to a temporary file and parses it with config_read(). */
-#ifndef TESTS_CONFIG_TEXT_H
-#define TESTS_CONFIG_TEXT_H
+#ifndef RAFT_KV_TESTS_UNIT_CONFIG_TEXT_H
+#define RAFT_KV_TESTS_UNIT_CONFIG_TEXT_H
 
 #include "daemon/config/config.h"
 

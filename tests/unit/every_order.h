@@ -1,6 +1,6 @@
 /* Checks a small history for linearizability by trying every order of its operations. */
-#ifndef TESTS_EVERY_ORDER_H
-#define TESTS_EVERY_ORDER_H
+#ifndef RAFT_KV_TESTS_UNIT_EVERY_ORDER_H
+#define RAFT_KV_TESTS_UNIT_EVERY_ORDER_H
 
 #include "tests/unit/histories.h"
 

@@ -2,8 +2,8 @@
  * Generates random client histories of a correct store, to test the linearizability checker. They include transactions, ranges and key
  * deadlines. A history can be corrupted before it is checked.
  */
-#ifndef TESTS_HISTORIES_H
-#define TESTS_HISTORIES_H
+#ifndef RAFT_KV_TESTS_UNIT_HISTORIES_H
+#define RAFT_KV_TESTS_UNIT_HISTORIES_H
 
 #include "tests/linearizability/linearizability.h"
 

@@ -1,6 +1,6 @@
 /* Reads histories from files and strings, for tests of the linearizability checker. */
-#ifndef TESTS_HISTORY_FILES_H
-#define TESTS_HISTORY_FILES_H
+#ifndef RAFT_KV_TESTS_UNIT_HISTORY_FILES_H
+#define RAFT_KV_TESTS_UNIT_HISTORY_FILES_H
 
 #include "tests/linearizability/history_file.h"
 

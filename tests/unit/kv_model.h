@@ -1,6 +1,6 @@
 /* A reference model of the store: a sorted array of the expected items. */
-#ifndef TESTS_KV_MODEL_H
-#define TESTS_KV_MODEL_H
+#ifndef RAFT_KV_TESTS_UNIT_KV_MODEL_H
+#define RAFT_KV_TESTS_UNIT_KV_MODEL_H
 
 #include "kv/store/store.h"
 

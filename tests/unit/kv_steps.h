@@ -1,8 +1,8 @@
 /*
  * Test fixture that runs transactions on a store and decodes their results.
  */
-#ifndef TESTS_KV_STEPS_H
-#define TESTS_KV_STEPS_H
+#ifndef RAFT_KV_TESTS_UNIT_KV_STEPS_H
+#define RAFT_KV_TESTS_UNIT_KV_STEPS_H
 
 #include "kv/store/snapshot_stream.h"
 #include "kv/store/transaction.h"

@@ -1,8 +1,8 @@
 /*
  * Test fixture: the bridge's Redis codec with a single connection and an in-memory store that answers at once.
  */
-#ifndef RAFT_KV_TESTS_RESP_WORLD_H
-#define RAFT_KV_TESTS_RESP_WORLD_H
+#ifndef RAFT_KV_TESTS_UNIT_RESP_WORLD_H
+#define RAFT_KV_TESTS_UNIT_RESP_WORLD_H
 
 #include "bridge/base/key_space.h"
 #include "bridge/engine/request.h"

@@ -1,6 +1,6 @@
 /* The way of an entry: propose, carry out, apply, answer. */
-#ifndef RAFT_KV_REPLICA_ENTRIES_H
-#define RAFT_KV_REPLICA_ENTRIES_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
+#define RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
 
 #include "daemon/replicator/common.h"
 

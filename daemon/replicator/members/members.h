@@ -1,6 +1,6 @@
 /* The members: who belongs to the cluster, and the connections to them. */
-#ifndef RAFT_KV_REPLICA_MEMBERS_H
-#define RAFT_KV_REPLICA_MEMBERS_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
+#define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
 
 #include "daemon/replicator/common.h"
 

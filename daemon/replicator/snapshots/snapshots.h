@@ -1,6 +1,6 @@
 /* Snapshots: take, send, install. */
-#ifndef RAFT_KV_REPLICA_SNAPSHOTS_H
-#define RAFT_KV_REPLICA_SNAPSHOTS_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_SNAPSHOTS_SNAPSHOTS_H
+#define RAFT_KV_DAEMON_REPLICATOR_SNAPSHOTS_SNAPSHOTS_H
 
 #include "daemon/replicator/common.h"
 
