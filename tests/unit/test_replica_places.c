@@ -482,6 +482,32 @@ static void members_that_all_moved_find_each_other_by_their_files(void **state)
 	cluster_free(cluster);
 }
 
+/* Only member 1 has the newest entries, and it starts last. Member 2 finds it at once, so member 1 never waits long for a leader. */
+static void member_that_starts_last_after_all_moved_keeps_its_followers(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	(void)state;
+	cluster_kill(cluster, 2);
+	cluster_write(cluster, 1, 5, 10);
+	cluster_kill(cluster, 1);
+	cluster_kill(cluster, 3);
+	for (unsigned id = 1; id <= 3; id++) {
+		struct raft_config_member *founder = &cluster->options.founders.members[id - 1];
+		(void)snprintf(founder->peer_endpoint, sizeof founder->peer_endpoint, "moved:%u", id);
+		cluster_node(cluster, id)->moved = true;
+	}
+	assert_int_equal(cluster_start(cluster, 2), 0);
+	cluster_run_ms(cluster, 6000);
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	cluster_run_ms(cluster, 10000);
+	uint64_t term = cluster_status(cluster, 1).term;
+	cluster_run_ms(cluster, 10000);
+	assert_int_equal(cluster_status(cluster, 1).term, term);
+	assert_int_equal(cluster_leader(cluster), 1);
+	cluster_write(cluster, 1, 1, 10);
+	cluster_free(cluster);
+}
+
 static void count_clients(struct replica_cluster *cluster, const unsigned *n_served, const unsigned *n_lost,
 			  unsigned ms)
 {
@@ -537,6 +563,7 @@ int main(void)
 		cmocka_unit_test(connection_to_where_a_member_moves_is_tried_again),
 		cmocka_unit_test(connection_to_where_a_member_says_that_it_is_is_tried_again),
 		cmocka_unit_test(members_that_all_moved_find_each_other_by_their_files),
+		cmocka_unit_test(member_that_starts_last_after_all_moved_keeps_its_followers),
 		cmocka_unit_test(strangers_do_not_part_a_wiped_member_from_its_leader),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -156,6 +156,18 @@ static bool file_differs(const struct replica_peer *peer)
 	       strcmp(peer->endpoints[ENDPOINT_FILE], peer->endpoints[ENDPOINT_LOG]) != 0;
 }
 
+/* True if the peer answers at the file's endpoint, and this member listens at another endpoint than the log says. */
+static bool have_both_moved(const struct replica *replica, const struct replica_peer *peer)
+{
+	const struct raft_config_member *logged = replica_find_member(replica, replica->options.raft.id);
+	const struct raft_config_member *listed =
+		raft_config_find(&replica->options.founders, replica->options.raft.id);
+
+	return logged != NULL && listed != NULL && strcmp(logged->peer_endpoint, listed->peer_endpoint) != 0 &&
+	       strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 &&
+	       replica_is_connected(replica, peer->id);
+}
+
 /* The endpoint after the one in use. The file's counts only if the log has none, or is in doubt. */
 static enum replica_endpoint_source next_source(const struct replica *replica, const struct replica_peer *peer)
 {
@@ -180,8 +192,12 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 {
 	struct replica_connections *connections = replica->connections;
 	uint64_t leader = replica->status.leader;
-	bool is_in_doubt = replica_leads(replica) && connections->doubts_log && file_differs(peer);
+	bool may_have_moved = replica_leads(replica) && file_differs(peer);
 
+	/* A new leader may have found its voters by their announcements. It would lose them if it returned to the log's endpoints. */
+	if (may_have_moved && have_both_moved(replica, peer))
+		connections->doubts_log = true;
+	bool is_in_doubt = may_have_moved && connections->doubts_log;
 	if (leader != RAFT_NO_MEMBER && leader != peer->id && belongs(replica) && !is_in_doubt) {
 		peer->endpoints[ENDPOINT_ANNOUNCED][0] = '\0';
 		if (peer->source != ENDPOINT_LOG)
