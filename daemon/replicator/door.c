@@ -333,7 +333,9 @@ static int take_news(struct replica *replica, const struct transport_event *news
 		break;
 	case TRANSPORT_PEER_UP:
 		replica_log_about(replica, about, 7, "peer-up", "connected to member %llu", id);
-		replica_on_peer_up(replica, id);
+		replica_send_hello(replica, id);
+		/* A removed member cannot ask if its key was removed, too. But it still accepts connections. */
+		replica_tell_unasked(replica, id);
 		break;
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)

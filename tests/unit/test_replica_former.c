@@ -138,6 +138,20 @@ static void former_members_that_no_file_names(void **state)
 	cluster_free(cluster);
 }
 
+/* The old members know only the recovered member's old address, so none of their frames arrives. They must be told unasked. */
+static void former_members_that_cannot_reach_the_recovered_one(void **state)
+{
+	struct replica_cluster *cluster = recovered_while_others_were_away();
+	(void)state;
+	cluster_node(cluster, 1)->moved = true;
+	cluster_node(cluster, 1)->cut = false;
+	cluster_run_ms(cluster, 15000);
+	expect_former(cluster, 2);
+	expect_former(cluster, 3);
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+	cluster_free(cluster);
+}
+
 /* An old member that restarts without a leader also learns that the cluster was recovered. */
 static void former_member_that_comes_back_alone(void **state)
 {
@@ -232,11 +246,42 @@ static void distance_counts_only_without_an_identity(void **state)
 	cluster_free(cluster);
 }
 
+/* The old host of member 2 campaigns. The rejection goes to the new member 2, which has missed a change of the configuration. */
+static void rejection_of_a_former_member_does_not_remove_its_replacement(void **state)
+{
+	struct replica_cluster *cluster = recovered_while_others_were_away();
+	struct replicator_status old = cluster_status(cluster, 2);
+	(void)state;
+	cluster_node(cluster, 1)->cut = false;
+	for (unsigned id = 2; id <= 3; id++) {
+		cluster_start_empty(cluster, id);
+		cluster_change(cluster, 1, REPLICATOR_ADD, id);
+		cluster_run_ms(cluster, 5000);
+	}
+	cluster_kill(cluster, 2);
+	cluster_change(cluster, 1, REPLICATOR_MOVE, 2);
+	cluster_run_ms(cluster, 2000);
+	cluster_node(cluster, 2)->moved = true;
+	assert_int_equal(cluster_start(cluster, 2), 0);
+	cluster_arrives(cluster, (struct wire_message){.type = WIRE_VOTE_REQUEST,
+						       .identity = old.identity,
+						       .from = 2,
+						       .from_incarnation = old.incarnation,
+						       .to = 1,
+						       .term = old.term + 1,
+						       .vote_request = {.last_index = old.last_index, .last_term = old.term}});
+	cluster_run_ms(cluster, 2000);
+	assert_int_equal(cluster_node(cluster, 2)->result, 0);
+	cluster_write(cluster, 1, 1, 10);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(recovered_cluster_serves_beside_the_majority),
 		cmocka_unit_test(former_members_that_no_file_names),
+		cmocka_unit_test(former_members_that_cannot_reach_the_recovered_one),
 		cmocka_unit_test(former_member_that_comes_back_alone),
 		cmocka_unit_test(former_members_join_with_empty_directories),
 		cmocka_unit_test(former_member_that_is_added_with_its_data),
@@ -245,11 +290,16 @@ int main(void)
 	};
 	recovered_level = RAFT_LEVEL_MAX;
 	int n_failed = cmocka_run_group_tests_name("both clusters have an identity", tests, NULL, NULL);
+	const struct CMUnitTest only_with_identities[] = {
+		cmocka_unit_test(rejection_of_a_former_member_does_not_remove_its_replacement),
+	};
+	n_failed += cmocka_run_group_tests(only_with_identities, NULL, NULL);
 	cluster_level_max = recovered_level = RAFT_LEVEL_IDENTITY - 1;
 	n_failed += cmocka_run_group_tests_name("neither has one", tests, NULL, NULL);
 	const struct CMUnitTest with_old_programs[] = {
 		cmocka_unit_test(recovered_cluster_serves_beside_the_majority),
 		cmocka_unit_test(former_members_that_no_file_names),
+		cmocka_unit_test(former_members_that_cannot_reach_the_recovered_one),
 		cmocka_unit_test(former_member_that_comes_back_alone),
 	};
 	recovered_level = RAFT_LEVEL_MAX;

@@ -166,9 +166,14 @@ void replica_look_for_other_clusters(struct replica *replica)
 	if (replica->status.config_index == 0 ||
 	    !replica_is_due(replica, &replica->membership->unlisted_greeted_us, LOOK_US))
 		return;
-	for (unsigned k = 0; k < founders->n_members; k++)
-		if (replica_find_member(replica, founders->members[k].id) == NULL)
-			replica_send_hello(replica, founders->members[k].id);
+	for (unsigned k = 0; k < founders->n_members; k++) {
+		if (replica_find_member(replica, founders->members[k].id) != NULL)
+			continue;
+		replica_send_hello(replica, founders->members[k].id);
+		/* After a recovery, former members may lack this member's new endpoint or an accepted key, and so cannot answer. */
+		if (replica->status.config_index >= RAFT_RECOVERY_GAP)
+			replica_tell_unasked(replica, founders->members[k].id);
+	}
 }
 
 /* True: with this frame the meeting has become certain. */
@@ -214,9 +219,11 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
 		replica_on_endpoint(replica, frame); /* the answers need a connection */
-	if (frame->wire.type !=
-	    WIRE_NOT_A_MEMBER) /* inference.c says what the index means to a receiver without an identity */
-		replica_tell_outsider(replica, frame, is_former ? replica->status.config_index : 0);
+	/* Only inference.c needs the index. The rejection may reach a current member with the sender's id, and an index could make that
+	 * member believe that it was removed. */
+	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);
+	if (frame->wire.type != WIRE_NOT_A_MEMBER)
+		replica_tell_outsider(replica, frame, needs_index ? replica->status.config_index : 0);
 }
 
 bool replica_lets_others_ask(const struct replica *replica)

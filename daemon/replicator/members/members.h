@@ -27,7 +27,8 @@ int replica_probe_directory(struct replica *replica, const struct replica_frame 
 /* Tells the sender of a frame that the configuration at config_index does not name it. */
 void replica_tell_outsider(struct replica *replica, const struct replica_frame *frame, uint64_t config_index);
 void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame);
-void replica_on_peer_up(struct replica *replica, uint64_t id);
+/* Sends "not a member" to a peer that the committed configuration lacks. Does nothing for members, or without a leader. */
+void replica_tell_unasked(struct replica *replica, uint64_t id);
 /* This member in the newest configuration of its log that names its id, and the index of that configuration. NULL: none names it. */
 const struct raft_config_member *replica_find_self(const struct replica *replica, uint64_t *ret_index);
 /* Asks the core for this configuration in place of the one in force. ret_index may be NULL. Results as replicator_change. */

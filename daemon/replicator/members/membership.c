@@ -225,13 +225,11 @@ void replica_tell_outsider(struct replica *replica, const struct replica_frame *
 	replica_send_wire(replica, &wire);
 }
 
-/* A removed member whose key was removed, too, cannot ask. But it still accepts connections, so it is told as soon as one is up. */
-void replica_on_peer_up(struct replica *replica, uint64_t id)
+void replica_tell_unasked(struct replica *replica, uint64_t id)
 {
 	const struct replica_frame unasked = {.wire.from = id, .peer = replica_find_peer(replica, id)};
 	const struct raft_status *status = &replica->status;
 
-	replica_send_hello(replica, id);
 	if (status->config_index != 0 && !status->config_pending && replica_find_member(replica, id) == NULL &&
 	    status->leader != RAFT_NO_MEMBER && status->leader != id)
 		replica_tell_outsider(replica, &unasked, status->config_index);
