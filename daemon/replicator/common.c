@@ -1,4 +1,3 @@
-/* See common.h. */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/common.h"
@@ -7,7 +6,7 @@
 #include <stdio.h>
 
 #define REPEATED_US 500000u
-#define CLAIM_KEPT_US 5000000u /* after a longer pause a claim counts from the start again */
+#define CLAIM_KEPT_US 5000000u /* after a longer pause, a repeated claim counts as new */
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 
@@ -42,7 +41,8 @@ const struct raft_config *replica_config_or_file(const struct replica *replica)
 	return config != NULL ? config : &replica->options.founders;
 }
 
-/* A leader appends a configuration only when the one before is committed. So all but the newest are committed, whatever is known here. */
+/* A leader appends a configuration only after the previous configuration is committed. So all but the newest are committed, even if the
+ * local commit index is lower. */
 const struct raft_config *replica_committed_config(const struct replica *replica, uint64_t *ret_index)
 {
 	uint64_t newest_index = replica->status.config_index;
@@ -61,8 +61,8 @@ const struct raft_config_member *replica_find_member(const struct replica *repli
 	return config != NULL ? raft_config_find(config, id) : NULL;
 }
 
-/* A directory with a snapshot is not blank, even if the snapshot is not installed yet, was refused or is damaged. The next start might load
- * it in place of a cluster that was founded meanwhile, or take that cluster's log for the rest of a lost one. */
+/* A directory with a snapshot is never blank, even if the snapshot is not installed, refused or damaged. The next start might load that
+ * snapshot over a newly founded cluster, or mistake the new log for its continuation. */
 bool replica_is_blank(const struct replica *replica)
 {
 	struct storage_snapshot_progress received;
@@ -120,13 +120,15 @@ bool replica_knows_level(const struct replica *replica, uint64_t id)
 
 	if (peer != NULL && peer->level != 0)
 		return peer->level >= replica->level;
-	/* Without a hello the configuration tells: a member was counted when the level rose, or its directory was named after a later hello. */
+	/* Without a hello, rely on the configuration. A voter or a named directory has confirmed the level, either when it rose or when
+	 * the member joined. */
 	const struct raft_config_member *member = replica_find_member(replica, id);
 	return replica->level == RAFT_LEVEL_MIN ||
 	       (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
 }
 
-/* An older program would drop a frame with an identity. Such a program must still learn where to answer, and that it is no member. */
+/* Frames to older programs carry no identity, because those programs would drop them. They must still receive endpoints and "not a
+ * member". */
 struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to)
 {
 	bool has_identity = replica->identity != 0 && type != WIRE_HELLO && replica_knows_level(replica, to);
@@ -147,9 +149,10 @@ void replica_send_wire(struct replica *replica, const struct wire_message *wire)
 	raft_assert(size > 0);
 	uint8_t *frame = replica->transport->ops->prepare(replica->transport, size);
 	if (frame == NULL)
-		return; /* no memory: as if lost on the way; the transport counts it */
+		return; /* without memory the frame is lost; the transport counts that */
 	wire_encode(wire, frame);
-	(void)replica->transport->ops->send(replica->transport, wire->to); /* best effort; counted there */
+	/* Best effort; the transport counts failures. */
+	(void)replica->transport->ops->send(replica->transport, wire->to);
 }
 
 void replica_send_hello(struct replica *replica, uint64_t to)
@@ -180,7 +183,7 @@ log_event(const struct replica *replica, struct replicator_event event, const ch
 {
 	char text[LOG_TEXT_MAX];
 
-	(void)vsnprintf(text, sizeof text, format, arguments); /* cut when too long */
+	(void)vsnprintf(text, sizeof text, format, arguments); /* a long text is truncated */
 	event.text = text;
 	event.term = replica_term(replica);
 	event.role = (unsigned)replica->status.role;

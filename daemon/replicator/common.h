@@ -1,7 +1,7 @@
 /*
- * The inside of a replica: what all groups may use. README.md has the groups.
+ * State and helpers that all parts of a replica share. README.md lists the groups of files.
  *
- * The rest of the state is in parts. A group's header defines its parts, so a file can look only into those of groups that it includes.
+ * Each group defines its own state in its own header. So a file can access only the state of groups whose header it includes.
  */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 #define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
@@ -15,22 +15,22 @@
 #include "daemon/transport/wire.h"
 
 #define REPLICA_RETRY_US 1000000u /* retry delay after ENOSPC or ENOMEM */
-/* The members of the configuration in force, those of the configuration file, and one guest. */
+/* Enough slots for the current configuration, the configuration file, and one guest (a sender that is in neither). */
 #define REPLICA_PEERS_MAX (2u * RAFT_MEMBERS_MAX + 1u)
 
-/* Who has sent a frame. door.c decides it. */
+/* The kind of a frame's sender, as classified by door.c. */
 enum replica_sender {
-	SENDER_MEMBER,		/* the configuration in force names its id and its data directory */
-	SENDER_INVITED,		/* the configuration names its id, and no directory yet */
-	SENDER_OTHER_DIRECTORY, /* the configuration names its id with another directory */
-	SENDER_LISTED,		/* only the configuration file names its id */
-	SENDER_STRANGER,	/* neither names its id */
-	SENDER_FORMER,		/* it has the data from before this cluster was recovered or restored */
-	SENDER_SUCCESSOR,	/* its cluster was recovered or restored, and replaces this one */
-	SENDER_OTHER_FOUNDING,	/* its cluster has the same name, and neither replaces the other */
+	SENDER_MEMBER,		/* the current configuration has the sender's id and data directory */
+	SENDER_INVITED,		/* the configuration has the sender's id, but no directory yet */
+	SENDER_OTHER_DIRECTORY, /* the configuration has the sender's id with another directory */
+	SENDER_LISTED,		/* only the configuration file has the sender's id */
+	SENDER_STRANGER,	/* neither configuration nor file has the sender's id */
+	SENDER_FORMER,		/* the sender has data from before this cluster was recovered or restored */
+	SENDER_SUCCESSOR,	/* the sender's cluster was recovered or restored, and replaces this cluster */
+	SENDER_OTHER_FOUNDING,	/* the sender's cluster has the same name, but was founded separately */
 };
 
-/* A time that goes on with the clock of the timeouts. */
+/* A time in milliseconds that was read at the monotonic time at_us, and advances with the monotonic clock. */
 struct replica_running_time {
 	uint64_t ms, at_us;
 };
@@ -43,38 +43,40 @@ struct replica_checkpoint {
 
 enum replica_endpoint_source { ENDPOINT_ANNOUNCED, ENDPOINT_LOG, ENDPOINT_FILE, ENDPOINT_SOURCES };
 
-/* What the replicator remembers about another member. The core keeps its own notes. */
+/* The replicator's state for another member. The consensus core keeps separate state. */
 struct replica_peer {
-	uint64_t id;	     /* 0: the slot is free */
-	unsigned level;	     /* the newest feature level that the peer agrees to; 0: no hello on this connection */
-	uint64_t named_us;   /* when the directory that the configuration names last sent a message to the core */
-	uint64_t greeted_us; /* when the peer was last sent a hello as an answer */
+	uint64_t id;	/* 0: the slot is free */
+	unsigned level; /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
+	uint64_t named_us;   /* when the peer's configured data directory last sent a Raft message */
+	uint64_t greeted_us; /* when replica_greet last sent the peer a hello */
 	uint64_t told_us;    /* when the peer was last told that it is no member */
 	uint64_t snapshot_offered_us;
 	uint64_t next_keys_offer_us;
-	uint64_t lost_clients; /* clients that ask the peer for the leader and cannot reach the leader */
+	uint64_t lost_clients; /* the number of clients that ask this peer for the leader and cannot reach the leader */
 
 	struct {
 		uint64_t heard_us; /* 0: no hello has come */
 		uint64_t incarnation;
-		uint64_t number; /* a founder's number: the peer's own, or this member's, repeated; 0: none */
+		/* The nonce in the peer's hello: its own as founder, or an echo of this member's; 0: none. */
+		uint64_t number;
 		bool blank;
 	} hello;
 
-	/* A directory that said hello and is not the configured one. It counts after it has answered an append of this term and round. */
+	/* A new data directory that sent a hello under this peer's id. The leader accepts it once it answers an append of this term and
+	 * round. */
 	struct replica_returned {
 		uint64_t incarnation, term, round; /* 0: there is no such directory */
 		uint64_t numbered_us;		   /* when the round began */
 	} returned;
 
-	/* The peer's newest answer to the question for its clocks. */
+	/* The peer's latest answer to a clock poll. */
 	struct replica_reading {
 		uint64_t asked_us; /* 0: there is no answer */
 		struct replica_running_time wall;
 		struct replica_running_time time; /* the cluster's time; 0 ms: the peer does not know it */
 	} reading;
 
-	/* The peer's answer to the leader's question which access keys it uses. */
+	/* The access keys that the peer has reported to the leader. */
 	struct replica_peer_keys {
 		uint64_t question;
 		uint64_t file_digest;
@@ -83,13 +85,13 @@ struct replica_peer {
 
 	struct replica_checkpoint checkpoint; /* the peer's answer in the current comparison of states */
 
-	/* Where the peer may be. members/connections.c has the rule for which endpoint is tried next. */
-	enum replica_endpoint_source source; /* of the endpoint in use */
-	uint64_t tried_us;		     /* when that endpoint was chosen, or last seen to work */
+	/* The peer's possible endpoints. members/connections.c chooses among them. */
+	enum replica_endpoint_source source; /* selects the endpoint in use */
+	uint64_t tried_us;		     /* when the endpoint in use was chosen or last checked */
 	char endpoints[ENDPOINT_SOURCES][RAFT_ENDPOINT_MAX + 1];
 };
 
-/* A frame behind the door. */
+/* A received frame whose sender door.c has classified. */
 struct replica_frame {
 	struct wire_message wire;
 	enum replica_sender sender;
@@ -102,18 +104,18 @@ struct replica_claim {
 	uint64_t first_us, last_us;
 };
 
-/* Frames have shown that another cluster with this name exists. */
+/* Records frames which show that another cluster with the same name exists. */
 struct replica_meeting {
-	uint64_t peer;	   /* the sender of the last such frame */
-	uint64_t first_us; /* when the first one came */
-	uint64_t until_us; /* the meeting is over then, unless another such frame comes */
+	uint64_t peer;	   /* the sender of the latest frame from the other cluster */
+	uint64_t first_us; /* when the first frame from the other cluster arrived */
+	uint64_t until_us; /* the record expires then, unless the other cluster sends another frame */
 	bool is_certain;
 };
 
 struct replica {
 	struct replica_options options;
 	struct raft *core;
-	struct raft_status status; /* the core's, after the last call that changed it; without `peers` */
+	struct raft_status status; /* a copy of the core's current status, without `peers` */
 	uint64_t core_deadline_us; /* when the core wants its next tick */
 	struct storage *storage;
 	struct disk *disk; /* belongs to the storage */
@@ -124,38 +126,37 @@ struct replica {
 
 	/* What start.c found in the data directory. */
 	uint64_t incarnation;
-	bool has_set_aside;	  /* the directory has damaged data, so no cluster is founded with it */
-	uint64_t promises_end_us; /* longer promises of earlier starts are over then; 0: there were none */
+	bool has_set_aside;	  /* damaged files were set aside, so this member must not found a cluster */
+	uint64_t promises_end_us; /* when longer lease promises from before the restart expire; 0: there were none */
 
 	/* The cluster that this member belongs to. */
 	uint64_t identity; /* 0: no configuration with an identity is known to be committed */
 	bool is_removed;
-	uint64_t
-		followed_config_index; /* the connections follow this configuration; UINT64_MAX: they must be updated */
-	uint64_t founding_number;      /* in a founder's hellos: a member that repeats it is blank now */
+	uint64_t followed_config_index; /* the configuration that the connections match; UINT64_MAX: update them */
+	uint64_t founding_number;	/* the nonce in a founder's hellos; an echo proves that the reply is fresh */
 	struct replica_meeting successor, other_founding;
 	struct replica_peer *peers; /* REPLICA_PEERS_MAX */
 
 	unsigned level;	      /* the feature level of the configuration in force */
-	unsigned heard_level; /* the cluster's level, from a member whose log is newer */
-	uint64_t
-		level_look_us; /* when members/level.c next asks the others, or tells the leader; UINT64_MAX: no need */
+	unsigned heard_level; /* the cluster's feature level, as reported by a member with a newer log */
+	/* When members/level.c next checks whether the feature level can rise; UINT64_MAX: never. */
+	uint64_t level_look_us;
 
 	/* The log and the state machine. */
-	uint64_t leader_commit; /* as the leader said last; this member may lack entries up to it */
+	uint64_t leader_commit; /* the commit index in the leader's last append; it may be past the local log */
 	uint64_t applied;
 	uint64_t applied_ms; /* the time of the last applied entry */
 	enum replica_log_size {
 		REPLICA_LOG_FITS,
-		REPLICA_LOG_LONG,  /* a leader takes no proposals until the snapshot is durable */
-		REPLICA_LOG_LIMIT, /* a follower takes no entries either */
+		REPLICA_LOG_LONG,  /* a leader refuses proposals until the next snapshot is durable */
+		REPLICA_LOG_LIMIT, /* followers refuse new entries, too */
 	} log_size;
 
-	/* The current call. */
+	/* State of the current call into the replica. */
 	uint64_t now_us;
 	uint64_t wall_ms;
-	bool work_left; /* frames or entries were left over */
-	int failed;	/* why the member must stop: nothing is done any more */
+	bool work_left; /* work remains, so the next turn must come at once */
+	int failed;	/* a fatal error that stops the member; 0: none */
 
 	/* Scratch memory for WIRE_ENTRIES_MAX entries. */
 	struct raft_entry *entries;
@@ -198,61 +199,61 @@ static inline uint64_t replica_term(const struct replica *replica)
 	return replica->status.hard_state.term;
 }
 
-/* For things that are done at most once in an interval. True: it is time, and *last_us is now. *last_us is 0 before the first time. */
+/* A rate limit. Returns true and sets *last_us to now if the interval has passed, or if *last_us is 0. */
 bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t interval_us);
-/* One frame proves nothing: a faulty program may send any number. True: the member has repeated the claim for half a second. */
+/* Returns true once member `from` has repeated a claim for half a second. A single frame proves nothing, because a faulty program may
+ * send any number. */
 bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from);
 
 /* The configuration ----------------------------------------------------------------------------------- */
 
-/* The configuration in force, which is that of entry status.config_index; NULL: there is none. */
+/* The newest configuration in the log, at status.config_index. Returns NULL if there is none. */
 const struct raft_config *replica_config(const struct replica *replica);
-/* The configuration in force. A member without one goes by its configuration file. */
+/* The newest configuration in the log, or else the members of the configuration file. */
 const struct raft_config *replica_config_or_file(const struct replica *replica);
 /* The newest configuration that is known to be committed, or NULL. */
 const struct raft_config *replica_committed_config(const struct replica *replica, uint64_t *ret_index);
-/* NULL: the configuration in force has no such member. */
+/* Returns NULL if the current configuration has no member with this id. */
 const struct raft_config_member *replica_find_member(const struct replica *replica, uint64_t id);
-/* This directory never belonged to a cluster, and has promised nothing. */
+/* True if this member's data directory never belonged to a cluster, and has promised nothing. */
 bool replica_is_blank(const struct replica *replica);
 bool replica_is_first_founder(const struct replica *replica);
-/* The newest level to which this member lets the cluster rise. */
+/* The highest feature level that this member accepts for the cluster. */
 unsigned replica_agreed_level(const struct replica *replica);
 
 bool replica_meets(const struct replica *replica, const struct replica_meeting *meeting);
-/* This member has the data from before a recovery or a restore: it serves nobody. */
+/* True if this member has data from before a recovery or a restore. Such a member serves no requests. */
 bool replica_is_former(const struct replica *replica);
-/* This member takes neither writes nor reads: it is a former one, or its founding has met another one and has no majority. */
+/* True if this member refuses reads and writes: its cluster was replaced, or has met a cluster with the same name and lacks a majority. */
 bool replica_yields(const struct replica *replica);
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
 
-/* NULL: the id has no slot. This member has none. */
+/* Returns NULL if the id has no slot. This member's own id never has a slot. */
 struct replica_peer *replica_find_peer(const struct replica *replica, uint64_t id);
-/* False: that member may not know the cluster's feature level, and so gets no entries, no snapshot and no identity. */
+/* Returns false if member `id` may not support the cluster's feature level. That member then gets no entries, snapshots or identity. */
 bool replica_knows_level(const struct replica *replica, uint64_t id);
-/* The header of a frame to another member. Its term is 0: the newest term may not be durable yet, and only the core knows when others may
- * learn it. */
+/* Fills in the header of a frame to another member. The term stays 0, because only the core knows whether the newest term is durable. */
 struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to);
 void replica_send_wire(struct replica *replica, const struct wire_message *wire);
 void replica_send_hello(struct replica *replica, uint64_t to);
-/* Sends a hello, at most one in a second. The peer answers with a hello, which corrects what an old one made this member believe. */
+/* Sends the peer at most one hello a second. The peer's reply replaces information from a stale hello. */
 void replica_greet(struct replica *replica, struct replica_peer *peer);
 
-/* The journal. The owner of the member writes the lines ----------------------------------------------- */
+/* The journal. The embedding program writes the lines -------------------------------------------------- */
 
-/* What a line is about. 0: no entry, no member. */
+/* The entry and the member that a journal line is about. Each is 0 if there is none. */
 struct replica_about {
 	uint64_t index; /* of an entry or a snapshot */
 	uint64_t peer;
 };
 
-/* level: as in syslog(3). event: the name that raft.catalog explains. */
+/* `level` is a syslog(3) priority, and `event` is a name from raft.catalog. */
 void replica_log(const struct replica *replica, int level, const char *event, const char *format, ...)
 	__attribute__((format(printf, 4, 5)));
 void replica_log_about(const struct replica *replica, struct replica_about about, int level, const char *event,
 		       const char *format, ...) __attribute__((format(printf, 5, 6)));
-/* For a condition that is noticed again and again while it lasts: the owner writes one line now and then. */
+/* Logs a condition that is noticed repeatedly. The embedding program limits the rate of these lines. */
 void replica_log_lasting(const struct replica *replica, struct replica_about about, int level, const char *event,
 			 const char *format, ...) __attribute__((format(printf, 5, 6)));
 

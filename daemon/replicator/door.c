@@ -1,6 +1,6 @@
 /*
- * The door: every frame of the transport enters here. name_sender says who has sent it, and the table `verdicts` what happens to it.
- * README.md, "The door", has the same table with its reasons.
+ * The door: every frame from the transport enters here. name_sender classifies the sender, and the table `verdicts` decides what happens
+ * to the frame. README.md, "The door", has the same table with its reasons.
  */
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
@@ -8,7 +8,7 @@
 #include "daemon/replicator/snapshots/snapshots.h"
 #include "daemon/replicator/turn.h"
 
-#define FRAMES_MAX 256u /* received in one call of replica_process */
+#define FRAMES_MAX 256u /* the most frames that one call of replica_process receives */
 #define FAR_TERM_LOG_US 60000000u
 
 /* Who may send what ----------------------------------------------------------------------------------- */
@@ -27,9 +27,9 @@ static const enum purpose purposes[] = {
 
 enum verdict {
 	TAKE,	/* the frame goes to the function that handles its type */
-	DROP,	/* the frame is counted, and nothing else happens */
+	DROP,	/* the frame is counted and otherwise ignored */
 	PROBE,	/* the frame counts only as a sign that a member has a new directory */
-	REFUSE, /* the frame counts only as a sign of another cluster, and its sender is told */
+	REFUSE, /* the frame counts only as evidence of another cluster, and its sender gets "not a member" */
 };
 
 /* clang-format off */
@@ -77,14 +77,14 @@ static void name_sender(const struct replica *replica, struct replica_frame *fra
 		frame->sender = SENDER_SUCCESSOR;
 	else if (generation == own && wire->identity != replica->identity)
 		frame->sender = SENDER_OTHER_FOUNDING;
-	else if (generation < own &&
-		 frame->sender != SENDER_MEMBER) /* a member keeps its old identity until it has a snapshot */
+	/* After a restore, a member keeps its old identity until it installs a snapshot. */
+	else if (generation < own && frame->sender != SENDER_MEMBER)
 		frame->sender = SENDER_FORMER;
 }
 
 /* Frames that no correct member sends ----------------------------------------------------------------- */
 
-/* False: the frame is damaged, is for another member, or has come with another member's key. The journal says so. */
+/* Logs the reason and returns false if the frame is damaged, is misaddressed, or came with another member's key. */
 static bool decode(struct replica *replica, const struct transport_event *arrived, struct wire_message *ret_wire)
 {
 	int r = wire_decode(arrived->data, arrived->len, replica->entries, WIRE_ENTRIES_MAX, ret_wire);
@@ -119,7 +119,7 @@ static bool decode(struct replica *replica, const struct transport_event *arrive
 	return false;
 }
 
-/* The frame has numbers that no correct member sends. The core checks its own messages (../raft/check.c). */
+/* True if the frame has numbers that no correct member sends. The core checks its own messages (../raft/check.c). */
 static bool is_impossible(const struct replica *replica, const struct wire_message *wire)
 {
 	switch (wire->type) {
@@ -158,7 +158,7 @@ static void log_impossible(const struct replica *replica, uint64_t from)
 			    "ignored an impossible message from member %llu", (unsigned long long)from);
 }
 
-/* The core has refused a message as impossible, or for its term. */
+/* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
 static void note_refusal(struct replica *replica, struct replica_frame *frame, const struct raft_message *message,
 			 int result)
 {
@@ -187,17 +187,18 @@ static void note_refusal(struct replica *replica, struct replica_frame *frame, c
 				    (unsigned long long)replica_term(replica));
 }
 
-/* Behind the door ------------------------------------------------------------------------------------- */
+/* Handling admitted frames ---------------------------------------------------------------------------- */
 
-/* A blank member has no term to compare a leader's with. Older releases have led clusters to very high terms, so it follows such a leader,
- * but only after that has repeated its term. */
+/* A blank member has no term of its own, so it cannot check a leader's term. Older releases have reached very high terms. A blank member
+ * therefore accepts such a term, but only after the leader has repeated it. */
 static bool doubts_term(struct replica *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
 	       !replica_is_repeated(replica, &replica->door->far_term, append->from);
 }
 
-/* A message that there is no room for counts as lost: its sender repeats it. Heartbeats need no room, so a leader stays in contact. */
+/* A message counts as lost if the disk has no room for it, and the sender retries. Heartbeats need no room, so a leader stays in
+ * contact. */
 static int replica_take_message(struct replica *replica, struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -271,7 +272,7 @@ static int take(struct replica *replica, struct replica_frame *frame)
 		break;
 	case WIRE_SUBMIT:
 	case WIRE_READ_REQUEST:
-		(void)replica_serve_submission(replica, wire); /* the sender repeats a request that was not taken */
+		(void)replica_serve_submission(replica, wire); /* the sender retries a refused request */
 		break;
 	case WIRE_SUBMIT_REFUSAL:
 		replica_on_submit_refusal(replica, wire);
@@ -300,7 +301,8 @@ static int admit(struct replica *replica, const struct transport_event *arrived)
 	}
 	name_sender(replica, &frame);
 	enum verdict verdict = verdicts[frame.sender][purposes[wire->type]];
-	/* A directory with a later term can follow this leader no more, and so could never be taken in: the leader must step down. */
+	/* A member with a new directory and a higher term can never follow this leader. The leader must step down, or that member could
+	 * never rejoin. */
 	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
 	if (verdict == TAKE || (verdict == PROBE && unseats))
 		return take(replica, &frame);
@@ -310,7 +312,7 @@ static int admit(struct replica *replica, const struct transport_event *arrived)
 	return verdict == PROBE ? replica_probe_directory(replica, &frame) : 0;
 }
 
-/* News of connections --------------------------------------------------------------------------------- */
+/* Connection events ----------------------------------------------------------------------------------- */
 
 void replica_note_stranger(const struct replica *replica, const struct key_refused *refused)
 {
@@ -339,7 +341,7 @@ static int take_news(struct replica *replica, const struct transport_event *news
 		break;
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)
-			peer->level = 0; /* another version may start there next */
+			peer->level = 0; /* the peer may restart with another version */
 		replica_log_about(replica, about, 6, "peer-down", "the connection to member %llu closed", id);
 		return replica_tell_core(replica, &down);
 	case TRANSPORT_PEER_UNKNOWN_HOST:

@@ -1,4 +1,3 @@
-/* See member_keys.h. */
 #include "daemon/replicator/member_keys.h"
 
 #include "daemon/base/assert.h"
@@ -21,7 +20,7 @@ void mistakes_add(void *arg, const char *line)
 	mistakes->len += (size_t)n < room ? (size_t)n : room - 1;
 }
 
-/* The list of accepted keys, and this member's own. */
+/* Reads authorized_keys and this member's private keys. */
 static int read_files(const struct member_keys *keys, struct keyring **ret_ring, struct transport_keys *ret_zmq,
 		      char *message)
 {
@@ -41,8 +40,8 @@ static int read_files(const struct member_keys *keys, struct keyring **ret_ring,
 	return REPLICATOR_E_CONFIG;
 }
 
-/* Without authorized_keys and without a word in raft.conf no port uses keys. When there is a private key, that is an accident: the file
- * was lost, and the store would be open to everybody. */
+/* Without authorized_keys and without keyed_ports in raft.conf, no port uses keys. If a private key exists, authorized_keys was probably
+ * lost. The start is then refused, because the store would be open to everybody. */
 static int check_not_lost(const char *config_path, const struct config *config, char *message)
 {
 	struct key key;
@@ -59,7 +58,7 @@ static int check_not_lost(const char *config_path, const struct config *config, 
 	return REPLICATOR_E_CONFIG;
 }
 
-/* Takes the ring. */
+/* Takes ownership of `ring`. */
 static int begin(struct member_keys *keys, struct keyring *ring, unsigned roles)
 {
 	keys->own.member = keys->zmq.own_public;
@@ -88,7 +87,7 @@ int member_keys_new(const char *config_path, const struct config *config, uint64
 	if (r == 0)
 		*ret = keys;
 	else
-		(void)member_keys_free(keys); /* always NULL */
+		(void)member_keys_free(keys); /* the result is always NULL */
 	return r;
 }
 
@@ -118,7 +117,7 @@ void member_keys_fill(const struct member_keys *keys, struct transport_options *
 	options->guard = keys->guard;
 }
 
-/* The ports go on serving with the cluster key that they were bound with. */
+/* After a reload, the ports keep the cluster key that they were bound with. */
 int member_keys_reload(struct member_keys *keys, struct keyring **ret_file, char *message)
 {
 	int r = read_files(keys, ret_file, &keys->zmq, message);
@@ -136,7 +135,7 @@ bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_
 		return false;
 	keys->generation = in_force->generation;
 	unsigned n = keyring_cluster_keys(ring, keys->zmq.cluster_keys);
-	/* A member that was away may have got a new cluster key that its list lacks. The others serve with that key. */
+	/* A member that was away may have a new cluster key that its list lacks. The other members already serve with that key. */
 	if (!keyring_has(ring, &keys->own.cluster, KEY_CLUSTER, 0)) {
 		keys->zmq.cluster_keys[1] = keys->zmq.cluster_keys[n - 1];
 		keys->zmq.cluster_keys[0] = keys->own.cluster;
@@ -148,7 +147,7 @@ bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_
 
 /* Keys as texts ---------------------------------------------------------------------------------------- */
 
-/* The line of the ring for this private key; NULL: there is none, or the text is no key. */
+/* Returns the ring's line for this private key. Returns NULL if there is no such line, or if the text is not a key. */
 static const struct key_line *find_pair(const struct keyring *ring, const char *text, struct key *ret_private)
 {
 	struct key public_key;
@@ -158,7 +157,7 @@ static const struct key_line *find_pair(const struct keyring *ring, const char *
 	return keyring_find(ring, &public_key);
 }
 
-/* As read_files. */
+/* Like read_files, for keys that are given as texts. */
 static int read_texts(const struct replicator_keys *texts, uint64_t id, struct keyring **ret_ring,
 		      struct transport_keys *ret_zmq, char *message)
 {
@@ -205,7 +204,7 @@ int member_keys_from_texts(const struct replicator_keys *texts, const struct con
 	if (r == 0)
 		*ret = keys;
 	else
-		(void)member_keys_free(keys); /* always NULL */
+		(void)member_keys_free(keys); /* the result is always NULL */
 	return r;
 }
 

@@ -1,4 +1,3 @@
-/* See observer.h. */
 #include "daemon/replicator/observer.h"
 
 static struct observer_beat *newest(struct observer *observer)

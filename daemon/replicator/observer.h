@@ -12,7 +12,7 @@
 
 #define OBSERVER_BEATS_KEPT 64u
 
-/* All zeros is a new observer. */
+/* A zeroed struct is a valid new observer. */
 struct observer {
 	uint64_t newest_beat; /* 0: this member has never led */
 	struct observer_beat {

@@ -1,4 +1,4 @@
-/* What a member in a real process is made from: its configuration, as a file or a struct, and its data directory. */
+/* Prepares a member in a real process: reads its configuration from a file or a struct, and opens its data directory. */
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 #include "daemon/replicator/setup.h"
@@ -38,8 +38,8 @@ void setup_founders(const struct config *config, struct raft_config *ret)
 	}
 }
 
-/* One batch fits a frame and a flush. The window of one follower keeps a link of 10 Gbit/s and 5 ms busy. The limit for uncommitted
- * entries bounds a leader's memory when a quorum is slow. */
+/* One batch fits into one frame and one flush. A follower's window fills a link of 10 Gbit/s with a round trip of 5 ms. The limit for
+ * uncommitted entries bounds a leader's memory when the quorum is slow. */
 #define BATCH_BYTES_MAX (512u * 1024u)
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
@@ -96,14 +96,14 @@ int setup_disk(const struct config_member *member, struct disk **ret_disk, char 
 	return r;
 }
 
-/* A configuration as a struct. It is written as the text of a raft.conf, so both have one reader ------ */
+/* A configuration as a struct. It is converted to raft.conf text, so that one parser serves both ------- */
 
 struct reporter {
 	void (*report)(void *arg, const char *line);
 	void *arg;
 };
 
-/* Leaves out the name of the file and the number of the line: the program has written neither. */
+/* Strips the file name and line number from an error, because the caller passed a struct and not a file. */
 static void report_without_place(void *arg, const char *line)
 {
 	const struct reporter *reporter = arg;
@@ -115,7 +115,7 @@ static bool is_value(const char *text)
 	return text != NULL && strpbrk(text, "\"\r\n") == NULL;
 }
 
-/* What must hold before the text can be written. Returns the mistake, or NULL. */
+/* Checks the struct before it is converted to text. Returns an error message, or NULL. */
 static const char *check_struct(const struct replicator_config *given)
 {
 	bool is_member = false;
@@ -138,7 +138,7 @@ static const char *check_struct(const struct replicator_config *given)
 	return is_member ? NULL : "id: none of the members has this id";
 }
 
-/* Returns the text, which the caller frees. NULL: no memory. */
+/* Returns the configuration as raft.conf text, which the caller frees. Returns NULL without memory. */
 static char *write_text(const struct replicator_config *given)
 {
 	char *text = NULL;
@@ -203,7 +203,7 @@ int code_config_read(const struct replicator_config *given, struct config *ret_c
 	return 0;
 }
 
-/* Files of other users, which a member leaves that was started by hand as root ------------------------ */
+/* Files with the wrong owner, left by a member that was started by hand as root ----------------------- */
 
 struct user {
 	char name[64]; /* the user's number if there is no name */
@@ -256,6 +256,6 @@ bool owner_explain(const char *directory, char *ret_text, size_t size)
 			describe_owner(directory, entry->d_name, &found, ret_text, size);
 	}
 	if (entries != NULL)
-		(void)closedir(entries); /* only read */
+		(void)closedir(entries); /* nothing was written, so errors do not matter */
 	return foreign;
 }

@@ -1,4 +1,4 @@
-/* What the files of the group "turn" share. replica.h has the interface of the group. */
+/* Declarations shared by the files that run one turn of a replica. replica.h has their public interface. */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_TURN_H
 #define RAFT_KV_DAEMON_REPLICATOR_TURN_H
 
@@ -9,10 +9,10 @@
 struct replica_door {
 	uint64_t n_received, received_bytes;
 	uint64_t n_bad;		       /* frames that no correct member sends */
-	uint64_t n_stale;	       /* frames that were not taken because of their sender */
+	uint64_t n_stale;	       /* frames that were dropped because of their sender */
 	struct replica_claim far_term; /* a leader's very high term, heard by a blank member */
 	uint64_t far_term_logged_us;
-	struct replica_claim contradiction; /* entries of a leader with this identity that contradict committed ones */
+	struct replica_claim contradiction; /* tracks a leader of this cluster that contradicts committed entries */
 };
 
 int replica_receive(struct replica *replica) __attribute__((warn_unused_result));
@@ -21,31 +21,32 @@ int replica_receive(struct replica *replica) __attribute__((warn_unused_result))
 
 #define PROMISE_FILE "promise"
 
-/* Opens the storage and heals a damaged directory. Loads the newest snapshot, or an older one if the state machine refuses that. Then
- * creates the core and tells it the log. Results and message as replicator_new. */
+/* Opens the storage and repairs a damaged directory. Loads the newest snapshot that the state machine accepts, creates the core, and
+ * gives it the log. Results and message are as for replicator_new. */
 int replica_start(struct replica *replica, char *message) __attribute__((warn_unused_result));
-/* From now on promises of up to promise_us (0: none) are given. *ret_promised_us: the longest that may have been given before.
- * On success the directory durably says the greater of both. -EBADMSG: the file is damaged; other negative errno: I/O failed. */
+/* Records durably that lease promises may last up to promise_us (0: none), or up to the old value if that is greater. Stores the old
+ * value in *ret_promised_us. Returns 0, -EBADMSG if the file is damaged, or another negative errno. */
 int promise_begin(struct disk *disk, uint64_t promise_us, uint64_t *ret_promised_us)
 	__attribute__((warn_unused_result));
-/* All promises longer than promise_us are over. 0 or a negative errno. After a failure the next start only waits longer than it must. */
+/* Records that all lease promises longer than promise_us have expired. Returns 0 or a negative errno. A failure only makes the next
+ * start wait longer. */
 int promise_end(struct disk *disk, uint64_t promise_us);
 
 /* warnings.c. Its state is private, and only status.c asks for its findings --------------------------- */
 
-struct replica_warnings *replica_warnings_new(void); /* to be freed; NULL: no memory */
+struct replica_warnings *replica_warnings_new(void); /* the caller frees the result; NULL: no memory */
 void replica_tend_warnings(struct replica *replica);
 void replica_note_unheard(struct replica *replica, const struct wire_message *announcement);
 void replica_note_connection(struct replica *replica, uint64_t from, const struct transport_event *arrived);
 
-/* What a leader sees of one follower. */
+/* The state of one follower, as the leader sees it. */
 struct replicator_follower replica_see_follower(const struct replica *replica, const struct raft_progress *progress,
 						uint64_t now_us);
 /* A leader's longest round trip to another member; 0 on other members. */
 uint64_t replica_farthest_us(const struct raft_status *status);
-/* The leader gets no answers from this follower. */
+/* True if the leader gets no answers from this member. */
 bool replica_is_unheard(const struct replica *replica);
-/* The member as which two processes run now; 0: none. */
+/* The id of a member that runs as two processes, or 0. */
 uint64_t replica_duplicate(const struct replica *replica);
 
 #endif

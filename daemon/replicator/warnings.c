@@ -1,6 +1,6 @@
 /*
- * What only warns: followers that are silent, behind or far away, two processes as one member, a configuration file that differs from the
- * log. The findings go to the journal and to status.c. No decision rests on them.
+ * Warnings about followers that are silent, behind or far away, about duplicate members, and about a configuration file that differs
+ * from the log. The findings go to the journal and to status.c. No decision depends on them.
  */
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/turn.h"
@@ -10,24 +10,24 @@
 #include <string.h>
 
 #define LOOK_US 250000u
-#define SILENT_US 1000000u    /* a busy follower answers within this time and an election timeout */
-#define LASTING_US 5000000u   /* a restart or a burst of writes is over sooner */
-#define ANNOUNCED_US 2000000u /* the next announcement has come within this time and an election timeout */
+#define SILENT_US 1000000u  /* a busy follower answers within this time and an election timeout */
+#define LASTING_US 5000000u /* a follower is reported after this time, which outlasts a restart or a burst of writes */
+#define ANNOUNCED_US 2000000u /* consecutive announcements are at most this time and an election timeout apart */
 #define TOGETHER_US 500000u   /* announcements that are closer together have waited in a queue */
-#define ROUND_MS 50u	      /* suggested timeouts are multiples of this */
-#define TRIP_US_MIN 10000u    /* nearer members need no shorter timeouts */
-#define CONNECTIONS_MAX 4u    /* remembered for each peer */
-#define OVERLAP_US 5000000u   /* frames of a closed connection wait here for less than this time */
+#define ROUND_MS 50u	      /* suggested timeouts are multiples of 50 ms */
+#define TRIP_US_MIN 10000u    /* suggested timeouts assume at least this round trip */
+#define CONNECTIONS_MAX 4u    /* incoming connections remembered for each peer */
+#define OVERLAP_US 5000000u   /* queued frames from a closed connection are processed within this time */
 #define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
 #define DUPLICATE_LOG_US 1000000u
-#define DIFFERENCE_US                                                                                                  \
-	5000000u /* a member that joins reads old configurations first, so only one that lasts is compared with the file */
+/* A configuration is compared with the file after this time, because joining members replay old ones. */
+#define DIFFERENCE_US 5000000u
 
 struct follower {
 	uint64_t id;	      /* 0: the slot is free */
-	uint64_t due_index;   /* a committed entry that the follower lacked at the last look */
+	uint64_t due_index;   /* a committed entry that the follower lacked at the last check */
 	uint64_t due_us;      /* when the leader first saw that it lacks due_index */
-	uint64_t warned_term; /* in which the journal said that the follower is missing; 0: it is not missing */
+	uint64_t warned_term; /* the term in which the follower was logged as missing; 0: not missing */
 	bool far_logged;
 };
 
@@ -41,11 +41,11 @@ struct connection {
 
 struct replica_warnings {
 	uint64_t looked_us;
-	uint64_t term; /* at the last look */
+	uint64_t term; /* the term at the last check */
 	struct follower followers[RAFT_MEMBERS_MAX];
 	uint64_t unheard_us, unheard_before_us; /* when the leader's last two announcements came; 0: never */
 
-	struct connection connections[REPLICA_PEERS_MAX][CONNECTIONS_MAX]; /* by the slot of the peer */
+	struct connection connections[REPLICA_PEERS_MAX][CONNECTIONS_MAX]; /* indexed by the peer's slot */
 	uint64_t duplicate, duplicate_logged_us;
 
 	uint64_t config_index, config_since_us;
@@ -83,7 +83,8 @@ uint64_t replica_farthest_us(const struct raft_status *status)
 	return farthest_us;
 }
 
-/* An election takes some round trips. If the timeouts leave no time for them, the first leader is the last one. */
+/* Warns about a follower that is too far away. An election takes several round trips, so with short timeouts no new leader could be
+ * elected. */
 static void report_distance(const struct replica *replica, const struct raft_progress *progress,
 			    struct follower *follower)
 {
@@ -103,7 +104,7 @@ static void report_distance(const struct replica *replica, const struct raft_pro
 			  (unsigned long long)(timeout_us / 1000u), advice);
 }
 
-/* Followers that do not count. README.md has the rules ------------------------------------------------ */
+/* Followers that are silent or behind. README.md has the rules ------------------------------------------ */
 
 static uint64_t age_us(uint64_t then_us, uint64_t now_us)
 {
@@ -136,7 +137,7 @@ struct replicator_follower replica_see_follower(const struct replica *replica, c
 	return seen;
 }
 
-/* What the cluster can still bear, for the end of a line. */
+/* Returns a sentence for the journal that says whether the cluster can lose another voter. */
 static const char *describe_margin(const struct replica *replica, const struct raft_status *status)
 {
 	unsigned current = status->self_voter;
@@ -157,8 +158,8 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 	struct replicator_follower seen = replica_see_follower(replica, progress, replica->now_us);
 	bool is_silent = seen.state == REPLICATOR_FOLLOWER_SILENT;
 	uint64_t missing_us = is_silent ? seen.silence_us : seen.lag_us;
-	bool is_new =
-		progress->role != RAFT_MEMBER_VOTER && !is_silent; /* a new member may need long to copy the data */
+	/* A new member may need long to copy the data. */
+	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent;
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
 		replica_log_about(replica, about, 4, "follower-missing", "member %llu has %s for %llu s%s. %s",
@@ -221,8 +222,8 @@ static void look_at_followers(struct replica *replica)
 	}
 }
 
-/* A leader announces its endpoint only to members that it does not hear. One announcement is usual after a start or an election. Two in a
- * row mean that answers get lost. */
+/* A leader announces its endpoint only to members that it does not hear. One announcement is normal after a start or an election. Two in
+ * a row mean that this member's replies get lost. */
 void replica_note_unheard(struct replica *replica, const struct wire_message *announcement)
 {
 	struct replica_warnings *warnings = replica->warnings;
@@ -252,8 +253,8 @@ bool replica_is_unheard(const struct replica *replica)
 
 /* Two processes as one member ------------------------------------------------------------------------- */
 
-/* A member opens another connection only after the first is closed. So two connections that both bring frames some seconds after the newer
- * one began belong to two processes. Both vote, so two leaders of one term and lost writes are possible. */
+/* A member opens a new connection only after closing the old one. So two connections that carry frames for several seconds together
+ * belong to two processes. Both processes vote, which allows two leaders in one term and lost writes. */
 static bool are_both_in_use(const struct connection *a, const struct connection *b, uint64_t now_us)
 {
 	uint64_t seen_us = min_u64(a->seen_us, b->seen_us);
@@ -268,7 +269,7 @@ void replica_note_connection(struct replica *replica, uint64_t from, const struc
 
 	if (peer == NULL)
 		return;
-	/* The slot of this connection, or of the one that was silent for the longest time. */
+	/* Finds the slot of this connection, or else the least recently used slot. */
 	struct connection *all = warnings->connections[peer - replica->peers], *used = all;
 	for (unsigned k = 0; k < CONNECTIONS_MAX && used->number != arrived->connection; k++)
 		if (all[k].number == arrived->connection || all[k].seen_us < used->seen_us)
@@ -295,9 +296,9 @@ uint64_t replica_duplicate(const struct replica *replica)
 	return replica->now_us < replica->warnings->duplicate_logged_us + CLOSED_US ? replica->warnings->duplicate : 0;
 }
 
-/* A configuration file that differs from the log. The log decides, but the operator may have meant what the file says  */
+/* A configuration file that differs from the log. The log wins, but the operator should know ----------- */
 
-/* A member listens at the endpoint of its own file. That was written for this host; the log may name an address that the host lacks. */
+/* A member listens at the endpoint in its own configuration file, because the log may name an address that the host lacks. */
 static void report_own_difference(struct replica *replica, const struct raft_config_member *member,
 				  const struct raft_config_member *listed)
 {

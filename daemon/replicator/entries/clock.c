@@ -1,32 +1,32 @@
 /*
- * The time that entries carry: milliseconds since 1970, by one clock for the whole cluster. ../README.md, "The time of entries", has the
+ * The time in log entries: milliseconds since 1970, from one clock for the whole cluster. ../README.md, "The time of entries", has the
  * rules.
  *
- * A leader counts on from the time that it heard last, with the clock of its timeouts. Appends carry the leader's time, so every member
- * could go on with it. Wall clocks only start and correct this time, and only a majority of them.
+ * A leader advances the last time that it heard with its monotonic clock. Appends carry the leader's time, so any member can continue
+ * from it. Wall clocks only start and correct this time, and only a majority of them can.
  *
- * What this must not know: who reads the time.
+ * This file does not know who reads the time.
  */
 #include "daemon/replicator/entries/entries.h"
 
 #include <stdlib.h>
 
 #define SLEW_DIVISOR 1000u
-#define STEP_BACK_MS 2000u /* a new command that is this much older than the member's time may be a step back */
+#define STEP_BACK_MS 2000u /* a command that is 2 s older than the local time may come from a backward step */
 
 #define POLL_US 2000000u
-#define URGENT_POLL_US 100000u /* while the time is unknown, and at first while it is provisional */
-#define READING_US 10000000u   /* an answer counts for this time after its question */
-#define PATIENCE_US 1000000u   /* how long a leader waits for further clocks, if those that it has heard disagree */
+#define URGENT_POLL_US 100000u /* the poll interval while the time is unknown or newly provisional */
+#define READING_US 10000000u   /* a clock reading stays valid for this time after it was requested */
+#define PATIENCE_US 1000000u   /* how long a leader waits for more readings if the clocks disagree */
 #define AGREEMENT_MS 1000u
-#define PLAUSIBLE_MS 1000000000000u /* the year 2001: an earlier date is that of a clock that was never set */
+#define PLAUSIBLE_MS 1000000000000u /* the year 2001; an earlier date comes from a clock that was never set */
 
 static bool has_steps(const struct replica *replica)
 {
 	return replica->level >= RAFT_LEVEL_MAJORITY_TIME;
 }
 
-/* The part of the slew that has taken effect. */
+/* The part of the gradual correction (slew) that has been applied so far. */
 static int64_t slewed_ms(const struct replica *replica)
 {
 	const struct replica_clock *clock = replica->clock;
@@ -97,7 +97,7 @@ void replica_clock_truncate(struct replica *replica, uint64_t from)
 
 	clock->last_ms = 0; /* the new entries set it */
 	if (clock->has_led)
-		forget(clock); /* its time may rest on a step that is lost */
+		forget(clock); /* a former leader's time may come from a step that is being truncated */
 	if (clock->set_index == 0 || from > clock->set_index)
 		return;
 	clock->shared = false;
@@ -113,8 +113,8 @@ void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned l
 		forget(replica->clock);
 }
 
-/* Only the newest append counts. A late or repeated one would set the clock back or undo a step, and if the leader is gone nothing would
- * correct that. */
+/* Takes the time only from the newest append. A late or repeated append would set the clock back or undo a step, and without a leader
+ * nothing would correct that. */
 void replica_clock_hear(struct replica *replica, const struct wire_message *append)
 {
 	struct replica_clock *clock = replica->clock;
@@ -137,18 +137,18 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 
 /* Counting wall clocks -------------------------------------------------------------------------------- */
 
-/* The answers give a range. Its earliest time is the latest that a majority's clocks have reached. Its latest time is the earliest that a
- * majority's clocks have not passed. A minority of wrong clocks can widen the range, but the true time stays within it. A median would not
- * do: two wrong clocks of five can be two of the three that were heard. */
+/* The members' clock readings give a range. It begins at the latest time that a majority has reached, and ends at the earliest time that
+ * a majority has not passed. A minority of wrong clocks can widen the range, but the true time stays within it. A median is unsafe,
+ * because two wrong clocks of five can be two of the three readings. */
 
 struct tally {
 	bool has_majority;
-	bool is_clear;	  /* no further answer would change much */
+	bool is_clear;	  /* more readings would hardly change the range */
 	bool counts_file; /* the cluster has fewer voters than the configuration file has members */
-	unsigned n_old;	  /* members whose version cannot answer */
-	bool needs_old;	  /* the members that can answer are no majority */
+	unsigned n_old;	  /* members that are too old to answer a clock poll */
+	bool needs_old;	  /* a majority is impossible without the members that are too old */
 	uint64_t earliest_ms, latest_ms;
-	uint64_t known_ms; /* the latest cluster's time that another member knows; 0: none does */
+	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
 
 static unsigned count_voters(const struct replica *replica)
@@ -172,7 +172,7 @@ static bool is_fresh(const struct replica *replica, uint64_t since_us)
 	return since_us != 0 && replica->now_us - since_us < READING_US;
 }
 
-/* False: the member's clock was not heard. */
+/* Returns false if there is no fresh reading of the member's clock. */
 static bool read_member(const struct replica *replica, uint64_t id, struct tally *tally, uint64_t *ret_wall_ms)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, id);
@@ -189,8 +189,8 @@ static bool read_member(const struct replica *replica, uint64_t id, struct tally
 	return true;
 }
 
-/* After a founding, a restore or a recovery there is one voter, and its clock is no majority. So while voters are fewer than the members of
- * the configuration file, the clocks of all members count, and it takes a majority of the file's. */
+/* After a founding, restore or recovery there is only one voter, whose clock must not decide alone. So while the file has more members
+ * than there are voters, all clocks count, and a majority of the file's members is needed. */
 static struct tally count_clocks(const struct replica *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
@@ -216,7 +216,7 @@ static struct tally count_clocks(const struct replica *replica)
 	return tally;
 }
 
-/* The answers are enough to start the cluster's time. */
+/* True if the clock readings suffice to start the cluster's time. */
 static bool is_decided(struct replica *replica, const struct tally *tally)
 {
 	struct replica_poll *poll = replica->poll;
@@ -238,7 +238,7 @@ bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_
 
 /* Asking for wall clocks, and answering --------------------------------------------------------------- */
 
-/* Below the level, only members that have said that they know it are asked. */
+/* Until the cluster reaches RAFT_LEVEL_MAJORITY_TIME, only members that support that level are asked for their clocks. */
 static void ask_member(struct replica *replica, uint64_t id)
 {
 	struct replica_peer *peer = replica_find_peer(replica, id);
@@ -247,13 +247,14 @@ static void ask_member(struct replica *replica, uint64_t id)
 	if (peer == NULL || !replica_knows_level(replica, id))
 		return;
 	if (replica->level < RAFT_LEVEL_MAJORITY_TIME && peer->level < RAFT_LEVEL_MAJORITY_TIME) {
-		replica_greet(replica, peer); /* its answer says which levels it knows */
+		replica_greet(replica, peer); /* the peer replies with the levels that it supports */
 		return;
 	}
 	wire.term = replica->poll->term;
 	wire.clock_question.number = replica->now_us;
 	wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
-	(void)replica_poll_majority_ms(replica, &wire.clock_question.majority_ms); /* else it stays 0 */
+	/* majority_ms stays 0 if it is unknown. */
+	(void)replica_poll_majority_ms(replica, &wire.clock_question.majority_ms);
 	replica_send_wire(replica, &wire);
 }
 
@@ -291,7 +292,7 @@ void replica_on_clock_answer(struct replica *replica, const struct wire_message 
 
 	if (peer == NULL || asked_us > replica->poll->asked_us || asked_us <= peer->reading.asked_us)
 		return;
-	/* The time of a member whose log ends elsewhere may be from the other side of a step. */
+	/* Ignore the cluster time of a member whose log ends differently, because a time step may lie between the two logs. */
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock->last_ms ? wire->clock_answer.time_ms : 0;
 	peer->reading = (struct replica_reading){.asked_us = asked_us,
 						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
@@ -306,7 +307,7 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
 	struct tally tally = count_clocks(replica);
-	/* All members run, since their levels are known. If they are too few for a majority of the file, waiting would not help. */
+	/* All members are running, because their levels are known. If they are no majority of the file, waiting would not help. */
 	if (is_decided(replica, &tally) ||
 	    replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
 		return true;
@@ -325,7 +326,7 @@ uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
 	return replica_clock_now_ms(replica);
 }
 
-/* For a leader: the time goes on from time_ms, or from the log's if that is later. */
+/* Starts the leader's clock at time_ms, or at the log's time if that is later. */
 static void replica_clock_start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
 {
 	struct replica_clock *clock = replica->clock;
@@ -341,7 +342,7 @@ static void begin_term(struct replica *replica, uint64_t index)
 	struct replica_clock *clock = replica->clock;
 
 	clock->has_led = true;
-	clock->tell_index = has_steps(replica) ? index : 0; /* entries before it may be steps that are not committed */
+	clock->tell_index = has_steps(replica) ? index : 0; /* earlier entries may be uncommitted time steps */
 	if (clock->state != REPLICA_TIME_UNKNOWN)
 		set(replica, replica_clock_now_ms(replica));
 	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
@@ -355,7 +356,7 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 		begin_term(replica, index);
 	if (!raises(replica->clock, entry))
 		return replica_clock_now_ms(replica);
-	/* No key has a deadline yet, so the time may go back, too. */
+	/* The new time may be earlier than the old time, because no key has a deadline yet. */
 	replica->clock->state = REPLICA_TIME_KNOWN;
 	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
 	struct tally tally = count_clocks(replica);
@@ -363,11 +364,11 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 	return replica->clock->time.ms;
 }
 
-/* For a leader: the time approaches target_ms by a thousandth of the time that passes. */
+/* Makes the leader's time approach target_ms at a rate of 0.1 %. */
 static void replica_clock_slew(struct replica *replica, uint64_t target_ms)
 {
 	struct replica_clock *clock = replica->clock;
-	/* Whole units of the slew only, so that no fraction of a millisecond is lost. */
+	/* Advance by whole seconds only, so that no fraction of the correction is lost. */
 	uint64_t passed_ms = (replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR * SLEW_DIVISOR;
 
 	clock->time.ms += passed_ms + (uint64_t)slewed_ms(replica);
@@ -379,11 +380,12 @@ void replica_clock_step(struct replica *replica, int64_t step_ms)
 {
 	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
 		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
-	replica->poll->due_us = replica->now_us; /* the next question tells the others */
+	replica->poll->due_us = replica->now_us; /* the next poll tells the followers about the step */
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
 }
 
-/* A time that a member has counted all along goes on. Otherwise all members were down, and only the wall clocks know for how long. */
+/* Continues the cluster time that another member has kept. If there is none, all members were down, and only the wall clocks know for
+ * how long. */
 static void start_time(struct replica *replica, const struct tally *tally)
 {
 	const struct replica_clock *clock = replica->clock;
@@ -391,14 +393,14 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
 	uint64_t time_ms = tally->earliest_ms;
 
-	/* One member's count does not take the time past the clocks, unless they are earlier than the log and so were never set. */
+	/* One member's time must not pass the wall clocks. Clocks that are earlier than the log were never set, and are no limit. */
 	if (waits && tally->known_ms != 0)
 		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
 											   : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
-		time_ms = own_ms; /* the clocks were set meanwhile: those decades have not passed */
+		time_ms = own_ms; /* the clocks were set for the first time, so the decades have not really passed */
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
-	replica->poll->due_us = replica->now_us; /* the next question tells the others */
+	replica->poll->due_us = replica->now_us; /* the next poll tells the followers the new time */
 }
 
 static void find_time(struct replica *replica, const struct tally *tally)
@@ -431,7 +433,7 @@ static void follow_majority(struct replica *replica, const struct tally *tally)
 	replica_clock_slew(replica, time_ms);
 }
 
-/* Once the leader's first entry is committed, a majority's logs end as its own, and the times that those members know can be used. */
+/* The leader polls once its first entry is committed. A majority's logs then match the leader's log, so their cluster times are usable. */
 static bool is_polling(const struct replica *replica)
 {
 	if (!replica_leads(replica) || !replica->clock->shared)

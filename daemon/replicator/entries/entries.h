@@ -1,4 +1,4 @@
-/* The way of an entry: propose, carry out, apply, answer. */
+/* The group "entries": proposing, writing, applying and answering log entries. */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
 #define RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
 
@@ -6,15 +6,15 @@
 
 /* step.c ---------------------------------------------------------------------------------------------- */
 
-/* Entries that are applied need no log once a snapshot holds them. Both are 0 without damage. */
+/* Schedules the snapshots that replace damaged, already applied entries. Both fields are 0 without damage. */
 struct replica_damage {
-	uint64_t at;	/* a snapshot of this entry or a later one is due at once: other members may need it */
+	uint64_t at;	/* a snapshot that covers this entry is due at once, because followers may need it */
 	uint64_t until; /* a second snapshot is due when this entry is applied */
 };
 
 struct replica_writes {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	bool is_held;		/* a newer write is durable, but there is no room for the core's reaction */
+	bool is_held;		/* a newer write is durable, but the disk has no room for the core's next write */
 	bool is_stall_reported; /* the core knows that the disk does not answer */
 };
 
@@ -25,21 +25,21 @@ struct replica_trace {
 	bool leaderless_logged;
 };
 
-/* Takes the feature level and the identity from the core's configurations. */
+/* Updates the feature level and the cluster identity from the core's configurations. */
 void replica_follow_configs(struct replica *replica);
-/* entries: those that the event appends, NULL if there are none. ret_index: of the first appended entry; may be NULL. Returns the core's
- * result, or a negative errno. An errno of the disk is also kept in replica->failed. */
+/* Passes one event to the core and carries out the result. `entries` are the event's new entries, or NULL. ret_index may be NULL, and
+ * gets the first appended index. Returns the core's result or a negative errno. A disk error also sets replica->failed. */
 int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
 		 uint64_t *ret_index) __attribute__((warn_unused_result));
-/* A step without entries whose refusal does not matter. 0 or a negative errno. */
+/* Like replica_step, for an event without entries. A refusal by the core is ignored. Returns 0 or a negative errno. */
 int replica_tell_core(struct replica *replica, const struct raft_event *event) __attribute__((warn_unused_result));
-/* storage_read failed for this entry. Either the log heals itself, or replica->failed says that the member must stop. */
+/* Handles a failure of storage_read. Either a snapshot will replace the entry, or replica->failed is set. */
 void replica_on_unreadable(struct replica *replica, uint64_t index, int error);
 int replica_note_durable(struct replica *replica) __attribute__((warn_unused_result));
-/* A write has become durable since the core was last told. */
+/* True if a write has become durable since the core was last told. */
 bool replica_has_durable_news(const struct replica *replica);
 int replica_watch_disk(struct replica *replica) __attribute__((warn_unused_result));
-/* For the five types of frames that carry a message of the core. */
+/* Converts a frame of one of the five types that carry Raft messages. */
 void replica_message_from_wire(const struct wire_message *wire, struct raft_message *ret);
 
 /* requests.c ------------------------------------------------------------------------------------------ */
@@ -50,51 +50,50 @@ struct replica_requests {
 	uint64_t next_read_id;
 	uint64_t n_proposed;
 	uint64_t n_leased_reads;
-	uint64_t n_applied_in_turn; /* entries, in the current or last call of replica_process */
-	uint64_t
-		apply_retry_us; /* nothing is applied before then, because there was no memory to read the next entry */
-	struct replicator_member told_leader; /* id 0: the owner knows of no leader */
+	uint64_t n_applied_in_turn; /* entries applied in the current or last call of replica_process */
+	uint64_t apply_retry_us;    /* after a read failed for lack of memory, applying resumes at this time */
+	struct replicator_member told_leader; /* the leader last reported to leader_changed; id 0: none */
 };
 
 void replica_requests_start(struct replica *replica);
 void replica_requests_fini(struct replica *replica);
-/* 0: this member leads and takes commands now. Otherwise the result that refuses them. */
+/* Returns 0 if this member leads and accepts commands, and otherwise the error for the client. */
 int replica_admit(const struct replica *replica) __attribute__((warn_unused_result));
-/* After replica_admit: appends commands that have their term and time, and their sizes in replica->sizes.
- * Results as replicator_propose. */
+/* Appends commands after replica_admit has succeeded. The caller sets their term and time, and puts their sizes in replica->sizes.
+ * Results are as for replicator_propose. */
 int replica_append_commands(struct replica *replica, const struct raft_entry *entries, uint32_t n)
 	__attribute__((warn_unused_result));
-/* Has the core confirm the leadership for a read that a member has submitted. Results as replicator_read. */
+/* Asks the core to confirm leadership for a submitted read. Results are as for replicator_read. */
 int replica_confirm_submitted_read(struct replica *replica) __attribute__((warn_unused_result));
-/* After a loss of leadership: tells the owner of its proposals that their outcome is unknown. */
+/* After a loss of leadership, reports all pending proposals as dropped with an unknown outcome. */
 void replica_drop_proposals(struct replica *replica);
 /* Notes which reads the core has confirmed or given up. */
 void replica_mark_reads(struct replica *replica, const struct raft_update *update);
 /* Answers the reads that are confirmed and whose entries are applied. */
 void replica_release_reads(struct replica *replica);
 int replica_apply(struct replica *replica) __attribute__((warn_unused_result));
-/* At the end of a turn, if the machine has leader_changed. */
+/* Calls the machine's leader_changed if the leader or its endpoints have changed. */
 void replica_tell_leader_news(struct replica *replica);
 
 /* submit.c -------------------------------------------------------------------------------------------- */
 
 #define REPLICA_SUBMITTED_READS_MAX 65536u
 
-/* The counts n_* are of elements at the front of their queue. */
+/* Commands and reads that were submitted on this member. Each n_* field counts elements from the front of its queue. */
 struct replica_submitted {
 	uint64_t run;
 	uint64_t timeout_us; /* 0: none */
-	uint64_t term;	     /* of the last applied entry: requests go to the leader of this term only */
-	uint64_t refusals;   /* as that leader has counted them in its newest refusal */
+	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
+	uint64_t refusals;   /* the counter in the leader's newest refusal */
 
 	struct pending_queue commands;
 	uint64_t first_command; /* the number of the oldest command */
-	uint64_t bytes;		/* of all commands in the queue */
+	uint64_t bytes;		/* the total size of the queued commands */
 	size_t n_exposed;	/* commands that were sent in this term and not refused, and so may be in the log */
 	size_t n_sent;		/* commands sent since the last retry began; more than n_exposed after a refusal */
 	uint64_t sent_bytes;
 	uint64_t commands_retry_us;
-	unsigned n_retries; /* since a command was applied */
+	unsigned n_retries; /* retries since a command was last applied */
 
 	struct pending_queue reads;
 	uint64_t first_read; /* the number of the oldest read */
@@ -102,26 +101,26 @@ struct replica_submitted {
 	size_t n_confirmed;
 	uint64_t reads_retry_us;
 
-	struct snapshot_runs applied_runs; /* of all members; a snapshot replaces them */
+	struct snapshot_runs applied_runs; /* the newest applied command of each run; a snapshot replaces this table */
 };
 
-/* One more than there can be members: the run that makes room for a new one has ended. */
+/* A run is one start of one member. There is one more slot than members, so an evicted run has always ended. */
 #define REPLICA_RUNS_MAX (RAFT_MEMBERS_MAX + 1u)
 
-/* One start of one member, whose commands this leader has appended. */
+/* The leader's state for one run, which is one start of a member that submits commands. */
 struct replica_run {
 	uint64_t run, member;
 	uint64_t next;	     /* commands with lower numbers are not appended any more */
-	uint64_t last_index; /* of its newest command; 0: the slot is free */
+	uint64_t last_index; /* the index of the run's newest command; 0: the slot is free */
 	uint64_t told_index; /* the member need not be told of commits up to here */
 };
 
 struct replica_submitters {
-	uint64_t term; /* of the runs and the refusals */
+	uint64_t term; /* the term to which `runs` and `refusals` belong */
 	struct replica_run runs[REPLICA_RUNS_MAX];
-	uint64_t refusals[REPLICA_RUNS_MAX]; /* by member id, modulo their number: never forgotten within a term */
-	struct pending_queue askers; /* one for each submitted read in replica_requests.reads, in the same order */
-	bool some_wait;		     /* a member waits to hear of a commit */
+	uint64_t refusals[REPLICA_RUNS_MAX]; /* indexed by member id modulo the size; reset only with the term */
+	struct pending_queue askers; /* one element for each submitted read in replica_requests.reads, in order */
+	bool some_wait;		     /* some member waits for a new commit index */
 	uint32_t n_readers;
 	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may lack the commit index of their read */
 };
@@ -133,87 +132,87 @@ static inline bool replica_has_submitted(const struct replica *replica)
 
 void replica_submitted_start(struct replica *replica);
 void replica_submitted_fini(struct replica *replica);
-/* In each turn before entries are applied: sends what the leader may lack. */
+/* Sends submitted requests to the leader. Call this in each turn before applying entries. */
 int replica_pass_on_submitted(struct replica *replica) __attribute__((warn_unused_result));
-/* Notes a submitted entry that is about to be applied, and returns its ticket; 0: nobody waits for it here. */
+/* Records a submitted entry that is about to be applied. Returns its ticket, or 0 if no local request waits for it. */
 uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, const struct raft_entry *entry);
-/* A snapshot has replaced the state as of entry applied_before: answers the commands that are in it. */
+/* Answers the submitted commands that a newly installed snapshot contains. applied_before is the applied index from before the snapshot. */
 void replica_answer_installed(struct replica *replica, uint64_t applied_before);
 void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire);
-/* In each turn after entries are applied: answers reads, and requests whose time is over. */
+/* Answers submitted reads, and fails requests that timed out. Call this in each turn after applying entries. */
 void replica_answer_submitted(struct replica *replica);
 void replica_on_read_reply(struct replica *replica, const struct wire_message *wire);
 uint64_t replica_submitted_deadline_us(const struct replica *replica);
-/* The entries of a WIRE_SUBMIT are commands of one run, with consecutive numbers. */
+/* True if the entries of a WIRE_SUBMIT are commands of one run, with consecutive numbers. */
 bool replica_is_submission(const struct wire_message *wire);
-/* Takes a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. This member may be the sender.
- * 0: the request is taken, now or earlier. Otherwise nothing was appended. */
+/* Handles a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. This member may be the sender. Returns 0 if the
+ * request was accepted now or earlier. Otherwise nothing was appended. */
 int replica_serve_submission(struct replica *replica, const struct wire_message *wire);
-/* The oldest submitted read is confirmed, or has failed. */
+/* Replies to the oldest submitted read, after the core has confirmed or failed it. */
 void replica_reply_to_read(struct replica *replica, const struct pending_read *read);
-/* Sends the commit index to members that wait for it. Otherwise they would learn it from the next heartbeat. */
+/* Sends the commit index to waiting members at once, instead of with the next heartbeat. */
 int replica_tell_submitters(struct replica *replica) __attribute__((warn_unused_result));
 
 /* hand_over.c ----------------------------------------------------------------------------------------- */
 
-/* The clients that the owner counts. */
+/* Client counts that the embedding program reports through replica_set_clients. */
 struct replica_reach {
 	unsigned n_served; /* clients that use this leader */
 	unsigned n_lost;   /* clients that ask this follower for the leader and cannot reach the leader */
 	uint64_t counted_us;
-	uint64_t look_us; /* when the leader compares itself with the others again */
+	uint64_t look_us; /* when the leader next compares its clients with the followers' lost clients */
 };
 
 struct replica_room {
-	uint64_t tick_held_us; /* no tick comes before then, because its write would have no room */
-	bool full;	       /* as last reported */
-	bool refused_entries;  /* entries were refused since the disk is full; smaller ones may still fit */
+	uint64_t tick_held_us; /* ticks are delayed until then, because the disk has no room for their writes */
+	bool full;	       /* the journal last reported the disk as full */
+	bool refused_entries;  /* the full disk has refused entries; smaller entries may still fit */
 	uint64_t tried;	       /* the voter that leadership was offered to last */
 	uint64_t again_us;     /* no further voter is tried before then */
 
-	/* A proposal was refused because too much waits for the disk, and the disk has written nothing since. */
+	/* Tracks a proposal that was refused because of the disk's backlog, until the disk makes progress. */
 	bool refused;
 	uint64_t refused_us;
-	uint64_t written_bytes; /* to the log, at the time of the refusal */
+	uint64_t written_bytes; /* bytes written to the log when the proposal was refused */
 };
 
 uint64_t replica_lost_clients(const struct replica *replica);
 int replica_tend_reach(struct replica *replica) __attribute__((warn_unused_result));
-/* False: the step may have to write more than there is room for. */
+/* Returns false if the disk may lack room for the write that this event causes. */
 bool replica_has_room(struct replica *replica, const struct raft_event *event);
 uint64_t replica_tick_deadline_us(const struct replica *replica);
 int replica_tick(struct replica *replica) __attribute__((warn_unused_result));
-/* log_waits_in_vain: new entries wait for a snapshot that makes no progress. */
+/* Hands over leadership if the disk is full or stuck. log_waits_in_vain is true if new entries wait for a stalled snapshot. */
 int replica_tend_room(struct replica *replica, bool log_waits_in_vain) __attribute__((warn_unused_result));
-/* The core refused a proposal because too much waits. If it waits for this member's disk, the disk should make progress soon. */
+/* Records that the core refused a proposal as "busy", and starts watching the disk for progress. */
 void replica_note_refusal(struct replica *replica);
 
 /* compare.c ------------------------------------------------------------------------------------------- */
 
-#define REPLICA_CHECKPOINTS 64u /* hashes kept: enough for some heartbeats under the heaviest load */
+#define REPLICA_CHECKPOINTS 64u /* state hashes kept, enough for several heartbeats under the heaviest load */
 struct replica_divergence {
-	struct replica_checkpoint ring[REPLICA_CHECKPOINTS]; /* by number */
+	struct replica_checkpoint ring[REPLICA_CHECKPOINTS]; /* indexed by checkpoint number, modulo the size */
 	uint64_t newest;
 
 	/* The leader's question about an entry that is not applied yet. */
 	uint64_t wanted; /* 0: none */
 	uint64_t wanted_by, wanted_term;
 
-	/* On the leader: the current round, or the last one. */
+	/* The leader's current or last round of comparing states. */
 	bool open;
 	uint64_t asked, asked_hash, asked_us, asked_term;
 	uint64_t again_us;
 	uint64_t reported; /* the entry whose differences were reported */
 };
 
-void replica_note_checkpoint(struct replica *replica); /* after each entry that was applied */
-/* replica->failed may say that this member must stop. The same holds for replica_tend_divergence. */
+void replica_note_checkpoint(struct replica *replica); /* call this after each applied entry */
+/* This function and replica_tend_divergence set replica->failed if this member's state has diverged. */
 void replica_on_checkpoint(struct replica *replica, const struct wire_message *wire);
 void replica_tend_divergence(struct replica *replica);
-/* These two are called only if replica->every_entry is set. */
-void replica_note_hash(struct replica *replica);   /* after each entry that was applied */
-void replica_send_hashes(struct replica *replica); /* at the end of a turn */
-/* replica->failed may say afterwards that this member must stop. */
+/* The next two functions are called only if replica->every_entry is set. */
+void replica_note_hash(struct replica *replica);   /* call this after each applied entry */
+void replica_send_hashes(struct replica *replica); /* call this at the end of a turn */
+/* Sets replica->failed if the received hashes differ from this member's hashes. */
 void replica_on_hashes(struct replica *replica, const struct wire_message *wire);
 
 /* clock.c --------------------------------------------------------------------------------------------- */
@@ -221,36 +220,36 @@ void replica_on_hashes(struct replica *replica, const struct wire_message *wire)
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
 
 enum replica_time_state {
-	REPLICA_TIME_UNKNOWN,	  /* the log's time stands in for it, and a leader takes no commands */
-	REPLICA_TIME_PROVISIONAL, /* counted on from the log's time, until a majority's clocks are heard */
+	REPLICA_TIME_UNKNOWN,	  /* the time of the last entry is used, and a leader refuses commands */
+	REPLICA_TIME_PROVISIONAL, /* the time advances from the last entry until a majority's clocks are heard */
 	REPLICA_TIME_KNOWN,
 };
 
 struct replica_clock {
-	uint64_t last_ms;   /* of the newest entry of the log */
-	bool shared;	    /* the log's configuration is of RAFT_LEVEL_CLOCK or above */
-	uint64_t set_index; /* the entry that raised the configuration to that level and may be truncated; 0: none */
+	uint64_t last_ms;   /* the time of the newest log entry */
+	bool shared;	    /* the feature level is at least RAFT_LEVEL_CLOCK */
+	uint64_t set_index; /* the entry that enabled the shared clock, in case it is truncated; 0: none */
 
 	enum replica_time_state state;
 	struct replica_running_time time;
-	int64_t slew_ms; /* leader: the correction that the time still has to take, little by little */
+	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
 	uint64_t n_steps;
 
 	bool has_led;	     /* this member has led since it last heard another leader's time */
-	uint64_t tell_index; /* leader: appends carry the time once this entry is committed */
-	uint64_t heard_term; /* of the newest append whose time was taken; 0: none */
+	uint64_t tell_index; /* a leader's appends carry the time once this entry is committed */
+	uint64_t heard_term; /* the term of the newest append whose time was taken; 0: none */
 	uint64_t heard_round, heard_ms;
 };
 
 struct replica_poll {
-	uint64_t term;	      /* the term in which this member leads and asks for clocks; 0: it does not */
-	uint64_t began_us;    /* when this member began to ask in that term */
+	uint64_t term;	      /* the term in which this leader polls clocks; 0: not polling */
+	uint64_t began_us;    /* when polling began in the current term */
 	uint64_t asked_us;    /* when the last questions were sent; 0: never */
 	uint64_t due_us;      /* when the next questions are due */
-	uint64_t majority_us; /* since when a majority's answers are there; 0: they are not */
-	bool has_news;	      /* an answer has come since the last look */
+	uint64_t majority_us; /* when the readings first formed a majority; 0: no majority */
+	bool has_news;	      /* a clock reading has arrived since the last evaluation */
 
-	/* The leader's findings. A follower has them from its last question. */
+	/* The result of the leader's poll. A follower copies it from the leader's last question. */
 	struct replica_running_time majority; /* at_us 0: too few clocks were heard */
 	bool is_provisional;
 };
@@ -260,32 +259,33 @@ static inline uint64_t replica_running_ms(const struct replica *replica, struct 
 	return time.ms + (replica->now_us - time.at_us) / 1000u;
 }
 
-/* The log got these entries, or has them at the start. */
+/* Updates the clock for entries that were appended, or read at the start. */
 void replica_clock_entries(struct replica *replica, uint64_t first_index, const struct raft_entry *entries, uint32_t n);
-/* The log loses all entries from this index on, and gets others in the same step. */
+/* Updates the clock before entries from this index on are replaced. */
 void replica_clock_truncate(struct replica *replica, uint64_t from);
-/* The log begins after a snapshot of that time and level. */
+/* Resets the clock to the time and feature level of a loaded snapshot. */
 void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned level);
-/* The core has taken this append, which carries a time. */
+/* Takes the leader's time from an append that the core has accepted. */
 void replica_clock_hear(struct replica *replica, const struct wire_message *append);
 /* The cluster's time now, as far as this member knows it. */
 uint64_t replica_clock_now_ms(const struct replica *replica);
-/* True: a leader cannot date commands yet. */
+/* True while a leader does not know the time, and so cannot accept commands. */
 bool replica_clock_is_waiting(const struct replica *replica);
-/* For a leader: the time for an append with this commit index; 0: it carries none. */
+/* The time that a leader puts into an append with this commit index, or 0 for none. */
 uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit);
-/* For a leader: the time of the core's own entry at index. Only the entry's type and data count. */
+/* The time that a leader gives to a no-op or configuration entry at `index`. Only the entry's type and data are read. */
 uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry);
-/* For a leader: the entry that it has just appended has moved the time by step_ms. */
+/* Moves the leader's clock after it has appended an entry that steps the time by step_ms. */
 void replica_clock_step(struct replica *replica, int64_t step_ms);
 void replica_tend_poll(struct replica *replica);
 uint64_t replica_poll_deadline_us(const struct replica *replica);
 void replica_on_clock_question(struct replica *replica, const struct wire_message *wire);
 void replica_on_clock_answer(struct replica *replica, const struct wire_message *wire);
-/* The time that a majority's clocks allow and that is nearest to the cluster's. False: too few clocks were heard lately. */
+/* Stores the time within the majority's range that is nearest to the cluster's time. Returns false if too few clocks were heard
+ * recently. */
 bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_ms);
-/* May this member write a configuration of that level now? One that starts the cluster's clock needs the majority's time. False: the
- * members were asked for their clocks, try again. */
+/* True if this member may write a configuration of `level` now. Starting the cluster's clock needs the majority's time. After false a
+ * poll is under way, and the caller retries. */
 bool replica_poll_allows_level(struct replica *replica, unsigned level);
 
 #endif

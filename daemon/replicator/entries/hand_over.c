@@ -1,28 +1,28 @@
 /*
- * A member whose disk is full, and leaders that hand over by themselves. ../README.md, "A full disk", has the rules.
+ * Handles a full disk, and automatic leadership transfers. ../README.md, "A full disk", has the rules.
  *
- * An event whose write has no room is not handed to the core: a message counts as lost, a tick and the disk's confirmations come later. So
- * the member is silent instead of stopping. Small entries may still fit where large ones do not: a leader hands over as soon as it has
- * refused one.
+ * The core does not get an event whose write has no room. A message then counts as lost, and ticks and disk confirmations are delayed.
+ * So the member goes silent instead of stopping. A leader hands over as soon as it refuses any entry, although smaller entries may still
+ * fit.
  */
 #include "daemon/replicator/entries/entries.h"
 
-#define MORE_THAN_ANY ((uint64_t)1 << 40) /* bytes: no segment has so much room, no event needs it */
-#define PATIENCE 4u			  /* election timeouts that a follower without room waits longer than others */
+#define MORE_THAN_ANY ((uint64_t)1 << 40) /* more bytes than any segment has room for */
+#define PATIENCE 4u			  /* a follower with a full disk waits 4 extra election timeouts */
 #define HELD_TICK_US 500000u		  /* retry delay for a tick whose write has no room */
-#define HAND_OVER_PAUSE_US 5000000u	  /* after all voters were tried */
+#define HAND_OVER_PAUSE_US 5000000u	  /* the pause after leadership was offered to all voters */
 
-#define COUNT_KEPT_US 3000000u	 /* the owner's count is forgotten unless it is repeated within this time */
-#define SERVED_KEPT_US 12000000u /* clients that reach the leader ask it for something every few seconds */
+#define COUNT_KEPT_US 3000000u	 /* a count of lost clients expires after this time */
+#define SERVED_KEPT_US 12000000u /* a count of served clients expires after this time; clients send every few seconds */
 #define LOOK_US 500000u
-#define AGAIN_US 30000000u /* between two hand-overs */
+#define AGAIN_US 30000000u /* the shortest interval between transfers for unreachable clients */
 
 static bool disk_is_full(const struct replica *replica)
 {
 	return !storage_takes(replica->storage, 0, MORE_THAN_ANY, false);
 }
 
-/* False: clients' entries are refused, all of them or the large ones. */
+/* Returns false if the disk refuses all client entries, or the large entries. */
 static bool takes_entries(const struct replica *replica)
 {
 	return storage_has_room(replica->storage) && !replica->room->refused_entries;
@@ -33,7 +33,7 @@ bool replica_has_room(struct replica *replica, const struct raft_event *event)
 	if (!disk_is_full(replica))
 		return true;
 	if (event->type == RAFT_EVENT_MESSAGE && event->message->type == RAFT_MESSAGE_TIMEOUT_NOW)
-		return takes_entries(replica); /* the sender has no room, and a successor without room is of no use */
+		return takes_entries(replica); /* a member with a full disk must not take over leadership */
 	struct raft_write_need need = raft_write_need(replica->core, event);
 	if (!need.any || storage_takes(replica->storage, need.n_entries, need.data_bytes, need.own))
 		return true;
@@ -62,8 +62,8 @@ int replica_tick(struct replica *replica)
 	return replica_tell_core(replica, &event);
 }
 
-/* The next voter to hand over to, after the last one tried. It must have answered a moment ago; voters with all committed entries come
- * first. RAFT_NO_MEMBER: every voter was tried. */
+/* The next voter to offer leadership to. It must have answered recently, and voters with all committed entries come first. Returns
+ * RAFT_NO_MEMBER after all voters were tried. */
 static uint64_t next_target(const struct replica *replica, const struct raft_status *status)
 {
 	for (unsigned k = 0; k < 2 * status->n_peers; k++) {
@@ -143,8 +143,9 @@ int replica_tend_room(struct replica *replica, bool log_waits_in_vain)
 
 /* Clients that cannot reach the leader ---------------------------------------------------------------- */
 
-/* The owner counts the clients that keep asking this member for the leader although it has named one. Followers report that number with
- * their acknowledgements. If no member is better than the leader, it stays, and the clients' own messages name the endpoint. */
+/* The embedding program counts clients that keep asking this follower for the leader, although it has told them. Followers report that
+ * count in their acknowledgements. If no follower would serve more clients, the leader stays, and the clients log the unreachable
+ * endpoint. */
 
 void replica_set_clients(struct replica *replica, unsigned n_served, unsigned n_lost, uint64_t now_us)
 {
@@ -158,7 +159,7 @@ uint64_t replica_lost_clients(const struct replica *replica)
 	return replica->now_us < replica->reach->counted_us + COUNT_KEPT_US ? replica->reach->n_lost : 0;
 }
 
-/* The voter that most clients ask, if it was heard a moment ago. */
+/* The recently heard voter with the most clients that cannot reach the leader, or NULL. */
 static const struct replica_peer *most_asked(struct replica *replica, const struct raft_status *status)
 {
 	const struct replica_peer *best = NULL;

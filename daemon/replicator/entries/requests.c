@@ -1,5 +1,5 @@
 /*
- * What the owner asks for, and its answers. A proposal, a read or a hand-over becomes one step of the core.
+ * Requests of the embedding program, and their answers. A proposal, a read or a leadership transfer becomes one step of the core.
  *
  * Every proposal has a ticket, and ends in exactly one call of `apply` or `dropped`. After `dropped` the entry may still be applied,
  * without a ticket.
@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-/* Entries that are read from the log at once. This bounds the time between two looks at the network. */
+/* Limits for one read from the log. They bound the time for which the network is not served. */
 #define APPLY_ENTRIES_MAX 1024u
 #define APPLY_BYTES_MAX (2u * 1024u * 1024u)
 #define APPLY_ROUNDS_MAX 8u
@@ -27,7 +27,7 @@ static int result_from_core(int r)
 		return REPLICATOR_E_NOT_READY;
 	case RAFT_E_UNKNOWN_MEMBER:
 		return REPLICATOR_E_TARGET;
-	default: /* a negative errno; no other result belongs to a proposal, a read or a hand-over */
+	default: /* a negative errno; requests cause no other results of the core */
 		return r;
 	}
 }
@@ -114,7 +114,7 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 		return r;
 	r = replica_append_commands(replica, replica->entries, n);
 	if (r != 0)
-		replica->requests->runs.count--; /* the one just pushed */
+		replica->requests->runs.count--; /* undoes the push above */
 	return r;
 }
 
@@ -169,7 +169,7 @@ static int start_read(struct replica *replica, uint64_t ticket, bool submitted, 
 	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = now_us, .read_id = read.read_id};
 	r = replica_step(replica, &event, NULL, NULL);
 	if (r != RAFT_OK) {
-		replica->requests->reads.count--; /* the one just pushed */
+		replica->requests->reads.count--; /* undoes the push above */
 		return result_from_core(r);
 	}
 	replica->requests->next_read_id++;
@@ -213,7 +213,7 @@ void replica_drop_proposals(struct replica *replica)
 	}
 }
 
-/* The ticket of the entry, if it was proposed here, else 0. Each ticket is taken once. */
+/* Removes and returns the entry's ticket. Returns 0 if another member proposed the entry. */
 static uint64_t replica_take_ticket(struct replica *replica, uint64_t index, uint64_t term)
 {
 	struct pending_run *run = pending_front(&replica->requests->runs);
@@ -236,8 +236,8 @@ void replica_release_reads(struct replica *replica)
 		struct pending_read read = *front;
 		if (!read.failed && read.read_index > replica->applied)
 			return;
-		/* The lease held when the core confirmed the read, which is enough. The time was read again since: if this process was
-		 * stopped meanwhile, another member may lead, and the bridge asks that one. */
+		/* The lease was valid when the core confirmed the read, which is enough for safety. But if this process was paused
+		 * since, another member may lead, and the client should ask the new leader. */
 		if (read.leased && !raft_lease_holds(replica->core, replica->now_us))
 			read.failed = true;
 		replica->requests->n_leased_reads += read.leased && !read.failed;
@@ -301,7 +301,7 @@ static void apply_submitted(struct replica *replica, uint64_t index, const struc
 					replica_take_submitted_ticket(replica, index, entry));
 }
 
-/* Applies some of the committed entries. *ret_over: the machine has applied enough for this turn. */
+/* Applies one batch of committed entries. Sets *ret_over if the state machine wants to end the turn. */
 static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_over)
 {
 	uint64_t left = stop - replica->applied;

@@ -1,6 +1,6 @@
 /*
- * Carries out what the consensus core decides, in the only legal order (raft.h, "obligations of the caller"): queue the write, send the
- * messages, mark reads. Applying comes later, in requests.c, so that no function of the state machine runs during a step.
+ * Carries out the decisions of the consensus core in the required order (raft.h, "obligations of the caller"): queue the write, send the
+ * messages, mark reads. requests.c applies entries later, so that the state machine never runs during a step.
  */
 #include "daemon/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -10,7 +10,8 @@
 
 /* Writes ---------------------------------------------------------------------------------------------- */
 
-/* The entries that an update writes. The core's own entry, a no-op or a configuration, is put together in *own; others come with the event. */
+/* Returns the entries that an update writes. A no-op or configuration from the core is built in *own. All other entries come with the
+ * event. */
 static const struct raft_entry *update_entries(struct replica *replica, const struct raft_update *update,
 					       const struct raft_entry *entries, struct raft_entry *own)
 {
@@ -29,7 +30,7 @@ static const struct raft_entry *update_entries(struct replica *replica, const st
 	return own;
 }
 
-/* Queues the write of an update. entries: as for replica_step. 0 or a negative errno. */
+/* Queues the write of an update. `entries` is as for replica_step. Returns 0 or a negative errno. */
 static int replica_write(struct replica *replica, const struct raft_update *update, const struct raft_entry *entries)
 {
 	struct raft_entry own;
@@ -55,7 +56,7 @@ static int replica_write(struct replica *replica, const struct raft_update *upda
 		replica_clock_entries(replica, write.first_index, write.entries, write.n_entries);
 	}
 	int r = storage_append(replica->storage, &write);
-	raft_assert(r != STORAGE_E_FULL); /* room was asked for before the step */
+	raft_assert(r != STORAGE_E_FULL); /* the caller checked for room before the step */
 	return r;
 }
 
@@ -95,9 +96,9 @@ int replica_watch_disk(struct replica *replica)
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
 
-/* Applied entries are in the state machine, so a snapshot replaces damaged ones (daemon/README.md, rule 4). One is taken at once, because
- * a member that needs those entries may be needed to commit. A second one follows when the whole log of that moment is applied, and
- * replaces whatever else may be damaged. Without entries that are not applied yet the member must stop. */
+/* A snapshot replaces damaged entries that are already applied (daemon/README.md, rule 4). The first snapshot is taken at once, because
+ * the quorum may depend on a member that needs those entries. A second snapshot follows when the current log is fully applied, and
+ * replaces any further damage. Damage in unapplied entries stops the member. */
 
 static void stop_damaged(struct replica *replica, uint64_t index, int error)
 {
@@ -114,7 +115,7 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 		replica_log_lasting(replica, (struct replica_about){0}, 3, "log-unreadable",
 				    "cannot read entry %llu: %s; retrying", (unsigned long long)index,
 				    error > 0 ? storage_result_name(error) : strerror(-error));
-		return; /* for want of memory; the caller tries again */
+		return; /* memory was short, and the caller retries */
 	}
 	if (index > replica->applied || replica->machine->snapshot_take == NULL) {
 		stop_damaged(replica, index, error);
@@ -228,7 +229,7 @@ void replica_message_from_wire(const struct wire_message *wire, struct raft_mess
 	}
 }
 
-/* The log hands out only entries that lie together, in memory or in a file. So one append of the core may become several frames. */
+/* The log returns only contiguous entries, from memory or from one file. So one append of the core may become several frames. */
 static void replica_send_entries(struct replica *replica, struct wire_message *wire, uint32_t n_entries)
 {
 	while (n_entries > 0) {
@@ -280,7 +281,7 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 			continue;
 		peer->snapshot_offered_us = replica->now_us;
 		struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_OFFER, peer->id);
-		wire.term = replica_term(replica); /* durable: this member leads */
+		wire.term = replica_term(replica); /* a leader's term is durable */
 		wire.snapshot_offer.index = newest.index;
 		wire.snapshot_offer.term = newest.term;
 		wire.snapshot_offer.size = newest.file_bytes;
@@ -288,9 +289,9 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 	}
 }
 
-/* What the core reports, as lines in the journal ------------------------------------------------------- */
+/* Journal lines for the core's events ----------------------------------------------------------------- */
 
-/* The leader's journal has the change itself. The other members report only what it means for them. */
+/* Logs changes of this member's own role. The leader logs the membership change itself. */
 static void trace_config(struct replica *replica, unsigned long long index, unsigned long long n_voters)
 {
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
@@ -307,7 +308,7 @@ static void trace_config(struct replica *replica, unsigned long long index, unsi
 	replica->trace->own_role = role;
 }
 
-/* raft.h says what a and b are for each type. */
+/* Logs one event of the core. raft.h explains a and b for each type. */
 static void trace(struct replica *replica, enum raft_trace_type type, unsigned long long a, unsigned long long b)
 {
 	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
@@ -316,7 +317,8 @@ static void trace(struct replica *replica, enum raft_trace_type type, unsigned l
 	case RAFT_TRACE_TERM:
 		replica_log_about(replica, member, 7, "term", "saw term %llu from member %llu", a, b);
 		break;
-	case RAFT_TRACE_PRE_CANDIDATE: /* a minority starts pre-votes for as long as it is cut off: only the first is news */
+	/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
+	case RAFT_TRACE_PRE_CANDIDATE:
 		replica_log(replica, replica->trace->leaderless_logged ? 7 : 6, "pre-candidate",
 			    "no leader; starting pre-vote for term %llu", a);
 		replica->trace->leaderless_logged = true;
@@ -401,7 +403,7 @@ void replica_follow_configs(struct replica *replica)
 	uint64_t index;
 
 	if (replica->level != replica->status.level) {
-		/* replica_may_take refuses a newer level in entries, and the storage in its files. */
+		/* Higher levels never get here: replica_may_take refuses them in entries, and the storage refuses them in files. */
 		raft_assert(replica->status.level <= replica->options.level_max);
 		replica->level = replica->status.level;
 		replica->level_look_us = replica->now_us;

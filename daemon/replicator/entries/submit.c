@@ -1,10 +1,11 @@
 /*
- * Commands and reads on any member. ../README.md, "Requests on any member", has the reasoning.
+ * Accepts commands and reads on any member, and forwards them to the leader. ../README.md, "Requests on any member", has the reasoning.
  *
- * The member that was asked sends a command to the leader of one term, as often as needed. That leader appends it at most once, and answers
- * only to refuse. The member recognises the command by its tag in the log, or by the runs in a snapshot.
+ * The submitting member sends a command to the leader of one term, as often as needed. That leader appends it at most once, and answers
+ * only to refuse. The member recognises the command by its tag in the log, or by the table of runs in a snapshot. A run is one start of
+ * one member.
  *
- * What this must not know: what a command means.
+ * This file does not know what a command means.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
@@ -20,7 +21,7 @@
 #define WINDOW_BATCHES 4u    /* batches in flight to the leader; a retry sends all of them again */
 #define RETRY_DOUBLINGS 3u
 
-/* The most read requests that wait for a round. The leader ignores further ones, and their senders repeat them. */
+/* The most read requests that wait for confirmation. The leader ignores further requests, and their senders retry. */
 #define ASKERS_MAX 16384u
 
 struct command {
@@ -33,7 +34,7 @@ struct command {
 struct read {
 	uint64_t ticket;
 	uint64_t submitted_us;
-	uint64_t index; /* once it is confirmed: the state must have this entry */
+	uint64_t index; /* a confirmed read is answered when this entry is applied */
 };
 
 /* A member that waits for the confirmation of its reads. */
@@ -43,8 +44,8 @@ struct asker {
 
 /* The first RAFT_ENTRY_TAG_SIZE bytes of a submitted entry. */
 struct submit_tag {
-	uint64_t run;	 /* random, for one start of one member */
-	uint64_t number; /* counts the commands of that run from 1 */
+	uint64_t run;	 /* a random id for one start of one member */
+	uint64_t number; /* numbers the run's commands from 1 */
 };
 
 static struct submit_tag submit_tag_read(const struct raft_entry *entry)
@@ -86,7 +87,7 @@ void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us)
 	replica->submitted->timeout_us = timeout_us;
 }
 
-/* The member takes requests --------------------------------------------------------------------------- */
+/* Accepting requests ---------------------------------------------------------------------------------- */
 
 static int add_command(struct replica_submitted *submitted, const struct replicator_command *given, uint64_t ticket,
 		       uint64_t now_us)
@@ -145,7 +146,7 @@ int replica_submit_read(struct replica *replica, uint64_t ticket, uint64_t now_u
 	return pending_push(&replica->submitted->reads, &read);
 }
 
-/* The member learns outcomes -------------------------------------------------------------------------- */
+/* Learning the outcomes of requests ------------------------------------------------------------------- */
 
 /* Removes the oldest command and returns its ticket. */
 static uint64_t pop_command(struct replica_submitted *submitted)
@@ -188,7 +189,7 @@ static uint64_t retry_time_us(const struct replica *replica, unsigned n_retries)
 	return replica->now_us + (replica->options.raft.election_timeout_min_us << doublings);
 }
 
-/* The position of that run; runs->n if it is not there. */
+/* Returns the position of `run` in the table, or runs->n if it is missing. */
 static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
 {
 	uint32_t k = 0;
@@ -197,7 +198,7 @@ static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
 	return k;
 }
 
-/* Moves the run to the front. A new one may push the last one out. */
+/* Moves the command's run to the front of the table. If the table is full, a new run evicts the last entry. */
 static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint64_t index)
 {
 	uint32_t k = find_run(runs, tag.run);
@@ -221,7 +222,7 @@ uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, 
 	return pop_command(submitted);
 }
 
-/* A leader skips no command that this member waits for: all of them up to the run's newest are in the snapshot, and no others. */
+/* A leader appends a run's commands in order. So the snapshot contains exactly the pending commands up to the run's newest number. */
 void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -235,7 +236,7 @@ void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 		drop_command(replica);
 }
 
-/* All frames that this member has sent carry a lower count, so the leader appends none of them any more. */
+/* Handles the leader's refusal. All frames in flight carry a lower refusal count, so the leader will append none of them. */
 void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -302,13 +303,13 @@ void replica_answer_submitted(struct replica *replica)
 	}
 	if (timed_out)
 		explain_timeout(replica);
-	/* The window may have room again, or the new leader's term may have been reached. */
+	/* The send window may have room again, or this member may have reached the new leader's term. */
 	if ((timed_out || replica->requests->n_applied_in_turn > 0) &&
 	    (submitted->n_sent < submitted->commands.count || submitted->n_asked < submitted->reads.count))
 		replica->work_left = true;
 }
 
-/* A reply counts for every read that was submitted before its request left, whichever leader gives it. */
+/* A reply confirms every read that was submitted before the request was sent, even if the leader has changed. */
 void replica_on_read_reply(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -338,7 +339,7 @@ bool replica_is_submission(const struct wire_message *wire)
 	return wire->submit.oldest <= first.number && first.number <= RAFT_INDEX_MAX;
 }
 
-/* The slot of that run. If it has none, the slot that has been unused for longest. */
+/* Returns the slot of `run`, or else the least recently used slot. */
 static struct replica_run *find_slot(struct replica_submitters *submitters, uint64_t run)
 {
 	struct replica_run *oldest = submitters->runs;
@@ -356,13 +357,13 @@ static uint64_t *refusals_of(struct replica *replica, uint64_t member)
 	return &replica->submitters->refusals[member % REPLICA_RUNS_MAX];
 }
 
-/* The frame left before its sender knew of the newest refusal. This member's own commands are never on their way. */
+/* True if the frame was sent before its sender knew of the newest refusal. The leader's own commands are never in flight. */
 static bool is_refused(struct replica *replica, const struct wire_message *wire)
 {
 	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
 }
 
-/* Refuses this frame, and all with the same count that may still arrive. Returns why. */
+/* Refuses this frame, and all later frames with the same refusal count. Returns `why`. */
 static int refuse(struct replica *replica, const struct wire_message *wire, uint64_t next, int why)
 {
 	if (wire->from == wire->to)
@@ -394,8 +395,8 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
-	/* The run may have lost its slot. Then all its commands are before this slot's newest one, and a sender that has applied that
-	 * entry has seen them. */
+	/* The run may have been evicted. All its commands then precede this slot's newest entry, so a sender that has applied that entry
+	 * has seen them. */
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
@@ -428,7 +429,7 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 	return 0;
 }
 
-/* The leader confirms reads, and tells of commits ----------------------------------------------------- */
+/* The leader confirms reads and reports commits ------------------------------------------------------- */
 
 static int confirm_read(struct replica *replica, const struct wire_message *wire)
 {
@@ -465,7 +466,7 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 	struct asker asker = *(struct asker *)pending_at(&replica->submitters->askers, 0);
 	pending_pop(&replica->submitters->askers);
 	if (read->failed)
-		return; /* the member asks again */
+		return; /* the member retries a failed read */
 	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REPLY, asker.member);
 	wire.read.run = asker.run;
 	wire.read.number = asker.number;
@@ -475,7 +476,7 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 		return;
 	}
 	replica_send_wire(replica, &wire);
-	add_reader(replica, asker.member); /* a round, if there was one, may not have gone to that member */
+	add_reader(replica, asker.member); /* the member may lack the commit index for its read */
 }
 
 int replica_tell_submitters(struct replica *replica)
@@ -504,20 +505,20 @@ int replica_tell_submitters(struct replica *replica)
 	return any ? replica_tell_core(replica, &tick) : 0;
 }
 
-/* The member sends ------------------------------------------------------------------------------------ */
+/* Sending requests to the leader ---------------------------------------------------------------------- */
 
-/* To whom requests go now; RAFT_NO_MEMBER: they wait. */
+/* The member to send requests to. Returns RAFT_NO_MEMBER if the requests must wait. */
 static uint64_t find_leader(const struct replica *replica)
 {
 	if (replica_term(replica) != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
-	/* A member that lacks committed entries may get a snapshot next, and then has no index for its commands. */
+	/* A member that lacks committed entries may get a snapshot next, and would then never learn the indexes of its commands. */
 	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)
 		return RAFT_NO_MEMBER;
 	return replica->status.leader;
 }
 
-/* 0: the leader may have got the frame. A positive result: this member is the leader, and has refused it. */
+/* Returns 0 if the leader may have received the frame. A positive result means that this member leads and has refused it. */
 static int deliver(struct replica *replica, const struct wire_message *wire)
 {
 	if (wire->to == wire->from)
@@ -526,7 +527,7 @@ static int deliver(struct replica *replica, const struct wire_message *wire)
 	return 0;
 }
 
-/* Puts the next commands that were not sent into replica->entries: one, and more if they fit a batch. Returns their count. */
+/* Copies the next batch of unsent commands, at least one, into replica->entries. Returns their count. */
 static uint32_t collect_batch(struct replica *replica, uint64_t *ret_bytes)
 {
 	const struct replica_submitted *submitted = replica->submitted;
@@ -550,7 +551,7 @@ static int send_commands(struct replica *replica, uint64_t leader)
 	struct replica_submitted *submitted = replica->submitted;
 	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
 	if (submitted->n_sent > submitted->n_exposed)
-		return replica->failed; /* refused: the next retry sends them again */
+		return replica->failed; /* the leader refused the commands; the next retry sends them again */
 	while (submitted->n_sent < submitted->commands.count && submitted->sent_bytes < window) {
 		struct wire_message wire = replica_wire_message(replica, WIRE_SUBMIT, leader);
 		uint64_t bytes;
@@ -572,7 +573,7 @@ static int send_commands(struct replica *replica, uint64_t leader)
 	return replica->failed;
 }
 
-/* One request stands for all reads so far. */
+/* Sends one request that covers all reads submitted so far. */
 static int ask_for_reads(struct replica *replica, uint64_t leader)
 {
 	struct replica_submitted *submitted = replica->submitted;

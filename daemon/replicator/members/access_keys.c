@@ -1,7 +1,7 @@
 /*
- * Who may connect: the list of access keys in the cluster's log. ../README.md, "Access keys", has the rules and their reasons.
+ * Keeps the list of access keys in the cluster's log. ../README.md, "Access keys", has the rules and their reasons.
  *
- * What this must not know: files, sockets, what a role may do.
+ * This file does not know about files, sockets, or the rights of roles.
  */
 #include "daemon/replicator/members/members.h"
 
@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWERS_US 1000000u /* answers to a question count for this long after their time is over */
-/* the shortest interval between lists to a member; a leaderless one says hello every second */
+#define ANSWERS_US 1000000u /* the members' reports of their keys stay valid for this time after the deadline */
+/* The shortest interval at which a member is sent the list. A member without a leader sends a hello every second. */
 #define OFFER_US 900000u
 
 _Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX &&
@@ -26,8 +26,8 @@ static uint64_t version_of(const struct keyring *ring)
 
 /* Which list counts ------------------------------------------------------------------------------------ */
 
-/* 'raftctl init --keys --force' replaces all keys of a stopped cluster. The lists from before have no key of any member, and would lock
- * all members out. So the lists of the log count only from the first one that has a key of this member. */
+/* The log's lists count only from the first list that has a key of this member. 'raftctl init --keys --force' replaces all keys of a
+ * stopped cluster, so earlier lists would lock all members out. */
 static bool counts(struct replica_keys *keys, const struct keyring *ring)
 {
 	bool fits = keyring_find(ring, &keys->own.member) != NULL || keyring_find(ring, &keys->own.cluster) != NULL;
@@ -36,7 +36,7 @@ static bool counts(struct replica_keys *keys, const struct keyring *ring)
 	return keys->fitting_version != 0 && version_of(ring) >= keys->fitting_version;
 }
 
-/* *ret stays NULL if the configuration has no list that counts. 0 or -ENOMEM. */
+/* Decodes the configuration's key list. *ret stays NULL if there is no list that counts. Returns 0 or -ENOMEM. */
 static int read_list(struct replica_keys *keys, const struct raft_config *config, struct keyring **ret)
 {
 	if (config == NULL || config->keys_size == 0)
@@ -47,7 +47,7 @@ static int read_list(struct replica_keys *keys, const struct raft_config *config
 	return r == -ENOMEM ? r : 0;
 }
 
-/* `other`, if it is a later list of this cluster than `best`. identity 0: this member does not know its cluster yet. */
+/* Returns `other` if it is a later key list of this cluster, and otherwise `best`. `identity` is 0 while the cluster is unknown. */
 static const struct keyring *newer(const struct keyring *best, const struct keyring *other, uint64_t identity)
 {
 	if (identity == 0 && best != NULL)
@@ -56,8 +56,8 @@ static const struct keyring *newer(const struct keyring *best, const struct keyr
 	return is_ours && version_of(other) > version_of(best) ? other : best;
 }
 
-/* A key is accepted from when it is in the log until its removal is committed. Members that disagree about a change then still accept each
- * other. pending: NULL, or the list of a change that is not known to be committed. NULL: no memory. */
+/* A key is accepted from when it is in the log until its removal is committed. So members that disagree about a change still accept each
+ * other. `pending` is the list of an uncommitted change, or NULL. Returns NULL without memory. */
 static struct keyring *make_accepted(const struct keyring *list, const struct keyring *pending)
 {
 	struct keyring *accepted = keyring_copy(list);
@@ -110,7 +110,8 @@ static bool has_all_committed(const struct replica *replica)
 	       (replica_leads(replica) || replica->status.commit >= replica->leader_commit);
 }
 
-/* A cluster below level 5 has no list in its log. A copy of one is left from a former cluster, and no leader would ever confirm it. */
+/* Forgets key lists that are left from a former cluster. A cluster below level 5 has no list in its log, so no leader would ever confirm
+ * them. */
 static void forget_former_lists(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
@@ -124,7 +125,7 @@ static void forget_former_lists(struct replica *replica)
 	keys->outdated = true;
 }
 
-/* 0 or -ENOMEM. Cheap while no configuration comes, goes or is committed. */
+/* Updates the accepted keys from the log. This is cheap while the configurations are unchanged. Returns 0 or -ENOMEM. */
 static int follow_log(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
@@ -208,7 +209,7 @@ static void add_committed_list(const struct replica *replica, struct wire_messag
 	wire->keys.size = (uint32_t)committed->keys_size;
 }
 
-/* A member that was away may not know the leader's key, and then gets no log. Any member whose key it knows can tell it the list. */
+/* Sends the committed key list to a peer that was away. The peer may lack the leader's key, and then cannot get the list from the log. */
 void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 {
 	if (replica->keys->file == NULL || peer->level < RAFT_LEVEL_KEYS ||
@@ -222,14 +223,13 @@ void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 	replica_send_wire(replica, &wire);
 }
 
-/* The numbers of questions are odd and differ between the lives of a member. Number 0 of a life asks the leader for its list. */
+/* Question numbers are odd, and differ after each restart. With count 0, the question asks the leader for its key list. */
 static uint64_t question_number(const struct replica *replica, uint64_t count)
 {
 	return (replica->options.seed + 2 * count) | 1;
 }
 
-/* An append may have been on its way since before this member started, and its commit index be old. An answer to a question of this life is
- * new. */
+/* Asks the leader to confirm the key list. An append is not enough, because it may have been sent before this member started. */
 static void confirm_list(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
@@ -258,7 +258,7 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	    keyring_decode(bytes, size, &heard) != 0)
 		return;
 	if (newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity)
-		heard = keyring_free(heard); /* a later list has come in this turn */
+		heard = keyring_free(heard); /* a later list has already arrived in this turn */
 	if (heard == NULL || !counts(keys, heard)) {
 		(void)keyring_free(heard);
 		return;
@@ -268,7 +268,7 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	keys->outdated = true;
 }
 
-/* A member without keys answers, too, with digest 0, because it may lead while the others get keys. */
+/* A member without keys also answers, with digest 0, because it may be the leader while the other members get keys. */
 void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -297,15 +297,15 @@ void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 	keys->due_us = replica->now_us;
 }
 
-/* The leader's question -------------------------------------------------------------------------------- */
+/* Asking the members which keys they use --------------------------------------------------------------- */
 
 static uint64_t answers_due_us(const struct replica *replica)
 {
 	return replica->keys->asked_us + replica->options.raft.election_timeout_max_us;
 }
 
-/* Asks all members which keys they use, unless recent answers can be used. A member changes its keys with a restart, so only a new
- * answer says which ones it uses. */
+/* Asks all members which keys they use, unless recent answers exist. Older answers are useless, because a restart can change a member's
+ * keys. */
 static void ask(struct replica *replica, const struct raft_config *config)
 {
 	struct replica_keys *keys = replica->keys;
@@ -321,7 +321,7 @@ static void ask(struct replica *replica, const struct raft_config *config)
 	}
 }
 
-/* False: the member has not answered the open question. */
+/* Returns false if the member has not answered the current question about its keys. */
 static bool find_answer(const struct replica *replica, uint64_t id, struct replica_peer_keys *ret)
 {
 	const struct replica_keys *keys = replica->keys;
@@ -344,7 +344,7 @@ static bool is_lost(const struct keyring *list, const struct keyring *next, cons
 	return line != NULL && !keyring_has(next, key, line->role, line->member);
 }
 
-/* The change takes away a key that this member may be using. */
+/* True if the change from `list` to `next` removes a key that member `id` may be using. */
 static bool concerns(const struct keyring *list, const struct keyring *next, uint64_t id)
 {
 	for (size_t k = 0; k < keyring_size(list); k++) {
@@ -355,7 +355,7 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 	return false;
 }
 
-/* No change may cut a member off: its keys could only come back by a change that its absence may block. */
+/* Refuses a key change that would lock out member `id`. Undoing it would need another change, which may need that member's vote. */
 static int check_member(struct replica *replica, const struct raft_config *config, const struct keyring *next,
 			uint64_t id, char why[KEY_WHY_SIZE])
 {
@@ -443,7 +443,8 @@ int replica_change_keys(struct replica *replica, const struct keyring *next, uin
 
 /* The first list --------------------------------------------------------------------------------------- */
 
-/* Members that join do not count: so a founding, a restore and a recovery take the file of their first member. */
+/* True if all members have the same authorized_keys. Joining members are skipped, so a new or restored cluster takes its first member's
+ * file. */
 static bool files_agree(struct replica *replica, const struct raft_config *config)
 {
 	bool agree = true;

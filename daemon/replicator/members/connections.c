@@ -1,8 +1,9 @@
 /*
- * The peers that the transport is connected to, and their endpoints.
+ * Connects the transport to the peers, and chooses their endpoints.
  *
- * Each pair of members has two connections, one for each direction. So a member must know where to answer. Each peer has a list of up to
- * three endpoints: the one that it announced, the log's, and that of the configuration file. choose_endpoint has the one rule for them.
+ * Each pair of members has two connections, one for each direction. So a member needs the endpoint of every sender that it answers. A
+ * peer has up to three endpoints: announced by the peer, from the log, and from the configuration file. choose_endpoint picks among
+ * them.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
@@ -14,9 +15,9 @@ _Static_assert(RAFT_ENDPOINT_MAX == WIRE_ENDPOINT_MAX, "a list has room for endp
 _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a connection");
 
 #define ANNOUNCE_US 1000000u
-#define TRY_US 5000000u /* for one endpoint: an election takes well below a second, and so does a connection */
+#define TRY_US 5000000u /* how long one endpoint is tried; connecting and an election each take well under a second */
 #define CONNECT_AGAIN_US 10000000u /* retry delay after a connection could not be opened */
-#define GUEST_US 3000000u	   /* a guest's turn: a removed member says hello every second */
+#define GUEST_US 3000000u	   /* how long a guest keeps its slot; a removed member sends a hello every second */
 #define CORRECT_US 50000u
 
 /* Peers ----------------------------------------------------------------------------------------------- */
@@ -32,7 +33,7 @@ static bool is_known(const struct replica *replica, uint64_t id)
 	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
 }
 
-/* Members that only the file names stay connected, because they must be told that they are no members if they come back. */
+/* Members that are only in the configuration file stay connected, so that they can be sent "not a member" when they return. */
 static bool has_left(const struct replica *replica, const struct replica_peer *peer)
 {
 	return peer->id != 0 && peer->id != replica->connections->guest && !is_known(replica, peer->id);
@@ -44,7 +45,7 @@ static void disconnect(struct replica *replica, struct replica_peer *peer)
 	*peer = (struct replica_peer){0};
 }
 
-/* The slot of a known member or of the guest. If no slot is free, a peer that has left loses its slot now. */
+/* Finds or creates the slot of a known member or of the guest. If no slot is free, a removed peer is disconnected early. */
 static struct replica_peer *make_peer(struct replica *replica, uint64_t id)
 {
 	struct replica_peer *peer = replica_find_peer(replica, id);
@@ -77,11 +78,11 @@ static void connect_at(struct replica *replica, struct replica_peer *peer, enum 
 		connections->review_us = replica->now_us + CONNECT_AGAIN_US;
 }
 
-/* A member that was down for long reads many old configurations. Only one that moves a peer is a reason to look for that peer elsewhere. */
+/* A member that was down for long replays many old configurations. So a peer is reconnected only if its endpoint has changed. */
 void replica_connect_members(struct replica *replica, const struct raft_config *config,
 			     enum replica_endpoint_source source)
 {
-	/* Not at once: the leader still has to send a removed member the change that removes it. */
+	/* Removed members are disconnected after a delay, because the leader must still send them the entry that removes them. */
 	replica->connections->review_us = replica->now_us + 4 * replica->options.raft.election_timeout_max_us;
 	replica->connections->has_strayed = true;
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -99,7 +100,7 @@ void replica_connect_members(struct replica *replica, const struct raft_config *
 	}
 }
 
-/* A connection may have failed for want of a slot or of memory, which peers that left give back here. */
+/* Disconnects removed peers, then retries the other peers. Their connections may have failed for lack of slots or memory. */
 static void review_peers(struct replica *replica)
 {
 	struct replica_peer *const end = replica->peers + REPLICA_PEERS_MAX;
@@ -124,8 +125,8 @@ static void dismiss_guest(struct replica *replica)
 		disconnect(replica, guest);
 }
 
-/* A sender that neither the configuration nor the file names may be a new leader or candidate, a removed member, or a former one. All need
- * an answer. They take turns at one slot, so that false claims cannot use up the slots of members. The leader keeps the slot. */
+/* A guest is a sender that is in neither the configuration nor the file: a new leader or candidate, or a removed or former member.
+ * Guests need answers. They take turns at one slot, so that forged ids cannot use up the members' slots. The leader keeps the slot. */
 static bool admit_guest(struct replica *replica, uint64_t id)
 {
 	struct replica_connections *connections = replica->connections;
@@ -168,7 +169,7 @@ static bool have_both_moved(const struct replica *replica, const struct replica_
 	       replica_is_connected(replica, peer->id);
 }
 
-/* The endpoint after the one in use. The file's counts only if the log has none, or is in doubt. */
+/* Returns the next endpoint to try. The file's endpoint is skipped unless the log's endpoint is missing or in doubt. */
 static enum replica_endpoint_source next_source(const struct replica *replica, const struct replica_peer *peer)
 {
 	for (unsigned k = 1; k < ENDPOINT_SOURCES; k++) {
@@ -183,10 +184,10 @@ static enum replica_endpoint_source next_source(const struct replica *replica, c
 }
 
 /*
- * The rule for a member of the configuration: the leader is where it says, the others are where the leader's log says, and without a leader
- * an endpoint that does not work gives way to the next one of the list.
+ * Chooses the endpoint of a member of the configuration. The leader is reached at the endpoint that it announces, and other members at
+ * the log's endpoint. Without a leader, a failing endpoint is replaced by the next in the list.
  *
- * announcement: a frame in which the peer has just named its endpoint, which it does because it hears nothing from here; or NULL.
+ * `announcement` is NULL, or a frame with the peer's endpoint. A peer sends that frame when it hears nothing from this member.
  */
 static void choose_endpoint(struct replica *replica, struct replica_peer *peer, const struct wire_message *announcement)
 {
@@ -234,8 +235,9 @@ void replica_on_endpoint(struct replica *replica, const struct replica_frame *fr
 
 	if (replica_find_member(replica, wire->from) != NULL) {
 		if (frame->sender == SENDER_FORMER || frame->sender == SENDER_OTHER_FOUNDING)
-			return; /* it has only the id of a member, and must not take that member's connection */
-		/* A peer that was found at the file's endpoint may still announce that of its log. */
+			/* The sender only shares a member's id, and must not take over that member's connection. */
+			return;
+		/* A peer that is connected at the file's endpoint may still announce the outdated endpoint from its log. */
 		if (peer != NULL && !(peer->source == ENDPOINT_FILE && replica_is_connected(replica, peer->id)))
 			choose_endpoint(replica, peer, wire);
 		return;
@@ -248,9 +250,9 @@ void replica_on_endpoint(struct replica *replica, const struct replica_frame *fr
 	replica_send_hello(replica, wire->from);
 }
 
-/* Telling others -------------------------------------------------------------------------------------- */
+/* Announcing and correcting endpoints ----------------------------------------------------------------- */
 
-/* The file's entry for a member of the log's configuration, if it has other endpoints; else NULL. */
+/* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
 static const struct raft_config_member *find_listed(const struct replica *replica,
 						    const struct raft_config_member *member)
 {
@@ -260,8 +262,8 @@ static const struct raft_config_member *find_listed(const struct replica *replic
 	return is_same ? NULL : listed;
 }
 
-/* A leader, and a member without a leader, announces its endpoint to members that it does not hear. They may know it at another endpoint,
- * or not at all, and then could not acknowledge entries, vote for it, or tell it that it was removed. */
+/* A leader, or a member without a leader, announces its endpoint to silent members. Those members may have a wrong endpoint or none.
+ * They could then not acknowledge entries, vote, or report a removal. */
 static void announce_endpoint(struct replica *replica)
 {
 	struct raft_status status;
@@ -285,8 +287,8 @@ static void announce_endpoint(struct replica *replica)
 	}
 }
 
-/* All members may have got new addresses while they were down. The leader puts those endpoints of its file into the log at which it has
- * found the members. When none is left to find, the doubt ends: later differences are changes that an operator asked for. */
+/* All members may have changed addresses while they were down. The leader writes the file's endpoints into the log for the members that
+ * it reaches there. Once all members are reached, the log counts again, because later differences are an operator's changes. */
 static int correct_log(struct replica *replica)
 {
 	struct raft_config config = *replica_config(replica);

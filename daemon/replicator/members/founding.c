@@ -1,27 +1,27 @@
 /*
- * How a cluster begins, and what happens when it has begun more than once. ../README.md, "Several clusters with one name", says which goes
- * on.
+ * Founds a cluster, and detects other clusters with the same name. ../README.md, "Several clusters with one name", says which cluster
+ * keeps serving.
  *
- * A cluster is founded with members that are all known to be blank, or because an operator says so. `raftctl restore`, `recover` and
- * `bootstrap` can leave several clusters with one name. All but one refuse writes and reads, so that nothing is acknowledged that vanishes
- * when the operator decides which one to keep.
+ * A cluster is founded when all members are known to be blank, or on an operator's command. `raftctl restore`, `recover` and `bootstrap`
+ * can leave several clusters with one name. At most one of them serves requests, so that no acknowledged write is lost when the operator
+ * chooses among them.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
-#define MISSING_US 5000000u /* the journal names a member that is not heard for this time while the cluster waits */
-#define NUMBER_US 2000000u  /* the founder takes a new number at this interval */
-#define CERTAIN_US 1000000u /* one stray frame proves nothing: another cluster must show again after this time */
+#define MISSING_US 5000000u /* a blank member logs each member that stays silent for this time */
+#define NUMBER_US 2000000u  /* the founder changes the nonce in its hellos at this interval */
+#define CERTAIN_US 1000000u /* another cluster counts only if a second frame comes after this time */
 #define OTHER_FOUNDING_KEPT_US 15000000u
-#define SUCCESSOR_KEPT_US 60000000u /* longer, because former members that no file names are told in turns */
+#define SUCCESSOR_KEPT_US 60000000u /* long, because former members must take turns at the successor's guest slot */
 #define LOOK_US 5000000u
 #define LOG_US 1000000u
 
 /* Founding -------------------------------------------------------------------------------------------- */
 
-/* The founder alone votes. The others join with the directories that they were heard with, or with incarnation 0. */
+/* The founder is the only voter. The other members join with the incarnation from their hello, or 0. */
 static void founding_config(const struct replica *replica, struct raft_config *ret)
 {
 	*ret = replica->options.founders;
@@ -47,17 +47,17 @@ static int found(struct replica *replica, const struct raft_config *config)
 	return r == RAFT_OK || r < 0 ? r : REPLICATOR_E_MEMBERSHIP;
 }
 
-/* A hello may be from before the cluster was founded. A member that repeats the newest number is blank now. Each start of this member
- * begins at another random number. */
+/* Changes the founder's nonce, because a stale hello may predate a founding. Only a hello that echoes the newest nonce proves that its
+ * sender is still blank. The first nonce after each start is random. */
 void replica_number_hellos(struct replica *replica)
 {
 	if (replica_is_due(replica, &replica->membership->numbered_us, NUMBER_US))
-		replica->founding_number += 2; /* stays odd: 0 is no number */
+		replica->founding_number += 2; /* the nonce stays odd, because 0 means none */
 }
 
-/* The member with the lowest id founds, and only when all others are known to be blank. So two members can never both found, and a
- * founder that later lost its disk hears from a member that is not blank. A member that set a damaged directory aside does not
- * count as blank: if all members did so, their data still exist, and no empty cluster may take their place. */
+/* Only the member with the lowest id founds, and only when all other members are blank. So two members never both found, and a founder
+ * that loses its disk does not found again. A member that set damaged files aside is not blank, because an empty cluster must not
+ * replace data that still exists. */
 static bool may_found(const struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -98,8 +98,8 @@ int replica_set_founders(struct replica *replica, const struct raft_config *foun
 		return REPLICATOR_E_MEMBERSHIP;
 	if (own == NULL || raft_config_find(&config, id) == NULL)
 		return REPLICATOR_E_CONFIG;
-	bool set =
-		raft_config_set(&config, own); /* this member listens at its old endpoints until it is started again */
+	/* This member listens at its old endpoints until it is started again. */
+	bool set = raft_config_set(&config, own);
 	raft_assert(set);
 	replica->now_us = now_us;
 	replica->options.founders = config;
@@ -157,8 +157,8 @@ int replica_tend_founding(struct replica *replica)
 
 /* Other clusters with this name ----------------------------------------------------------------------- */
 
-/* Two clusters whose configurations do not name each other would never meet. So members that only the file names get a hello. The member
- * of another cluster answers with a hello or with "not a member", and is told the same. */
+/* Sends a hello to members that are only in the configuration file. Otherwise two clusters whose configurations lack each other would
+ * never meet. A member of another cluster replies with a hello or "not a member", and so each side notices the other. */
 void replica_look_for_other_clusters(struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -176,7 +176,7 @@ void replica_look_for_other_clusters(struct replica *replica)
 	}
 }
 
-/* True: with this frame the meeting has become certain. */
+/* Records a frame from another cluster. Returns true if this frame makes the evidence certain. */
 static bool note_meeting(const struct replica *replica, struct replica_meeting *meeting, uint64_t peer,
 			 uint64_t certain_us, uint64_t kept_us)
 {
@@ -193,7 +193,7 @@ static bool note_meeting(const struct replica *replica, struct replica_meeting *
 void replica_meet_other_cluster(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct replica_about about = {.peer = frame->wire.from};
-	/* Within one founding two members can follow different leaders for as long as an election takes. */
+	/* During an election, two members of the same cluster can briefly follow different leaders. */
 	uint64_t election_us = max_u64(CERTAIN_US, 4 * replica->options.raft.election_timeout_max_us);
 
 	if (frame->sender == SENDER_SUCCESSOR) {
@@ -218,7 +218,7 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 				  (unsigned long long)about.peer,
 				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
-		replica_on_endpoint(replica, frame); /* the answers need a connection */
+		replica_on_endpoint(replica, frame); /* replies to the sender need a connection */
 	/* Only inference.c needs the index. The rejection may reach a current member with the sender's id, and an index could make that
 	 * member believe that it was removed. */
 	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);

@@ -1,12 +1,12 @@
 /*
- * Tells frames of other clusters from those of this one, where the frame or this member has no identity. All guesses stand in this file.
+ * Recognises frames from other clusters when the frame or this member has no cluster identity. All such heuristics are in this file.
  *
- * `raftctl recover` and `restore` let the log continue at least RAFT_RECOVERY_GAP entries later. So of two logs that are far apart, the
- * later one is the successor. Within one cluster a leader has all committed entries (paper, section 5.4), and one term has one leader
- * (section 5.2). So a contradiction shows another founding.
+ * `raftctl recover` and `restore` skip at least RAFT_RECOVERY_GAP indexes. So if two logs are far apart, the log with the higher indexes
+ * belongs to the successor. Within one cluster a leader has all committed entries (paper, section 5.4), and one term has one leader
+ * (section 5.2). So a contradiction shows a separately founded cluster.
  *
- * "Not a member" carries what the other side needs for the same guesses: the index of the sender's configuration, or 0 after a
- * contradiction, and in place of a term the directory of the sender's leader.
+ * The frame "not a member" lets its receiver apply these heuristics, too. It carries the index of the sender's configuration, or 0 after
+ * a contradiction. Its term field holds the incarnation of the sender's leader.
  */
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/members/members.h"

@@ -1,14 +1,14 @@
 /*
- * The cluster's feature level: what all of its members understand, learners included. ../README.md, "The feature level", has the rules.
+ * Tracks and raises the feature level that all members support, learners included. ../README.md, "The feature level", has the rules.
  *
- * What this must not know: what a level allows. The code of a feature looks at replica->level.
+ * This file does not know which features a level allows. Each feature checks replica->level itself.
  */
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
 #include <stdio.h>
 
-#define LOOK_US 1000000u /* while the level can rise, the leader is told at this interval what this member knows */
+#define LOOK_US 1000000u /* while the level can rise, followers report their levels at this interval */
 #define LOG_US 10000000u
 
 /* The journal ----------------------------------------------------------------------------------------- */
@@ -35,7 +35,7 @@ void replica_set_level_limit(struct replica *replica, unsigned level)
 	if (replica->options.level_limit == level)
 		return;
 	replica->options.level_limit = level;
-	replica->level_look_us = replica->now_us; /* the leader is told */
+	replica->level_look_us = replica->now_us; /* tells the leader the new limit at once */
 	if (replica->levels->logged != 0)
 		report_limit(replica, replica->levels->logged);
 }
@@ -45,7 +45,7 @@ static void report_level(struct replica *replica)
 	if (replica->status.config_pending || replica->status.config_index == 0 ||
 	    replica->levels->logged == replica->level)
 		return;
-	/* Each start finds a level. Only a rise is news. */
+	/* A rise of the level is logged as a notice, and the level found at the start only for debugging. */
 	replica_log(replica, replica->levels->logged != 0 ? 5 : 7, "feature-level",
 		    "the cluster is at feature level %u; this program supports levels %u to %u", replica->level,
 		    RAFT_LEVEL_MIN, replica->options.level_max);
@@ -55,7 +55,7 @@ static void report_level(struct replica *replica)
 
 /* Members with other levels --------------------------------------------------------------------------- */
 
-/* A member without a configuration believes everybody: it has nothing to lose. */
+/* A member without a configuration believes every sender, because it has no data to lose. */
 static bool is_believed(const struct replica *replica, const struct replica_frame *frame)
 {
 	return frame->sender == SENDER_MEMBER || replica->status.config_index == 0;
@@ -74,7 +74,7 @@ void replica_fail_level(struct replica *replica, unsigned level)
 	replica->failed = REPLICATOR_E_LEVEL;
 }
 
-/* The highest level that entries of an append ask for. */
+/* The highest feature level of the configurations in an append. */
 static unsigned entries_level(const struct wire_message *wire)
 {
 	unsigned highest = 0;
@@ -98,7 +98,8 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 		if (replica_is_repeated(replica, &replica->levels->newer, from))
 			replica_fail_level(replica, level);
 	} else if (replica_is_due(replica, &replica->levels->too_new_logged_us, LOG_US)) {
-		/* The sender may be a leader that no configuration here names yet. Then this member stays behind, and only this line says why. */
+		/* The sender may be a leader that the local log does not name yet. This journal line is then the only hint why the
+		 * member lags. */
 		replica_log_lasting(replica, (struct replica_about){.peer = from}, 4, "too-old",
 				    "ignored entries of feature level %u from the unknown member %llu: this program, "
 				    "raft-kv " RAFT_KV_VERSION ", supports levels up to %u. If that member belongs to "
@@ -120,10 +121,10 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 	if (hello->peer != NULL)
 		hello->peer->level = wire->hello.version_max;
 	if (wire->hello.version_min > replica_agreed_level(replica) && is_believed(replica, hello)) {
-		replica->heard_level = wire->hello.version_min; /* it is too late to hold the cluster back */
+		replica->heard_level = wire->hello.version_min; /* the level has already risen past feature_level_max */
 		replica_send_hello(replica, wire->from);
 	}
-	replica->level_look_us = replica->now_us; /* the rise may have waited for this hello */
+	replica->level_look_us = replica->now_us; /* this hello may allow the level to rise */
 	if (wire->hello.version_max >= replica->level)
 		return true;
 	if (replica_is_due(replica, &replica->levels->too_old_logged_us, LOG_US))
@@ -147,7 +148,7 @@ unsigned replica_level_of_all(const struct replica *replica, const struct raft_c
 		const struct replica_peer *peer = replica_find_peer(replica, member->id);
 		if (peer == NULL || peer->level == 0 || member->incarnation == 0 ||
 		    peer->hello.incarnation != member->incarnation)
-			return RAFT_LEVEL_MIN; /* not heard: it may know no more than that */
+			return RAFT_LEVEL_MIN; /* a member that was not heard may support only this level */
 		if (peer->level < lowest)
 			lowest = peer->level;
 	}
@@ -168,10 +169,10 @@ static int raise_level(struct replica *replica)
 		replica_log(replica, 5, "raises-feature-level",
 			    "all %u members support feature level %u: raising the cluster to it", raised.n_members,
 			    raised.level);
-	return r < 0 ? r : 0; /* after a refusal the next look tries again */
+	return r < 0 ? r : 0; /* a refused proposal is retried at the next check */
 }
 
-/* A leader asks the members again that seem too old for the log: their hello may have been an old one. Returns whether there are any. */
+/* Returns true if some member seems too old for the log. A leader asks such members again, because their hello may be stale. */
 static bool ask_again(struct replica *replica)
 {
 	struct raft_status status;

@@ -1,9 +1,8 @@
 /*
- * Who belongs to the cluster: changes of the configuration, members with a new data directory, members that were removed, and hellos.
+ * Cluster membership: changes of the configuration, members with a new data directory, removed members, and hellos.
  *
- * A member says hello to all members that it knows, until a configuration names its data directory. These hellos tell the first of the
- * file's members that all are blank, so that it founds the cluster (founding.c). They tell a leader that a member has come back with an
- * empty directory.
+ * A member sends hellos to all members that it knows, until a configuration names its data directory. From these hellos the founder
+ * learns that all members are blank (founding.c). A leader learns from them that a member has returned with an empty directory.
  */
 #include "daemon/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -12,8 +11,8 @@
 #include <errno.h>
 #include <string.h>
 
-#define HELLO_US 200000u	     /* a member that no configuration names says hello at this interval */
-#define LEADERLESS_HELLO_US 1000000u /* and a named member without a leader at this one */
+#define HELLO_US 200000u	     /* the interval of hellos from a member that no configuration names */
+#define LEADERLESS_HELLO_US 1000000u /* the interval of hellos from a member without a leader */
 #define TELL_US 1000000u	     /* the shortest interval at which a peer is told that it is no member */
 
 /* Changes --------------------------------------------------------------------------------------------- */
@@ -24,7 +23,7 @@ static int result_from_change(int r)
 	case RAFT_OK:
 		return REPLICATOR_OK;
 	case RAFT_E_NOT_LEADER:
-	case RAFT_E_BUSY: /* a hand-over is under way: the next leader can be asked in a moment */
+	case RAFT_E_BUSY: /* during a leadership transfer the client should ask the next leader */
 		return REPLICATOR_E_NOT_LEADER;
 	case RAFT_E_NOT_READY:
 		return REPLICATOR_E_NOT_READY;
@@ -74,7 +73,7 @@ static bool uses(const struct raft_config_member *member, const char *endpoint)
 	       (strcmp(member->peer_endpoint, endpoint) == 0 || strcmp(member->client_endpoint, endpoint) == 0);
 }
 
-/* Two members must not have one address: the others would confuse them, and could lose their majority without a way back. */
+/* Two members must not share an address. The cluster would confuse them, and could lose its majority for good. */
 static bool endpoint_is_taken(const struct raft_config *config, const struct raft_config_member *member)
 {
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -86,7 +85,7 @@ static bool endpoint_is_taken(const struct raft_config *config, const struct raf
 	return false;
 }
 
-/* Makes the change in *config. 0, REPLICATOR_E_MEMBERSHIP or -EINVAL. */
+/* Applies the change to *config. Returns 0, REPLICATOR_E_MEMBERSHIP or -EINVAL. */
 static int change_config(struct raft_config *config, const struct replicator_change *change)
 {
 	const struct raft_config_member *known = raft_config_find(config, change->id);
@@ -145,8 +144,8 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 
 /* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */
 
-/* Makes the sender a joining member with its new directory, in one change (../../raft/README.md says why that is safe). If the change
- * cannot be made now, the next hello and the answer after it lead here again. */
+/* Makes the sender a joining member with its new directory, in one change (../../raft/README.md says why that is safe). A refused change
+ * is retried after the sender's next hello and reply. */
 static int take_incarnation(struct replica *replica, const struct wire_message *wire)
 {
 	struct raft_config config = *replica_config(replica);
@@ -157,7 +156,7 @@ static int take_incarnation(struct replica *replica, const struct wire_message *
 	if (before != 0 && member.role == RAFT_MEMBER_VOTER)
 		member.role = RAFT_MEMBER_JOINING;
 	bool set = raft_config_set(&config, &member);
-	raft_assert(set); /* it replaces a member */
+	raft_assert(set); /* replacing a member needs no free slot */
 	int r = replica_propose_config(replica, &config, NULL);
 	if (r == 0 && before != 0)
 		replica_log_about(replica, (struct replica_about){.peer = wire->from}, 4, "incarnation-changed",
@@ -180,7 +179,7 @@ static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, ui
 	return peer->returned.incarnation == incarnation && peer->returned.term == term;
 }
 
-/* An answer from an earlier term counts for nothing: another directory may have taken this one's place since. */
+/* Replies from earlier terms are ignored, because the sender's directory may have been replaced again since. */
 static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
 {
 	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term &&
@@ -195,12 +194,12 @@ int replica_probe_directory(struct replica *replica, const struct replica_frame 
 
 	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
 		return 0;
-	/* A directory that was this member's earlier may follow this leader and say no hello. It answers a hello with one. */
+	/* A member with an earlier directory restored may follow this leader without sending hellos. Greeting it makes it send a hello. */
 	replica_greet(replica, peer);
 	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
 	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
 		return 0;
-	/* The answer may have been on its way while the configured directory came back. A directory in use answers the next round, too. */
+	/* The configured directory may have returned while this reply was in flight. So require a reply to a new round. */
 	if (peer->named_us >= peer->returned.numbered_us ||
 	    replica->now_us >= peer->returned.numbered_us + timeout_us) {
 		expect_answer(replica, peer, wire->from_incarnation);
@@ -219,7 +218,8 @@ void replica_tell_outsider(struct replica *replica, const struct replica_frame *
 	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->told_us, TELL_US))
 		return;
 	if (frame->wire.identity != 0)
-		wire.identity = replica->identity; /* the sender can read it, though it may never have said hello */
+		/* A sender that uses identities can read one, even if it sent no hello. */
+		wire.identity = replica->identity;
 	wire.term = replica_leader_directory(replica);
 	wire.not_a_member.config_index = config_index;
 	replica_send_wire(replica, &wire);
@@ -249,9 +249,9 @@ const struct raft_config_member *replica_find_self(const struct replica *replica
 	return self;
 }
 
-/* The sender's committed configuration does not name this member. This member was removed if that configuration is newer than the last one
- * that names its directory. A directory that no configuration names yet may be about to join, while the sender is behind. A member with a
- * leader learns of its removal from the log. */
+/* Handles "not a member". This member was removed if the sender's configuration is newer than the last configuration that names this
+ * directory. A directory that was never named may be about to join, so it keeps running. A member with a leader learns of its removal
+ * from the log instead. */
 void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame)
 {
 	uint64_t named_index;
@@ -280,10 +280,10 @@ int replica_on_hello(struct replica *replica, const struct replica_frame *frame)
 	peer->hello.incarnation = wire->from_incarnation;
 	peer->hello.number = wire->term;
 	peer->hello.blank = wire->hello.blank;
-	/* The peer may have been away for long. Frames to it should not wait for the next attempt to connect. */
+	/* Connect at once, because after a long absence the next attempt may be far away. */
 	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
 		replica->transport->ops->connect_now(replica->transport, wire->from);
-	replica_greet(replica, peer); /* so a program that is too old learns why */
+	replica_greet(replica, peer); /* the reply tells an outdated program the cluster's level */
 	bool works_together = replica_note_level(replica, frame);
 	bool is_outsider = frame->sender == SENDER_LISTED || frame->sender == SENDER_STRANGER;
 	if (is_outsider && replica->status.config_index != 0 && !replica->status.config_pending)
@@ -307,7 +307,7 @@ static void follow_config(struct replica *replica)
 		return;
 	replica->followed_config_index = replica->status.config_index;
 	replica_connect_members(replica, replica_config(replica), ENDPOINT_LOG);
-	replica->membership->hello_us = 0; /* the configuration may not name this member */
+	replica->membership->hello_us = 0; /* hellos are needed if the new configuration lacks this member */
 	if (replica->level_look_us == UINT64_MAX)
 		replica->level_look_us = replica->now_us; /* the leader may have to ask a new member for its levels */
 }
@@ -320,7 +320,7 @@ void replica_membership_start(struct replica *replica)
 	replica->connections->settled_us = replica->now_us;
 	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
 	follow_config(replica);
-	/* A member that is alone can always lead: it takes the endpoints of its file at once. */
+	/* The only member of a cluster can always lead, so it puts its file's endpoints into the log at once. */
 	replica->connections->doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
 }
 
@@ -339,7 +339,7 @@ int replica_tend_membership(struct replica *replica)
 		membership->hello_us = UINT64_MAX;
 		return 0;
 	}
-	/* A member without a leader says hello as well: it may have been removed while it was down. */
+	/* A member without a leader sends hellos, too, because it may have been removed while it was down. */
 	if (membership->hello_us == UINT64_MAX)
 		membership->hello_us = replica->now_us + HELLO_US;
 	if (replica->now_us < membership->hello_us)

@@ -1,10 +1,10 @@
 /*
- * Snapshots into this member: from a leader, or at the start from its own disk.
+ * Receives snapshots from a leader and loads them. Also loads the local snapshot at the start.
  *
- * A received file is verified and made durable by the storage, then loaded into the state machine, and only then told to the core, which
- * drops the log. The machine comes first because an intact file may still hold a wrong state, and a dropped log does not come back.
+ * The storage verifies a received file and makes it durable. Then the state machine loads it, and only then does the core drop the log.
+ * The machine comes first because an intact file may still hold a wrong state, and a dropped log cannot be recovered.
  *
- * What this must not know: what the bytes mean.
+ * This file does not know what a snapshot's bytes mean.
  */
 #include "daemon/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define VERIFIED_FASTER 4u   /* a turn reads this many times more of the blocks that the state machine has already */
-#define REFUSED_DOUBLINGS 6u /* of the pause before a refused snapshot is taken from the same member again */
+#define VERIFIED_FASTER 4u   /* blocks that are only verified, not loaded, are read 4 times faster */
+#define REFUSED_DOUBLINGS 6u /* the pause before retrying a refused snapshot doubles up to 6 times */
 
 int replica_result_from_storage(int r)
 {
@@ -42,10 +42,10 @@ bool replica_is_restoring(const struct replica *replica)
 
 /* Loading while receiving ----------------------------------------------------------------------------- */
 
-/* A member without a state has nothing else to do, and joins sooner this way. The machine gets each block as soon as it is verified.
- * Installing then reads and verifies the file as always, and feeds only the blocks that the machine lacks. */
+/* A member without a state feeds each verified block to the state machine at once, and so joins sooner. Installing still reads and
+ * verifies the whole file, but feeds only the remaining blocks. */
 
-/* The snapshot is not installed, or entries are to be applied: the state stays as it is. */
+/* Abandons loading a snapshot during its transfer. The machine keeps its present state. */
 static void replica_ahead_drop(struct replica *replica)
 {
 	struct replica_ahead *ahead = &replica->installing->ahead;
@@ -74,7 +74,7 @@ static void take_block(void *arg, const struct storage_received_block *block)
 	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
 		return;
 	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
-		replica_ahead_drop(replica); /* installing finds out why, and says so */
+		replica_ahead_drop(replica); /* installing hits the same error later, and logs it */
 		return;
 	}
 	ahead->until = block->end;
@@ -87,7 +87,7 @@ void replica_ahead_init(struct replica *replica)
 		storage_watch_received(replica->storage, take_block, replica);
 }
 
-/* The snapshot has arrived. True: the state machine goes on after *ret_ahead->until. False: it is not being loaded. */
+/* Call this when the snapshot has arrived. Returns true if the state machine already has the file up to ret_ahead->until. */
 static bool replica_ahead_take(struct replica *replica, uint64_t index, uint64_t term, struct replica_ahead *ret_ahead)
 {
 	struct replica_ahead *ahead = &replica->installing->ahead;
@@ -127,7 +127,7 @@ static void ask(struct replica *replica, uint64_t offset)
 	replica_send_wire(replica, &wire);
 }
 
-/* Asks for the next pieces: one, or as many as there is room for. A piece that finds no room must be sent again, with all pieces after it. */
+/* Requests at least one piece, and as many as the buffer has room for. A piece that finds no room must be resent, with all later pieces. */
 static void ask_ahead(struct replica *replica)
 {
 	struct replica_receiving *receiving = &replica->installing->receiving;
@@ -160,7 +160,7 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 		return 0;
 	storage_received(replica->storage, &progress);
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || wire->snapshot_chunk.offset != progress.offset)
-		return 0; /* the piece is a repeated one, or an earlier piece was lost */
+		return 0; /* the piece is a duplicate, or an earlier piece was lost */
 	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data,
 				      wire->snapshot_chunk.size, &taken);
 	if (r == 0) {
@@ -184,7 +184,7 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 		return replica->failed;
 	}
 	receiving_end(replica);
-	return r > 0 ? 0 : r; /* the next offer begins anew */
+	return r > 0 ? 0 : r; /* the next offer restarts the transfer */
 }
 
 uint64_t replica_receiving_deadline_us(const struct replica *replica)
@@ -215,7 +215,7 @@ static void restoring_close(struct replica *replica)
 	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
 }
 
-/* The machine's state stays as it is. */
+/* Abandons loading the snapshot. The machine keeps its present state. */
 static void restoring_drop(struct replica *replica)
 {
 	(void)replica->machine->restore_end(replica->machine_arg, false);
@@ -237,7 +237,7 @@ static int restoring_end(struct replica *replica)
 	return r;
 }
 
-/* Reads the next block. *ret_fed: the state machine has got it before. */
+/* Reads the next block of the snapshot. Sets *ret_fed if the state machine already got the block during the transfer. */
 static int read_block(struct replica_restoring *restoring, const uint8_t **ret_buf, size_t *ret_len, bool *ret_fed)
 {
 	const struct replica_ahead *ahead = &restoring->ahead;
@@ -245,7 +245,7 @@ static int read_block(struct replica_restoring *restoring, const uint8_t **ret_b
 	int r = snapshot_reader_next(restoring->reader, ret_buf, ret_len);
 	if (r != 0 || !*ret_fed)
 		return r;
-	/* The file must be the one that was received. */
+	/* The checksum shows whether the file on the disk matches the blocks that were fed during the transfer. */
 	uint64_t offset = snapshot_reader_offset(restoring->reader);
 	bool is_other = offset > ahead->until ||
 			(offset == ahead->until && snapshot_reader_checksum(restoring->reader) != ahead->checksum);
@@ -277,7 +277,7 @@ static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 	return 0;
 }
 
-/* 0, REPLICA_E_REFUSED or STORAGE_E_VERSION. The configuration may need a higher level than the file's header says. */
+/* Returns 0, REPLICA_E_REFUSED or STORAGE_E_VERSION. The snapshot's configuration may need a higher level than the file's header says. */
 static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t len,
 		     struct replica_restoring *restoring)
 {
@@ -286,7 +286,7 @@ static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t
 	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
 }
 
-/* 0 or -ENOMEM. */
+/* Copies the snapshot's key list out of the reader's buffer. Returns 0 or -ENOMEM. */
 static int keep_keys(struct replica_installing *installing)
 {
 	struct raft_config *config = &installing->restoring.config;
@@ -376,7 +376,7 @@ static struct raft_event installed_event(const struct replica *replica)
 	};
 }
 
-/* False: the snapshot is stale, or the log has all its entries. */
+/* Returns false if the snapshot is stale, or if the log already has all its entries. */
 static bool is_to_be_loaded(const struct replica *replica, const struct raft_event *event)
 {
 	return raft_snapshot_check(replica->core, event) == RAFT_OK &&
@@ -407,13 +407,13 @@ static void wait_after(struct replica *replica, const struct replica_receiving *
 	replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
 }
 
-/* The machine has rejected the snapshot. Log and state are unchanged. */
+/* Handles a snapshot that the state machine has rejected. The log and the state are unchanged. */
 static void refuse(struct replica *replica, const struct replica_receiving *received)
 {
 	unsigned long long from = received->from;
 	wait_after(replica, received);
 	(void)storage_snapshot_distrust(replica->storage,
-					received->index); /* after a failure it is loaded again after the pause */
+					received->index); /* if this fails, the file is loaded again after the pause */
 	replica_log_lasting(
 		replica, (struct replica_about){received->index, from}, 2, "snapshot-refused",
 		"the snapshot of entry %llu from member %llu arrived intact, but the state machine rejects the state "
@@ -423,7 +423,7 @@ static void refuse(struct replica *replica, const struct replica_receiving *rece
 		(unsigned long long)((replica->installing->refused.after_us - replica->now_us) / 1000000u), from);
 }
 
-/* The snapshot could not be opened or loaded, and is closed. Returns why the member must stop, or 0. */
+/* Handles a snapshot that could not be opened or loaded, and is already closed. Returns a fatal error, or 0. */
 static int give_up(struct replica *replica, int r)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
@@ -440,11 +440,11 @@ static int give_up(struct replica *replica, int r)
 		wait_after(replica, &received);
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
-	if (r == STORAGE_E_CORRUPT || r == -EIO) { /* damaged on this disk: the next offer brings it again */
+	if (r == STORAGE_E_CORRUPT || r == -EIO) { /* the local copy is damaged, so it is received again */
 		(void)storage_snapshot_drop(replica->storage, received.index);
 		wait_after(replica, &received);
-		if (replica->installing->refused.times ==
-		    1) /* later attempts pause, because the disk may never read it back */
+		/* Only the first retry is immediate, because the disk may keep failing. */
+		if (replica->installing->refused.times == 1)
 			replica->installing->refused.after_us = replica->installing->receive_after_us = replica->now_us;
 	}
 	return r == STORAGE_E_VERSION ? replica->failed : 0;
@@ -455,7 +455,7 @@ static int begin_installing(struct replica *replica, struct replica_receiving re
 	int r = restoring_open(replica, received.index);
 	replica->installing->restoring.received = received;
 	if (r == -ENOENT)
-		return 0; /* the storage has given it up for a newer one */
+		return 0; /* the storage has deleted the file in favour of a newer snapshot */
 	if (r != 0)
 		return give_up(replica, r);
 	struct raft_event event = installed_event(replica);
@@ -469,7 +469,7 @@ static int begin_installing(struct replica *replica, struct replica_receiving re
 	}
 	if (!replica_has_room(replica, &event)) {
 		restoring_close(replica);
-		return 0; /* at the next offer */
+		return 0; /* the next offer retries the installation */
 	}
 	storage_snapshot_abort(replica->storage); /* this member may be writing a snapshot of its older state */
 	struct replica_restoring *restoring = &replica->installing->restoring;
@@ -493,7 +493,8 @@ static int install(struct replica *replica, struct replica_receiving received)
 	return r;
 }
 
-/* The machine has got all blocks. If it rejects them, nothing has changed. If it accepts them, the core must, too. */
+/* Completes an installation after the last block. If the machine rejects the state, nothing changes. Otherwise the core must accept the
+ * snapshot, too. */
 static int finish(struct replica *replica, const struct raft_event *event)
 {
 	uint64_t index = event->snapshot.index, applied_before = replica->applied;
@@ -533,11 +534,11 @@ static int restoring_go_on(struct replica *replica)
 	if (r == 0 && replica_has_room(replica, &event))
 		return finish(replica, &event);
 	restoring_drop(replica);
-	return r != 0 ? give_up(replica, r) : 0; /* without room: at the next offer */
+	return r != 0 ? give_up(replica, r) : 0; /* without room, the next offer retries */
 }
 
-/* True if the offered snapshot was received earlier and not installed. A newer one on the disk replaces *offered, because the leader may
- * have no newer one to offer before this member has its log. */
+/* True if the offered snapshot is already on the disk, but not installed. A newer local snapshot replaces *offered, because the leader
+ * may have nothing newer to offer until this member catches up. */
 static bool is_here(const struct replica *replica, struct replica_receiving *offered)
 {
 	const struct replica_receiving *last = &replica->installing->restoring.received;
@@ -552,7 +553,7 @@ static bool is_here(const struct replica *replica, struct replica_receiving *off
 	return newest.term == offered->term;
 }
 
-/* A refusal ends with the term: the sender may have been restarted, and have written a good snapshot of the same entry. */
+/* A refusal expires with the term, because a restarted sender may have written a good snapshot of the same entry. */
 static bool is_refused(const struct replica *replica, const struct replica_receiving *offered)
 {
 	const struct replica_refused *refused = &replica->installing->refused;
@@ -560,8 +561,7 @@ static bool is_refused(const struct replica *replica, const struct replica_recei
 	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
 }
 
-/* True if the current transfer makes progress. A sender that has removed the file says nothing, and a leader answers within an election
- * timeout. */
+/* True if the current transfer makes progress. A leader answers within an election timeout, but stays silent if it has deleted the file. */
 static bool arrives(const struct replica *replica)
 {
 	const struct replica_receiving *receiving = &replica->installing->receiving;
@@ -581,13 +581,13 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
 		receiving->from = wire->from;
 		receiving->leader_term = wire->term;
-		receiving->total =
-			wire->snapshot_offer.size; /* files of the same snapshot may differ between members */
-		return 0;			   /* the transfer is running, and lost pieces are requested again */
+		/* Files of the same snapshot may differ between members. */
+		receiving->total = wire->snapshot_offer.size;
+		return 0; /* the transfer is running, and lost pieces are requested again */
 	}
 	if (receiving->index > replica->status.commit && receiving->index < wire->snapshot_offer.index &&
 	    arrives(replica))
-		return 0; /* finish the transfer: if snapshots follow fast, none would ever be whole */
+		return 0; /* finish the running transfer, or frequent new snapshots would keep restarting it */
 	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
 					    .term = wire->snapshot_offer.term,
 					    .total = wire->snapshot_offer.size,
@@ -633,7 +633,7 @@ int replica_tend_installing(struct replica *replica)
 		return 0;
 	}
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
-		/* The disk is busy, so further pieces could not be taken. Its completion causes the next turn. */
+		/* The disk is busy and cannot take more pieces. Its completion triggers the next turn. */
 		expect_piece(replica);
 		return 0;
 	}
@@ -650,7 +650,8 @@ int replica_tend_installing(struct replica *replica)
 	return 0;
 }
 
-/* Such a snapshot is not offered any more, so its transfer would never end. Its file keeps this member from writing its own of that entry. */
+/* The leader stops offering a snapshot whose entries are applied here, so the transfer would never end. The partial file would also
+ * block a local snapshot of that entry. */
 void replica_drop_outrun(struct replica *replica)
 {
 	struct storage_snapshot_progress progress;
@@ -661,8 +662,8 @@ void replica_drop_outrun(struct replica *replica)
 	receiving_end(replica);
 }
 
-/* Such a file may hold a state that cannot be loaded. It stays while it has entries that are not durable in the log, or while the log
- * reaches back to no other snapshot. */
+/* A snapshot that was never loaded may hold an invalid state. It is kept while it covers entries that are not durable in the log, or
+ * while no other snapshot connects to the log. */
 void replica_drop_unloaded(struct replica *replica)
 {
 	struct replica_installing *installing = replica->installing;

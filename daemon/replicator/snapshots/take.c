@@ -1,10 +1,10 @@
 /*
- * Takes snapshots, compacts the log behind them, and sends them to members that need entries which the log no longer has.
+ * Takes snapshots, compacts the log up to them, and sends them to members that need compacted entries.
  *
- * The machine hands out its state in constant time. Its bytes are produced in slices on the owner's thread, and written by the disk's
- * background lane. No thread shares anything, so the simulator runs the same code.
+ * The state machine freezes its state in constant time. The bytes are produced in slices on the caller's thread, and written by the
+ * disk's background queue. The threads share no state, so the simulator runs the same code.
  *
- * What this must not know: what the bytes mean.
+ * This file does not know what a snapshot's bytes mean.
  */
 #include "daemon/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -14,12 +14,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The interval between slices, unless clients wait for the snapshot. 320 MiB/s leave processor time and disk for the clients. */
+/* The interval between slices, unless clients wait for the snapshot. The resulting 320 MiB/s leave CPU and disk time for clients. */
 #define PACE_US 800u
 
-#define SENDING_KEEP_US                                                                                                \
-	10000000u	    /* an open file stays on the disk, so it is closed after this time without a request */
-#define BLOCKS_PER_PIECE 2u /* blocks verified for each piece: more than it holds, to make up for skipped ones */
+#define SENDING_KEEP_US 10000000u /* an idle snapshot file is closed after this time, so that its space can be freed */
+#define BLOCKS_PER_PIECE 2u /* blocks verified per piece; a piece holds fewer, so verification catches up after skips */
 
 static void taking_end(struct replica *replica)
 {
@@ -44,7 +43,7 @@ void replica_set_snapshot_limits(struct replica *replica, uint64_t log_bytes, ui
 	replica->options.snapshot_log_percent = log_percent;
 }
 
-/* One is due at once, whatever the size of the log. */
+/* Makes a snapshot due at once, whatever the size of the log. */
 static void replica_want_snapshot(struct replica *replica)
 {
 	replica->taking->wanted = true;
@@ -74,7 +73,7 @@ static uint64_t log_share(const struct replica *replica, const struct storage_sn
 uint64_t replica_snapshot_due_bytes(const struct replica *replica)
 {
 	struct storage_snapshot_info newest = {0};
-	(void)storage_snapshot_newest(replica->storage, &newest); /* none: all zero */
+	(void)storage_snapshot_newest(replica->storage, &newest); /* without a snapshot, `newest` stays zero */
 	return log_share(replica, &newest);
 }
 
@@ -97,13 +96,12 @@ static bool is_due(const struct replica *replica)
 	    (newest.index < replica->damage->until && replica->applied >= replica->damage->until))
 		return true;
 	if (storage_needs_compaction(replica->storage, replica->applied))
-		return true; /* the disk may be too small for the log to reach its share */
+		return true; /* the disk may fill up before the log reaches its usual limit */
 	return log_bytes(replica) >= log_share(replica, &newest);
 }
 
-/* Clients wait when the log has twice its share before the next snapshot is durable. Followers take a little more, so that the leader is
- * the one that waits. Without newly applied entries no snapshot would come: then the leader's limit for uncommitted entries bounds the
- * log. */
+/* A leader refuses proposals when the log reaches twice the snapshot threshold. Followers allow a little more, so that the leader stops
+ * first. Without newly applied entries no snapshot is possible, and the limit for uncommitted entries bounds the log instead. */
 static enum replica_log_size measure_log(const struct replica *replica)
 {
 	struct storage_snapshot_info newest;
@@ -137,7 +135,8 @@ _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONF
 		       (size_t)REPLICA_SNAPSHOT_SLICE,
 	       "the buffer for a slice holds the meta data");
 
-/* Also returns 0 if memory or room is short, or a received snapshot is still being removed. It is called again a second later. */
+/* Begins a snapshot. Also returns 0 if memory or room is short, or a received snapshot is still being removed. The caller then retries a
+ * second later. */
 static int taking_begin(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
@@ -149,7 +148,7 @@ static int taking_begin(struct replica *replica)
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	replica_drop_outrun(replica);
 	taking->buf = malloc(REPLICA_SNAPSHOT_SLICE);
-	begin.config = taking->buf; /* free until the first slice is read; the storage copies it */
+	begin.config = taking->buf; /* the buffer is unused before the first slice, and the storage copies the bytes */
 	if (taking->buf != NULL)
 		begin.config_size = snapshot_meta_encode_with_runs(
 			replica->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
@@ -178,7 +177,7 @@ uint64_t replica_taking_deadline_us(const struct replica *replica)
 	const struct replica_taking *taking = replica->taking;
 	if (needs_slice(taking))
 		return taking->next_us;
-	/* Without other members nothing else may happen until then. */
+	/* A cluster of one member may have no other event that would trigger the retry. */
 	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
@@ -220,19 +219,20 @@ static int taking_feed(struct replica *replica)
 		if (n > 0)
 			taking->moved_us = replica->now_us;
 		if (n > 0 && taking->taken < taking->filled)
-			replica->work_left = true; /* otherwise the deadline, or the disk's completion, calls again */
+			/* In other cases the deadline or the disk's completion triggers the next turn. */
+			replica->work_left = true;
 	} else {
 		replica_drop_unloaded(replica);
 		r = storage_snapshot_finish(replica->storage);
 		taking->finishing = true;
 		taking_end(replica);
 	}
-	raft_assert(r <= 0); /* a snapshot that the storage gave up is not fed */
+	raft_assert(r <= 0); /* an aborted snapshot is never fed */
 	return r;
 }
 
-/* Finds the entry up to which the log can go. Usually that is the older of the two snapshots. It is the newest one if the log between them
- * is damaged, or if room is short. */
+/* Finds the entry up to which the log can be compacted. Usually that is the older of the two snapshots. The newest snapshot is used if
+ * the log between them is damaged, or if room is short. */
 static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest;
@@ -257,8 +257,8 @@ static int compact(struct replica *replica)
 	/* Entries that are not durable in the log would rest on the snapshot file alone. */
 	if (index > replica->applied || index > replica->status.durable_index)
 		return 0;
-	/* After a start the core's log begins behind the newest snapshot, and the log on the disk earlier. So the storage is compacted
-	 * even if the core has nothing to drop. */
+	/* After a start, the core's log begins at the newest snapshot, but the log on the disk begins earlier. So the storage is
+	 * compacted even if the core has nothing to drop. */
 	int r = storage_compact(replica->storage, index, term);
 	if (r != 0 || index <= replica->status.base_index)
 		return r;
@@ -279,7 +279,7 @@ static void note_given_up(struct replica *replica, const struct storage_snapshot
 	if (!replica->taking->no_room)
 		replica_log_lasting(replica, (struct replica_about){0}, 4, "snapshot-no-room",
 				    "the disk has no room for a snapshot; retrying every second. Free some space");
-	replica->taking->no_room = replica->taking->wanted = true; /* the log alone may not ask for it again */
+	replica->taking->no_room = replica->taking->wanted = true; /* the log's size alone may not trigger a retry */
 }
 
 static void note_finished(struct replica *replica, const struct storage_snapshot_progress *progress)
@@ -295,7 +295,8 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 	replica->taking->n_taken++;
 	replica->taking->known_index = replica->taking->index;
 	replica->taking->no_room = false;
-	replica->taking->retry_us = replica->now_us; /* no pause: the size of the log decides about the next snapshot */
+	/* The next snapshot may begin as soon as the log is large enough. */
+	replica->taking->retry_us = replica->now_us;
 	replica_log_about(replica, (struct replica_about){.index = newest.index}, 6, "snapshot-durable",
 			  "wrote the snapshot of entry %llu, %llu bytes", (unsigned long long)newest.index,
 			  (unsigned long long)newest.file_bytes);
@@ -308,11 +309,11 @@ int replica_tend_taking(struct replica *replica)
 		return 0;
 	storage_snapshot_written(replica->storage, &progress);
 	if (replica->taking->snapshot != NULL && progress.phase != STORAGE_SNAPSHOT_WRITING) {
-		taking_end(replica); /* the storage gave it up */
+		taking_end(replica); /* the storage has aborted the snapshot */
 		note_given_up(replica, &progress);
 	}
 	note_finished(replica, &progress);
-	int r = compact(replica); /* first, because it may free the room for which a snapshot would be due */
+	int r = compact(replica); /* compacting comes first, because the freed room may make a snapshot unnecessary */
 	if (r == 0 && replica->taking->snapshot != NULL)
 		r = taking_feed(replica);
 	else if (r == 0 && progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
@@ -324,8 +325,8 @@ int replica_tend_taking(struct replica *replica)
 
 /* Sending --------------------------------------------------------------------------------------------- */
 
-/* The receiver sets the pace and knows its position, so only the open file is kept here. A file may be damaged after it was verified, and
- * the receiver would refuse it again and again. So the sender verifies it too, and replaces a damaged file with a new snapshot. */
+/* The receiver sets the pace and tracks its position, so the sender keeps only the open file. The receiver would refuse a damaged file
+ * forever. So the sender verifies the file, too, and replaces a damaged file with a new snapshot. */
 
 static void sending_end(struct replica *replica)
 {
@@ -334,7 +335,7 @@ static void sending_end(struct replica *replica)
 	replica->sending->buf = NULL;
 }
 
-/* Disks, and file systems with checksums, report their damage as an error. */
+/* Disks and checksumming file systems report damage as EIO. */
 static bool is_damage(int r)
 {
 	return r == STORAGE_E_CORRUPT || r == -EIO;
@@ -355,8 +356,8 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 	replica_want_snapshot(replica);
 }
 
-/* Opens the requested snapshot. A request for offset 0 opens it anew, because the receiver may have refused a file that is damaged by now.
- * False: the snapshot is gone, and the next offer names another. */
+/* Opens the requested snapshot. A request for offset 0 reopens it, because the receiver may have refused a file that was damaged
+ * meanwhile. Returns false if the snapshot is gone. */
 static bool sending_open(struct replica *replica, uint64_t index, uint64_t term, uint64_t offset)
 {
 	struct replica_sending *sending = replica->sending;
@@ -385,8 +386,8 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 	return sending->term == term;
 }
 
-/* Goes on verifying the file, at most up to `end`. 0: nothing is wrong so far. A receiver that got the beginning elsewhere may be ahead of
- * this; it verifies the whole file itself. */
+/* Continues verifying the file, at most up to `end`. Returns 0 if no damage was found. A receiver that resumed a transfer may be further
+ * ahead, but it verifies the whole file itself. */
 static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 {
 	for (unsigned k = 0; k < BLOCKS_PER_PIECE && snapshot_reader_offset(reader) < end; k++) {
