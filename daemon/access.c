@@ -1,4 +1,3 @@
-/* See access.h. */
 #include "daemon/access.h"
 
 #include "daemon/base/clock.h"
@@ -16,9 +15,9 @@
 
 /* Endpoints ------------------------------------------------------------------------------------------------ */
 
-#define LOOKUP_MS 8000 /* for the host's own name, in one attempt: the resolver asks again after five seconds */
+#define LOOKUP_MS 8000 /* timeout for resolving this host's name; it allows for the resolver's retry after five seconds */
 
-/* By what the file says: names of other hosts are not looked up. */
+/* Returns true if raft.conf names a member on another host. Host names are compared as text, without DNS. */
 static bool has_members_elsewhere(const struct access *access, const char *own_host)
 {
 	char host[ENDPOINT_TEXT_SIZE];
@@ -30,7 +29,7 @@ static bool has_members_elsewhere(const struct access *access, const char *own_h
 	return false;
 }
 
-/* Installers of Debian and Ubuntu write the host's own name with the address 127.0.1.1 into /etc/hosts. Nobody else reaches that. */
+/* Detects an endpoint that other hosts cannot reach. Debian and Ubuntu map the host's own name to 127.0.1.1 in /etc/hosts. */
 static void note_loopback(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
 {
 	char host[ENDPOINT_TEXT_SIZE];
@@ -42,7 +41,8 @@ static void note_loopback(struct access *access, const char *endpoint, const str
 	endpoint_get_host(addresses->endpoints[0], access->loopback_address);
 }
 
-/* A resolver whose server is gone would keep this thread from the watchdog. */
+/* Resolves the name in another thread, with a timeout. An unreachable DNS server would otherwise block this thread until the watchdog
+ * fires. */
 static int wait_for_name(const char *endpoint)
 {
 	struct lookup *lookup;
@@ -51,7 +51,7 @@ static int wait_for_name(const char *endpoint)
 		return r;
 	struct pollfd found = {.fd = lookup_fd(lookup), .events = POLLIN};
 	char address[ENDPOINT_TEXT_SIZE];
-	(void)poll(&found, 1, LOOKUP_MS); /* after a signal it is tried again */
+	(void)poll(&found, 1, LOOKUP_MS); /* if a signal interrupts the wait, the start is retried */
 	enum lookup_news news = lookup_take(lookup, address);
 	lookup_free(lookup);
 	return news == LOOKUP_ADDRESS ? 0 : -EAGAIN;
@@ -138,7 +138,7 @@ int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
 	const struct member *member = access->member;
 	struct transport_options options = {.use = TRANSPORT_SERVER, .listen = member->own->client};
-	/* This fails only if the files have changed since the replicator read them. */
+	/* member_keys_new fails only if the files have changed since the replicator read them. */
 	int r = member_keys_new(member->config_path, member->config, member->own->id, CLIENT_ROLES, &access->keys,
 				message);
 	if (r != 0)
@@ -172,7 +172,7 @@ const char *access_explain_reload(const struct access *access)
 		       : "authorized_keys was read again; nothing else has changed";
 }
 
-/* The clients' port gets the new list at the end of the turn, before the reload is answered. */
+/* access_tend applies the new list to the clients' port in the same turn, before the reply to the reload is sent. */
 bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
 	if (access->keys == NULL)
@@ -203,7 +203,7 @@ static void answer_view(const struct access *access, struct client *client, uint
 				.can_use_log = access->member->status.level >= RAFT_LEVEL_KEYS,
 				.is_current = keys->confirmed && !access->member->status.former,
 				.list = keys->list,
-				.used_s = (uint64_t *)clients_page()}; /* the answer is larger, and fits a page */
+				.used_s = (uint64_t *)clients_page()}; /* the array is smaller than the reply, which fits the buffer */
 	for (size_t k = 0; k < keyring_size(keys->list); k++)
 		view.used_s[k] = key_guard_last_use_s(access->keys->guard, &keyring_at(keys->list, k)->key);
 	uint8_t *data = client_answer_data(client, id, key_view_size(keys->list));
@@ -234,7 +234,7 @@ void access_answer_keys(const struct access *access, struct client *client, cons
 		answer_view(access, client, item->id);
 }
 
-/* The key of a member changes the list only while that member is in the cluster. */
+/* Returns true for the key of a member that is not in the cluster. Such a key may not change the list of keys. */
 static bool is_outside(const struct access *access, const struct key_line *line)
 {
 	struct replicator_membership membership;
@@ -271,7 +271,7 @@ void access_change_keys(const struct access *access, struct client *client, cons
 		return;
 	}
 	int r = change_keys(access, next, why);
-	(void)keyring_free(next); /* always NULL */
+	(void)keyring_free(next); /* always returns NULL */
 	if (r == REPLICATOR_E_MEMBERSHIP || r == REPLICATOR_E_BUSY)
 		client_refuse(client, item->id, why[0] != '\0' ? why : clients_explain(r));
 	else if (r == REPLICATOR_E_STALE)
@@ -294,7 +294,7 @@ static uint32_t callers_of(const struct access *access, const struct key_line *l
 	case KEY_CLUSTER:
 		break;
 	}
-	return 0; /* the guard lets no such key in */
+	return 0; /* the guard never accepts a client that uses the cluster's key */
 }
 
 bool access_identify(struct access *access, const struct transport_event *event)
@@ -313,8 +313,9 @@ bool access_identify(struct access *access, const struct transport_event *event)
 	return event->type == TRANSPORT_FRAME;
 }
 
-/* A member that was away may still accept a key that the cluster has removed. Until it has followed a leader, it tells others only how it
- * is. Its own key may do all that it may otherwise: that host has the data anyway. False: the request has its answer. */
+/* Restricts requests until this member has caught up with a leader, because it may still accept a key that the cluster has removed.
+ * Mainly status queries are allowed. The member's own key is exempt, because its host has the data anyway. Returns false after replying
+ * to a refused request. */
 static bool may_ask_early(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	char text[240];
@@ -327,7 +328,7 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_STORY:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_RELOAD:
-	case KV_REQUEST_BOOTSTRAP: /* only a member without data does it */
+	case KV_REQUEST_BOOTSTRAP: /* only a member without data accepts a bootstrap */
 		return true;
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
@@ -347,7 +348,7 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_CHANGE:
 	case KV_REQUEST_CHANGE_KEYS:
 		if (access->member->status.role != RAFT_LEADER)
-			return true; /* the answer names the leader */
+			return true; /* a follower only replies with the leader's id */
 		break;
 	default:
 		break;

@@ -1,11 +1,11 @@
 /*
- * The memory that clients cause in a member: one sum with one limit, and an allocator in front of it. It holds requests that wait, and replies
- * until libzmq has written them. `make check-layering` refuses any other allocation in the files that serve clients.
+ * Counts and limits the memory that clients make a member allocate. This covers pending requests, and replies until libzmq has written
+ * them. `make check-layering` refuses any other allocation in the files that serve clients.
  *
- * No client can take all of it. Its part may be as large as what is left for the others, and a small amount in any case. Requests stop at a
- * quarter of that, so that there is room for their replies.
+ * No client can take all the memory. A client's replies may take as much as remains free, and its requests a quarter of what remains
+ * free. Each client is also guaranteed a small amount.
  *
- * What this must not know: what is kept, and who the clients are.
+ * What this must not know: what is stored in the memory, and who the clients are.
  */
 #ifndef RAFT_KV_DAEMON_ACCOUNT_H
 #define RAFT_KV_DAEMON_ACCOUNT_H
@@ -18,10 +18,10 @@
 #define ACCOUNT_SHARED_MAX ((uint64_t)160 * 1024 * 1024)
 #define ACCOUNT_ASSURED                                                                                                \
 	((uint64_t)32 *                                                                                                \
-	 1024) /* for each client's replies, and half of it for its requests, even when the rest is used up */
-#define ACCOUNT_BLOCK_OVERHEAD 1024U /* for a block's place in a queue, and for the turns that pass over it */
+	 1024) /* guaranteed for each client's replies, and half as much for its requests, even when the shared memory is used up */
+#define ACCOUNT_BLOCK_OVERHEAD 1024U /* added to each block's size, for its slot in a queue and the time spent scanning that queue */
 
-/* The value says how many times a client's part must fit into what is left. */
+/* A client's usage, multiplied by this value, must fit into the account's free memory. */
 enum account_use { ACCOUNT_REPLY = 1, ACCOUNT_REQUEST = 4 };
 
 /* Zero-initialise. */
@@ -29,14 +29,14 @@ struct account {
 	uint64_t used;
 };
 
-/* part: the client's part of the sum. */
+/* `part` is the number of bytes that the client already uses for this purpose. */
 static inline bool account_has_room(const struct account *account, uint64_t part, enum account_use use, uint64_t bytes)
 {
 	return part + bytes <= (use == ACCOUNT_REPLY ? ACCOUNT_ASSURED : ACCOUNT_ASSURED / 2) ||
 	       account->used + bytes + ((part + bytes) * use) <= ACCOUNT_SHARED_MAX;
 }
 
-/* These two count memory that lies elsewhere, such as a place in a queue. */
+/* account_take and account_give count memory that is allocated elsewhere, such as a slot in a queue. */
 static inline bool account_take(struct account *account, uint64_t *part, enum account_use use, uint64_t bytes)
 {
 	if (!account_has_room(account, *part, use, bytes))
@@ -57,7 +57,7 @@ union account_header {
 	max_align_t alignment;
 };
 
-/* NULL: the client has too much, or there is no memory. */
+/* Returns NULL if the client would exceed its limit, or if malloc fails. */
 static inline void *account_alloc(struct account *account, uint64_t *part, enum account_use use, size_t size)
 {
 	uint64_t counted = (uint64_t)size + ACCOUNT_BLOCK_OVERHEAD;

@@ -1,4 +1,4 @@
-/* See admin.h. Each function answers one type of request, or returns false if the request is malformed. */
+/* Each handler in this file answers one type of request, or returns false if the request is malformed. */
 #include "daemon/admin.h"
 
 #include "daemon/answers.h"
@@ -184,7 +184,8 @@ static bool take_reload(const struct admin *admin, struct client *client, const 
 
 /* Pages ------------------------------------------------------------------------------------------------ */
 
-/* The snapshot that a page is of: the one of the page before, or a new one. NULL: the client was told why not. */
+/* Returns the pinned snapshot with index `applied`, or pins a new snapshot if `applied` is 0. On failure, replies to the client and
+ * returns NULL. */
 static const struct kv_snapshot *pin(const struct admin *admin, struct client *client, uint64_t id, uint64_t applied)
 {
 	if (applied == 0 && !member_has_data(admin->member)) {

@@ -1,5 +1,6 @@
 /*
- * Requests that are answered at once: who leads, status, the membership and its changes, snapshots, reloads, pages of the store and the log.
+ * Serves the requests that are answered immediately: the leader's id, status, membership and its changes, snapshots, reloads, and pages
+ * of the store and the log.
  */
 #ifndef RAFT_KV_DAEMON_ADMIN_H
 #define RAFT_KV_DAEMON_ADMIN_H
@@ -15,7 +16,7 @@ struct admin {
 	struct health *health;
 };
 
-/* A request of any other type is answered as malformed. */
+/* Serves one request. An unknown type is answered with KV_ANSWER_BAD_REQUEST. */
 void admin_take(const struct admin *admin, struct client *client, const struct kv_frame_item *item);
 
 #endif

@@ -1,11 +1,10 @@
-/* See admission.h. */
 #include "daemon/admission.h"
 
 #include "daemon/base/hash.h"
 #include "daemon/base/minmax.h"
 #include "kv/store/ring.h"
 
-/* A twentieth of store_max, and at most the size of two largest values. */
+/* The margin below store_max is a twentieth of it, but at most two values of the maximum size. */
 #define MARGIN_PARTS 20U
 #define MARGIN_MAX (2 * (uint64_t)KV_VALUE_SIZE_MAX)
 
@@ -19,7 +18,7 @@ static bool is_nothing(const struct kv_growth *growth)
 	return growth->most.memory == 0 && !growth->moves;
 }
 
-/* An amount that is above its limit already stops only what adds to it. */
+/* Returns true if the growth fits the limit. An amount that already exceeds its limit blocks only writes that add to that amount. */
 static bool fits(const struct admission_limit *limit, const struct kv_growth *reserved, const struct kv_growth *growth)
 {
 	const struct kv_amount *added = &growth->most;
@@ -58,7 +57,7 @@ static enum admission_verdict let_wait(struct admission *admission, const struct
 	return ADMISSION_WAIT;
 }
 
-/* now: the growth in the present state. */
+/* `now` is the write's growth in the applied state. */
 static bool needs_no_room(const struct admission_limit *limit, const struct kv_growth *now)
 {
 	return now->most.memory == 0 || (!now->enlarges && limit->used.bytes < limit->counters_below);
@@ -79,7 +78,7 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 	return is_too_large(limit, &now) && !kv_store_has_applied(store, command);
 }
 
-/* The reservation of a write is `any`, its growth in any state that the writes in flight can make. */
+/* `any` is the write's largest growth in any state that the writes in flight can produce, and is the amount to reserve. */
 static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit,
 				    const struct kv_store *store, const struct kv_command *command,
 				    const struct kv_growth *any)
@@ -96,8 +95,8 @@ static enum admission_verdict judge(const struct admission *admission, const str
 		return ADMISSION_FULL;
 	if (reservation_fits || is_nothing(&reserved))
 		return ADMISSION_ACCEPT;
-	/* A write in flight may make a key smaller, and this write larger again. Its reservation keeps that room from others. But after a move
-	 * the value is still there, under another name. */
+	/* A write in flight may shrink a key that this write enlarges again. That is safe, because this write's reservation covers the
+	 * freed room. A move in flight frees no room, because the value stays under another name. */
 	return needs_no_room(limit, &now) && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 

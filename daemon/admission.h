@@ -1,14 +1,16 @@
 /*
- * Whether a leader may accept a write, so that the state stays within a limit. The simulator's members use this too.
+ * Decides whether a leader may accept a write without the state exceeding a limit. The simulator's members use this too.
  *
- * An accepted write reserves the most that it can add after the writes in flight (kv/store/growth.h) until it is applied. Far from the limit that is
- * all, and only the source of a copy or move is looked up. A write whose reservation does not fit is judged by the present state:
+ * Until it is applied, an accepted write reserves the most memory that it can add after the writes in flight (kv/store/growth.h). Far
+ * from the limit, this needs no lookup except for the source of a copy or move. If the reservation does not fit, the write is checked
+ * against the applied state.
  *
- * - it does not fit that state either: ADMISSION_FULL;
- * - it makes no key larger than it is, or nothing is reserved: it is accepted;
- * - else ADMISSION_WAIT. If it has to wait a second time, the writes of other sessions wait too, until it was judged. So no write starves.
+ * A write that does not fit the applied state either gets ADMISSION_FULL. A write is accepted if it enlarges no key, or if nothing is
+ * reserved. Any other write gets ADMISSION_WAIT. When a write must wait a second time, the writes of other sessions wait until it is
+ * decided, so that no write starves.
  *
- * A new leader does not know what the entries of earlier terms add. Writes that can add something wait until those are applied.
+ * A new leader does not know how much the entries of earlier terms add. So writes that can add data wait until those entries are
+ * applied.
  *
  * What this must not know: clients, sockets, the event loop.
  */
@@ -17,31 +19,31 @@
 
 #include "kv/store/growth.h"
 
-/* The keys that begin with a prefix, what they take in the applied state, and what they may take. */
+/* A limit for all keys with one prefix, and their usage in the applied state. */
 struct admission_limit {
 	const uint8_t *prefix;
 	size_t prefix_size;
 	struct kv_amount used;
 	struct kv_amount max; /* ADMISSION_UNLIMITED: this amount has no limit */
-	uint64_t used_slots;  /* kv_store_slots, for a limit of memory */
-	bool sessions_full;   /* sessions keep so many replies that none may keep more */
-	bool full;	      /* no write that enlarges is accepted, even if it fits */
-	uint64_t counters_below; /* while used.bytes is below this, the digits that numbers may gain need not fit */
+	uint64_t used_slots;  /* kv_store_slots; needed only for a limit on memory */
+	bool sessions_full;   /* the replies that sessions keep have reached ADMISSION_KEPT_MAX */
+	bool full;	      /* refuse every write that enlarges the data, even if it fits */
+	uint64_t counters_below; /* while used.bytes is below this, counters may gain digits beyond the limit */
 };
 #define ADMISSION_UNLIMITED UINT64_MAX
 
-/* Of kv_store_kept_memory. Results alone stay below it (KV_KEPT_RESULTS_SIZE_MAX); the rest is for the replies. */
+/* The limit of kv_store_kept_memory. Transaction results take at most KV_KEPT_RESULTS_SIZE_MAX of it, and the rest is for kept replies. */
 #define ADMISSION_KEPT_MAX ((uint64_t)128 * 1024 * 1024)
 
 #define ADMISSION_WAITED_SLOTS 64U
-/* Others wait for a session at most this long: twice the longest pause of a bridge before it sends a write again. */
+/* How long a starving session keeps its priority. This is twice a bridge's longest pause before it retries a write. */
 #define ADMISSION_PRIORITY_US 100000U
 
 /* The reservations under one limit. Zero-initialise. */
 struct admission {
-	uint64_t term;	    /* in which this member leads; 0: it does not */
-	uint64_t inherited; /* the last entry that may be of an earlier term; 0: it is applied */
-	/* Reservations end in groups: the older one when entry older_until is applied. Then the newer one takes its place. */
+	uint64_t term;	    /* the term in which this member leads; 0: it does not lead */
+	uint64_t inherited; /* index of the last entry that may be from an earlier term; 0: that entry is applied */
+	/* Reservations are released in two groups. When entry older_until is applied, `older` is released and `newer` becomes `older`. */
 	struct kv_growth older, newer;
 	uint64_t older_until;
 	uint64_t waited[ADMISSION_WAITED_SLOTS]; /* hashes of requests that were told to wait */
@@ -49,7 +51,8 @@ struct admission {
 	uint64_t priority_until_us; /* 0: no session has priority */
 };
 
-/* Ends the reservations of applied writes. All accepted writes have been proposed, or never will be. term: 0 if this member does not lead. */
+/* Releases the reservations of applied writes. Call it only when no accepted write is still waiting to be proposed. `term` is 0 if this
+ * member does not lead. */
 void admission_update(struct admission *admission, uint64_t term, uint64_t last_index, uint64_t applied);
 
 enum admission_verdict {
@@ -57,17 +60,17 @@ enum admission_verdict {
 	ADMISSION_WAIT = 1, /* the client sends the write again */
 	ADMISSION_FULL = 2,
 };
-/* For a leader only. Reserves for a write that it accepts. */
+/* Decides on a write, and reserves memory for it if it is accepted. Only a leader may call this. */
 enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,
 				       const struct kv_store *store, const struct kv_command *command, uint64_t now_us);
-/* Whether the write does not fit the present state, whatever is reserved. */
+/* Returns true if the write would exceed the limit in the applied state, even without any reservations. */
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
 			    const struct kv_command *command);
 
-/* The memory from which a store counts as full. The rest up to store_max is for the last writes, for numbers that gain digits,
- * and for the nodes of keys that get another deadline or name. */
+/* Returns the memory usage from which a store counts as full. The margin up to store_max is for the last writes, for counters that gain
+ * digits, and for tree nodes of keys that get a new deadline or name. */
 uint64_t admission_full_from(uint64_t store_max);
-/* The limit of the whole store's memory. */
+/* Returns the limit on the memory of the whole store. */
 struct admission_limit admission_store_limit(const struct kv_store *store, uint64_t store_max);
 
 #endif

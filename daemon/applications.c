@@ -1,4 +1,3 @@
-/* See applications.h. */
 #include "daemon/applications.h"
 
 #include "kv/store/range.h"
@@ -6,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS) /* one report may be missing */
-/* Counters go on until a quota is passed by a twentieth. Else each one near the quota would be judged alone, and all writes of its host would
- * wait for that. */
+#define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS) /* a report stays valid for 2.5 intervals, so one report may be lost */
+/* Counters may exceed a quota by a twentieth. Otherwise each increment near the quota would be admitted separately, and delay all writes
+ * of its host. */
 #define COUNTERS_PARTS 20U
 
 _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV_APPLICATION_NAME_SIZE &&
@@ -17,7 +16,7 @@ _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV
 
 /* Quotas ----------------------------------------------------------------------------------------------- */
 
-/* A quota that stays keeps its reservations. A new one waits for the writes in flight, as a new leader does. */
+/* An existing quota keeps its reservations. A new quota waits until the writes in flight are applied, because their growth is unknown. */
 static void set_quota(struct quota *quota, const struct config_socket *socket, const struct applications *before)
 {
 	quota->admission.inherited = UINT64_MAX; /* until the next applications_update */
@@ -134,7 +133,7 @@ bool applications_take_report(struct applications *applications, uint64_t bridge
 static void add_report(struct kv_applications *list, const struct usage_report *report)
 {
 	struct kv_applications reported;
-	(void)kv_applications_decode(report->rows, report->size, &reported); /* checked when it was taken */
+	(void)kv_applications_decode(report->rows, report->size, &reported); /* applications_take_report has validated the report */
 	for (unsigned k = 0; k < reported.n; k++) {
 		const struct kv_application *from = &reported.rows[k];
 		struct kv_application *row = kv_applications_add(list, from->name, from->prefix);

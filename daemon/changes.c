@@ -1,4 +1,3 @@
-/* See changes.h. */
 #include "daemon/changes.h"
 
 #include "daemon/base/assert.h"
@@ -7,23 +6,24 @@
 
 #define READ_ENTRIES_MAX 512u
 
-/* Work is counted in comparisons here (kv_watch_comparisons). */
-#define BEGIN_COMPARISONS (8u * KV_WATCH_COMPARISONS_PER_EFFORT) /* finding the place in the log and in the notes */
+/* This file counts work in key comparisons (kv_watch_comparisons). */
+/* cost of finding a page's start in the log and in the store's record of changes */
+#define BEGIN_COMPARISONS (8u * KV_WATCH_COMPARISONS_PER_EFFORT)
 #define ENTRY_COMPARISONS 16u
 #define EVENT_COMPARISONS 8u
-#define BYTES_PER_COMPARISON 8u /* of the log and of a page */
+#define BYTES_PER_COMPARISON 8u /* bytes of log entries or of a page that count as one comparison */
 
 struct changes_wait {
 	uint64_t client;
 	uint64_t id;
 	uint64_t since_us;
-	uint64_t kept; /* its part of the account */
+	uint64_t kept; /* bytes of this request in the account */
 	struct kv_watch watch;
-	uint32_t comparisons; /* for each change */
-	uint64_t ahead_of; /* the client is ahead of this member, and is not looked at before this entry is applied */
-	bool searched;	   /* it wants no change up to changes_waits.searched */
-	bool found;	   /* it wants the next change after its position */
-	uint8_t body[];	   /* the watch points into it */
+	uint32_t comparisons; /* cost of matching one change against this request */
+	uint64_t ahead_of; /* if the client is ahead of this member, the request is skipped until this index is applied */
+	bool searched;	   /* the request takes part in the shared search, which has reached changes_waits.searched */
+	bool found;	   /* the search found a matching change right after the request's position */
+	uint8_t body[];	   /* `watch` points into these bytes */
 };
 
 static uint64_t comparisons_max(const struct changes_source *source)
@@ -39,8 +39,8 @@ static void count_work(const struct changes_source *source, uint64_t comparisons
 
 /* Reading the log -------------------------------------------------------------------------------------- */
 
-/* Calls visit for the entries after `after`, up to the last that was applied, until it returns false or the limits are reached. command: NULL
- * for an entry of another type. False: the log cannot be read now. */
+/* Calls `visit` for each applied entry after index `after`, until it returns false or a limit is reached. `command` is NULL for entries
+ * that are not commands. Returns false if the log cannot be read now. */
 static bool read_entries(const struct changes_source *source, uint64_t after,
 			 bool (*visit)(void *arg, uint64_t index, const uint8_t *command, size_t size), void *arg)
 {
@@ -83,7 +83,7 @@ static bool add_entry(void *arg, uint64_t index, const uint8_t *command, size_t 
 	return has_room && page->comparisons < page->comparisons_max;
 }
 
-/* False: the log cannot be read now. */
+/* Returns false if the log cannot be read now. */
 static bool write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data,
 		       struct page *page)
 {
@@ -148,12 +148,12 @@ bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, con
 	return true;
 }
 
-/* One pass over new entries for all requests. */
+/* The state of one pass over newly applied entries, shared by all waiting requests. */
 struct search {
 	struct changes_waits *waits;
 	struct kv_changes_reader reader;
-	unsigned missing; /* requests that want none of the changes so far */
-	uint32_t passed;  /* changes of the entry at hand */
+	unsigned missing; /* requests that have matched no change so far */
+	uint32_t passed;  /* changes of the current entry that were visited */
 	uint64_t comparisons, comparisons_max;
 };
 
@@ -168,7 +168,7 @@ static bool search_event(void *arg, const struct kv_event *event)
 	for (unsigned k = 0; k < waits->n; k++) {
 		struct changes_wait *wait = waits->waits[k];
 		search->comparisons += wait->comparisons;
-		/* A request that came while the search was behind knows some of these entries. */
+		/* A request that arrived while the search lagged may already be past this entry. */
 		if (!wait->searched || wait->found || event->index <= wait->watch.position.after ||
 		    !kv_watch_wants(&wait->watch, event))
 			continue;
@@ -192,14 +192,14 @@ static bool search_entry(void *arg, uint64_t index, const uint8_t *command, size
 	return search->comparisons < search->comparisons_max;
 }
 
-/* Finds the requests that want one of the entries that were applied since the last call. True: some entries are left for the next call. */
+/* Marks the requests that match an entry applied since the last call. Returns true if entries are left for the next call. */
 static bool search_new_entries(struct changes_waits *waits, const struct changes_source *source)
 {
 	struct search search = {.waits = waits, .comparisons_max = comparisons_max(source)};
 	uint64_t begin = kv_changes_begin(source->store);
 	for (unsigned k = 0; k < waits->n; k++)
 		search.missing += waits->waits[k]->searched && !waits->waits[k]->found;
-	/* After a snapshot was installed the entries cannot be told: the pages say so. */
+	/* After a snapshot was installed, the skipped entries cannot be searched. The clients' pages report that gap. */
 	bool lost = waits->searched < begin || waits->searched < source->first_index - 1;
 	if (search.missing > 0 && !lost && waits->searched < source->applied) {
 		kv_changes_read(source->store, waits->searched, &search.reader);
@@ -208,7 +208,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	}
 	if (search.missing > 0 && !lost)
 		return waits->searched < source->applied;
-	/* Those that cannot be searched to the end go on from where the search ended. */
+	/* The search cannot finish, so each remaining request reads its own page from where the search ended. */
 	for (unsigned k = 0; k < waits->n && waits->searched < source->applied; k++) {
 		struct changes_wait *wait = waits->waits[k];
 		if (wait->searched && !wait->found && wait->watch.position.after < waits->searched)
@@ -229,9 +229,9 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 	if ((wait->searched && !wait->found) || source->applied < wait->ahead_of)
 		return 0;
 	if (!write_page(source, &wait->watch, data, &page))
-		return page.comparisons; /* in the next turn */
+		return page.comparisons; /* the log cannot be read now; retry in the next turn */
 	const struct kv_watch_position *position = &page.writer.page.position;
-	/* The client can be ahead of a new leader, also by a part of the next entry. */
+	/* A client can be ahead of a new leader, even by only part of an entry. */
 	if (page.writer.page.count == 0 && position->after >= source->applied) {
 		wait->searched = position->after == source->applied && position->skip == 0;
 		wait->found = false;
@@ -250,7 +250,7 @@ bool changes_wake(struct changes_waits *waits, const struct changes_source *sour
 		  changes_answer *answer, void *arg)
 {
 	bool more = search_new_entries(waits, source);
-	/* From the last to the first, and on from where the call before ended: every request has its turn. */
+	/* Visit the requests from last to first. Resume where the previous call stopped, so that no request starves. */
 	bool resumes = waits->unvisited > 0 && waits->unvisited < waits->n;
 	unsigned k = resumes ? waits->unvisited : waits->n;
 	for (uint64_t comparisons = 0; k > 0 && comparisons < comparisons_max(source); k--)

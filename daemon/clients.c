@@ -1,4 +1,3 @@
-/* See clients.h. */
 #include "daemon/clients.h"
 
 #include "daemon/base/assert.h"
@@ -8,17 +7,17 @@
 #include <errno.h>
 #include <string.h>
 
-/* How soon a client's full queue is tried again. ZeroMQ does not tell when one of many has room. */
+/* Retry interval for a client whose send queue is full. ZeroMQ does not signal when a single connection's queue has room again. */
 #define RETRY_US 1000u
-#define WRITTEN_US 100000u /* how soon a member that is idle frees large replies */
+#define WRITTEN_US 100000u /* interval at which an idle member frees large replies that libzmq has written */
 
 #define ROOM_MIN 512u
 #define FIRST_SIZE_MAX ((size_t)128 * 1024)
 
-/* The bytes of a frame, in the account. libzmq sends them from here. */
+/* The buffer of a reply frame, allocated from the account. libzmq sends it without copying. */
 struct reply {
 	STAILQ_ENTRY(reply) link;
-	atomic_bool returned; /* libzmq's thread has written them, or the connection has ended */
+	atomic_bool returned; /* set when libzmq has written the bytes, or the connection has ended */
 	uint8_t bytes[];
 };
 
@@ -54,7 +53,7 @@ unsigned clients_count(const struct clients *clients)
 	return n;
 }
 
-/* False: the client's queue is full, the frame is kept. */
+/* Returns false, and keeps the frame, if the client's send queue is full. */
 static bool client_send(struct client *client)
 {
 	struct transport *transport = client->all->transport;
@@ -71,7 +70,7 @@ static bool client_send(struct client *client)
 	if (client->blocked)
 		return false;
 	if (r < 0)
-		client->all->dropped_frames++; /* gone: if it comes back it asks again, under the same session */
+		client->all->dropped_frames++; /* the client has disconnected; after reconnecting it retries in the same session */
 	STAILQ_INSERT_TAIL(&client->unwritten, reply, link);
 	client->gathering = NULL;
 	client->frame = (struct kv_frame){.len = 0};
@@ -132,7 +131,7 @@ void clients_fini(struct clients *clients)
 
 /* Answers ---------------------------------------------------------------------------------------------- */
 
-/* Moves the frame to a larger block, so that kv_frame_add allocates nothing. The first block has the size of the last frame. */
+/* Moves the frame to a larger block, so that kv_frame_add never allocates. A new frame starts with the size of the previous frame. */
 static bool client_grow(struct client *client, size_t size)
 {
 	struct account *account = &client->all->account;
@@ -154,14 +153,14 @@ static bool client_grow(struct client *client, size_t size)
 	return true;
 }
 
-/* Adds an answer with room for size bytes of data, and returns that room. NULL: the frame or the account is full. */
+/* Adds a reply, and returns its buffer for `size` bytes of data. Returns NULL if the frame or the account is full. */
 static uint8_t *client_try_add(struct client *client, uint64_t id, struct kv_answer_body *answer, uint32_t size)
 {
 	struct kv_frame *frame = &client->frame;
 	size_t item_size =
-		KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_REPLY_BODY_SIZE(size) + sizeof(uint64_t); /* at most */
+		KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_REPLY_BODY_SIZE(size) + sizeof(uint64_t); /* an upper bound, with padding */
 	raft_assert(client->all != NULL);
-	/* A full frame is sent first. A client that does not read gets one try a turn, because each costs a checksum of the frame. */
+	/* A full frame is sent first. A blocked client is retried only once per turn, because an attempt may checksum the whole frame. */
 	if (frame->len + item_size > KV_FRAME_SIZE_MAX && (client->blocked || !client_send(client)))
 		return NULL;
 	if (frame->len + item_size > frame->capacity && !client_grow(client, frame->len + item_size))
@@ -219,7 +218,7 @@ void client_refuse(struct client *client, uint64_t id, const char *text)
 
 uint8_t *clients_page(void)
 {
-	static _Alignas(max_align_t) uint8_t page[CLIENTS_PAGE_SIZE]; /* takes no memory before it is used */
+	static _Alignas(max_align_t) uint8_t page[CLIENTS_PAGE_SIZE]; /* takes no resident memory until it is used */
 	return page;
 }
 
@@ -246,7 +245,7 @@ static enum kv_answer answer_from(int result)
 	case REPLICATOR_E_MEMBERSHIP:
 	case REPLICATOR_E_STALE:
 		return KV_ANSWER_REFUSED;
-	default: /* also a failure with which the member stops, perhaps after something was appended */
+	default: /* includes fatal errors, after which the entry may be in the log */
 		return KV_ANSWER_UNKNOWN;
 	}
 }

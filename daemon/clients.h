@@ -1,6 +1,6 @@
 /*
- * The clients of one member (bridges, raftctl) and the replies that gather for them during one turn of the loop: one
- * frame a client and turn, however many replies. A client is remembered only while it waits for something.
+ * Tracks a member's clients (bridges and raftctl), and collects their replies. All replies to a client in one turn of the event loop are
+ * sent as one frame. A client is remembered only while it has pending requests or unwritten replies.
  *
  * What this must not know: what requests mean, the store.
  */
@@ -15,21 +15,21 @@
 
 #include <sys/queue.h>
 
-#define CLIENTS_MAX 1024u	     /* waiting at the same time; more are told to come back */
-#define CLIENTS_WAITING_MAX 1000000u /* writes that wait, and reads that wait; more are answered "busy" */
+#define CLIENTS_MAX 1024u	     /* clients that are remembered at the same time; frames of further clients are dropped */
+#define CLIENTS_WAITING_MAX 1000000u /* limit of pending writes, and of pending reads; further requests are answered "busy" */
 
 struct client {
 	struct clients *all; /* NULL: the slot is free */
 	uint64_t connection;
-	bool blocked;	    /* its queue was full at the last try: the frame waits, and nothing large is added to it */
-	uint32_t waiting;   /* requests that will be answered later; their parts count them */
-	uint64_t returning; /* writes.c: bytes of values that the answers to its writes will have */
-	uint64_t read_round;	 /* reads.c: the round in which it has spent the share of a turn */
+	bool blocked;	    /* the client's send queue was full at the last attempt, so the frame is kept and gets no large replies */
+	uint32_t waiting;   /* number of pending requests; reads.c and writes.c update it */
+	uint64_t returning; /* expected bytes of values in the replies to the client's pending writes */
+	uint64_t read_round;	 /* the last value of reads.round in which the client used up a turn's share of work */
 	uint64_t kept;		 /* its part of the account */
 	struct reply *gathering; /* holds the bytes of `frame`; NULL: there are no replies */
 	struct kv_frame frame;
-	uint32_t last_size;		/* of the frame at the last try to send one */
-	STAILQ_HEAD(, reply) unwritten; /* frames that libzmq has */
+	uint32_t last_size;		/* size of the frame at the last attempt to send */
+	STAILQ_HEAD(, reply) unwritten; /* frames that were passed to libzmq and are not freed yet */
 };
 
 struct clients {
@@ -37,20 +37,20 @@ struct clients {
 	struct transport *transport;
 	struct account account;
 	uint64_t frames, frame_bytes, bad_frames; /* received */
-	uint64_t dropped_frames;		  /* of replies: the client is gone or does not read */
-	uint64_t refused_connections;		  /* as the journal last heard */
-	unsigned n_slots;			  /* the slots behind these are free */
+	uint64_t dropped_frames;		  /* replies dropped because the client is gone or does not read */
+	uint64_t refused_connections;		  /* the count when refused connections were last logged */
+	unsigned n_slots;			  /* all slots from this index on are free */
 	struct client slots[CLIENTS_MAX];
 };
 
-/* The client at this connection, new if need be; NULL when CLIENTS_MAX wait. */
+/* Returns the client of this connection, and adds it if it is new. Returns NULL if all slots are in use. */
 struct client *clients_find(struct clients *clients, uint64_t connection);
 unsigned clients_count(const struct clients *clients);
-/* Sends what has gathered, and forgets clients that wait for nothing. It asks for a turn while a client has no room. */
+/* Sends the collected replies, and forgets idle clients. Returns a short timeout while any client has no room for replies. */
 uint64_t clients_tend(struct clients *clients);
 void clients_fini(struct clients *clients);
 
-/* False: reads have to wait, until the client has read earlier replies or others have. clients_tend asks for a turn meanwhile. */
+/* Returns false if the client's reads must wait until earlier replies have been written. clients_tend polls meanwhile. */
 static inline bool client_has_room(const struct client *client)
 {
 	return !client->blocked &&
@@ -58,27 +58,27 @@ static inline bool client_has_room(const struct client *client)
 		account_has_room(&client->all->account, client->kept, ACCOUNT_REPLY, 2 * (uint64_t)KV_FRAME_SIZE_MAX));
 }
 
-/* All answers get the member's term. One that finds no room is replaced by a short one, so that the client asks again: "unknown" for a write
- * that was applied, "busy" for others. */
+/* The client_answer functions add the member's term to each reply. If there is no room for a reply, they send a short one that makes the
+ * client retry. That is "unknown" for an applied write, and "busy" for any other request. */
 void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply, bool pace);
 void client_answer(struct client *client, uint64_t id, struct kv_answer_body answer);
 void client_answer_plain(struct client *client, uint64_t id, enum kv_answer answer, uint64_t number);
-/* Room for a successful answer with size bytes of data, which the caller fills. NULL: there was no room. */
+/* Adds a successful reply, and returns a buffer of `size` bytes for the caller to fill. Returns NULL if there is no room. */
 uint8_t *client_answer_data(struct client *client, uint64_t id, size_t size);
-/* A definite no, with words for the operator. */
+/* Refuses a request for good, with a message for the operator. */
 void client_refuse(struct client *client, uint64_t id, const char *text);
-/* Tells the client what a result of the replicator means, and returns that answer. */
+/* Replies with the answer that corresponds to a result code of the replicator, and returns that answer. */
 enum kv_answer client_answer_result(struct client *client, uint64_t id, int result);
-/* A result of the replicator in words, for an operator whose change was refused. */
+/* Returns a message that tells an operator why the replicator refused a change. */
 const char *clients_explain(int result);
 
-/* Scratch for one long answer. */
+/* clients_page returns a shared scratch buffer of this size, for building one long reply. */
 #define CLIENTS_PAGE_SIZE (3u * KV_PAGE_SIZE_MAX)
 uint8_t *clients_page(void);
 
-/* How long requests take, from samples: one request at a time is measured. Other answers cost a comparison. */
+/* A histogram of request durations. Only one request at a time is measured, so all other requests cost just a comparison. */
 struct timing {
-	uint64_t ticket; /* of the request that is measured; 0: none is */
+	uint64_t ticket; /* ticket of the request being measured; 0: none */
 	uint64_t began_us;
 	uint64_t count;
 	struct metrics_histogram durations;

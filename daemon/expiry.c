@@ -1,14 +1,13 @@
-/* See expiry.h. */
 #include "daemon/expiry.h"
 
 #include "daemon/base/assert.h"
 #include "daemon/base/role.h"
 #include "kv/protocol/admin.h"
 
-/* A proposal is refused while a queue or the disk is full. */
+/* Pause before a proposal is retried that was refused because a queue or the disk was full. */
 #define RETRY_MS 20u
 
-/* 0 if the cluster's time was set back since the refusal. */
+/* Returns the earliest time for a retry, or 0 if the cluster's time was set back since the refusal. */
 static uint64_t retry_ms(const struct expiry *expiry, const struct replicator_status *status)
 {
 	return status->time_ms != 0 && expiry->again_ms > status->time_ms + KV_TIME_TOLERANCE_MS ? 0 : expiry->again_ms;
@@ -22,7 +21,7 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 	if (status->role != RAFT_LEADER || status->level < kv_command_level(&command) ||
 	    expiry->under_way > expiry->more)
 		return EXPIRY_NEVER;
-	/* Those under way remove the first keys. */
+	/* Skip the keys that the commands in flight will remove. */
 	uint64_t due_ms = kv_store_next_deadline(store, expiry->under_way * KV_REMOVED_KEYS_MAX);
 	uint64_t lease_ms = expiry->under_way == 0 ? kv_store_lease_due(store) : EXPIRY_NEVER;
 	if (lease_ms < due_ms)
@@ -30,7 +29,8 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 	return due_ms > retry_ms(expiry, status) ? due_ms : retry_ms(expiry, status);
 }
 
-/* Never back: hosts without a battery begin in 1970 after a power cut, and keys that are written then would need an operator later. */
+/* The time is never stepped back automatically. Hosts without a clock battery start in 1970 after a power cut, and keys written then
+ * would later need an operator. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store)
 {

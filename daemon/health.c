@@ -1,4 +1,3 @@
-/* See health.h. */
 #include "daemon/health.h"
 
 #include "daemon/answers.h"
@@ -34,7 +33,7 @@ static void observe(void *arg, int level, const char *event, const struct servic
 
 void health_begin_story(struct health *health)
 {
-	/* Numbers go on after those of the process before, so that a reader misses nothing. */
+	/* Event numbers start from the wall clock, so that they keep rising across restarts and a reader misses no event. */
 	health->story.newest = clock_ms(CLOCK_REALTIME) / 1000 << 20;
 	service_set_observer(observe, health);
 }
@@ -54,7 +53,7 @@ void health_note_turn(struct health *health, uint64_t began_us)
 	health->leader_term = status->term;
 }
 
-/* Below feature level 5 nobody asks a majority, so a host's clock is compared with the cluster's time. */
+/* Below feature level 5 the majority's time is unknown, so the host's clock is compared with the cluster's time instead. */
 static uint64_t time_alarms(const struct replicator_status *status)
 {
 	bool can_judge = status->majority_heard || status->level < RAFT_LEVEL_MAJORITY_TIME;

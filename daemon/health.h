@@ -1,5 +1,6 @@
 /*
- * What a member knows of itself, for everybody who asks: its facts, alarms and checks, and what happened lately. It only reads the other parts.
+ * Collects a member's status, alarms, health checks and recent events for raftctl and monitoring. It only reads the other parts of
+ * raftd.
  */
 #ifndef RAFT_KV_DAEMON_HEALTH_H
 #define RAFT_KV_DAEMON_HEALTH_H
@@ -19,17 +20,17 @@ struct health {
 	struct reload *reload;
 	struct kv_story story; /* the journal's last lines about elections, alarms and members */
 	uint64_t leader, leader_term, leader_since_us;
-	struct metrics_histogram turns; /* their durations */
+	struct metrics_histogram turns; /* durations of the event loop's turns */
 	uint64_t turn_us_max, turn_work_max;
 };
 
-/* From here on the story gets the journal's lines. */
+/* Starts copying journal lines into health.story. */
 void health_begin_story(struct health *health);
 void health_note_turn(struct health *health, uint64_t began_us);
-/* All that facts.def lists, and what the replicator counts beyond it. Refreshes the member's status. */
+/* Refreshes the member's status. Returns the values listed in facts.def, and the replicator's metrics. */
 void health_get_facts(struct health *health, struct replicator_metrics *ret_metrics,
 		      struct kv_member_status *ret_facts);
-/* Writes a line for each check of /healthz, or of /readyz. False: one has failed. */
+/* Writes a line for each check of /healthz, or of /readyz if `ready` is set. Returns false if a check failed. */
 bool health_check(struct health *health, bool ready, struct metrics_text *text);
 
 #endif

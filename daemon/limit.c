@@ -1,4 +1,3 @@
-/* See limit.h. */
 #include "daemon/limit.h"
 
 #include "daemon/admission.h"
@@ -13,27 +12,27 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-/* The default limit. The rest is for the second copy of the state while a snapshot is installed, for what snapshots and dumps
- * keep of earlier states, for the log's cache and for the system. */
+/* The default store_max, as a percentage of the member's memory. The rest is for a second state while a snapshot is installed, for old
+ * states held by snapshots and dumps, for the log cache, and for the system. */
 #define DEFAULT_PERCENT 40u
 #define MIB (UINT64_C(1) << 20)
-/* What a member needs besides its store at the least: a quarter of its memory, or this much. */
+/* Besides its store, a member needs a quarter of its memory, but no more than REST_MAX. */
 #define REST_MAX (256 * MIB)
-#define THREADS_MAPPED (512 * MIB) /* address space of stacks and of their heaps, which LimitAS= counts */
-/* One turn can add its share of work and one transaction, whose values are also kept for watchers. */
+#define THREADS_MAPPED (512 * MIB) /* address space for the stacks and malloc arenas of threads, which LimitAS= counts */
+/* The most memory that one turn can add: one share of work plus one transaction, whose values are also kept for watchers. */
 #define TURN_GROWTH_MAX (2 * (uint64_t)KV_TOUCHED_SIZE_MAX + 16 * MIB)
 /* The store is packed when the free part of the heap has grown by this fraction of store_max. */
 #define PACK_PARTS 8u
-#define LOOK_EFFORT 4000u /* between two looks at the resident bytes */
+#define LOOK_EFFORT 4000u /* store effort between two readings of the resident memory */
 #define RELEASED_SIZE MIB
 #define RELEASED_AT_ONCE 4u
-#define PINS_US 900000u /* how soon a member that is idle looks at its pins again */
+#define PINS_US 900000u /* interval at which an idle member checks whether pins have expired */
 #define LOG_ENTRIES_AT_ONCE 256u
 #define NEARLY_FULL_PERCENT 90u
-/* The journal says that there is room again when there is this much: a store that stays at its limit must not fill the journal. */
+/* "store-has-room" is logged only below this percentage of the limit, so that a store near its limit does not flood the journal. */
 #define ROOM_AGAIN_PERCENT 95u
 
-/* Members whose endpoints name the same host share its memory. */
+/* Counts the members on this member's host, including itself, because they share the host's memory. */
 static unsigned count_neighbours(const struct config *config, const struct config_member *member)
 {
 	const char *colon = strrchr(member->peer, ':');
@@ -81,12 +80,13 @@ void limit_configure(struct limit *limit)
 	limit->store_max = config->store_max;
 	if (config->store_max == 0)
 		limit->store_max = service_memory(sharing, SERVICE_MEMORY_FAST) / 100u * DEFAULT_PERCENT;
-	/* An operator may know better who shares the host, but a store that is larger than all of its memory ends the process. */
+	/* A configured store_max overrides the estimate of this member's share. But the store must still fit into the host's total
+	 * memory. */
 	limit->bearable_bytes = min_u64(max_u64(limit->store_max, memory - min_u64(memory / 4, REST_MAX)),
 					service_memory(1, SERVICE_MEMORY_HARD) / 16 * 15);
 }
 
-/* All that the rest of the log can add to the store, as far as the log can be read. */
+/* Returns the most memory that the readable, unapplied entries of the log can add to the store. */
 static uint64_t expect_growth(struct limit *limit)
 {
 	struct raft_entry entries[LOG_ENTRIES_AT_ONCE];
@@ -125,7 +125,7 @@ void limit_judge_store(struct limit *limit)
 		stop_for_memory(limit, bytes, max_u64(service_memory_mapped(), bytes) + expect_growth(limit));
 }
 
-/* A running member that has no room for two states goes on with its old one, and tries again. */
+/* A running member that only lacks room for two states at once does not stop. It keeps its old state and retries the snapshot. */
 void limit_judge_snapshot(struct limit *limit)
 {
 	uint64_t bytes = kv_store_load_memory(limit->loader);
@@ -166,19 +166,20 @@ static void log_fullness(struct limit *limit)
 
 /* The heap --------------------------------------------------------------------------------------------- */
 
-/* The C library extends the heap by 132 KiB at a time, in pages of 4 KiB: a store of a million keys takes 2,500 system calls and 80,000 page
- * faults, which was a third of the time of loading it. A heap that has become large therefore grows by 16 MiB, and asks for huge pages. A
- * small one stays as it is: huge pages would double what an idle member takes. */
+/* glibc extends the heap by 132 KiB at a time, in pages of 4 KiB. For a million keys that meant 2,500 system calls and 80,000 page
+ * faults, a third of the loading time. So a heap larger than LARGE grows by 16 MiB and uses huge pages. A small heap does not, because
+ * huge pages would double an idle member's memory. */
 #define LARGE (8 * MIB) /* a member without data stays far below */
 #define STEP (16 * MIB)
 #define HUGE_PAGE (2 * MIB)
 #define KEPT (4 * MIB)
-/* Setting one of the allocator's limits ends that it adapts the others. Frames and values stay below this one; larger buffers go back to the system at once. */
+/* malloc's mmap threshold. It is set explicitly, because glibc stops adapting it once any other limit is set. Frames and values are
+ * smaller; larger buffers return to the kernel when freed. */
 #define MAPPED_MIN (2 * MIB)
 
 void limit_prepare_heap(void)
 {
-	/* Otherwise each frame of 128 KiB or more is mapped anew, and what a smaller one took at the end of a heap is given back when it is freed. */
+	/* By default glibc would mmap each frame of 128 KiB or more, and trim the heap after freeing a smaller frame. */
 	(void)mallopt(M_MMAP_THRESHOLD, (int)MAPPED_MIN);
 	(void)mallopt(M_TRIM_THRESHOLD, (int)KEPT);
 }
@@ -197,42 +198,42 @@ void limit_follow_heap(void)
 		heap_begin = end;
 	if (end - heap_begin < LARGE)
 		return;
-	if (large_until == 0) { /* these fail only for values out of range */
+	if (large_until == 0) { /* mallopt fails only for values out of range */
 		(void)mallopt(M_TOP_PAD, (int)STEP);
 		(void)mallopt(M_TRIM_THRESHOLD, (int)(2 * STEP));
 		large_until = heap_begin;
 	}
 	if (end < large_until)
-		large_until = end; /* the heap became smaller; it grows again from here */
+		large_until = end; /* the heap has shrunk, so future growth starts here */
 	uintptr_t from = (large_until + HUGE_PAGE - 1) / HUGE_PAGE * HUGE_PAGE;
 	if (from < end)
 		(void)madvise((void *)from, end - from,
-			      MADV_HUGEPAGE); /* a kernel without them goes on with small ones */
+			      MADV_HUGEPAGE); /* if this fails, the kernel keeps using small pages */
 	large_until = end;
 }
 
-/* Gives free pages back to the system. malloc_trim alone would take as long as the heap is large, so the large free blocks are first taken and
- * emptied, some in each turn. They are used up when the heap has to grow. False: it is done. */
+/* Returns free pages to the kernel, a few mebibytes per call. A single malloc_trim would block for too long on a large heap. So this
+ * allocates large free blocks and discards their pages, until malloc has to grow the heap. Returns false when finished. */
 static bool release_some(struct limit *limit)
 {
 	size_t page = (size_t)sysconf(_SC_PAGESIZE);
 	for (unsigned k = 0; k < RELEASED_AT_ONCE; k++) {
-		void **block = malloc(RELEASED_SIZE); /* for no client */
+		void **block = malloc(RELEASED_SIZE); /* not counted in the clients' account */
 		if (block == NULL || (uintptr_t)sbrk(0) > heap_end || (uintptr_t)block > heap_end) {
 			free(block);
 			free_released(limit);
-			(void)malloc_trim(0); /* says only whether it found something */
+			(void)malloc_trim(0); /* the result only says whether memory was released */
 			return false;
 		}
 		*block = limit->released;
 		limit->released = block;
 		uint8_t *from = (uint8_t *)block + (2 * page) - ((uintptr_t)block % page);
-		(void)madvise(from, RELEASED_SIZE - (2 * page), MADV_DONTNEED); /* else the pages stay */
+		(void)madvise(from, RELEASED_SIZE - (2 * page), MADV_DONTNEED); /* on failure the pages just stay resident */
 	}
 	return true;
 }
 
-/* What the process takes besides its store. */
+/* Returns the resident bytes outside the store, and sets *ret_taken to all resident bytes. */
 static uint64_t unused_bytes(const struct limit *limit, uint64_t *ret_taken)
 {
 	uint64_t resident = metrics_resident_bytes(), bytes = kv_store_memory(limit->member->store);
@@ -240,7 +241,7 @@ static uint64_t unused_bytes(const struct limit *limit, uint64_t *ret_taken)
 	return *ret_taken > bytes ? *ret_taken - bytes : 0;
 }
 
-/* True: more is to be done. */
+/* Returns true if work is left for the next turn. */
 static bool tend_heap(struct limit *limit)
 {
 	struct kv_store *store = limit->member->store;
@@ -254,12 +255,12 @@ static bool tend_heap(struct limit *limit)
 		limit->heap_work = release_some(limit) ? HEAP_RELEASES : HEAP_IDLE;
 		return true;
 	}
-	/* What a snapshot holds looks like free blocks, and cannot be moved. */
+	/* Do not pack while a snapshot holds an old state. Its memory would be mistaken for fragmentation, and cannot be moved. */
 	if (limit->member->status.snapshotting || limit->loader != NULL || kv_pins_any(&limit->pins))
 		return false;
 	if (limit->heap_work == HEAP_PACKS) {
 		if (!kv_store_pack(store, &limit->pack)) {
-			(void)unused_bytes(limit, &taken); /* only the whole counts here */
+			(void)unused_bytes(limit, &taken); /* only `taken` is needed here */
 			limit->heap_work = taken > limit->store_max / 4 * 5 ? HEAP_RELEASES : HEAP_IDLE;
 			limit->look_at_effort = 0;
 		}

@@ -1,6 +1,6 @@
 /*
- * The memory of the state: its limit, the other states that the process holds, and the heap. All members hold the same state, so without a
- * limit they would run out of memory together. The leader accepts only writes that fit (admission.h).
+ * Manages the store's memory: its limit, older states that the process still holds, and heap fragmentation. All members hold the same
+ * state, so without a limit they would run out of memory together. The leader accepts only writes that fit (admission.h).
  *
  * What this must not know: clients.
  */
@@ -15,33 +15,34 @@ struct limit {
 	struct member *member;
 	uint64_t store_max;
 	uint64_t bearable_bytes; /* the largest store that the host has memory for */
-	uint64_t checked_bytes;	 /* of the store when the host's memory was last looked at */
+	uint64_t checked_bytes;	 /* the store's size at the last check of the host's memory */
 	bool full_logged;
-	bool lacks_memory;		/* the process must stop, and the journal says how much memory it needs */
-	struct kv_pins pins;		/* states of dumps and backups under way */
+	bool lacks_memory;		/* the process must stop; the memory that it needs has been logged */
+	struct kv_pins pins;		/* states held for running dumps and backups */
 	struct kv_store_loader *loader; /* the state of a snapshot that is being loaded; NULL: none */
-	struct kv_garbage garbage;	/* states that are no longer needed */
+	struct kv_garbage garbage;	/* old states that wait to be freed */
 	enum { HEAP_IDLE, HEAP_PACKS, HEAP_RELEASES } heap_work;
 	struct kv_pack pack;
-	void *released;		 /* a list of blocks whose pages were given back */
-	uint64_t least_unused;	 /* resident bytes outside the store, since the last packing began */
+	void *released;		 /* linked list of allocated blocks whose pages were returned to the kernel */
+	uint64_t least_unused;	 /* minimum of the resident bytes outside the store since the last packing began */
 	uint64_t look_at_effort; /* kv_store_effort at which the resident bytes are read again */
 };
 
-/* Once, before there are threads. */
+/* Configures malloc. Call it once, before any thread starts. */
 void limit_prepare_heap(void);
-/* Call it often while the store grows. It is cheap unless the heap has grown. */
+/* Makes a large heap grow in big steps and use huge pages. Call it often while the store grows; it is cheap unless the heap has grown. */
 void limit_follow_heap(void);
 
 void limit_init(struct limit *limit, struct member *member);
 void limit_fini(struct limit *limit);
-/* Takes store_max from the configuration, or from the host's memory. */
+/* Sets store_max from the configuration, or else from the host's memory. */
 void limit_configure(struct limit *limit);
-/* Both may set lacks_memory: when the log has made the store too large for the host, and when the loader has ended with KV_LOAD_MEMORY. */
+/* These functions set lacks_memory if the store is too large for the host. Call limit_judge_store after applying entries, and
+ * limit_judge_snapshot after the loader fails with KV_LOAD_MEMORY. */
 void limit_judge_store(struct limit *limit);
 void limit_judge_snapshot(struct limit *limit);
 uint64_t limit_alarms(const struct limit *limit); /* bits of enum kv_alarm */
-/* Tells the journal of a full store. Frees a piece of the garbage, or packs a piece of the store if the heap has many holes. */
+/* Logs when the store becomes full or has room again. Frees some old states, or packs part of the store if the heap is fragmented. */
 uint64_t limit_tend(struct limit *limit);
 
 #endif

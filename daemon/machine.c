@@ -1,4 +1,3 @@
-/* See machine.h. */
 #include "daemon/machine.h"
 
 #include "daemon/base/assert.h"
@@ -8,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Whatever the entry at index is, the state before the first command at or behind a mark is the same everywhere. */
+/* Records the state hash at each multiple of KV_MARK_ENTRIES, so that members can be compared. The hash is taken before the first
+ * command at or after that index, where all members have the same state. */
 static void note_mark(struct machine *machine, uint64_t index)
 {
 	uint64_t mark = index / KV_MARK_ENTRIES * KV_MARK_ENTRIES;
@@ -18,7 +18,7 @@ static void note_mark(struct machine *machine, uint64_t index)
 	machine->mark_passed = mark;
 	kv_store_stats(machine->member->store, &stats);
 	if (stats.applied >= mark)
-		return; /* it was passed before this member was started */
+		return; /* the loaded state is already past this mark */
 	machine->mark_index = mark;
 	machine->mark_hash = kv_store_hash(machine->member->store);
 }
@@ -77,7 +77,7 @@ static void log_event(void *arg, const struct replicator_event *event)
 					.peer = event->peer};
 	(void)arg;
 	if (strcmp(event->name, "slow-turn") == 0)
-		return; /* advice for programmers: the store bounds the work of a turn */
+		return; /* this event is for users of the library; the store already bounds the work of a turn */
 	if (event->lasts)
 		service_log_lasting(event->level, event->name, &fields, "%s", event->text);
 	else
@@ -128,7 +128,7 @@ static size_t snapshot_read(void *arg, void *opaque, uint8_t *buf, size_t capaci
 	return kv_snapshot_stream_read(((struct taken_snapshot *)opaque)->stream, buf, capacity);
 }
 
-/* The snapshot must hold what was applied, and nothing from behind its entry. */
+/* Starts loading a snapshot. Its state must include all applied entries, and no entry after `index`. */
 static int restore_begin(void *arg, uint64_t index)
 {
 	struct machine *machine = arg;
@@ -143,7 +143,7 @@ static int restore_begin(void *arg, uint64_t index)
 	return 0;
 }
 
-/* The errno for a result of the loader. The journal says which rule the bytes break, and where. */
+/* Converts a result of the snapshot loader to 0 or a negative errno. Logs the reason and the offset of a failure. */
 static int check_loaded(struct limit *limit, int result)
 {
 	if (result == KV_LOAD_OK)
@@ -173,7 +173,7 @@ static int restore_end(void *arg, bool success)
 		kv_store_discard(machine->member->store, &limit->garbage);
 		machine->member->store = store;
 		machine->member->effort_before = kv_store_effort(store);
-		machine->mark_index = machine->mark_passed = 0; /* the state may have jumped over some */
+		machine->mark_index = machine->mark_passed = 0; /* the snapshot may have skipped marks */
 	}
 	return r;
 }

@@ -1,6 +1,6 @@
 /*
- * The store as the replicator's state machine: applies commands, writes and loads snapshots, and tells writes.h and reads.h the fate of
- * their tickets.
+ * Connects the store to the replicator as its state machine. Applies commands, writes and loads snapshots, and passes the outcomes of
+ * requests to writes.h and reads.h.
  */
 #ifndef RAFT_KV_DAEMON_MACHINE_H
 #define RAFT_KV_DAEMON_MACHINE_H
@@ -12,11 +12,11 @@ struct machine {
 	struct limit *limit;
 	struct writes *writes;
 	struct reads *reads;
-	uint64_t mark_index, mark_hash; /* see kv_member_status */
-	uint64_t mark_passed;		/* the last mark that was looked at */
+	uint64_t mark_index, mark_hash; /* the last index at which the state hash was recorded, and that hash (see kv_member_status) */
+	uint64_t mark_passed;		/* the last multiple of KV_MARK_ENTRIES that was checked */
 };
 
-/* Their argument is a struct machine. */
+/* The `arg` of these callbacks is a struct machine. */
 extern const struct replicator_machine machine_functions;
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * raftd: one member of the cluster as a service. Options, the event loop, signals and the orderly stop. Only this file knows all parts.
+ * The main file of raftd, which runs one member of the cluster. It handles options, the event loop, signals and the orderly shutdown.
+ * Only this file knows all parts of raftd.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
@@ -23,10 +24,10 @@ enum exit_code {
 	EXIT_CODE_IO = 74,
 	EXIT_CODE_CLUSTER = 76,
 	EXIT_CODE_CONFIG = 78,
-	EXIT_CODE_AGAIN = -1, /* not of the process: the start failed, and is tried again */
+	EXIT_CODE_AGAIN = -1, /* internal, never an exit status: the start failed and is retried */
 };
 
-/* After the last answers were handed to ZeroMQ it gets this long to send them. */
+/* Time that ZeroMQ gets to send the last replies before the process exits. */
 #define STOP_LINGER_US 50000u
 
 struct options {
@@ -38,7 +39,7 @@ struct options {
 
 enum server_event { ON_TERM, ON_INT, ON_HUP, ON_WATCHDOG, ON_REPLICATOR, ON_CLIENTS, ON_TURN, ON_STOP, N_EVENTS };
 
-/* A part knows only the parts above it. */
+/* Each part may use only the parts listed before it. */
 struct server {
 	struct member member;
 	struct manager manager;
@@ -56,7 +57,7 @@ struct server {
 
 	struct event_base *base;
 	struct event *events[N_EVENTS];
-	bool clients_ready; /* their transport may have frames */
+	bool clients_ready; /* the clients' transport may have frames to receive */
 	int exit_code;
 };
 
@@ -74,8 +75,8 @@ static void server_stop_now(struct server *server, int exit_code)
 	event_base_loopbreak(server->base);
 }
 
-/* The replicator cannot go on. Damage that is found now is healed by the next start, so that one is wanted; divergence is
- * not. */
+/* Logs a fatal error of the replicator and stops the loop. A damaged log gets an exit code that systemd restarts, because the next start
+ * repairs the log. Diverged state gets a code that systemd does not restart. */
 static void server_stop_for(struct server *server, int why)
 {
 	int exit_code = EXIT_CODE_IO;
@@ -93,7 +94,7 @@ static void server_stop_for(struct server *server, int why)
 			"data directory of this member away and start it: it copies the data from them");
 		exit_code = EXIT_CODE_DAMAGED;
 		break;
-	case REPLICATOR_E_LEVEL: /* and the replicator has said which */
+	case REPLICATOR_E_LEVEL: /* the replicator has already logged the required level */
 		service_log(2, "stopped", "stopped: the cluster needs a newer version of raftd");
 		exit_code = EXIT_CODE_CONFIG;
 		break;
@@ -157,8 +158,8 @@ static uint64_t server_turn(struct server *server)
 	return server->clients_ready ? 0 : wait_us;
 }
 
-/* The next turn comes by a timer even when it is due at once. libevent runs active events before it looks at anything else, so clients
- * that always have something waiting would keep it from signals and from the watchdog. */
+/* Runs one turn, and schedules the next with a timer even if it is due at once. libevent runs active events before it polls, so with
+ * event_active busy clients would starve signals and the watchdog. */
 static void server_work(struct server *server)
 {
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC);
@@ -175,7 +176,7 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 	server_work(arg);
 }
 
-/* Several descriptors may be readable at once. The turn comes after them, before the loop waits again. */
+/* Schedules a turn instead of running it, so that one turn serves all descriptors that are readable. */
 static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
 	struct server *server = arg;
@@ -195,7 +196,7 @@ static void on_terminate(evutil_socket_t fd, short what, void *arg)
 	member->hands_over |= hands_over;
 	if (hands_over)
 		event_active(server->events[ON_TURN], what, 0);
-	/* A hand-over that does not happen in two election timeouts will not happen. */
+	/* Give up the leadership transfer after two election timeouts. */
 	server_arm(server, ON_STOP, hands_over ? (uint64_t)member->config->election_timeout_max_ms * 2000u : 0);
 }
 
@@ -218,7 +219,7 @@ static void on_reload(evutil_socket_t fd, short what, void *arg)
 	char text[RELOAD_TEXT_SIZE];
 	(void)fd;
 	(void)what;
-	(void)reload_now(&((struct server *)arg)->reload, text); /* the journal has the text */
+	(void)reload_now(&((struct server *)arg)->reload, text); /* reload_now has already logged the text */
 }
 
 /* Life ------------------------------------------------------------------------------------------------ */
@@ -253,7 +254,7 @@ static int server_add_events(struct server *server)
 	return 0;
 }
 
-/* Shows each part the parts that it uses. False: no memory. */
+/* Initialises the parts and gives each pointers to the parts that it uses. Returns false if out of memory. */
 static bool server_join_parts(struct server *server)
 {
 	struct member *member = &server->member;
@@ -313,7 +314,7 @@ static int exit_code_from_result(int r)
 	}
 }
 
-/* Tells the journal why the start has failed, and returns the exit code. */
+/* Logs why the start failed, and returns the exit code. */
 static int fail_start(struct wait *wait, const char *event, int result, char *message)
 {
 	char *rest = NULL;
@@ -326,7 +327,7 @@ static int fail_start(struct wait *wait, const char *event, int result, char *me
 	return exit_code_from_result(result);
 }
 
-/* Returns an exit code. What is cheap comes first: all of it is done again when one thing is missing. */
+/* Opens all parts, and returns an exit code. Cheap steps come first, because all steps are repeated if one fails. */
 static int server_open(struct server *server, struct wait *wait)
 {
 	static const int n_priorities = 2;
@@ -340,7 +341,8 @@ static int server_open(struct server *server, struct wait *wait)
 		return EXIT_CODE_AGAIN;
 	}
 	int r = access_check_endpoints(&server->access, message);
-	wait->attempt_us = clock_us(CLOCK_MONOTONIC); /* a slow resolver is no reason to try less often */
+	/* time spent in a slow resolver must not lengthen the pause before the next attempt */
+	wait->attempt_us = clock_us(CLOCK_MONOTONIC);
 	if (r != 0)
 		return fail_start(wait, "bind-failed", r, message);
 	server->manager.is_loopback_only = server->access.loopback_host[0] != '\0';
@@ -351,7 +353,8 @@ static int server_open(struct server *server, struct wait *wait)
 	if (r != 0)
 		return fail_start(wait, "start-failed", r, message);
 	member_refresh(member);
-	raft_assert(member->status.cluster == kv_cluster_id(member->config->cluster_name)); /* what clients call it */
+	/* clients derive the cluster's id from its name */
+	raft_assert(member->status.cluster == kv_cluster_id(member->config->cluster_name));
 	r = access_open(&server->access, message);
 	if (r != 0)
 		return fail_start(wait, "bind-failed", r, message);
@@ -389,7 +392,8 @@ static void server_loop(struct server *server, struct wait *wait)
 			   (unsigned long long)member->own->id, member->config->cluster_name);
 	service_notify_ready();
 	server_work(server);
-	/* A loopbreak before the loop has begun is forgotten. Ends by loopbreak only: signals are always pending. */
+	/* libevent ignores a loopbreak that came before the loop started, so check for a failed first turn. Only a loopbreak ends the
+	 * loop, because the signal events are always pending. */
 	if (server->exit_code == EXIT_CODE_OK)
 		(void)event_base_dispatch(server->base);
 }
@@ -426,7 +430,7 @@ static void print_usage(FILE *out)
 	      out);
 }
 
-/* Returns -1 to go on, otherwise the exit code. */
+/* Returns -1 if the program should continue, otherwise its exit code. */
 static int parse_options(int argc, char **argv, struct options *options)
 {
 	static const struct option longs[] = {{"config", required_argument, NULL, 'c'},
@@ -516,7 +520,8 @@ static void note_mistake(void *arg, const char *line)
 	first->noted = true;
 }
 
-/* While a start waits, the file may be corrected, and be half written when it is read. */
+/* Reads raft.conf again between start attempts. A mistake is not fatal here, because an operator may be in the middle of editing the
+ * file. */
 static bool read_config_again(const struct options *options, struct config *config, struct wait *wait,
 			      const struct config_member **ret_member)
 {
@@ -575,7 +580,7 @@ int main(int argc, char **argv)
 	limit_prepare_heap();
 	(void)signal(SIGPIPE, SIG_IGN); /* cannot fail for these signals */
 	(void)signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and is reported */
-	(void)signal(SIGHUP, SIG_IGN);	/* until there is something to reload */
+	(void)signal(SIGHUP, SIG_IGN);	/* ignored until the event loop can handle a reload */
 	struct config *config = calloc(1, sizeof *config);
 	if (config == NULL)
 		return EXIT_CODE_IO;

@@ -1,4 +1,3 @@
-/* See manager.h. */
 #include "daemon/manager.h"
 
 #include "daemon/base/clock.h"
@@ -8,21 +7,22 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Between attempts, and this many times as long as the last one took: one that reads a large directory is repeated less often. */
+/* The pause between start attempts is PAUSE_PER_ATTEMPT times the last attempt's duration, from PAUSE_US to PAUSE_US_MAX. So an attempt
+ * that reads a large directory is repeated less often. */
 #define PAUSE_US 1000000u
 #define PAUSE_PER_ATTEMPT 4u
 #define PAUSE_US_MAX 60000000u
-/* The service manager gets a sign of life this often, and this much more time. */
+/* While a start waits, systemd's start timeout is extended by EXTEND_US every TICK_US. */
 #define TICK_US 1000000u
 #define EXTEND_US 30000000u
-/* `systemctl start`, and at boot whatever comes after this unit, waits no longer. From then on the unit counts as started. */
+/* A start that has waited this long reports READY=1 anyway, so that `systemctl start` and later units at boot are not blocked. */
 #define RELEASE_US 10000000u
-#define START_EXTEND_US 60000000u /* a start that reads the log gets this much more time, again and again */
-/* Commit indexes and answering members change all the time; roles are told at once. */
+#define START_EXTEND_US 60000000u /* systemd's start timeout is repeatedly extended by this much while the log is read */
+/* Minimum interval between status lines, because the commit index changes constantly. A new role or leader is reported at once. */
 #define STATUS_INTERVAL_US 1000000u
 /* An election takes well below a second, so five seconds without a leader need an operator. */
 #define NO_LEADER_US 5000000u
-/* A write that takes five seconds is stuck: that is far above any sync of a disk that works. */
+/* A disk write that takes five seconds counts as stuck, because a working disk syncs far faster. */
 #define DISK_ALIVE_US 5000000u
 
 /* Starting --------------------------------------------------------------------------------------------- */
@@ -37,7 +37,7 @@ void wait_note(struct wait *wait, const char *event, const char *format, ...)
 	char reason[sizeof wait->reason];
 	va_list args;
 	va_start(args, format);
-	(void)vsnprintf(reason, sizeof reason, format, args); /* cut when too long */
+	(void)vsnprintf(reason, sizeof reason, format, args); /* truncation is acceptable */
 	va_end(args);
 	if (strcmp(wait->reason, reason) == 0)
 		return;
@@ -59,7 +59,8 @@ static void tell_manager(struct wait *wait, uint64_t now)
 	wait->released = true;
 }
 
-/* True: one of the signals came within that time. Otherwise they end the process by default, which PID 1 of a container ignores. */
+/* Returns true if one of the signals arrived during the sleep. They are awaited explicitly, because PID 1 of a container ignores signals
+ * without a handler. */
 static bool sleep_or_signal(const sigset_t *signals, uint64_t us)
 {
 	struct timespec pause = {.tv_sec = (time_t)(us / 1000000u), .tv_nsec = (long)(us % 1000000u * 1000u)};
@@ -111,14 +112,14 @@ void manager_tell_progress(uint64_t read_bytes, uint64_t bytes_max)
 		return;
 	told_us = now;
 	service_notify_extend_us(START_EXTEND_US);
-	service_watchdog_ping(); /* the unit counts as started already when this start had to wait */
+	service_watchdog_ping(); /* needed if the start had to wait, because the unit then already counts as started */
 	service_notify_status("reading the log: %llu of at most %llu MiB", (unsigned long long)(read_bytes / mib),
 			      (unsigned long long)(bytes_max / mib));
 }
 
 /* The status line -------------------------------------------------------------------------------------- */
 
-/* Voters that answer this leader, or are connected to one that is none; itself included. */
+/* Counts this member and the voters that it reaches. A leader counts voters that answer, and other members count connected voters. */
 static unsigned count_answering(const struct manager *manager)
 {
 	const struct replicator_status *status = &manager->member->status;
@@ -163,7 +164,7 @@ static void write_status(const struct manager *manager, const struct manager_tol
 			quorum, loopback, notice);
 }
 
-/* One line a second at most, and none while nothing changes. */
+/* Sends the status line when it has changed, at most once a second unless the role or the leader has changed. */
 static uint64_t tell_status(struct manager *manager)
 {
 	const struct replicator_status *status = &manager->member->status;
@@ -202,7 +203,7 @@ static void tell_late_votes(uint64_t late_us, const struct service_fields *field
 		NO_LEADER_US / 1000000u, (unsigned long long)(late_us / 1000u), advice);
 }
 
-/* Long without a leader: once, with what is missing. */
+/* Logs one warning, with the likely cause, when there has been no leader for NO_LEADER_US. */
 static void watch_leader(struct manager *manager)
 {
 	const struct replicator_status *status = &manager->member->status;
@@ -258,7 +259,7 @@ void manager_feed_watchdog(struct manager *manager)
 
 uint64_t manager_tend(struct manager *manager)
 {
-	if (manager->watchdog_withheld) /* it is fed as soon as the disk answers, because the next ping may be too late */
+	if (manager->watchdog_withheld) /* ping as soon as the disk recovers, because the next regular ping may be too late */
 		manager_feed_watchdog(manager);
 	watch_leader(manager);
 	return tell_status(manager);

@@ -1,5 +1,5 @@
 /*
- * What systemd is told: a start that waits or takes long, the status line, and that the loop turns.
+ * Reports to systemd: the progress of a slow or waiting start, the status line, and watchdog pings.
  *
  * What this must not know: clients, how a member is started.
  */
@@ -8,44 +8,44 @@
 
 #include "daemon/member.h"
 
-/* A start that cannot go on now but may later: the host's address or name comes late, a port or the data directory is still in use, the disk
- * is full. raftd waits and tries again, or systemd would give the member up after some starts in a row. */
+/* The state of a start that failed but may succeed later, because an address, a name, a port, the data directory or disk space is
+ * missing. raftd retries by itself, because systemd gives up after several failed starts in a row. */
 struct wait {
-	uint64_t since_us;   /* 0: nothing was waited for */
+	uint64_t since_us;   /* when the first failed attempt began; 0: none has failed */
 	uint64_t attempt_us; /* when the last attempt began */
 	bool released;	     /* systemd was told not to wait for this start any longer */
 	char reason[512];
 };
 
-/* Whether a start may succeed later, by a result of replicator_new or a negative errno. */
+/* Returns true if a start may succeed later. `result` comes from replicator_new, or is a negative errno. */
 bool wait_may_help(int result);
-/* Puts what is missing into the status line and the journal, unless it is the same as last time. */
+/* Writes the reason for a failed start to the status line and the journal, unless the reason is unchanged. */
 void wait_note(struct wait *wait, const char *event, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* After an attempt that failed: returns when the next one is due. False: SIGTERM or SIGINT came, the process is to end. */
+/* Sleeps until the next start attempt is due. Returns false if SIGTERM or SIGINT arrived, and the process must exit. */
 bool wait_for_next_attempt(struct wait *wait);
-/* The start has succeeded. */
+/* Call it when the start has succeeded. Logs how long the start had to wait. */
 void wait_end(struct wait *wait);
 
-/* While the log is read at the start. */
+/* Reports progress to systemd while the log is read at startup. */
 void manager_tell_progress(uint64_t read_bytes, uint64_t bytes_max);
 
 struct manager {
 	const struct member *member;
 	bool is_loopback_only; /* other hosts cannot reach this member */
-	/* What the status line was made of. It is compared as bytes, so it has no padding. */
+	/* The values in the last status line. The struct is compared with memcmp, so it must have no padding. */
 	struct manager_told {
 		uint32_t role, blank, n_voters, n_answering;
 		uint64_t leader, term, commit, missing, duplicate, former;
-		uint64_t at_us; /* 0: never */
+		uint64_t at_us; /* when the line was sent; 0: never */
 	} told;
 	uint64_t leaderless_since_us; /* 0: there is a leader */
 	bool leaderless_logged;
 	bool watchdog_withheld;
 };
 
-/* Keeps the status line true, and tells the journal of a long time without a leader. */
+/* Updates the status line, and logs a warning after a long time without a leader. */
 uint64_t manager_tend(struct manager *manager);
-/* Pings the watchdog, but only while the disk answers. */
+/* Pings systemd's watchdog, unless a disk write is stuck. */
 void manager_feed_watchdog(struct manager *manager);
 
 #endif

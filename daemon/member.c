@@ -1,9 +1,8 @@
-/* See member.h. */
 #include "daemon/member.h"
 
-/* The leader adds a new directory to the membership first, and makes it a voter when it has caught up. So a voter has the data, and any
- * other member has them when it has applied the entry that names its directory. After a start the log has to be applied first. Later the
- * member may be late, but nothing is missing. */
+/* The leader first adds a new data directory to the membership, and promotes the member once it has caught up. So a voter has the data.
+ * Any other member has the data once it has applied the entry that names its directory. After a start, the log must be applied first.
+ * The result then stays true, because the member can only lag. */
 bool member_has_data(struct member *member)
 {
 	const struct replicator_status *status = &member->status;

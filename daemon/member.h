@@ -1,5 +1,6 @@
 /*
- * What all parts of raftd work on: the configuration, the replicator, the store, and the work of the present turn of the loop.
+ * The state that all parts of raftd share: the configuration, the replicator, the store, and the work done in the current turn of the
+ * event loop.
  */
 #ifndef RAFT_KV_DAEMON_MEMBER_H
 #define RAFT_KV_DAEMON_MEMBER_H
@@ -10,12 +11,14 @@
 #include "daemon/service/service.h"
 #include "kv/store/store.h"
 
-/* A turn has five shares of work, in the units of kv_store_effort: taking frames, applying, waking watchers, answering reads, and tending
- * the heap. A part stops after the request that has spent its share, and goes on in the next turn. */
+/* Each activity may do this much work in one turn of the event loop, in units of kv_store_effort. The activities are receiving frames,
+ * applying entries, waking watchers, answering reads, and maintaining the heap. An activity stops after the request that reaches its
+ * share, and continues in the next turn. */
 #define WORK_SHARE 1000U
-#define WORK_BYTES 1024U /* bytes of frames and answers that are one unit: they are copied and hashed several times */
+#define WORK_BYTES 1024U /* bytes of frames and replies that count as one unit of work; they are copied and hashed several times */
 
-/* Each part has a function *_tend, which is called once a turn. It returns the microseconds until it needs another turn, or this. */
+/* The *_tend functions run once per turn of the event loop. They return the microseconds until they must run again, or NO_TURN if they
+ * need no timer. */
 #define NO_TURN UINT64_MAX
 
 struct member {
@@ -24,11 +27,11 @@ struct member {
 	const struct config_member *own;
 	uint64_t started_ms;
 	struct replicator *replicator;
-	struct replicator_status status; /* as of member_refresh: once a turn, and for operators */
-	struct kv_store *store;		 /* a snapshot replaces it */
-	bool has_data;			 /* as of member_has_data */
-	bool hands_over;		 /* the process stops as soon as another member leads */
-	uint64_t work;			 /* of this turn, besides the store's effort */
+	struct replicator_status status; /* updated by member_refresh, once per turn and for operators' requests */
+	struct kv_store *store;		 /* replaced when a snapshot is installed */
+	bool has_data;			 /* cached result of member_has_data */
+	bool hands_over;		 /* the process is stopping, and exits once it no longer leads */
+	uint64_t work;			 /* work done in this turn, in addition to the store's effort */
 	uint64_t effort_before;		 /* kv_store_effort when the turn began */
 };
 
@@ -47,7 +50,7 @@ static inline bool member_serves_as_leader(const struct member *member)
 	return member->status.role == RAFT_LEADER && !member->status.former;
 }
 
-/* The number of members by the log, or by raft.conf while there is no cluster. */
+/* Returns the number of members according to the log, or to raft.conf before the cluster is founded. */
 static inline unsigned member_count(const struct member *member)
 {
 	return member->status.blank ? member->config->n_members : member->status.n_peers + 1;
@@ -61,7 +64,8 @@ static inline struct service_fields member_log_fields(const struct member *membe
 				       .index = member->status.commit};
 }
 
-/* False: this member began with an empty directory and has not received the cluster's data yet. Its store answers nothing. */
+/* Returns false if this member began with an empty directory and has not received the cluster's data yet. Its store must then answer no
+ * reads. */
 bool member_has_data(struct member *member);
 
 #endif

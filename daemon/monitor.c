@@ -117,7 +117,7 @@ static void peer_sample(const struct view *view, uint64_t peer, uint64_t value)
 	labelled(view, "peer", id, value);
 }
 
-/* A family with one sample for each other member. `value` may use `peer` and `more`, what is known about it. */
+/* Renders a metric with one sample for each other member. The expression `value` may use the variables `peer` and `more`. */
 #define PEERS(type, name, help, value)                                                                                 \
 	do {                                                                                                           \
 		begin(view, METRICS_##type, name, help);                                                               \
@@ -140,7 +140,7 @@ static void render_peers(const struct view *view)
 	       view->more.window_bytes_max);
 }
 
-/* Only a leader knows these: the other members leave the families out. */
+/* Renders the metrics that only a leader knows. */
 static void render_followers(const struct view *view)
 {
 	uint64_t last = view->status->last_index;
@@ -363,7 +363,7 @@ static void describe_peer(const struct replicator_status *status, struct page_me
 		member->lag = status->last_index > peer->match ? status->last_index - peer->match : 0;
 }
 
-/* Those of the cluster; before there is one, those of the file. */
+/* Lists the cluster's members, or the members in raft.conf before the cluster is founded. */
 static unsigned list_members(const struct health *health, struct replicator_membership *membership,
 			     struct page_member members[RAFT_MEMBERS_MAX])
 {
@@ -378,7 +378,7 @@ static unsigned list_members(const struct health *health, struct replicator_memb
 	return n;
 }
 
-/* All about this member, and what it knows of the others. */
+/* Writes the data for the browser page: this member's full status, and what it knows about the other members. */
 static bool write_state(void *arg, struct metrics_text *text)
 {
 	struct health *health = ((const struct monitor *)arg)->health;

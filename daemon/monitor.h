@@ -1,5 +1,6 @@
 /*
- * The member's HTTP endpoint: metrics for Prometheus, health checks, and the page for browsers. Nothing is rendered before somebody asks.
+ * The member's HTTP endpoint: metrics for Prometheus, health checks, and the page for browsers. All of them are rendered only on
+ * request.
  */
 #ifndef RAFT_KV_DAEMON_MONITOR_H
 #define RAFT_KV_DAEMON_MONITOR_H
@@ -9,11 +10,11 @@
 
 struct monitor {
 	struct health *health;
-	struct metrics_endpoint *endpoint; /* NULL: not served */
-	struct event *retry;		   /* the next attempt to open it */
+	struct metrics_endpoint *endpoint; /* NULL: the endpoint is not open */
+	struct event *retry;		   /* timer for the next attempt to open the endpoint */
 };
 
-/* Serves where the configuration wants it. An address that cannot be used is tried every second. 0 or -ENOMEM. */
+/* Opens the endpoint if metrics_listen is set. If the address cannot be bound, retries every second. Returns 0 or -ENOMEM. */
 int monitor_open(struct monitor *monitor, struct health *health, struct event_base *base);
 void monitor_close(struct monitor *monitor);
 

@@ -1,4 +1,3 @@
-/* See reads.h. */
 #include "daemon/reads.h"
 
 #include "daemon/base/assert.h"
@@ -10,7 +9,7 @@
 
 _Static_assert(KV_WATCH_DATA_SIZE_MAX <= CLIENTS_PAGE_SIZE && KV_RANGE_DATA_SIZE_MAX <= CLIENTS_PAGE_SIZE, "pages fit");
 
-/* One read of a frame. In the items of a batch its bytes follow. */
+/* One read of a frame. In batch.items, each read_item is followed by its bytes. */
 struct read_item {
 	uint64_t id;
 	const uint8_t *bytes; /* the key, steps, or the whole body of a range or watch */
@@ -19,12 +18,12 @@ struct read_item {
 };
 
 struct batch {
-	uint64_t ticket; /* 0: stale */
-	uint64_t after;	 /* it is answered when the writes with lower tickets than this are finished */
+	uint64_t ticket; /* 0: the reads are stale reads, and need no confirmation */
+	uint64_t after;	 /* the batch waits until all writes with a lower ticket have finished */
 	struct client *client;
-	uint32_t n;	/* reads that are left */
-	size_t next;	/* where the first of them begins in items */
-	uint8_t *items; /* in the account */
+	uint32_t n;	/* number of unanswered reads */
+	size_t next;	/* offset in `items` of the first unanswered read */
+	uint8_t *items; /* allocated from the account */
 };
 
 void reads_init(struct reads *reads, struct member *member, struct clients *clients, const struct writes *writes)
@@ -83,7 +82,7 @@ static void answer_waiting_watch(void *arg, uint64_t connection, uint64_t id, co
 	struct reads *reads = arg;
 	struct client *client = clients_find(reads->clients, connection);
 	if (client == NULL)
-		return; /* too many wait for other answers, and this client asks again */
+		return; /* all client slots are in use; the client will repeat its request */
 	if (size == 0)
 		client_answer_result(client, id, REPLICATOR_E_NOT_LEADER);
 	else
@@ -94,7 +93,7 @@ static void answer_waiting_watch(void *arg, uint64_t connection, uint64_t id, co
 						      .size = (uint32_t)size});
 }
 
-/* True: more is to be done. */
+/* Returns true if work is left for the next turn. */
 static bool wake_watchers(struct reads *reads)
 {
 	struct changes_source source = changes_source(reads->member);
@@ -104,7 +103,7 @@ static bool wake_watchers(struct reads *reads)
 	return false;
 }
 
-/* Answers. The requests were checked when they came ----------------------------------------------------- */
+/* Replies to validated requests ------------------------------------------------------------------------- */
 
 static struct kv_answer_body read_key(const struct member *member, const struct read_item *item)
 {
@@ -159,13 +158,13 @@ static void answer_item(struct member *member, struct client *client, const stru
 				       : item->type == KV_REQUEST_RANGE ? read_range(member, item)
 									: read_changes(member, item);
 	client_answer(client, item->id, answer);
-	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size; /* changes.c counts its pages */
+	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size; /* changes.c has already counted the work for a watch's page */
 	member->work += 1 + (item->size + unpaid) / WORK_BYTES;
 }
 
 /* Batches ---------------------------------------------------------------------------------------------- */
 
-/* Returns the read at offset *at of the batch's items, and moves *at behind it. */
+/* Returns the read at offset *at of the batch's items, and advances *at to the next read. */
 static struct read_item batch_item(const struct batch *batch, size_t *at)
 {
 	struct read_item item;
@@ -175,7 +174,7 @@ static struct read_item batch_item(const struct batch *batch, size_t *at)
 	return item;
 }
 
-/* Tells the store the keys of the batch's next gets. */
+/* Lets the store prefetch the keys of the batch's next gets. */
 static void expect_keys(const struct kv_store *store, const struct batch *batch)
 {
 	struct kv_expected keys[KV_EXPECTED_MAX];
@@ -209,7 +208,7 @@ static void refuse_batch(struct reads *reads, struct batch *batch, int why)
 	free_items(reads, batch);
 }
 
-/* Answers reads of the batch until they are all answered, its client has no room, or the turn's work has reached work_end. */
+/* Answers reads until the batch is empty, the client has no room for replies, or the turn's work reaches work_end. */
 static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work_end)
 {
 	uint64_t *answered = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
@@ -226,8 +225,8 @@ static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work
 		free_items(reads, batch);
 }
 
-/* The batches of a client are answered in their order. A client that has spent the share of a turn is passed over until all others have had
- * theirs. True: the share is spent. */
+/* Answers ready batches in order. A client that has used up a turn's share of work is skipped until the next round. Returns true if
+ * work_end was reached. */
 static bool answer_round(struct reads *reads, uint64_t work_end, bool *ret_passed_over)
 {
 	for (size_t k = 0; k < reads->ready.count; k++) {
@@ -253,9 +252,9 @@ static void answer_ready(struct reads *reads)
 	bool passed_over = false;
 	if (!answer_round(reads, work_end, &passed_over) && passed_over) {
 		reads->round++;
-		(void)answer_round(reads, work_end, &passed_over); /* what is left stays ready */
+		(void)answer_round(reads, work_end, &passed_over); /* unanswered batches stay in the queue */
 	}
-	size_t kept = 0; /* answered batches may stand behind those of a client that does not read */
+	size_t kept = 0; /* compact the queue, because finished batches may follow the batch of a blocked client */
 	for (size_t k = 0; k < reads->ready.count; k++) {
 		const struct batch *batch = pending_at(&reads->ready, k);
 		if (batch->n > 0)
@@ -268,7 +267,7 @@ void reads_tend(struct reads *reads)
 {
 	const struct batch *batch;
 	reads->more_to_wake = reads->watches.n > 0 && wake_watchers(reads);
-	/* Without memory a batch stays where it is, until a later turn. */
+	/* If pending_push runs out of memory, the batch stays in the ordered queue until a later turn. */
 	while ((batch = pending_front(&reads->ordered)) != NULL && batch->after <= reads->writes->first_ticket &&
 	       pending_push(&reads->ready, batch) == 0)
 		pending_pop(&reads->ordered);
@@ -291,14 +290,14 @@ void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
 	struct batch batch = *front;
 	pending_pop(&reads->unconfirmed);
 	if (result == 0 && pending_push(batch.after != 0 ? &reads->ordered : &reads->ready, &batch) != 0)
-		result = REPLICATOR_E_LOST; /* no memory: the client asks again */
+		result = REPLICATOR_E_LOST; /* out of memory; this result makes the client retry */
 	if (result != 0)
 		refuse_batch(reads, &batch, result);
 }
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-/* The kind of the read. READ_KINDS: this is no read, a malformed one, or a watch that waits. */
+/* Decodes a read and returns its kind. Returns READ_KINDS for another type of request, a malformed read, or a watch that waits. */
 static enum read_kind decode_read(const struct member *member, const struct kv_frame_item *item,
 				  struct read_item *ret_read)
 {
@@ -314,7 +313,7 @@ static enum read_kind decode_read(const struct member *member, const struct kv_f
 		valid = kv_watch_decode(item->body, item->size, &watch) && (watch.flags & KV_WATCH_WAIT) == 0;
 		flags = valid ? watch.flags : 0;
 	} else if (member->status.level < KV_READ_LEVEL) {
-		/* Older members know only gets. All refuse the others until no such member is left. */
+		/* Members of older versions support only gets, so other reads are refused until the feature level has risen. */
 	} else if (item->type == KV_REQUEST_READ) {
 		valid = kv_read_decode(item->body, item->size, &flags, &ret_read->bytes, &ret_read->size) &&
 			kv_steps_valid(ret_read->bytes, ret_read->size) &&
@@ -345,8 +344,8 @@ void reads_take(struct reads *reads, struct client *client, const struct kv_fram
 	}
 }
 
-/* Copies the frame's reads of one kind, because the frame does not outlive this turn. Those that follow a reload of the keys in the same
- * frame were refused. NULL: the account has no room for the copy, and the client was told so. */
+/* Copies the frame's reads of one kind, because the frame is freed after this turn. Only the counted reads are copied, because a key
+ * reload in the same frame may have refused later reads. If the account is full, answers "busy" and returns NULL. */
 static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv_frame_reader reader,
 			   enum read_kind kind)
 {
@@ -371,7 +370,7 @@ static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv
 	return items;
 }
 
-/* Hands the batch to the replicator. A stale one may be answered at once. */
+/* Asks the replicator to confirm the batch. A batch of stale reads becomes ready at once. */
 static int start_batch(struct reads *reads, struct batch *batch, bool stale)
 {
 	if (reads->waiting > CLIENTS_WAITING_MAX)

@@ -1,7 +1,7 @@
 /*
- * Reads, from the request to the answer: gets, transactions that write nothing, ranges, and changes of watched keys (changes.h). The reads of
- * a frame wait together until the replicator has confirmed them. They are answered in pieces, so that no turn gets too long and no slow client
- * holds up the others.
+ * Handles reads from request to reply: gets, read-only transactions, ranges, and changes of watched keys (changes.h). The reads of a
+ * frame form a batch, which waits until the replicator confirms it. A batch is answered over several turns if necessary, so that turns
+ * stay short and a slow client delays no other client.
  */
 #ifndef RAFT_KV_DAEMON_READS_H
 #define RAFT_KV_DAEMON_READS_H
@@ -9,41 +9,42 @@
 #include "daemon/changes.h"
 #include "daemon/writes.h"
 
-/* The reads of a frame make one batch of each kind. */
+/* The reads of a frame are split into one batch for each kind. */
 enum read_kind { READ_LINEARIZABLE, READ_ORDERED /* KV_GET_ORDERED */, READ_STALE, READ_KINDS };
 
 struct reads {
 	struct member *member;
 	struct clients *clients;
 	const struct writes *writes;
-	/* Batches wait for the replicator, then for the writes before them if they are ordered, then for their turn. */
+	/* Queues of batches. A batch waits for the replicator's confirmation, then for earlier writes if it is ordered, and then to be
+	 * answered. */
 	struct pending_queue unconfirmed, ordered, ready;
 	uint64_t next_ticket;
 	uint64_t waiting;	      /* reads in all batches */
-	uint64_t round;		      /* in a round, each client may spend the share of one turn */
+	uint64_t round;		      /* number of the current round; each client may use one turn's share of work per round */
 	struct changes_waits watches; /* requests that wait for a change */
 	bool more_to_wake;
 	uint64_t outcomes[KV_ANSWERS], stale_answers;
 	struct timing timing;
 	struct read_count {
 		uint32_t n;
-		size_t size; /* of their copies */
+		size_t size; /* bytes needed to copy these reads */
 	} frame[READ_KINDS];
 };
 
 void reads_init(struct reads *reads, struct member *member, struct clients *clients, const struct writes *writes);
 void reads_fini(struct reads *reads);
 
-/* Takes KV_REQUEST_GET, _READ, _RANGE or _WATCH. */
+/* Accepts a KV_REQUEST_GET, _READ, _RANGE or _WATCH. Reads are only counted here, and reads_end_frame starts them. */
 void reads_take(struct reads *reads, struct client *client, const struct kv_frame_item *item);
-/* Starts the reads that were taken. reader stands at the frame's first item. */
+/* Starts the reads of the current frame. `reader` must point at the frame's first item. */
 void reads_end_frame(struct reads *reads, struct client *client, const struct kv_frame_reader *reader);
-/* Every ticket ends here. result: 0, or why the replicator cannot confirm the reads. */
+/* Called exactly once for each batch's ticket. `result` is 0, or the reason why the replicator cannot confirm the reads. */
 void reads_confirmed(struct reads *reads, uint64_t ticket, int result);
 
-/* Wakes watchers and answers reads, a share of work each. */
+/* Wakes watchers and answers reads. Each of the two activities does at most one share of work. */
 void reads_tend(struct reads *reads);
-/* When reads_tend needs the next turn. Ask after clients_tend, which may give clients room again. */
+/* Returns the microseconds until reads_tend must run again. Call it after clients_tend, which may free room for replies. */
 uint64_t reads_wait_us(const struct reads *reads);
 
 #endif

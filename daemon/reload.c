@@ -1,4 +1,3 @@
-/* See reload.h. */
 #include "daemon/reload.h"
 
 #include "daemon/base/clock.h"
@@ -9,23 +8,23 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Keys that a running member takes over. Of all others it only says that they have changed. */
+/* Settings that a running member can change. Changes of other settings are only reported. */
 static const char *const reloadable[] = {"[raft] log_level", "[raft] snapshot_log_size", "[raft] snapshot_log_percent",
 					 "[raft] store_max", "[raft] feature_level_max"};
 
-/* What a reload has found. */
+/* The messages that a reload collects. */
 struct report {
 	const struct member *member;
-	char *text; /* for whoever asked */
+	char *text; /* the reply to the operator */
 	char later[RELOAD_TEXT_SIZE];
-	char members[RELOAD_TEXT_SIZE]; /* for which the cluster has other addresses than the file */
+	char members[RELOAD_TEXT_SIZE]; /* members whose addresses in the log differ from those in the file */
 };
 
 static void add_text(char text[RELOAD_TEXT_SIZE], const char *separator, const char *what)
 {
 	size_t used = strlen(text);
 	(void)snprintf(text + used, RELOAD_TEXT_SIZE - used, "%s%s", used > 0 ? separator : "",
-		       what); /* cut when too long */
+		       what); /* truncation is acceptable */
 }
 
 static void note_mistake(void *arg, const char *line)
@@ -40,20 +39,20 @@ static bool is_socket(const char *name)
 	return strncmp(name, "[socket ", strlen("[socket ")) == 0;
 }
 
-/* Members use a socket's name, prefix and quota. */
+/* Returns true for the settings of a socket that members use: its name, prefix and quota. */
 static bool is_of_application(const char *name)
 {
 	const char *key = strchr(name, ']');
 	return is_socket(name) && (strcmp(key, "]") == 0 || strcmp(key, "] prefix") == 0 || strcmp(key, "] max") == 0);
 }
 
-/* Of raft-bridge, which reads them itself. */
+/* Returns true for settings that only raft-bridge reads. */
 static bool is_for_bridge(const char *name)
 {
 	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !is_of_application(name));
 }
 
-/* Where the other members are, the log says. */
+/* Returns true for settings that this member uses. Sections of other members do not count, because their addresses come from the log. */
 static bool is_ours(const struct member *member, const char *name)
 {
 	char own[64];
@@ -70,7 +69,7 @@ static void note_difference(void *arg, const char *name)
 	bool founded = !report->member->status.blank;
 	if (is_for_bridge(name) || (founded && !is_ours(report->member, name)))
 		return;
-	now = !is_ours(report->member, name); /* another member, before there is a cluster */
+	now = !is_ours(report->member, name); /* before the founding, other members' addresses can be reloaded */
 	now |= is_of_application(name);
 	for (size_t k = 0; k < sizeof reloadable / sizeof reloadable[0]; k++)
 		now |= strcmp(name, reloadable[k]) == 0;
@@ -82,7 +81,7 @@ static void note_difference(void *arg, const char *name)
 		add_text(report->later, ", ", name);
 }
 
-/* The status line names the addresses of members that were not heard. */
+/* Copies the other members' addresses, because the status line shows the address of a missing member. */
 static void take_over_addresses(struct reload *reload, const struct config *config)
 {
 	for (unsigned k = 0; k < reload->member->config->n_members; k++) {
@@ -93,7 +92,7 @@ static void take_over_addresses(struct reload *reload, const struct config *conf
 		memcpy(member->peer, listed->peer, sizeof member->peer);
 		memcpy(member->client, listed->client, sizeof member->client);
 	}
-	reload->manager->told = (struct manager_told){0}; /* tells the status again */
+	reload->manager->told = (struct manager_told){0}; /* forces a new status line */
 }
 
 static void take_over(struct reload *reload, const struct config *config)
@@ -114,7 +113,8 @@ static void take_over(struct reload *reload, const struct config *config)
 				       config->snapshot_log_percent);
 }
 
-/* Before there is a cluster the file says where the other members are; then the log does, and what the file has is only named. */
+/* Before the founding, applies the other members' addresses from the file. Afterwards the log decides, and differences are only
+ * reported. */
 static void reload_members(struct reload *reload, const struct config *config, struct report *report)
 {
 	struct replicator_membership membership = {0};
@@ -140,7 +140,7 @@ static void reload_members(struct reload *reload, const struct config *config, s
 	}
 }
 
-/* A line for whoever asked, and one for the journal. */
+/* Reports the members whose addresses in the file are ignored, in the reply and in the journal. */
 static void name_ignored_members(const struct reload *reload, struct report *report)
 {
 	struct service_fields fields = member_log_fields(reload->member);
@@ -155,7 +155,7 @@ static void name_ignored_members(const struct reload *reload, struct report *rep
 	add_text(text, "", report->members);
 }
 
-/* The new configuration is good: takes over what can be, and names the rest. */
+/* Applies a valid new configuration, and reports the changes that need a restart. */
 static void apply(struct reload *reload, const struct config *config, struct report *report)
 {
 	struct service_fields fields = member_log_fields(reload->member);
@@ -176,7 +176,7 @@ static void apply(struct reload *reload, const struct config *config, struct rep
 	add_text(text, "", report->later);
 }
 
-/* The list of accepted keys and the configuration change together, or neither does. */
+/* Runs before the configuration is applied, so that an error in authorized_keys leaves both unchanged. */
 static bool reload_keys(struct reload *reload, struct report *report)
 {
 	char *rest = NULL, message[REPLICATOR_MESSAGE_MAX];
@@ -206,19 +206,19 @@ bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE])
 	return keys_good;
 }
 
-/* Before the founding only the file says where the members are. The address that is wrong in it is often that of another host, so
- * every member reads the corrected file without being asked. */
+/* Before the founding, members know each other's addresses only from raft.conf. A corrected address is often that of another host, so
+ * every member reloads a changed file automatically. */
 void reload_tend(struct reload *reload)
 {
 	char text[RELOAD_TEXT_SIZE];
 	if (reload->member->status.blank && !reload->member->hands_over &&
 	    config_watch_changed(&reload->file, reload->member->config_path, clock_ms(CLOCK_MONOTONIC)))
-		(void)reload_now(reload, text); /* the journal has the text */
+		(void)reload_now(reload, text); /* reload_now has already logged the text */
 }
 
 /* The next start --------------------------------------------------------------------------------------- */
 
-/* A number that changes with the file. */
+/* Returns a number that changes whenever the file changes. */
 static uint64_t stamp_file(const char *path)
 {
 	struct stat file;
@@ -260,7 +260,7 @@ static bool can_start(const struct reload *reload, struct attempt *attempt)
 	}
 	int r = member_keys_new(reload->member->config_path, &attempt->config, reload->member->own->id,
 				1u << KEY_MEMBER, &keys, attempt->why);
-	(void)member_keys_free(keys); /* always NULL */
+	(void)member_keys_free(keys); /* always returns NULL */
 	return r == 0;
 }
 

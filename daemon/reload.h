@@ -1,5 +1,5 @@
 /*
- * The member's files after its start: reading them again, and whether the member could start again with them.
+ * Reloads a running member's configuration and keys, and checks whether the member could restart with the current files.
  */
 #ifndef RAFT_KV_DAEMON_RELOAD_H
 #define RAFT_KV_DAEMON_RELOAD_H
@@ -19,15 +19,17 @@ struct reload {
 	struct applications *applications;
 	struct manager *manager;
 	struct config_watch file;
-	uint64_t checked_stamp; /* of the files when reload_could_start_again last read them */
+	uint64_t checked_stamp; /* fingerprint of the files when reload_could_start_again last read them */
 	bool could_start;
 };
 
-/* Takes over what a running member can. False: the files have mistakes, and nothing changed. ret_text says what was done, in lines. */
+/* Applies the settings that can change at run time, and describes the result in ret_text. Returns false, and changes nothing, if the
+ * files have errors. */
 bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE]);
-/* While there is no cluster, reads a changed raft.conf without being asked. */
+/* Until the cluster is founded, reloads raft.conf automatically when it changes. */
 void reload_tend(struct reload *reload);
-/* Reads the files only if one has changed. Under systemd the private keys are copies from the start, so raftctl checks the real ones. */
+/* Returns whether the member could restart with its current files, and reads them only if they have changed. Under systemd this process
+ * sees only copies of the private keys, so raftctl checks the originals. */
 bool reload_could_start_again(struct reload *reload);
 
 #endif

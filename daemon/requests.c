@@ -1,17 +1,16 @@
-/* See requests.h. */
 #include "daemon/requests.h"
 
 #include "daemon/base/clock.h"
 #include "kv/protocol/access.h"
 
-#define FRAME_WORK 16u	      /* besides its bytes */
-#define SMALL_ANSWER_WORK 32u /* status, membership and the like */
+#define FRAME_WORK 16u	      /* fixed work for each frame, added to the work for its bytes */
+#define SMALL_ANSWER_WORK 32u /* work for a short reply, such as the status or the membership */
 
-#define HERE_US 11000000u /* twice the time between two questions of a bridge for the membership */
-#define LOST_US 2000000u  /* a client that still asks after this time does not reach the leader */
-#define AGAIN_US 2000000u /* a client that asks again later than this has had a leader meanwhile */
+#define HERE_US 11000000u /* a client counts as present for two of a bridge's intervals between membership queries */
+#define LOST_US 2000000u  /* a client that keeps asking for the leader for this long cannot reach it */
+#define AGAIN_US 2000000u /* after a longer pause between queries, the client is assumed to have reached a leader */
 
-/* Its slot, or the one of the client that was silent for longest. */
+/* Returns the connection's slot. A new connection replaces the caller that has been silent longest. */
 static struct caller *find_caller(struct requests *requests, uint64_t connection)
 {
 	struct caller *oldest = &requests->callers[0];
@@ -26,14 +25,15 @@ static struct caller *find_caller(struct requests *requests, uint64_t connection
 	return oldest;
 }
 
-/* Bridges ask the leader for the membership every few seconds. One that cannot connect to the leader asks all other members who leads, at
- * least once a second. The replicator hands over to a member that more clients reach. */
+/* Counts the clients that reach this member, and those that cannot reach the leader. The replicator uses the counts to transfer
+ * leadership to a member that more clients reach. Bridges ask the leader for the membership every few seconds. A bridge that cannot
+ * connect to the leader asks all other members who leads, at least once a second. */
 static void note_caller(struct requests *requests, uint64_t connection, bool asks_leader)
 {
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC), leader = requests->member->status.leader;
 	unsigned n_here = 0, n_lost = 0;
 	for (unsigned k = 0; k < CALLERS_MAX && (leader == 0 || leader != requests->callers_leader); k++)
-		requests->callers[k].asks_since_us = 0; /* nobody has been told of this leader */
+		requests->callers[k].asks_since_us = 0; /* no client has been told of the current leader yet */
 	requests->callers_leader = leader;
 	struct caller *caller = find_caller(requests, connection);
 	caller->last_us = now_us;
@@ -49,7 +49,7 @@ static void note_caller(struct requests *requests, uint64_t connection, bool ask
 	replicator_set_clients(requests->member->replicator, n_here, n_lost);
 }
 
-/* The price of a request that is answered while its frame is taken. 0: it is queued, and paid for when it is carried out. */
+/* Returns the work for a request that is answered immediately. Returns 0 for a queued request, whose work is counted when it runs. */
 static uint64_t price_at_once(const struct kv_frame_item *item)
 {
 	switch (item->type) {
@@ -63,14 +63,14 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 	case KV_REQUEST_LEADER:
 		return 1;
 	case KV_REQUEST_APPLICATIONS:
-		return WORK_SHARE / 2; /* it adds up the reports of all bridges */
+		return WORK_SHARE / 2; /* the reply adds up the reports of all bridges */
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
 	case KV_REQUEST_RELOAD:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_CHANGE_KEYS:
-		return WORK_SHARE; /* a page of a mebibyte, a list of access keys, or files to read */
+		return WORK_SHARE; /* these requests copy up to a mebibyte, handle the list of access keys, or read files */
 	default:
 		return SMALL_ANSWER_WORK;
 	}
@@ -121,11 +121,11 @@ static void take_frame(struct requests *requests, const struct transport_event *
 	clients->frame_bytes += frame->len;
 	struct client *client = clients_find(clients, frame->connection);
 	if (client == NULL)
-		return; /* too many wait: the client's deadline tells it */
+		return; /* all client slots are in use, so the client's requests time out */
 	for (struct kv_frame_reader reader = first; kv_frame_next(&reader, &item);) {
 		if (requests->access->caller != KV_CALLER_ANYBODY && !access_allows(requests->access, client, &item))
 			continue;
-		/* A frame cannot be left half taken. So its requests beyond one share of work are refused. */
+		/* A frame must be handled in one turn. So requests that exceed one share of work are answered "busy". */
 		uint64_t price = price_at_once(&item);
 		if (price > 0 && paid >= WORK_SHARE) {
 			client_answer_plain(client, item.id, KV_ANSWER_BUSY, 0);

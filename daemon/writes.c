@@ -1,4 +1,3 @@
-/* See writes.h. */
 #include "daemon/writes.h"
 
 #include "daemon/base/assert.h"
@@ -9,22 +8,22 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Bytes of values that a client's writes in flight return. More would wait in this process and take its time from heartbeats, and at last
- * answers would be lost. The client is told "busy" and sends the rest again. */
+/* Limit on the bytes of values that one client's pending writes may return. Larger amounts would queue up in this process, delay
+ * heartbeats, and finally be dropped. Beyond the limit the client is answered "busy" and retries. */
 #define RETURNING_MAX (16U * 1024U * 1024U)
-/* Four rewritten bytes count as one returned byte. The writes and reads of all clients wait while they are applied. */
+/* Four rewritten bytes count as one returned byte, because rewriting large values delays the requests of all clients. */
 #define REWRITTEN_PER_RETURNED 4U
 #define PACED_SIZE (256U * 1024U) /* a write that rewrites this many stored bytes is answered with KV_REPLY_PACE */
-#define RETURNING_SMALL 4096U /* a client that reads slowly gets no larger answers */
-#define UNSEEN_MAX 16U	      /* one transaction in 16 is measured */
-#define LOOKS 1000U	      /* after a large transaction, the next 1,000 are measured */
-/* The longest wait for a deadline. The cluster's time may gain a thousandth on the timer, which is 10 ms here. */
+#define RETURNING_SMALL 4096U /* while a client has no room for replies, writes that return more bytes are answered "busy" */
+#define UNSEEN_MAX 16U	      /* the reply size of one transaction in 16 is estimated */
+#define LOOKS 1000U	      /* after a large transaction, the reply sizes of the next 1,000 are estimated */
+/* The longest timer for a key's deadline. The cluster's time may run 0.1 % faster than the timer, so expiry is at most 10 ms late. */
 #define WAIT_MAX_MS 10000U
 
 struct proposal {
 	struct client *client; /* NULL: a command of the leader itself */
 	uint64_t id;
-	uint32_t returning; /* bytes of values that its answer will have, about */
+	uint32_t returning; /* estimated bytes of values in the reply */
 	bool pace;
 };
 
@@ -124,7 +123,8 @@ static void propose_taken(struct writes *writes)
 
 /* Writes of clients ------------------------------------------------------------------------------------ */
 
-/* A look at the store costs as much as the rest of a small read. So it is taken for a few, and for all when some are large. */
+/* Estimates the size of a transaction's reply. An estimate costs as much as a small read, so transactions are only sampled until a large
+ * one is found. */
 static void measure(struct writes *writes, const struct kv_command *command, struct proposal *proposal)
 {
 	const struct kv_store *store = writes->member->store;
@@ -141,7 +141,8 @@ static void measure(struct writes *writes, const struct kv_command *command, str
 	proposal->pace = rewritten >= PACED_SIZE;
 }
 
-/* The client reads its answers slowly, or has asked for so much that the rest must wait. One is always taken. */
+/* Returns true if the write must wait, because its client reads slowly or already expects too many bytes. A client with room for replies
+ * may always have one write in flight. */
 static bool returns_too_much(const struct client *client, uint64_t returning)
 {
 	if (!client_has_room(client))
@@ -159,7 +160,7 @@ static bool has_time_to_live(const struct kv_command *command)
 	return false;
 }
 
-/* False: the leader does not accept the write, and *ret_refusal is its answer. */
+/* Returns false, and sets *ret_refusal to the reply, if the leader does not accept the write. */
 static bool admit(struct writes *writes, const struct kv_command *command, bool waits,
 		  struct kv_answer_body *ret_refusal)
 {
@@ -167,7 +168,8 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 	const struct writes_frame *frame = &writes->frame;
 	const char *application = NULL;
 	*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_DISK_FULL, .number = KV_FULL_STORE};
-	/* A provisional time is behind by an unknown amount. A time to live that counts from it would end with the step that follows. */
+	/* A provisional cluster time lags by an unknown amount. A time to live counted from it would expire as soon as the time is
+	 * stepped. */
 	if (writes->member->status.time_provisional && has_time_to_live(command)) {
 		ret_refusal->status = KV_FULL_NO_TIME;
 		return false;
@@ -182,7 +184,7 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 	if (verdict == ADMISSION_ACCEPT)
 		verdict = admission_judge(&writes->admission, &frame->store_limit, store, command, frame->now_us);
 	else if (admission_is_too_large(&frame->store_limit, store, command))
-		verdict = ADMISSION_FULL; /* or the client would need a round for each write of its pipeline */
+		verdict = ADMISSION_FULL; /* refuse now, or the client would need one retry for each write of its pipeline */
 	if (verdict == ADMISSION_FULL)
 		writes->refused_growth++;
 	if (verdict == ADMISSION_WAIT) {
@@ -208,7 +210,7 @@ void writes_take(struct writes *writes, struct client *client, const struct kv_f
 		frame->now_us = clock_us(CLOCK_MONOTONIC);
 		frame->store_limit = admission_store_limit(member->store, writes->limit->store_max);
 	}
-	if (member->status.role == RAFT_LEADER) { /* a follower only says who leads */
+	if (member->status.role == RAFT_LEADER) { /* on a follower, replicator_propose refuses the write */
 		struct kv_answer_body refusal;
 		if (command.operation == KV_TRANSACTION)
 			measure(writes, &command, &proposal);
@@ -242,9 +244,9 @@ void writes_end_frame(struct writes *writes)
 	writes->frame = (struct writes_frame){.now_us = 0};
 }
 
-/* Keys that are due, and steps of the time ------------------------------------------------------------- */
+/* Expiry and steps of the cluster's time ---------------------------------------------------------------- */
 
-/* Without a step, the command removes keys. */
+/* Proposes a step of the cluster's time. If step.step_ms is 0, proposes the removal of expired keys instead. */
 static int propose_expiry(struct writes *writes, const struct proposal *proposal, struct kv_time_step step)
 {
 	struct replicator *replicator = writes->member->replicator;
@@ -286,7 +288,8 @@ uint64_t writes_tend(struct writes *writes)
 	return 0;
 }
 
-/* NULL: the leader may step the time. A request that is repeated finds no difference any more, so it steps once. */
+/* Returns why the leader must not step the time, or NULL if it may. A repeated request is refused, because the first step removed the
+ * difference. */
 static const char *step_refusal(const struct replicator_status *status, const struct kv_time_step *step)
 {
 	int64_t ahead_ms = status->majority_ahead_ms;
@@ -304,13 +307,13 @@ static const char *step_refusal(const struct replicator_status *status, const st
 
 void writes_take_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item)
 {
-	struct replicator_status status; /* not the member's: an earlier request of this turn may have stepped */
+	struct replicator_status status; /* fetched again, because an earlier request of this turn may have stepped the time */
 	struct kv_time_step step;
 	if (!kv_time_step_decode(item->body, item->size, &step)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}
-	propose_taken(writes); /* their tickets come first */
+	propose_taken(writes); /* earlier writes of the frame have lower tickets, so they must be proposed first */
 	replicator_get_status(writes->member->replicator, &status, sizeof status);
 	const char *refusal = status.role == RAFT_LEADER ? step_refusal(&status, &step) : NULL;
 	if (refusal != NULL) {

@@ -1,6 +1,6 @@
 /*
- * Writes, from the request to the answer: whether the leader accepts one, and who waits for it. The leader's own commands go the same way:
- * they remove keys that are due, or step the cluster's time (expiry.h).
+ * Handles writes from request to reply: decides whether the leader accepts a write, and remembers which client waits for it. Also
+ * proposes the leader's own commands, which remove expired keys or step the cluster's time (expiry.h).
  */
 #ifndef RAFT_KV_DAEMON_WRITES_H
 #define RAFT_KV_DAEMON_WRITES_H
@@ -11,7 +11,7 @@
 #include "daemon/limit.h"
 #include "daemon/replicator/pending.h"
 
-#define WRITES_AT_ONCE 8192U /* the replicator takes them all or none. A frame may hold more */
+#define WRITES_AT_ONCE 8192U /* writes per replicator_propose call, which accepts all or none; a frame may need several calls */
 
 struct writes {
 	struct member *member;
@@ -20,37 +20,38 @@ struct writes {
 	struct applications applications;
 	struct expiry expiry;
 	struct pending_queue proposals; /* struct proposal, in the order of their tickets */
-	uint16_t looks, unseen; /* which transactions are measured before they are accepted */
+	uint16_t looks, unseen; /* counters that select the transactions whose reply size is estimated */
 	uint64_t first_ticket;
 	uint64_t outcomes[KV_ANSWERS], refused_growth;
 	struct timing timing;
 	struct writes_frame {
-		uint64_t now_us; /* 0: the frame has had no write so far */
+		uint64_t now_us; /* 0: the current frame has had no write yet */
 		struct admission_limit store_limit;
-		bool out_of_order; /* a write of a session was refused, so its next ones must come again too */
-		int refusal;	   /* the replicator's result; it holds for the rest of the frame */
-		uint32_t n_taken;  /* the newest proposals, which the replicator does not have yet */
+		bool out_of_order; /* a write was refused, so later writes of sessions in this frame must be retried too */
+		int refusal;	   /* an error from the replicator, which also refuses the frame's remaining writes */
+		uint32_t n_taken;  /* number of queued proposals that were not passed to the replicator yet */
 	} frame;
 	struct replicator_command taken[WRITES_AT_ONCE];
 };
 
-/* False: no memory. */
+/* Returns false if out of memory. */
 bool writes_init(struct writes *writes, struct member *member, const struct limit *limit);
 void writes_fini(struct writes *writes);
 
-/* Takes KV_REQUEST_COMMAND. The frame must last until writes_end_frame, which proposes its writes together. */
+/* Accepts or refuses a KV_REQUEST_COMMAND. The frame must stay valid until writes_end_frame, which proposes the accepted writes
+ * together. */
 void writes_take(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 void writes_end_frame(struct writes *writes);
 void writes_take_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 
-/* Every ticket ends in one of these two. */
+/* For each proposed ticket, either writes_applied or writes_dropped is called exactly once. */
 void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_reply *reply);
 void writes_dropped(struct writes *writes, uint64_t ticket, int why);
 
-/* Ends the reservations of applied writes, and proposes the leader's own commands. */
+/* Releases the memory reservations of applied writes, and proposes the leader's own commands. */
 uint64_t writes_tend(struct writes *writes);
 
-/* All writes that were accepted so far are finished when first_ticket has reached this. */
+/* Returns the ticket for the next write. All writes accepted so far have finished once first_ticket reaches this value. */
 static inline uint64_t writes_next_ticket(const struct writes *writes)
 {
 	return writes->first_ticket + writes->proposals.count;
