@@ -29,7 +29,7 @@ struct account {
 	uint64_t used;
 };
 
-/* `part` is the number of bytes that the client already uses for this purpose. */
+/* `part` is the number of bytes that the client already has in the account. */
 static inline bool account_has_room(const struct account *account, uint64_t part, enum account_use use, uint64_t bytes)
 {
 	return part + bytes <= (use == ACCOUNT_REPLY ? ACCOUNT_ASSURED : ACCOUNT_ASSURED / 2) ||

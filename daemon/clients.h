@@ -25,7 +25,8 @@ struct client {
 	uint32_t waiting;   /* number of pending requests; reads.c and writes.c update it */
 	uint64_t returning; /* expected bytes of values in the replies to the client's pending writes */
 	uint64_t read_round;	 /* the last value of reads.round in which the client used up a turn's share of work */
-	uint64_t kept;		 /* its part of the account */
+	uint64_t kept;		 /* bytes of the client's pending reads and replies in the account */
+	uint64_t write_bytes;	 /* bytes of its pending writes; counted separately, so that queued replies do not block writes */
 	struct reply *gathering; /* holds the bytes of `frame`; NULL: there are no replies */
 	struct kv_frame frame;
 	uint32_t last_size;		/* size of the frame at the last attempt to send */

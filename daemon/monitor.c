@@ -216,7 +216,7 @@ static void render_queues(const struct view *view)
 	labelled(view, "queue", "log_writes", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_cache", view->more.log_cache_bytes_max);
 	labelled(view, "queue", "clients",
-		 ACCOUNT_SHARED_MAX + (CLIENTS_MAX + CHANGES_WAITS_MAX / 2) * ACCOUNT_ASSURED);
+		 ACCOUNT_SHARED_MAX + (CLIENTS_MAX + (CLIENTS_MAX + CHANGES_WAITS_MAX) / 2) * ACCOUNT_ASSURED);
 	labelled(view, "queue", "sessions", ADMISSION_KEPT_MAX);
 }
 

@@ -51,7 +51,7 @@ static void release(const struct proposal *proposal)
 	struct client *client = proposal->client;
 	if (client == NULL)
 		return;
-	account_give(&client->all->account, &client->kept, PROPOSAL_MEMORY);
+	account_give(&client->all->account, &client->write_bytes, PROPOSAL_MEMORY);
 	client->waiting--;
 	client->returning -= proposal->returning;
 }
@@ -60,7 +60,7 @@ static bool push(struct writes *writes, const struct proposal *proposal)
 {
 	struct client *client = proposal->client;
 	if (client != NULL) {
-		if (!account_take(&client->all->account, &client->kept, ACCOUNT_REQUEST, PROPOSAL_MEMORY))
+		if (!account_take(&client->all->account, &client->write_bytes, ACCOUNT_REQUEST, PROPOSAL_MEMORY))
 			return false;
 		client->waiting++;
 		client->returning += proposal->returning;

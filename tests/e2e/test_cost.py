@@ -151,6 +151,27 @@ def test_client_that_reads_no_answers_cannot_fill_a_member(env):
         wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, 100, "the account to be empty")
 
 
+def test_replies_on_their_way_do_not_stop_the_writes_of_a_client(env):
+    """Large replies queue up for a bridge on a slow link. Its writes are still accepted, because they may renew leases."""
+    xxh3 = zmtp.load_xxh3()
+    with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client:
+        words_ok(client.ask("put", b"large", b"v" * 300_000))
+        gets = [(k, 2, struct.pack("<B7x", 1) + b"large") for k in range(500)]
+        register = (500, 1, struct.pack("<BB46x", 1, 1))  # the command that opens a session
+
+        def proposals(outcome):
+            return metric(cluster, 1, "raftkv_proposals_total", outcome=outcome)
+
+        with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection:
+            zmtp.shake_hands(connection)
+            connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, gets)))
+            wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 33 * MIB, 30, "replies to queue up")
+            applied, busy = proposals("applied"), proposals("busy")
+            connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, [register])))
+            wait_for(lambda: proposals("applied") + proposals("busy") > applied + busy, 30, "the write to be answered")
+            assert proposals("busy") == busy
+
+
 def test_replies_that_nobody_reads_share_one_limit(env):
     """Twenty connections ask for 4 GB and read nothing. The member's account holds their replies, libzmq's queues included, within its limit."""
     xxh3 = zmtp.load_xxh3()
