@@ -281,10 +281,11 @@ uint64_t writes_tend(struct writes *writes)
 	uint64_t time_ms = replicator_time_ms(member->replicator);
 	if (due_ms > time_ms)
 		return (due_ms - time_ms < WAIT_MAX_MS ? due_ms - time_ms : WAIT_MAX_MS) * 1000U;
-	do
-		expiry_proposed(&writes->expiry, propose_expiry(writes, &(struct proposal){.client = NULL}, step),
-				time_ms);
-	while (step.step_ms == 0 && expiry_due_ms(&writes->expiry, status, member->store) <= time_ms);
+	int r;
+	do {
+		r = propose_expiry(writes, &(struct proposal){.client = NULL}, step);
+		expiry_proposed(&writes->expiry, r, time_ms);
+	} while (r == 0 && step.step_ms == 0 && expiry_due_ms(&writes->expiry, status, member->store) <= time_ms);
 	return 0;
 }
 
