@@ -56,7 +56,7 @@ class Trace:
                 if row is not None:
                     counts[row[1]] = counts.get(row[1], 0) + int(row[2])
             found[name] = counts
-        if not any(found.values()):  # a single group may be empty, because an idle bridge can make no system calls
+        if not any(found.values()):  # fail only if all groups are empty, because an idle bridge may make no system calls
             raise Failure(f"perf trace counted nothing: {output.strip()[-300:]}")
         return found
 

@@ -3,8 +3,8 @@
 
     disturbed.py --bin build [--keys 1000000] [--only snapshot,join]
 
-Disturbances: the leader writes snapshots; an empty member joins; keys expire, as many as the store has besides; a client scans all keys;
-a client sends, one pipeline after another, requests that are cheap to send and expensive to serve.
+The kinds of background work are: the leader writes snapshots; an empty member joins; half of all keys expire; a client scans all keys;
+a client keeps sending pipelines of requests that are cheap to send and expensive to serve.
 """
 import argparse
 import socket
@@ -23,7 +23,7 @@ EXPIRY_SECONDS = 120
 LAG_MAX = 10000  # a member that joins under load counts as caught up when it lags by at most this number of entries
 BATCH = 1000  # requests per pipeline
 LARGE_WRITES = 100  # writes of a 1 MB value per pipeline
-SLOWER = 4  # writing the expiring keys is assumed to be at most this factor slower than the initial fill
+SLOWER = 4  # assumed maximum slowdown of writing keys with a TTL, compared with the initial filling of the store
 
 
 def disturb_by_snapshots(store: Members, load: Load) -> str:

@@ -178,7 +178,7 @@ class RaftKv:
         return status if all(member["reachable"] for member in status["members"]) else None
 
     def begin_load(self):
-        """Returns the raft-bench arguments that name the socket to load and the processes whose CPU time is measured."""
+        """Returns the raft-bench arguments for this cluster: the bridge's socket, and the pids whose CPU time is measured."""
         self.before = wait_for("a leader", self.processes, self.ready)
         leader = self.before["leader"]
         followers = ",".join(str(pid) for k, pid in self.pids.items() if k != leader)

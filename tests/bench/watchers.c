@@ -27,7 +27,7 @@
 struct watcher {
 	int fd;
 	uint64_t seen; /* the last round whose value arrived */
-	size_t rest;   /* length of `bytes`, the tail of the previous read, kept in case a value spans two reads */
+	size_t rest;   /* number of bytes kept from the end of the previous read, because a value may span two reads */
 	uint8_t bytes[REST_SIZE];
 };
 
@@ -150,7 +150,7 @@ static int watch(const struct watching *watching, struct watcher *watcher)
 		size = (size_t)snprintf((char *)bytes, sizeof bytes, "watch %s\n", KEY);
 	} else {
 		size = put_field(create, 0x0a, KEY);
-		message[0] = 0x0a; /* create_request */
+		message[0] = 0x0a; /* protobuf tag of the field create_request */
 		message[1] = (uint8_t)size;
 		memcpy(message + 2, create, size);
 		at = put_preface(bytes);
@@ -236,7 +236,7 @@ static int run(struct watching *watching, struct bench_result *result)
 		int64_t ns = run_round(watching);
 		if (ns < 0)
 			return -1;
-		if (warm < WARMUP_ROUNDS) { /* early writes may precede the registration of some watches */
+		if (warm < WARMUP_ROUNDS) { /* not measured, because some watches may not be registered yet */
 			warm += ns > 0;
 			begin = bench_now_ns();
 			continue;

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how long a change takes to reach all watchers of a key. Each watcher has its own connection.
 
-raft-kv and etcd are loaded in turn, several times. A figure is the time from sending the put to reading the change on the last connection.
+raft-kv and etcd are measured alternately, several times. The latency is the time from sending a put until the last watcher has read it.
 """
 import statistics
 import sys

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Writes the data of one release, which every later version must open: tests/data/VERSION.
+"""Writes sample data with one release into tests/data/VERSION. Tests check that every later version can open these data.
 
     tests/data/write.py VERSION PROGRAMS
 
-PROGRAMS is a folder with raftd, raft-bridge and raftctl of that release (tests/e2e/releases builds it). Do this once, at the release.
+PROGRAMS is a folder with raftd, raft-bridge and raftctl of that release (tests/e2e/releases builds it). Run this once per release.
 """
 
 import json
@@ -45,8 +45,8 @@ def write_keys(client, name):
 
 
 def write_requests_of_0_3(client, name):
-    """Writes keys with deadlines, of which "soon" expires before a test opens the data.
-    Also runs transactions, the last of which leaves its results cached in the session."""
+    """Writes keys with deadlines. The key "soon" expires before any test opens the data.
+    Also runs transactions, so that the data contain a session with the cached results of the last transaction."""
     ask(client, "put", "-t", "876000h", name + b"/late", b"a hundred years")
     ask(client, "put", "-t", "30s", name + b"/soon", b"half a minute")
     ask(client, "expire", name + b"/01", "876000h")
@@ -77,7 +77,7 @@ def write(cluster, version):
         if name == b"before":
             assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
             wait_for(lambda: "snapshot" in " ".join(p.name for p in pathlib.Path(cluster.data(1)).iterdir()), 20, "a snapshot")
-    cluster.bridge.kill()  # A killed bridge acknowledges no more replies, so cached results stay in the data.
+    cluster.bridge.kill()  # Members drop cached results once the bridge acknowledges them. Killing it keeps them in the data.
 
 
 def main():

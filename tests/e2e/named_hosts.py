@@ -92,7 +92,8 @@ class Host:
         wait_for(lambda: process.log_since_start().count("raft.conf: ") > before, 10, f"{process.name} to reload")
 
     def follow(self, said):
-        """Runs the numbered steps that a command printed, each on the hosts that it names. Also follows the steps that they print."""
+        """Runs the numbered steps in a command's output, each on the hosts named in its heading.
+        If a step prints further steps, these are run too."""
         for heading, lines in re.findall(r"^\d+\. (.*):\n((?: {5}.*\n)+)", said, re.M):
             hosts = [self]
             if heading.startswith("On every host"):

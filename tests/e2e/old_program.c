@@ -1,5 +1,6 @@
 /*
- * A library user from an earlier release. test_library.py compiles it with that release's replicator.h, and with -DRELEASE=1 for 0.1.
+ * A program that uses libreplicator as it was in an earlier release. test_library.py compiles it with that release's replicator.h, and
+ * with -DRELEASE=1 for 0.1.
  * It runs a single-member cluster, reads 18 times, adds two learners, takes a snapshot, and prints the library's events and status.
  */
 #include "daemon/replicator/replicator.h"

@@ -14,7 +14,7 @@ HELD = "feature_level_max = 4\n"
 
 
 def carry_out(world, commands, hosts):
-    """Runs each command on its entry of `hosts`: a host number, a list of host numbers, or None to skip the command."""
+    """Runs commands[i] on hosts[i], which is a host number, a list of host numbers, or None to skip the command."""
     assert len(commands) == len(hosts), commands
     return [world[k].run(command) for command, on in zip(commands, hosts) if on for k in (on if isinstance(on, list) else [on])]
 
@@ -80,7 +80,8 @@ def test_access_that_was_taken_away_stays_away(env):
 
 
 def test_a_member_joins_and_another_leaves(env):
-    """A member that was down learns the key of a leader that joined meanwhile. A removed member's host keeps only its bridge's access."""
+    """If a new member joins and becomes leader while another member is down, that member learns the leader's key on its return.
+    After a member is removed, only the bridge key of its host still works."""
     with World(env) as world:
         keep_keys(world)
         assert "First remove it from the cluster" in world[1].attempt("raftctl key remove host3").stderr
@@ -132,7 +133,7 @@ def test_each_key_is_replaced(env):
 
 def test_files_that_differ_wait_for_the_operator(env):
     """Below feature level 5, health warns if the members' key files differ, and raftctl refuses to edit an outdated file.
-    When the level rises, the operator sees the differences and chooses a list."""
+    When the level rises, the operator is shown the differences, and chooses which list of keys goes into the log."""
     with World(env, HELD) as world:
         assert "[!]differ" not in world[1].run("raftctl health")
         for k in (1, 2, 3):
@@ -183,7 +184,7 @@ def test_new_clusters_keep_the_list(env):
 
 def test_an_outdated_copy_is_found(env):
     """`raftctl health` warns about an outdated authorized_keys.
-    After a recovery, an empty member needs the current file to know the leader's key."""
+    After a recovery, a member without data needs an up-to-date file, because it learns the leader's key from that file."""
     with World(env) as world:
         assert "[!]outdated copy" not in world[3].run("raftctl health")
         world[2].follow(world[2].run("raftctl key new member 2"))

@@ -32,8 +32,8 @@ class Unstarted(HostsCluster):
 
 
 def test_own_names_that_lead_to_loopback(env):
-    """If a host's own name resolves to loopback, as Debian's installer sets it up, its member logs that it is unreachable and why.
-    The cluster forms once /etc/hosts is corrected."""
+    """If a host's own name resolves to loopback, its member logs that other hosts cannot reach it, and why.
+    Debian's installer writes such an entry into /etc/hosts. The cluster forms once the entry is corrected."""
     with Unstarted(env) as cluster:
         for k in cluster.ids:
             cluster.write_names(k, cluster.names() | {f"kv{k}": "127.0.1.1"})
@@ -100,7 +100,7 @@ def test_all_hosts_get_new_addresses(env):
 
 def test_an_address_is_corrected_before_the_cluster_is_founded(env):
     """Before the cluster has formed, correcting an address in raft.conf is enough.
-    Afterwards `raftctl reload` reports that it ignores such a change."""
+    Once the cluster has formed, `raftctl reload` reports that it ignores a changed address."""
     with Numeric(env) as cluster:
         right = cluster.endpoints[2]
         cluster.endpoints[2] = [endpoint.replace(".2:", ".22:") for endpoint in right]

@@ -10,7 +10,7 @@ from kvclient import ask_all, join
 from scrape import Metrics
 
 MIB = 1 << 20
-SHARE = 1000  # must equal WORK_SHARE in raftd
+SHARE = 1000  # work budget of each activity in one event loop turn; must equal WORK_SHARE in daemon/member.h
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
 PATIENT = {"request_timeout_ms": 30000}
 
@@ -68,8 +68,8 @@ def starts_only_with_the_memory_that_it_names(cluster, too_little_mib, n_keys):
 
 
 def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
-    """A member that runs out of memory while replaying its log exits with status 78, which systemd does not restart.
-    It logs how much memory it needs, and starts with that amount."""
+    """A member that runs out of memory while replaying its log exits with status 78, so that systemd does not restart it.
+    It logs how much memory it needs, and it starts when it is given that amount."""
     if env.sanitized(env.bin):
         raise Skip("sanitizers need all address space")
     with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
@@ -82,7 +82,7 @@ def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
 
 
 def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
-    """The same for a snapshot that is too large at the start: the member does not try again and again."""
+    """A member that runs out of memory while loading its snapshot exits instead of retrying, and logs how much memory it needs."""
     if env.sanitized(env.bin):
         raise Skip("sanitizers need all address space")
     with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
@@ -124,7 +124,7 @@ def test_turns_keep_their_shares_of_work(env):
 
 
 def test_rewrites_of_large_values_are_taken_some_at_a_time(env):
-    """The leader throttles short writes that each copy a large value, so that they do not delay other hosts. All writes take effect."""
+    """The leader throttles small requests that each copy a large value, so that they do not delay other hosts. All of them take effect."""
     with Cluster(env, n_members=1, raft={**METRICS, "store_max": "64GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
         wait_level(cluster)
         assert redis(client, [("SETRANGE", "large", 999_999, "x")]) == [b":1000000"]
@@ -152,7 +152,7 @@ def test_client_that_reads_no_answers_cannot_fill_a_member(env):
 
 
 def test_replies_on_their_way_do_not_stop_the_writes_of_a_client(env):
-    """Large replies queue up for a bridge on a slow link. Its writes are still accepted, because they may renew leases."""
+    """A member accepts a client's writes even while large replies to that client are queued, because the writes may renew leases."""
     xxh3 = zmtp.load_xxh3()
     with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client:
         words_ok(client.ask("put", b"large", b"v" * 300_000))
@@ -173,7 +173,8 @@ def test_replies_on_their_way_do_not_stop_the_writes_of_a_client(env):
 
 
 def test_replies_that_nobody_reads_share_one_limit(env):
-    """Twenty connections ask for 4 GB and read nothing. The member's account holds their replies, libzmq's queues included, within its limit."""
+    """A member limits the total memory of unread replies, including those in libzmq's queues.
+    Twenty connections request 4 GB of values and read nothing."""
     xxh3 = zmtp.load_xxh3()
     with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
         words_ok(client.ask("put", b"large", b"v" * 1_000_000))
@@ -208,7 +209,9 @@ def test_values_of_changing_sizes_leave_no_holes(env):
             for words in ask_all(cluster.socket, [join("put", key, b"v" * size) for key in keys], connections=1, depth=64):
                 words_ok(words)
             most = max(most, cluster.members[1].rss())
-            if size == 125000:  # the process is now too large for its limit, as after a snapshot that held old values
+            # In the last round, lower store_max so that the member must return memory to the system.
+            # The same need arises after a snapshot that kept old values in memory.
+            if size == 125000:
                 cluster.settings["raft"]["store_max"] = 64 * MIB
                 cluster.write_config()
                 assert cluster.raftctl("reload", "--id", 1).returncode == 0

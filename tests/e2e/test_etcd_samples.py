@@ -115,7 +115,7 @@ def test_follow_configuration(env):
                 wait_file({"text": text, "new": "3"})
                 wait_for(lambda: pathlib.Path(log).read_text(encoding="utf-8") == "reload\n" * 4, 20, "the command to run after each change")
                 with cluster.connect() as other:
-                    for k in range(100):  # Pushes the revision beyond the revisions that the recreated cluster starts with.
+                    for k in range(100):  # Raises the revision, so that the recreated cluster will have lower revisions than this one.
                         words_ok(other.ask("put", b"config/new", b"%d" % k))
                 wait_file({"text": text, "new": "99"})
                 cluster.bridge.stop()

@@ -35,7 +35,7 @@ class Revisions:
 
     def __init__(self):
         self.real = {0: 0}
-        self.at = None  # the last position of a watch, which also counts log entries that create no revision
+        self.at = None  # number in the last AT line of a watch; it is kept apart, because it may not be the revision of any write
 
     def learn(self, written, real):
         assert self.real.setdefault(written, real) == real, f"{written} is {self.real[written]}, and now {real}"
@@ -48,7 +48,8 @@ class Revisions:
 
 
 def compare(revisions, written, real):
-    """Compares a reply line with the manual. The first number is a revision. A TTL only has to be positive and at most 30 s."""
+    """Compares a reply line with the line in the manual. The first number in each line is a revision.
+    A TTL need not match: it only has to be positive and at most 30 s."""
     pattern = r"^([A-Z_]+)(?: (\d+))?(.*)$"
     word, number, rest = re.match(pattern, written).groups()
     real_word, real_number, real_rest = re.match(pattern, real).groups()

@@ -14,7 +14,7 @@ from test_keys import WithKeys
 MIB = 1024 * 1024
 COUNT = 1500  # number of unfinished connections that a test opens to each port
 STRANGERS_MAX = 512  # limit of unfinished handshakes per port, from daemon/transport/strangers.h
-COMMAND_SIZE = 4_000_000  # below the frame size limit of both ports
+COMMAND_SIZE = 4_000_000  # size of an oversized handshake command; it stays below the frame size limit of both ports
 REQUEST_LEADER = 7  # from kv/protocol/request.h
 
 
@@ -41,7 +41,7 @@ def send_what_fits(connection, data):
 def assert_serves(cluster):
     with cluster.connect() as client:  # This uses the bridge's existing connection to the member.
         words_ok(client.ask("put", b"k", b"v"))
-    assert cluster.raftctl("status").returncode == 0  # raftctl needs a new connection.
+    assert cluster.raftctl("status").returncode == 0  # Unlike the bridge, raftctl has to open a new connection to the member.
 
 
 def test_unfinished_handshakes_are_few(env):
@@ -88,7 +88,7 @@ def check_large_handshakes(env, cluster, greeting):
 
 
 def test_large_unfinished_handshakes_cost_little(env):
-    """1,500 connections per port that send megabytes instead of a handshake never cost the member 64 MiB."""
+    """The member's memory grows by less than 64 MiB when 1,500 connections per port send megabytes instead of a handshake."""
     need_descriptors(env)
     with WithKeys(env, n_members=1) as cluster:
         check_large_handshakes(env, cluster, curve.GREETING)
@@ -115,7 +115,7 @@ def test_a_large_first_frame_gets_through_among_strangers(env):
             stack.enter_context(zmtp.connect(endpoint))
         client = stack.enter_context(zmtp.connect(endpoint))
         zmtp.shake_hands(client)
-        for _ in range(5):  # In total this exceeds both the byte limit and the connection limit for unfinished handshakes.
+        for _ in range(5):  # Five rounds exceed both limits for unfinished handshakes: bytes and connections.
             client.sendall(frame)
             assert b"RKVC" in client.recv(4096)
             for _ in range(STRANGERS_MAX // 2):

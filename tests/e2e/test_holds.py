@@ -45,8 +45,8 @@ def wait_gone(client, key, timeout=5):
 
 
 def test_a_key_is_held_as_long_as_its_connection_lives(env):
-    """Only one client can hold a key, and other clients are told its value.
-    A hold ends with `release` or with the connection, and each hold gets a new token."""
+    """Only one client can hold a key. Other clients that try to hold it receive the key's value.
+    A hold ends with `release` or when the connection closes, and each hold gets a new token."""
     with Hosts(env) as hosts, hosts.here() as first, hosts.here() as second, hosts.there() as third:
         token = words_ok(first.ask("hold", b"locks/a", b"host 1"))
         assert third.ask("get", b"locks/a") == [b"VALUE", b"%d" % token, b"host 1"]
@@ -107,7 +107,7 @@ def test_waiting_clients_of_a_host_get_the_key_in_order(env):
         waiting = [hosts.here() for _ in range(5)]
         for client in waiting:
             client.send(b"hold -w 1m k v\n")
-            assert holder.ask("ping") == [b"PONG"]  # After this reply the bridge has read the preceding hold request.
+            assert holder.ask("ping") == [b"PONG"]  # The PONG shows that the bridge has also read the hold request sent above.
         began = time.monotonic()
         with hosts.here() as impatient:
             assert impatient.ask("hold", "-w", "200ms", b"k", b"v")[0] == b"HELD"
@@ -121,13 +121,14 @@ def test_waiting_clients_of_a_host_get_the_key_in_order(env):
 
 
 def test_who_waits_hears_of_a_key_that_a_transaction_puts_and_deletes(env):
-    """A waiting client gets a key that a single transaction first writes and then deletes."""
+    """A client that waits to hold a key gets it when a single transaction first writes and then deletes the key."""
     with Hosts(env) as hosts, hosts.here() as other, hosts.there() as client:
         words_ok(other.ask("put", b"k", b"v"))
         assert client.ask("hold", "-w", "100ms", b"k", b"mine")[0] == b"HELD"
         client.send(b"hold -w 1h k mine\n")
         with hosts.there() as second:
-            assert second.ask("hold", "-w", "6s", b"k", b"mine")[0] == b"HELD"  # After 6 s the bridge is watching the key.
+            # Waiting 6 s gives the bridge time to start watching the key.
+            assert second.ask("hold", "-w", "6s", b"k", b"mine")[0] == b"HELD"
         assert other.ask("txn", "put", b"k", b"done", "delete", b"k")[0] != b"ERR"
         words_ok(client.receive())
 
@@ -172,13 +173,13 @@ def test_a_client_is_told_before_others_can_get_its_key(env):
 
 @slow
 def test_a_loss_is_told_before_any_answer(env):
-    """If a client loses its key while the reply to its get is pending, the client receives the loss instead of the value."""
+    """If a client loses its held key while a get is pending, it receives "ERR lost" instead of the value."""
     with Hosts(env) as hosts, hosts.here() as client, hosts.here() as neighbour, hosts.there() as other:
         words_ok(client.ask("hold", b"k", b"v"))
         leader = hosts.cluster.members[hosts.cluster.wait_leader()]
         leader.pause()
         client.send(b"get k\n")
-        for _ in range(2):  # After two round trips the bridge has forwarded the get.
+        for _ in range(2):  # Two pings on another connection give the bridge time to forward the get.
             assert neighbour.ask("ping") == [b"PONG"]
         hosts.cluster.bridge.pause()
         leader.resume()

@@ -175,7 +175,7 @@ def shows_journals(test):
 
 @shows_journals
 def test_first_start_with_a_wrong_address(_env):
-    """The status lines of all members name the wrong address. Once raft.conf is correct everywhere, the cluster forms."""
+    """If raft.conf has a mistyped address, the status line of every member shows it. Once all files are corrected, the cluster forms."""
     hosts = booted()
     start(hosts, wrong="10.0.0.22")
     assert "cannot listen on tcp://10.0.0.22:7401: this host does not have the address" in hosts[1].status_line()
@@ -225,7 +225,7 @@ def test_the_client_port_of_the_leader_is_blocked(_env):
     assert all(host.writes() for host in hosts)
     leader = leader_of(hosts)
     others = [host for host in hosts if host is not leader]
-    # Priority 1 comes after the rule for local addresses, so local traffic still works.
+    # The kernel's routing rule for local addresses has priority 0, so this rule with priority 1 does not block local traffic.
     in_network(leader.pid, "ip rule add pref 1 ipproto tcp sport 7501 blackhole")
     for host in others:
         wait_for(host.writes, 60, f"a write on {host.name}")
@@ -246,7 +246,7 @@ def test_the_disk_of_the_leader_is_full(env):
     full.run("sh", "-c", "cat /dev/zero > /var/lib/raft/1/ballast", check=False)
     slowest = 0.0
     with other.connect() as client:
-        for number in range(DISK_MIB * 1024 * 1024 // 3 // PIECE):  # Writes more than the preallocated log segments hold.
+        for number in range(DISK_MIB * 1024 * 1024 // 3 // PIECE):  # The data must exceed the preallocated log segments.
             began = time.monotonic()
             reply = client.ask("put", b"%d" % (number % 10), b"x" * PIECE)
             assert reply[0] == b"OK", reply

@@ -10,7 +10,7 @@ EXAMPLES = "/usr/share/doc/raft-kv/examples"
 JOB = "#!/bin/sh\nexec sleep infinity\n"
 STUBBORN_JOB = "#!/bin/sh\ntrap '' TERM\nwhile [ -e /usr/local/bin/scheduler ]; do sleep 1; done\n"
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n"
-TAKEN_OVER_S = 30  # A dead host keeps its locks for ten seconds.
+TAKEN_OVER_S = 30  # Timeout for a takeover. It must exceed the ten seconds for which a dead host keeps its locks.
 
 
 def install_unit(host, name):

@@ -1,7 +1,6 @@
-"""The container image of `make image`, loaded by podman and run by runc: alone as README.md says, and through compose.yaml.
+"""Tests the container image of `make image` with podman and runc, both as a single container (README.md) and with compose.yaml.
 
-Each test has a podman of its own, with its storage in a temporary directory and a network without other hosts.
-"""
+Each test has its own podman instance, with storage in a temporary directory and an isolated network."""
 
 import contextlib
 import functools
@@ -21,7 +20,7 @@ SLOW = True
 TOGETHER = "image"
 IMAGE = "localhost/raft-kv"
 
-# The default limits of podman are higher than some hosts allow.
+# Lowers the ulimits, because podman's defaults are higher than some hosts allow.
 CONTAINERS_CONF = """
 [containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
@@ -39,7 +38,7 @@ STORAGE_CONF = '[storage]\ndriver = "vfs"\ngraphroot = "{0}/storage"\nrunroot = 
 
 @functools.cache
 def built_image(programs):
-    """The folder that holds image.tar. It is deleted when the process ends."""
+    """Builds image.tar in a temporary folder, and returns the folder. The folder is deleted when the process ends."""
     folder = tempfile.TemporaryDirectory(prefix="raft-image-")
     build("image/build-image", programs, f"{folder.name}/image.tar")
     return folder
@@ -75,7 +74,8 @@ class Engine:
 
 
 def test_the_two_commands_of_the_readme(env):
-    """The archive gives a terminal three members and a shell. A write survives kill -9 of the leader, and exit ends the container."""
+    """The `podman run` command in README.md starts three members and an interactive shell.
+    A write survives kill -9 of the leader, and leaving the shell ends the container."""
     command = re.search(r"^    podman (run .*?) *(#.*)?$", (ROOT / "README.md").read_text(encoding="utf-8"), re.M)[1]
     with contextlib.ExitStack() as stack:
         engine = Engine(env, stack)
@@ -99,7 +99,7 @@ def test_the_two_commands_of_the_readme(env):
 
 
 def test_without_a_terminal(env):
-    """The loaded image has no key and does not run as root. It serves until it is stopped, and keeps its data until it is removed."""
+    """The image contains no key and does not run as root. A detached container keeps its data when it is stopped and started."""
     with contextlib.ExitStack() as stack:
         engine = Engine(env, stack)
         assert IMAGE in engine.podman("load", "--input", engine.archive).stdout
@@ -113,7 +113,8 @@ def test_without_a_terminal(env):
 
 
 def test_compose(env):
-    """Three containers form a cluster that refuses strangers, serves an application, and outlives a member and `down`."""
+    """Three containers form a cluster that serves an application and refuses clients without permission.
+    The data survive a killed member and `docker-compose down`."""
     with contextlib.ExitStack() as stack:
         engine = Engine(env, stack)
         engine.podman("load", "--input", engine.archive)

@@ -1,4 +1,4 @@
-"""What `make history` writes for other people's checkers, read back and judged by ours."""
+"""Tests the histories that `make history` exports for Jepsen and Porcupine, by checking them with raft-linearizability."""
 
 import pathlib
 import re
@@ -10,13 +10,13 @@ from cluster import slow
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[1] / "linearizability/jepsen-history"
 EVENT = r"(\d+){0}:(invoke|ok|fail|info){1}:(read|write|cas){2}(nil|\d+|\[\d+ \d+\])"
-# For each form: its lines, and what a cas that failed means to its checker.
+# Maps each file suffix to the pattern of a line, and to the outcome that a failed cas stands for in that format.
 FORMS = {".edn": (r"\{:process " + EVENT.format(", :type ", ", :f ", ", :value ") + r"\}", "failed"),
          ".log": (r"INFO  jepsen\.util - " + EVENT.format("\t", "\t", "\t"), "mismatch")}
 
 
 def read_back(path):
-    """The lines of the same history for raft-linearizability."""
+    """Reads an exported history, and yields its events as input lines for raft-linearizability."""
     pattern, failed = FORMS[path.suffix]
     ended = set()
     for time, line in enumerate(path.read_text(encoding="ascii").splitlines()):
@@ -35,7 +35,8 @@ def read_back(path):
 
 @slow
 def test_histories_for_jepsen_and_porcupine(env):
-    """Both forms of every history are linearizable, and are not once the last read returns the first value that was read."""
+    """Every exported history is linearizable, in both file formats.
+    The check fails when the result of the last read is replaced with the result of the first read."""
 
     def verdict(lines):
         file = pathlib.Path(folder, "history.txt")

@@ -130,7 +130,8 @@ def test_further_hosts_get_their_files(env):
 
 
 def test_printed_steps_follow_the_ports_of_the_members(env):
-    """A new member gets the cluster's port numbers. A client host gets the ports with keys, even before the members have moved to them."""
+    """`init --add` gives a new member the same port numbers as the other members.
+    While a cluster switches to access keys, a new client host is configured with the new ports, which require keys."""
     restart = "     systemctl try-restart raft-bridge\n"
     with folder(env) as here:
         config = here.path / "raft.conf"
@@ -215,7 +216,7 @@ def test_a_new_key_waits_beside_the_old_one(env):
 
 
 def test_a_key_from_a_host_without_a_member(env):
-    """The `key add` command that `key new` prints on a host without a member works on a member's host."""
+    """On a host without a member, `key new` prints a `key add` command. That command works when it is run on a member's host."""
     with folder(env) as here, folder(env) as there:
         here.expect("init", "1")
         shutil.copy(here.path / "raft.conf", there.path)

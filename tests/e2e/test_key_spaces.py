@@ -28,7 +28,7 @@ def wait_level(client):
 
 
 def check_own_keys(application, everything):
-    """Tries every request type on an application's socket, while foreign keys exist on both sides of its prefix."""
+    """Tries every request type on an application's socket, while other keys exist that sort before and after its prefix."""
     for key in (b"aaa", b"billing", b"billing0", b"zzz"):
         assert everything.ask("put", key, b"other")[0] == b"OK"
     assert application.ask("put", b"a", b"1")[0] == b"OK"

@@ -151,7 +151,7 @@ def test_each_key_does_its_part(env):
 
 
 def test_a_reload_among_reads_harms_nobody(env):
-    """A member survives a frame that has a reload request between reads."""
+    """A member does not crash when a single frame contains a reload request between get requests."""
     xxh3 = zmtp.load_xxh3()
     if xxh3 is None:
         raise Skip("libxxhash cannot be loaded")
@@ -300,7 +300,7 @@ def test_no_removal_locks_the_operators_out(env):
 
 def test_a_new_cluster_below_level_5_serves_with_a_copied_list(env):
     """A new cluster works with an authorized_keys that was saved from a former cluster's log.
-    A missing member keeps the feature level below 5 at first."""
+    One member starts late, so that the feature level stays below 5 at first."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.expect("key", "save")
@@ -363,7 +363,7 @@ def test_a_host_gets_its_first_operator_key(env):
         key = public_key(cluster, "operator.key")
         for words in (["remove", key], ["add", "operator", key], ["remove", key]):
             said = cluster.expect("key", *words)
-            if words[0] == "add":  # The error suggests this command, so the printed steps must also work when it is run a second time.
+            if words[0] == "add":  # Run `key add` again, as the error of `transfer` suggests. Its steps must still work.
                 refusal = cluster.raftctl("transfer").stderr.decode()
                 assert f"raftctl key add operator {key}" in refusal, refusal
                 said = cluster.expect("key", *words)
@@ -467,7 +467,7 @@ class HostsWithKeys(WithKeys, HostsCluster):
     inside = HostsCluster.inside
 
     def start(self):
-        """Because the hosts share a folder, each host has the private keys of all members."""
+        """Creates the keys and starts the cluster. Each host can read all private keys, because the hosts share a folder."""
         self.expect("init", "--keys")
         self.share_private_keys()
         HostsCluster.start(self)
@@ -481,7 +481,7 @@ class HostsWithKeys(WithKeys, HostsCluster):
         self.reload_members(self.expect("key", "new", "member", k))
         member = self.new_member(k)
         self.add_host(k)
-        for host in self.keepers.keys() - {"switch"}:  # The bridges stay on the first host.
+        for host in self.keepers.keys() - {"switch"}:  # Every host must be able to resolve the new host's name.
             self.write_names(host, self.names())
         member.start()
         self.expect("member", "add", k, *self.endpoints[k])

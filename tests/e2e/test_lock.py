@@ -54,7 +54,7 @@ class Locks:
         return config
 
     def start_stubborn(self, key, there, *options):
-        """Runs STUBBORN_JOB under a lock, and queues a second raftctl on the other host that checks whether the job still runs.
+        """Runs STUBBORN_JOB under a lock. A second raftctl on the other host waits for the lock, and then checks if the job still runs.
         Returns (holder process, waiting process, file with the job's pids)."""
         pids = pathlib.Path(self.cluster.dir, f"{key}.pids")
         pids.touch()
@@ -308,7 +308,7 @@ def test_a_command_has_ended_before_another_host_gets_the_key(env):
 
 
 def test_no_command_begins_with_an_old_answer(env):
-    """The command does not run if raftctl gets and loses the lock while it is stopped by SIGSTOP."""
+    """The command does not run if raftctl is granted the lock and loses it again, all while raftctl is paused by SIGSTOP."""
     with Locks(env, metrics=True) as locks:
         begun = pathlib.Path(locks.cluster.dir, "begun")
         words_ok(locks.client.ask("hold", b"job", b"another"))

@@ -175,8 +175,8 @@ class Terminal:
 
 
 def test_the_story_fits_a_terminal(env):
-    """watch-cluster fits a terminal of 60 columns, reports an election, and updates the heartbeat in place.
-    With --count, a pipe gets a line per heartbeat."""
+    """watch-cluster fits a terminal of 60 columns, reports an election, and updates its heartbeat line in place.
+    With --count and a pipe as output, it prints a new line for each heartbeat."""
     with Cluster(env, n_members=5) as cluster:
         leader = cluster.wait_leader()
         cluster.wait_agreement()

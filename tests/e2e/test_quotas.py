@@ -27,7 +27,7 @@ def fill(client, name, count=1000):
 
 def test_a_quota_holds_on_whichever_member_leads(env):
     """A pipeline fills a prefix up to its quota and no further.
-    Other applications are unaffected, deletes free space, and a reload changes the quota."""
+    Other applications are unaffected, deleting keys makes room again, and a reload changes the quota."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster:
         with Connection(f"{cluster.dir}/shop.sock") as shop, Connection(f"{cluster.dir}/mail.sock") as mail:
             written = sum(answer[0] == b"OK" for answer in fill(shop, b"a"))
@@ -82,7 +82,8 @@ def test_counters_go_on_in_a_full_quota(env):
 
 
 def length_behind(cluster, path, pipeline):
-    """Sends a pipeline that lengthens the key `log`, and right after it a write on another connection. Returns the length at that write."""
+    """Sends a pipeline of commands that each lengthen the value of shop/log, and then a write on another connection.
+    Returns the value's length at the time of that write, which shows how much of the pipeline ran before it."""
     with Connection(path) as busy, Connection(cluster.socket) as other:
         for client in busy, other:
             client.send(b"PING\r\n")
@@ -98,14 +99,16 @@ def length_behind(cluster, path, pipeline):
 
 
 def test_writes_at_the_edge_of_a_quota_make_way(env):
-    """The quota has room for one of these SETRANGE in flight. A write of another application does not wait for all of them."""
+    """A pipeline that is slowed down by a nearly full quota does not make another application's write wait until it ends.
+    The quota has room for only one of the pipeline's SETRANGE commands at a time."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster:
         wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
         assert length_behind(cluster, f"{cluster.dir}/shop.sock", [b"SETRANGE log %d x" % (150000 + k) for k in range(400)]) < 150200
 
 
 def test_writes_that_rewrite_large_values_make_way(env):
-    """A write does not wait for a whole pipeline of SETRANGE on a value of 1 MB. The pipeline is executed even if its client leaves."""
+    """Another client's write does not wait for a whole pipeline of SETRANGE commands on a 1 MB value.
+    Such a pipeline is executed even if its client disconnects."""
     with Cluster(env, n_members=1) as cluster:
         wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
         assert length_behind(cluster, cluster.socket, [b"SETRANGE shop/log %d x" % (1000000 + k) for k in range(400)]) < 1000200

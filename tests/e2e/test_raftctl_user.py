@@ -154,7 +154,8 @@ def test_steps_that_a_user_gets_no_answer_for(env):
             assert user.run("put", key, "-", data=b"v" * 600_000).returncode == 0
         words = ["txn", "--json", "get", "big/1", "get", "big/2", "put", "k", "x"]
         expected, result = operator(cluster, *words), user.run(*words)
-        shown = re.sub(rb'"revision":\d+,"keys"', b'"keys"', expected.stdout, count=1)  # The bridge does not report this revision.
+        # Remove this field, because the bridge does not report it.
+        shown = re.sub(rb'"revision":\d+,"keys"', b'"keys"', expected.stdout, count=1)
         assert (result.returncode, result.stdout, result.stderr) == (expected.returncode, shown, expected.stderr), (result.stderr, expected.stderr)
 
 
@@ -249,7 +250,7 @@ def test_a_request_that_a_stopping_bridge_has_not_read(env):
 
 def test_a_bridge_that_hangs(env):
     """--timeout ends a request to a hung bridge, even if the request overflows the socket buffer.
-    Only a write is reported as possibly applied."""
+    The error says "may or may not have taken effect" for a write, but not for a read."""
     with Cluster(env, n_members=1) as cluster:
         user = User(cluster)
         cluster.bridge.pause()

@@ -17,7 +17,7 @@ def test_raftctl_watch(env):
         def lines():
             with open(path, encoding="utf-8") as file:
                 words = [line.split(" ", 2)[::2] if line[0] != "A" else "AT" for line in file.read().splitlines()]
-            # Collapses repeated AT lines, because the position also advances without changes.
+            # Collapses repeated AT lines, because the watch also reports its position when no watched key has changed.
             return [word for word, _same in itertools.groupby(words)]
 
         def put(key, value):
@@ -47,7 +47,7 @@ def test_raftctl_watch(env):
         result = cluster.raftctl("watch", "--count", 2, "config/", before)
         assert result.returncode == 0 and [line.split()[2:] for line in result.stdout.splitlines()] == [[b"config/a", b'"two', b'words"'], [b"config/b", b"1"], []], result
         positions = [before]
-        for _step in range(2):  # Each watch resumes at the last AT line, and must not stop in the middle of a transaction.
+        for _step in range(2):  # Each watch resumes where the previous watch ended. Despite --count 1, it must print the whole transaction.
             assert cluster.raftctl("txn", "put", "both/1", "1", "put", "both/2", "2").returncode == 0
             result = cluster.raftctl("watch", "--count", 1, "both/", positions[-1])
             words = [line.split() for line in result.stdout.splitlines()]

@@ -17,7 +17,7 @@ FLUSH = {"redis_flush": "yes"}
 
 
 def test_the_judge_finds_a_difference(_env):
-    """Comparing two Redis servers that differ in one setting finds exactly the command that exposes the setting."""
+    """The comparison of servers finds a real difference and shrinks it: with one database against two, only SELECT 1 remains."""
     with RedisServer() as server, RedisServer("--databases", "2") as other:
         judge = Judge(server.socket, other.socket)
         found = next(filter(None, map(judge.run, range(1000))))
@@ -86,7 +86,7 @@ def test_lists_of_commands(env):
 
         both = names(old) & names(new)
         if b"redis_version:7.0." not in old.ask("INFO", "server").content:
-            both.remove(b"wait")  # later versions also list it as blocking
+            both.remove(b"wait")  # Redis after 7.0 also puts WAIT in the category "blocking"
         categories = [name.content.decode() for name in old.ask("ACL", "CAT").content]
         filters = [("ACLCAT", name) for name in [*categories, "STRING", "other"]]
         filters += [("PATTERN", pattern) for pattern in ("GE*", "client|*", "*[st]", "")] + [("MODULE", "json")]
@@ -146,7 +146,8 @@ def test_locks_end_with_tcp_connections(env):
 
 @slow
 def test_a_key_that_was_given_back_leaves_no_time_limit(env):
-    """A TCP client that holds a key is disconnected if it reads nothing for 30 s. A client that has released its key is not."""
+    """A TCP client that holds a key is disconnected if it reads nothing for 30 s. After it releases the key, this limit no longer
+    applies."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, Connection(cluster.socket) as other:
         other.ask("SET", "page", "x" * 900000)
@@ -228,7 +229,8 @@ def restart_with_password(cluster, **file):
 
 
 def exchange(address, pieces):
-    """Returns all replies until the connection closes, without the parts that differ between versions of Redis. Each piece waits for a reply."""
+    """Sends each piece and waits for a reply to it, and then reads until the connection closes.
+    Returns all replies, without the parts that differ between versions of Redis."""
     with Connection(address, timeout=10) as client:
         replies = []
         for piece in pieces:
@@ -257,7 +259,7 @@ def test_a_password_guards_the_tcp_port(env):
         write_password(cluster)
         wait_for(lambda: listens(port), 10, "the TCP port")
         for pieces in [[encode([word.encode() for word in words]) for words in requests], *([raw] for raw in malformed)]:
-            # Redis 8 drops the reply to a wrong password in a pipeline, so only the bridge gets one.
+            # Only the bridge gets the requests as a pipeline, because Redis 8 drops its reply to a wrong password in a pipeline.
             replies = [exchange(redis.socket, pieces), exchange(("127.0.0.1", port), [b"".join(pieces)])]
             assert replies[0] == replies[1], replies
         with Connection(cluster.socket) as client:
@@ -282,8 +284,8 @@ def test_a_password_file_never_means_no_password(env):
 
 
 def test_a_password_from_systemd(env):
-    """Only the unit's fallback credential for a missing file turns off the password.
-    Errors name the operator's file, not systemd's copy."""
+    """If the password file is missing, systemd passes a placeholder. Only that placeholder turns off the password check.
+    Error messages name the operator's file, not systemd's copy."""
     port = free_ports(1)[0]
     unit = pathlib.Path(__file__, "../../../systemd/raft-bridge.service").resolve().read_text(encoding="utf-8")
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
@@ -300,7 +302,8 @@ def test_a_password_from_systemd(env):
 
 
 def test_clients_that_do_not_read_share_a_limit(env):
-    """The output buffers of all subscribers share a limit. The largest consumers are disconnected, and the rest get all messages."""
+    """The output buffers of all subscribers share a limit.
+    The subscribers with the largest buffers are disconnected, and the others get all messages."""
     text = b"x" * 900_000
     with (
         Cluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster,

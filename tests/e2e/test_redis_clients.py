@@ -125,11 +125,11 @@ def test_other_languages(env):
 
 @slow
 def test_rate_limiters(env):
-    """Rate limiters and warlock enforce their limits, and lose or double no count under faults.
+    """Rate limiters and the lock library warlock enforce their limits. Under faults, no increment is lost or applied twice.
     The limiters are those of Flask, Express, Fastify and NestJS, and rate-limiter-flexible."""
     folder = npm_clients(env.bin)
     names = ("rate-limit-redis", "rate-limit-redis-4.3", "rate-limit-redis-4.0", "fastify", "fastify-rate-limit-10", "flexible", "nest")
     commands = {name: ["node", folder / "limiters.js"] for name in names} | {"warlock": ["node", folder / "warlock.js"]}
-    if pathlib.Path("/usr/lib/python3/dist-packages").exists():  # Only Debian packages Flask-Limiter.
+    if pathlib.Path("/usr/lib/python3/dist-packages").exists():  # Flask-Limiter is available as a package only on Debian.
         commands["flask"] = [PYTHON, CLIENTS / "limiter.py"]
     check_faults(env, commands)

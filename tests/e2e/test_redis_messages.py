@@ -44,7 +44,7 @@ def test_a_subscription_begins_with_its_confirmation(env):
     """A subscriber gets its confirmation first, then every message published after it, and no message published before SUBSCRIBE."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.add_bridge("other")[1]) as publisher, Connection(cluster.socket) as steady:
         for number in range(60):
-            if number == 30:  # In the second half, a permanent subscriber keeps the bridge receiving messages.
+            if number == 30:  # The remaining rounds test a bridge that already has a subscriber.
                 steady.ask("SUBSCRIBE", "quiet")
             with Connection(cluster.socket) as listener:
                 publisher.ask("PUBLISH", "news", "before")

@@ -123,7 +123,7 @@ def test_copy_takes_a_password_that_others_cannot_see(env):
 
 
 def test_copy_several_patterns(env):
-    """--match can be given several times. Copying a database other than 0 requires a separate socket."""
+    """copy-from-redis accepts several --match options. It refuses to mix a Redis database other than 0 into the main socket's keys."""
     with RedisServer("--databases", "2") as redis, Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as new:
         with Connection(redis.socket) as old:
             for key in ("flag:1", "counter:1", "counter:flag:1", "session:1"):

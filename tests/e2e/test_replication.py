@@ -74,7 +74,7 @@ def test_a_member_whose_answers_are_lost(env):
 
 
 def test_a_member_that_pauses_is_replaced_last(env):
-    """`member replace` keeps an old member that was silent for only a few seconds, until the new member is a voter."""
+    """`member replace` does not remove the old member before the new member votes, even if the old member pauses for a few seconds."""
     with Cluster(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         old = cluster.followers(cluster.wait_leader())[0]
@@ -96,8 +96,8 @@ def test_a_member_that_pauses_is_replaced_last(env):
 
 
 def test_a_removed_member_without_a_key_learns_it(env):
-    """A member that was removed with its key while it was down exits when it returns.
-    If no member can tell it so, its journal suggests removal as the first cause."""
+    """If a member and its key are removed while the member is down, it exits after its next start.
+    If the other members can no longer inform it, its journal names removal as the first possible cause of the refused connections."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         shutil.copytree(cluster.dir, f"{cluster.dir}/host3", ignore=shutil.ignore_patterns("data", "host3", "*.sock"))
@@ -119,7 +119,8 @@ def test_a_removed_member_without_a_key_learns_it(env):
 
 
 def test_a_lost_authorized_keys_is_named(env):
-    """A missing authorized_keys blocks a rolling restart, even with encrypted private keys. So does another member's key in a key file."""
+    """A rolling restart is refused if a member's key file contains another member's key, or if authorized_keys is missing.
+    The missing file is also noticed when the private keys are encrypted."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         systemd = Systemd(cluster)

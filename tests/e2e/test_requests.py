@@ -45,8 +45,8 @@ def test_requests_of_several_keys(env):
 
 
 def test_requests_are_refused_while_the_level_is_held(env):
-    """While any member sets feature_level_max, newer requests fail with an error that names it.
-    They work after it is removed and reloaded."""
+    """While feature_level_max is set on any member, requests of higher levels fail with an error that names this setting.
+    They work once the setting is removed and all members have reloaded."""
     with Cluster(env, n_members=3, raft={"feature_level_max": 2}) as cluster, Connection(cluster.socket) as client:
         cluster.wait_voters(cluster.ids)
         for words in (("count", b""), ("txn", "put", b"a", b"b"), ("put", "-t", "1h", b"a", b"b"), ("watch", "-i", b"a")):

@@ -138,7 +138,7 @@ def test_date_was_wrong(env):
 
         cluster.stop_all()
         done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
-        cluster.set_clocks(0, DAY_S, 0)  # Member 2 is the only voter, but it is not a majority of the members in raft.conf.
+        cluster.set_clocks(0, DAY_S, 0)  # Member 2 is the only voter, but its clock must be ignored: it is a minority in raft.conf.
         cluster.members[2].start()
         cluster.wait_leader()
         cluster.expect_date(0)
@@ -193,7 +193,7 @@ def test_time_to_live_needs_a_majority_of_clocks(env):
 
 
 def test_restored_cluster_that_stays_small_finds_the_time(env):
-    """After restoring a backup without a cluster time, removing the other members from raft.conf lets the single member set the time."""
+    """A single member that is restored from a backup without a cluster time sets the time once raft.conf lists no other members."""
     with Hosts(env, raft={"feature_level_max": 4}) as cluster:
         restore_without_time(cluster)
         with cluster.connect() as connection:

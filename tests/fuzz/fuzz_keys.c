@@ -1,7 +1,7 @@
 /*
- * Fuzzes the parser of authorized_keys. It must never crash.
- * Either every parsed key can be looked up, or the number of well-formed error lines matches the returned count. The input also goes to
- * keyring_decode and key_view_decode.
+ * Fuzzes the parser of authorized_keys, and also keyring_decode and key_view_decode. None of them may crash.
+ * If the input is accepted, every key in it must be found by a lookup. Otherwise the parser must print a well-formed line for each
+ * mistake that it counts, up to its limit for messages.
  */
 #include "daemon/keys/view.h"
 

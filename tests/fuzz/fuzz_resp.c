@@ -1,6 +1,7 @@
 /*
  * Feeds arbitrary bytes to the Redis protocol parser in pieces. It must not crash, and must not buffer more than the size limits allow.
- * A store executes the commands, so replies are encoded too. Some requests have to wait, and some are skipped before they are complete.
+ * A store executes the commands, so that the encoding of replies is fuzzed too. Depending on the piece size, the connection is marked as
+ * busy, or incomplete requests are skipped.
  */
 #include "tests/unit/resp_world.h"
 

@@ -245,7 +245,7 @@ class Commands:
         rng = words.rng
         command = words.fill(rng.choices(self.forms, self.weights)[0])
         if rng.random() < 0.08:
-            # The mistake may have turned an argument into a key, and raft-kv's keys must have 1 to 1024 bytes.
+            # Limit each word's length, because the mistake may turn any word into a key, and raft-kv's keys have 1 to 1024 bytes.
             command = [word[:1000] or b"x" for word in spoil(words, command)]
         if command[0].endswith(b"SUBSCRIBE"):
             command = [*command, b"news"][:2]  # Keep a single channel, because each channel gets a separate reply.

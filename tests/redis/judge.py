@@ -143,14 +143,15 @@ class Judge:
             yield step, reply
 
     def tiny_number(self, steps, expected):
-        """Returns "INCRBYFLOAT" if Redis refused to add to a value that is too close to zero for it, otherwise ""."""
+        """Returns "INCRBYFLOAT" if Redis refused that command because the stored number is too close to zero. Otherwise returns ""."""
         if b"-ERR value is not a valid float" not in expected:
             return ""
         keys = {step.words[1] for step, _ in self.replay(steps) if step.words[0].upper() == b"INCRBYFLOAT" and len(step.words) > 1}
         return "INCRBYFLOAT" if any(rules.is_tiny(self.sides[0].control.ask("GET", key).content) for key in keys) else ""
 
     def missed_watch(self, steps, last, expected):
-        """Returns "WATCH" if Redis aborted this EXEC although the watched keys are back in their state at WATCH, otherwise ""."""
+        """Returns "WATCH" if Redis aborted this EXEC although each watched key has the same value and deadline as when it was watched.
+        Otherwise returns ""."""
         redis, watched = self.sides[0], {}
         if last.words[0].upper() != b"EXEC" or expected not in (b"*-1\r\n", b"_\r\n"):
             return ""
@@ -159,7 +160,7 @@ class Judge:
             return [redis.control.ask(command, key).content for command in ("GET", "PEXPIRETIME")]
 
         for step, reply in self.replay(steps):
-            # A queued or refused command, such as EXEC without MULTI, leaves the watched keys in place.
+            # A command that was only queued or was refused, such as EXEC without MULTI, does not end the WATCH.
             unchanged, name = reply.startswith((b"+QUEUED", b"-ERR ")), step.words[0].upper()
             if not unchanged and step is not last and step.connection == last.connection and name in (b"EXEC", b"DISCARD", b"UNWATCH", b"RESET"):
                 watched.clear()
@@ -198,7 +199,8 @@ class Judge:
 
 def together(step, following):
     """Returns True if `following` may be pipelined after `step`.
-    Malformed requests are sent alone, because Redis may drop earlier replies. Redis 8 drops its refusal of a password after other replies."""
+    A malformed request is sent alone, because Redis may drop the replies before it.
+    AUTH always starts a new pipeline, because Redis 8 drops the error for a wrong password if other replies precede it."""
     if b"AUTH" in (word.upper() for word in following.words):
         return False
     return following.connection == step.connection and not step.gone and step.words[0].upper() != b"SCAN" and following.words != (b"",)

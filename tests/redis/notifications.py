@@ -5,7 +5,8 @@ from judge import Difference, Judge
 from resp import Connection, encode, parse
 from sequences import LAST, Step
 
-# Not compared: malformed requests, WATCH (a documented difference), and flushes, for which raft-kv reports each deleted key.
+# These commands are not compared: malformed requests, WATCH (a documented difference), and FLUSHALL and FLUSHDB, because raft-kv sends a
+# notification for each key that they delete.
 LEFT_OUT = {b"", b"WATCH", b"FLUSHALL", b"FLUSHDB"}
 BEGIN, END = b"(begin)", b"(end)"
 
@@ -25,7 +26,7 @@ class Subscriber:
         self.connection.ask("PSUBSCRIBE", "*")
 
     def messages_until(self, key):
-        """Returns the (channel, message) pairs up to the notification that `key` was set, or until the connection ends."""
+        """Reads notifications until one says that `key` was set, or until the connection ends. Returns them as (channel, message) pairs."""
         messages = []
         while not messages or messages[-1] != (b"__keyevent@0__:set", key):
             reply = self.connection.receive()
@@ -37,7 +38,8 @@ class Subscriber:
 
 class NotificationsJudge(Judge):
     def play(self, steps, depth=100, trace=None):
-        """Returns the first notification that differs, or None. No key expires during a run, because deadlines are past or far ahead."""
+        """Returns the first notification that differs, or None.
+        Timing has no effect, because every deadline is either in the past or far in the future."""
         steps = list(filter(is_compared, steps))
         found, replies = [], []
         for side in self.sides:

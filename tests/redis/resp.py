@@ -5,7 +5,7 @@ import time
 
 CLOSED = b"(connection closed)\r\n"
 SILENT = b"(no reply)\r\n"
-# For each aggregate type, the number of items that follow per element counted in its header.
+# Maps the type byte of an aggregate reply to the items per element. A map (%) has two: a key and a value.
 COUNTED = {b"*": 1, b"~": 1, b">": 1, b"%": 2}
 
 

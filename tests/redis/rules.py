@@ -14,7 +14,7 @@ sequence = {"seconds": 0.0}  # time since the current command sequence started
 
 
 def near(per_second):
-    """Returns a rule for numbers that change with time. It allows a difference of `per_second` for each elapsed second."""
+    """Returns a rule for numbers that change with time. The two numbers may differ by `per_second` for each elapsed second."""
 
     def rule(expected, actual):
         numbers = expected.number(), actual.number()
@@ -63,7 +63,8 @@ def same_fraction(expected, actual):
 
 
 def same_double(expected, actual):
-    """Compares integers beyond 2^53 as doubles, because Lua rounds them, and turns the largest integer into the smallest."""
+    """Compares integers beyond 2^53 as doubles, because Lua rounds them.
+    The sign is ignored, because Lua turns the largest integer into the smallest."""
     numbers = expected.number(), actual.number()
     return None not in numbers and abs(float(numbers[0])) == abs(float(numbers[1])) >= 2**53
 
@@ -107,8 +108,8 @@ def long_fraction(expected, actual):
     return re.search(rb"[$]\d+\r\n-?\d{21}", expected) and b"-ERR value is not a valid float\r\n" in actual
 
 
-# Maps each name under DIFFERENCES FROM REDIS in raft-redis(7) to a test of two raw replies for that difference.
-# The servers may hold different data afterwards.
+# Each key is an entry under DIFFERENCES FROM REDIS in raft-redis(7). Its function returns True if two raw replies show that difference.
+# After such a difference, the servers may hold different data.
 STATED = {
     "transactions": only_in(b"+QUEUED", b"-ERR Command not allowed inside a transaction"),
     "INCRBYFLOAT": long_fraction,

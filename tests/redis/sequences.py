@@ -7,8 +7,8 @@ from commands import Words
 from resp import encode
 
 CONNECTIONS_MAX = 3
-EXPIRING = 98  # number of the connection that sets keys which expire at once; it uses no transactions
-LAST = 99  # number of the connection that reads all keys at the end
+EXPIRING = 98  # id of a separate connection, which sets keys that expire at once and never uses transactions
+LAST = 99  # id of the connection that reads all keys at the end
 
 # Malformed or unusual raw requests. Each gets one reply, and most close the connection.
 MALFORMED = (
@@ -26,7 +26,7 @@ class Step:
     connection: int
     words: tuple
     raw: bytes = b""  # If set, these bytes are sent instead of the encoded words.
-    gone: bytes = b""  # A key that this command sets to expire. The sequence pauses until the key is gone.
+    gone: bytes = b""  # The key that this command sets with a short TTL. The sequence pauses until it has expired.
 
     def request(self):
         return self.raw or encode(self.words)

@@ -12,8 +12,10 @@
  *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member
  *     remove ID              begun INDEX | refused: WHY       on the leader
  *
- * Lines with the number 0 name the leader. Members on several hosts need keys: BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED in the
- * environment. BANK_SETTINGS may have lines of the section [raft] of raft.conf(5). bank.py is the same program in Python.
+ * Output lines that begin with 0 are not answers: they report the leader.
+ *
+ * Members on several hosts need keys, in the environment variables BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED.
+ * BANK_SETTINGS may contain settings from the section [raft] of raft.conf(5). bank.py is the same program in Python.
  */
 #include <endian.h>
 #include <errno.h>
