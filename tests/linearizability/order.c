@@ -11,13 +11,13 @@ static bool is_known(const struct lin_transaction *transaction)
 	return transaction->outcome != LIN_UNKNOWN;
 }
 
-/* Returns true if the transaction was called before any unplaced transaction returned. */
+/* Returns true if real time allows the transaction to come next, because no unplaced transaction returned before it was called. */
 static bool is_next_by_time(const struct search *search, const struct lin_transaction *transaction)
 {
 	return transaction->called < search->front->returned;
 }
 
-/* Marks the resulting search state as visited. Returns false if the search has already failed from that state. */
+/* Marks the search state that this step leads to as visited. Returns false if the search has already failed from that state. */
 static bool visit(struct search *search, const struct lin_transaction *transaction, size_t turn)
 {
 	XXH128_hash_t mark = transaction == NULL ? (XXH128_hash_t){0} : transaction->mark;
@@ -90,7 +90,7 @@ static bool can_read(struct search *search, const struct lin_transaction *transa
 	       lin_store_apply(&search->store, transaction, true, LIN_REVISION_NONE, &ignored) == LIN_UNCHANGED;
 }
 
-/* Appends all reads that match the current state to the order. Then sets `front` to the unplaced transaction that returned earliest. */
+/* Places every read that matches the current state. Then sets `front` to the unplaced transaction that returned earliest. */
 static void place_reads(struct search *search)
 {
 	size_t previous = 0;
@@ -147,7 +147,8 @@ static void add_need(struct search *search, const struct lin_transaction *transa
 	search->needs[search->n_needs++] = need;
 }
 
-/* A key cannot change while reads of its current value are unplaced. Returns a set with that key and all keys that these reads use. */
+/* Returns a set with the key `id` and all keys of the unplaced reads that saw its current value. The key cannot change until these reads
+ * are placed. */
 static uint64_t why_awaited(struct search *search, uint32_t id)
 {
 	uint32_t version = search->store.cells[id].version;
@@ -175,7 +176,8 @@ static uint64_t why_blocked(struct search *search, const struct lin_transaction 
 	return probe(search, transaction, &need) == LIN_BLOCKED ? why_needed(search, &need) : transaction->keys;
 }
 
-/* Returns the set of keys that block the transactions of the next revision, or the unplaced transaction that returned earliest. */
+/* Returns the keys that keep the search from advancing. They block either the transactions of the next revision or the unplaced
+ * transaction that returned earliest. */
 static uint64_t why_stuck(struct search *search)
 {
 	const struct lin_told *next = next_told(search);
@@ -238,7 +240,7 @@ static bool has_several_keys(const struct lin_transaction *transaction)
 	return false;
 }
 
-/* Returns the keys whose change by this transaction a reader could notice without seeing a revision. */
+/* Returns the keys that this transaction would change in a way that is visible even to a read that reports no revision. */
 static uint64_t noticed_keys(const struct search *search, const struct lin_transaction *transaction)
 {
 	uint64_t keys = 0;
@@ -270,7 +272,7 @@ static bool is_overtaken(const struct search *search, const struct lin_transacti
 	return false;
 }
 
-/* Returns true if unblocking this write, whose outcome is unknown, could help the search. */
+/* Returns true if it could help the search to unblock this write, which has an unknown outcome. */
 static bool is_worth_a_need(const struct search *search, const struct lin_transaction *transaction)
 {
 	const struct lin_told *next = next_told(search);
@@ -338,7 +340,7 @@ static bool try_told(struct search *search)
 	if (try_write(search, told->transaction, told->revision))
 		return true;
 	struct lin_need need;
-	/* An unblocked write was rejected only because its resulting state was already visited. */
+	/* If the write is not blocked, try_write() failed only because the search had already visited the resulting state. */
 	search->place.narrow = probe(search, told->transaction, &need) != LIN_BLOCKED;
 	return false;
 }
@@ -486,7 +488,8 @@ static bool try_next(struct search *search)
 		search->cursor = (struct cursor){.stage = search->cursor.stage + 1};
 		if (search->cursor.stage < STAGE_END)
 			continue;
-		/* Make another pass if more keys have caused failures, because alternatives that were pruned may help now. */
+		/* If the set of keys that caused failures has grown, try the alternatives again, because some that were skipped may help
+		 * now. */
 		if ((place->stuck | place->failed) == place->pass)
 			return false;
 		place->pass = place->stuck | place->failed;
@@ -510,7 +513,7 @@ static bool take_back(struct search *search)
 		step->transaction == NULL ? lin_key_set(step->expired, step->expired + 1) : step->transaction->changes;
 	search->place.failed |= why;
 	if (step->cursor.stage >= STAGE_EXPIRY && (changed & why) == 0) {
-		/* The failure does not depend on the keys that this step changed. */
+		/* This step changed none of the keys that caused the failure. So try only alternatives that change those keys. */
 		search->place.stuck = 0;
 		search->place.narrow = true;
 	}
@@ -579,8 +582,8 @@ static struct lin_order search_once(const struct lin_plan *plan, size_t states_m
 	return search.result;
 }
 
-/* Pruning can wrongly discard a valid order. So a violation is reported only if a second search, without pruning, also fails or exceeds
- * `states_max`. */
+/* Pruning can wrongly discard a valid order, so a failed search is repeated without pruning. The violation is reported unless that
+ * second search finds an order within `states_max` states. */
 struct lin_order lin_order_search(const struct lin_plan *plan, size_t states_max, size_t explain, FILE *file)
 {
 	struct lin_order order = search_once(plan, states_max, explain, file, false);

@@ -18,8 +18,8 @@ struct lin_order {
 	size_t n_placed; /* number of completed transactions in the longest order found */
 };
 
-/* If `file` is not NULL, the search stops at the first dead end with `explain` completed transactions placed, and prints the reason
- * there. */
+/* To explain a violation, pass a `file`. The search then stops at the first dead end at which it has placed `explain` completed
+ * transactions, and prints why it is stuck. */
 struct lin_order lin_order_search(const struct lin_plan *plan, size_t states_max, size_t explain, FILE *file);
 
 #endif

@@ -25,12 +25,12 @@ struct cursor {
 	enum stage stage;
 	/* Progress within the stage. Depending on the stage, this is a flag, a timeline entry, or the number of candidates tried. */
 	size_t index;
-	uint32_t id;  /* offset, in the current key range, of the next key to try expiring */
+	uint32_t id;  /* the next key whose expiry will be tried, as an offset in the current key range */
 };
 
 /*
- * The key sets (see lin_key_set()) that caused failures at a branching point of the search. If a failure depends only on these keys,
- * then only an alternative that changes at least one of them can help.
+ * Records which keys caused failures at a branching point of the search, as bit sets (see lin_key_set()). An alternative can help only
+ * if it changes at least one of these keys.
  */
 struct place {
 	uint64_t stuck;	 /* keys that block the write with the next revision; 0 if that write was tried */

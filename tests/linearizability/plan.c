@@ -162,7 +162,8 @@ static int compare_seen(const void *a, const void *b)
 	return compare_numbers(x->value, y->value);
 }
 
-/* Adds the revision that rule `k` observed to plan->seen, skipping failed conditions. Returns the index of the next rule. */
+/* If rule `k` observed a key's revision, adds that revision to plan->seen. Failed conditions are skipped. Returns the index of the next
+ * rule. */
 static size_t see_rule(struct lin_plan *plan, struct lin_transaction *reader, size_t k, bool count_only)
 {
 	struct lin_rule *rule = &reader->rules[k];
@@ -293,7 +294,7 @@ static size_t first_untold(const struct lin_plan *plan, uint32_t id, uint64_t va
 	return low;
 }
 
-/* Counts, up to 2, the writes that may have produced the revision of `told`. Stores a match in `*ret_one`. */
+/* Counts the writes that may have produced `told->revision`, and stops counting at 2. Stores one such write in `*ret_one`. */
 static size_t find_writers(const struct lin_plan *plan, const struct lin_told *told, struct lin_transaction **ret_one)
 {
 	/* Prefer a read that returned a value, because the value narrows the search. */
@@ -318,7 +319,7 @@ static size_t find_writers(const struct lin_plan *plan, const struct lin_told *t
 	return found;
 }
 
-/* Adds a revision that a read saw, but that no write's answer contained. Assigns the revision to a write if only one write matches. */
+/* Adds a revision that is known only from a read. If exactly one write can have produced it, that write gets the revision. */
 static void add_told(struct lin_plan *plan, struct lin_told told)
 {
 	size_t found = find_writers(plan, &told, &told.transaction);
@@ -370,7 +371,7 @@ static int compare_states(const void *a, const void *b)
 	return compare_numbers((*x)->revision, (*y)->revision);
 }
 
-/* Inserts the reads that reported the store's revision into plan->told, between the writes. */
+/* Adds an event to plan->told for each store revision that a read reported, and sorts these events in between the writes. */
 static void add_reads(struct lin_plan *plan)
 {
 	struct lin_transaction **reads = lin_alloc(plan->n_known, sizeof(struct lin_transaction *));

@@ -7,12 +7,12 @@
 
 #include "tests/linearizability/transaction.h"
 
-/* An event at a revision that the history mentions: either the write of that revision, or the reads of the state after that write. */
+/* An event with a known revision. It is either the write that produced the revision, or all reads of the store at that revision. */
 struct lin_told {
 	uint64_t revision;
 	size_t n_reads;			     /* 0: this event is a write */
 	struct lin_transaction *transaction; /* NULL if several writes may have produced the revision */
-	/* The slice of lin_plan.seen that holds the reads of this write's keys. */
+	/* The slice of lin_plan.seen that lists the reads that saw this write. */
 	size_t first_seen, n_seen;
 };
 
@@ -57,11 +57,12 @@ struct lin_plan *lin_plan_new(struct lin_transaction **transactions, size_t n_tr
 			      size_t n_names);
 struct lin_plan *lin_plan_free(struct lin_plan *plan); /* returns NULL */
 
-/* Returns true if the transaction writes every key and value that reads saw with the revision of `told`. */
+/* Returns true if the transaction could have produced `told->revision`: it writes every key and value that any read saw with that
+ * revision. */
 bool lin_writes_what_was_seen(const struct lin_plan *plan, const struct lin_told *told,
 			      const struct lin_transaction *transaction);
-/* Assigns version numbers to the transaction's puts, so that their readers are placed before the keys change again. `told` is NULL if no
- * client saw the revision. */
+/* Gives each put of the transaction a version number, which makes the search place the reads of that put before the key changes again.
+ * `told` is NULL if no client saw the transaction's revision. */
 void lin_name_versions(const struct lin_plan *plan, const struct lin_told *told, struct lin_transaction *transaction);
 
 #endif

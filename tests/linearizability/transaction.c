@@ -35,8 +35,8 @@ static bool same_bytes(struct lin_bytes a, struct lin_bytes b)
 	return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
-/* Returns true if the rule is a condition of the transaction. Valid only before the answer is recorded, which turns reads into such
- * rules. */
+/* Returns true if the rule is a condition of the transaction. Call this only before the answer is recorded, because afterwards reads
+ * look like conditions too. */
 static bool is_check_rule(const struct lin_rule *rule)
 {
 	return rule->kind == LIN_RULE_ABSENT || rule->kind == LIN_RULE_PRESENT;
@@ -231,7 +231,7 @@ static void answer_ttl(struct lin_transaction *transaction, const struct lin_ans
 	transaction->revision = LIN_REVISION_NONE; /* the answer carries the key's revision, not the store's */
 }
 
-/* Records that the key existed, which the success of a standalone delete or expire proves. */
+/* Adds a rule that the key existed, because a standalone delete or expire succeeds only on an existing key. */
 static void answer_single(struct lin_transaction *transaction, const struct lin_answer *answer)
 {
 	bool expires = transaction->rules[0].kind == LIN_RULE_EXPIRE;

@@ -32,9 +32,10 @@ struct lin_range {
 
 struct lin_rule {
 	enum lin_rule_kind kind;
-	/* A number that links a put with the reads that saw it, or 0. lin_plan_new() matches them by revision, or by a unique value. */
+	/* A put and the reads that saw it share this number; 0: none. lin_plan_new() finds those reads by the put's revision, or by its
+	 * value if that is unique. */
 	uint32_t version;
-	uint32_t only_version; /* the version number, if no other put writes this value to this key */
+	uint32_t only_version; /* the put's version number, set only if no other put writes this value to this key */
 	struct lin_name *name;
 	struct lin_range *range; /* owned */
 	uint64_t value;		 /* hash of the value */

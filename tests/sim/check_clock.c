@@ -31,7 +31,7 @@ static unsigned leader_of(const struct sim_checks *checks, uint64_t term)
 	return term < checks->terms_capacity ? checks->terms[term].leader : 0;
 }
 
-/* Returns a lower bound for the cluster's current time, assuming that it has run at half speed since the sample `pace`. */
+/* Returns a lower bound for the cluster's current time. It assumes that this time has run at half speed since `pace` was recorded. */
 static uint64_t least_ms(const struct sim *sim, const struct sim_pace *pace)
 {
 	return pace->ms + (sim->now_us - pace->us) / 1000 / 2;
@@ -45,13 +45,15 @@ static bool is_settled(const struct sim_checks *checks, uint64_t term)
 
 /*
  * Checks that the cluster's time advances at least half as fast as real time, so that leader changes do not delay the expiry of keys.
- * The factor allows for clock drift. Two kinds of leader are exempt. A leader that has received no time since its start may continue
- * from its log's last timestamp. A leader that was just paused still uses the time from before the pause.
+ * Only half is required because clocks drift.
  *
- * A new leader that has received no time may start from its wall clock, hours ahead. Until it commits an entry, other members may know
- * only the previous leader's time. The check then uses the earlier of the two times.
+ * Three kinds of leader are exempt:
+ * - A leader that has not learned the cluster's time since it started, because it may continue from its log's last timestamp.
+ * - A leader that was just paused, because it still uses the time from before the pause.
+ * - A deposed leader, because its entries are never committed.
  *
- * Entries of a deposed leader are ignored, because they are never committed.
+ * A new leader that has not learned the cluster's time may also start from its wall clock, hours ahead. Until it commits an entry, other
+ * members may know only the previous leader's time, so the check uses the earlier of the two times.
  */
 static void check_pace(struct sim *sim, const char *where, const struct sim_entry *previous,
 		       const struct raft_entry *entry)
@@ -76,9 +78,11 @@ static void check_pace(struct sim *sim, const char *where, const struct sim_entr
 }
 
 /*
- * Checks that a leader continues from the last time that it received, or from its own log's timestamp if that is later. Timestamps in
- * other logs do not justify a jump, because an isolated leader may have started hours ahead and then died. Even that member must not
- * return to its old time after it has followed another leader and lost those entries.
+ * Checks that a leader's time does not jump ahead. The leader must continue from the last time that it received, or from its log's last
+ * timestamp if that is later.
+ *
+ * Timestamps in other logs do not justify a jump, because they may come from an isolated leader whose clock was hours ahead. Once that
+ * member has followed another leader and lost those entries, it must not return to its old time either.
  */
 static void check_jump(struct sim *sim, const char *where, const struct sim_entry *previous,
 		       const struct raft_entry *entry, unsigned leader)
@@ -93,7 +97,8 @@ static void check_jump(struct sim *sim, const char *where, const struct sim_entr
 			 where, previous->index + 1, leader, entry->time_ms - time->ms, passed_ms);
 }
 
-/* Returns the largest lead over true time that the wall clocks of at least n members have reached, not necessarily at the same moment. */
+/* Returns the largest amount by which at least n members' wall clocks have been ahead of the true time. They need not have been ahead at
+ * the same moment. */
 static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 {
 	int64_t found_ms = 0;
@@ -108,8 +113,9 @@ static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 	return found_ms;
 }
 
-/* Checks that an entry's timestamp is no further ahead than the wall clocks of a majority have been. Every configuration file lists the
- * initial members, so their majority is the smallest possible. The tolerance covers drift and leaps of the monotonic clocks. */
+/* Checks that an entry's timestamp is no further ahead than the wall clocks of a majority have been. The check counts a majority of the
+ * initial members. No majority is smaller, because every configuration file lists these members. The tolerance allows for drift and
+ * leaps of the monotonic clocks. */
 static void check_majority(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
 {
 	int64_t allowed_ms = most_ahead_ms(sim, (unsigned)sim->plan.members / 2 + 1);
@@ -178,8 +184,8 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 	return previous->stepped_ahead_ms;
 }
 
-/* Checks that the leader knows the majority's time once all wall clocks are correct again. An operator needs this to correct the
- * cluster's time. */
+/* Checks that the leader knows what time a majority's wall clocks show, once all these clocks are correct again. An operator needs that
+ * value to correct the cluster's time. */
 void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader)
 {
 	uint64_t majority_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
@@ -194,8 +200,8 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 	const struct sim_checks *checks = sim->checks;
 	struct sim_time *time = &sim->members[number].time;
 	uint64_t time_ms = append->append.time_ms;
-	/* Ignore a stale timestamp, as in an append that was queued while the receiver was down. It does not reveal the length of the
-	 * outage. */
+	/* A stale timestamp does not count as learning the cluster's time. For example, an append that was queued while the receiver was
+	 * down does not show how long the outage lasted. */
 	if (time_ms + AWAY_MS >= least_ms(sim, &checks->pace))
 		time->from = append->from;
 	if (append->term > time->heard_term || (append->term == time->heard_term && time_ms > time->heard_ms)) {
@@ -239,7 +245,8 @@ static void know(struct sim *sim, unsigned number, uint64_t time_ms)
 	member->time.ms = time_ms;
 }
 
-/* Records which cluster time the member knows. Call this after the entries of its event loop iteration have been checked. */
+/* Records which cluster time the member knows. Call this after each event loop iteration, once the member's new log entries have been
+ * checked. */
 void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before,
 			 const struct raft_status *after)
 {
@@ -257,8 +264,8 @@ void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_sta
 			know(sim, number, last->time_ms);
 		return;
 	}
-	/* Adopt a received time if its sender is still this member's leader. Otherwise the member may have ignored the sender, so keep
-	 * the later time. */
+	/* Record the received time if its sender is still this member's leader. Otherwise the member may have ignored that time, so
+	 * record it only if it is later than the member's own. */
 	bool follows = after->leader == time->heard_from && after->hard_state.term == time->heard_term;
 	if (news && (follows || time->heard_ms > time->ms + (sim->now_us - time->us) / 1000))
 		know(sim, number, time->heard_ms);

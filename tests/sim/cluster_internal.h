@@ -9,7 +9,7 @@
 void sim_member_go_on(struct sim *sim, unsigned number, int r);
 
 void sim_membership_update(struct sim *sim, unsigned number); /* call after each event loop iteration of the member */
-/* Returns true if the member is a voter that has lost neither its votes nor its log entries. */
+/* Returns true if the member is a voter whose stored vote and log entries have not been lost. */
 bool sim_member_is_whole(const struct sim *sim, unsigned number);
 
 #endif

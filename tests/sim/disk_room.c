@@ -1,7 +1,7 @@
 /*
- * Simulates a full disk. New files fail, and on a copy-on-write file system overwrites fail too. The disk then deletes the member's
- * reserve files to make room, as disk.h describes. Other programs may take the freed space, except that of the last reserve file. So a
- * member with a complete reserve never stops for lack of space.
+ * Simulates a full disk. Creating a file fails, and on a copy-on-write file system overwriting fails too. To make room for an overwrite,
+ * the disk deletes the member's reserve files, as disk.h describes. Other programs may take the freed space, but never the space of the
+ * last reserve file. So a member that has all its reserve files never stops for lack of space.
  */
 #include "tests/sim/disk_internal.h"
 

@@ -337,7 +337,7 @@ struct work {
 	uint32_t n_commands;
 	uint64_t read_ticket;
 	bool reads;
-	bool refuses; /* a command was refused, so the later ones of the frame would be out of order */
+	bool refuses; /* a command was refused, so the frame's later commands are refused too, to keep their order */
 };
 
 static void propose(struct host *host, unsigned member, struct work *work)

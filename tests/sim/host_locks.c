@@ -67,7 +67,7 @@ static void take_token(struct host *host, struct host_locker *locker, uint64_t t
 {
 	struct sim *sim = host->sim;
 	uint64_t *highest = &sim->hosts->locks[locker->lock].token;
-	/* A stale token is legal only if the key was changed outside the lock protocol while the reply was in flight. */
+	/* Tokens must increase, unless a client that ignores the lock protocol changed the key while the reply was in flight. */
 	if (token <= *highest && sim->hosts->locks[locker->lock].spoilt < token)
 		sim_fail(sim, "lock %u is given away with token %" PRIu64 " after %" PRIu64, locker->lock, token,
 			 *highest);
@@ -117,8 +117,8 @@ static void ask(struct host *host, unsigned number, struct host_socket *socket)
 		.phase = PHASE_ASKED, .lock = lock, .next_us = host->sim->now_us + host_below(host, 30000000)};
 }
 
-/* Returns true if the program's lock key has changed, so that it must wait for the bridge's notification. Fails the run if that takes
- * too long. */
+/* Returns true if the key of the program's lock has changed and the bridge has not yet notified the program. Fails the run if the
+ * notification takes too long. */
 static bool awaits_news(struct host *host, struct host_locker *locker)
 {
 	const struct sim *sim = host->sim;
@@ -191,7 +191,7 @@ static void check_taken_away(const struct host *host, const struct host_locker *
 {
 	const struct sim *sim = host->sim;
 	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
-	/* A bridge that has not run since its pause is excused, because it could not notice the expiry. */
+	/* A paused bridge is exempt until it runs again, because it cannot have noticed the expiry. */
 	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > TOLD_MS))
 		sim_fail(sim,
 			 "entry %" PRIu64 " removes lock %u, %" PRIu64

@@ -57,7 +57,8 @@ static uint32_t find_value(const struct sim *sim, const char **text)
 	return (uint32_t)number;
 }
 
-/* Returns the digit of the changed test key, the digit of CHANNEL for a Redis message (logged under the key "!"), or '\0' otherwise. */
+/* Returns the number of the changed test key as an ASCII digit, or '\0' for any other key. A published Redis message, which is logged
+ * under the key "!", counts as key number CHANNEL. */
 static char key_digit(const struct model_change *change)
 {
 	if (change->kind == KV_EVENT_MESSAGE && change->key_size == 1 && change->key[0] == '!')
@@ -90,7 +91,7 @@ void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_com
 	value->writer->written = number;
 }
 
-/* Returns the number of the first value applied to any key in the mask `keys` after log index `after`, or 0. */
+/* Finds the first value that was written after log index `after` to a key in the bit mask `keys`. Returns the value's number, or 0. */
 static uint32_t next_effect(const struct sim_hosts *hosts, unsigned keys, uint64_t after)
 {
 	uint32_t low = 0, high = hosts->n_effects;
@@ -211,7 +212,8 @@ static void take_answer(struct sim *sim, struct host_program *program, const cha
 		take_write(sim, program, op, text);
 	} else if (op->kind == SUBSCRIBE) {
 		program->begun = true;
-		/* A SUBSCRIBE that timed out waiting for a leader is still confirmed, but its starting point is unknown. */
+		/* The bridge confirms a SUBSCRIBE even if it timed out waiting for a leader. It is then unknown at which log index the
+		 * subscription starts. */
 		program->told = sim->now_us < program->timeout_us ? sim->checks->modelled : UINT64_MAX;
 	} else {
 		take_read(sim, program, op, text);
@@ -318,7 +320,7 @@ static void ask_some(struct host *host, unsigned number)
 	}
 }
 
-/* Requests more output than the bridge buffers for one connection, and then stops reading for a while. */
+/* Asks for more reply bytes than the bridge buffers for one connection, and then stops reading for a while. */
 static void ask_much(struct host *host, unsigned number)
 {
 	unsigned key = (unsigned)host_below(host, HOST_KEYS);
@@ -408,7 +410,8 @@ void host_program_step(struct host *host, unsigned number)
 		host_check_patience(host, socket, 0);
 	if (!socket->open || sim->silent || unanswered >= 40)
 		return;
-	/* The faults leave the cluster without a leader half of the time. Requests that can only fail check little, so they are rare. */
+	/* Send requests only rarely while there is no leader, because they would just fail. Faults leave the cluster without a leader
+	 * half of the time. */
 	if ((waits || !has_leader(host)) && host_below(host, waits && has_leader(host) ? 4 : 60) > 0)
 		return;
 	if (program->next_us <= sim->now_us)

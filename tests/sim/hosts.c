@@ -15,9 +15,9 @@
 
 #define STEP_US 40000u /* the programs act at random intervals between STEP_US and 2 * STEP_US */
 #define LINE_MAX_SIZE 9000u
-#define TURNS_MAX 10000u /* more event loop iterations at one simulated instant count as a busy loop */
-#define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may pass its limit by one answer or page of changes */
-#define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)   /* a buffer is up to twice as large as its content */
+#define TURNS_MAX 10000u /* the run fails as a busy loop after this many event loop iterations at one simulated instant */
+#define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may exceed its limit by one answer or one page of changes */
+#define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)   /* a buffer can take twice as much memory as its content */
 
 static struct host *current; /* the host whose bridge is currently running */
 
@@ -187,7 +187,8 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 	return text;
 }
 
-/* The limit is twice the request timeout, because the bridge restarts a request's timer once when requests of its kind succeed again. */
+/* A program may have to wait for twice the request timeout, because the bridge can restart a request's timer once. It does so when other
+ * requests of that kind begin to succeed again. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
 {
 	uint64_t waited_ms = (host->sim->now_us - socket->heard_us) / 1000;

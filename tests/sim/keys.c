@@ -111,7 +111,7 @@ void sim_keys_started(struct sim *sim, unsigned member)
 	host->current = false;
 	read_files(sim, member);
 	replica_keep_keys_in_log(sim->members[member].replica);
-	sim_stale_heartbeats(sim, member); /* their commit index may be from before a change of the keys */
+	sim_stale_heartbeats(sim, member); /* replays old heartbeats, whose commit index may predate a key change */
 }
 
 /* Returns true if the cluster key is the member's own, or is in the member's list of accepted keys. */
@@ -201,7 +201,7 @@ void sim_keys_turn(struct sim *sim, unsigned member)
 	if (version > 0 && version == version_of(sim->keys->committed) &&
 	    keyring_digest(own->list) != keyring_digest(sim->keys->committed))
 		sim_fail(sim, "member %u has another list of keys as version %" PRIu64, member + 1, version);
-	/* Exempt older terms, because a deposed leader and its followers may lack the newest changes without knowing it. */
+	/* A member in an older term is exempt, because a deposed leader and its followers cannot know that they lack the newest changes. */
 	if (confirms && version < host->version_at_start && term_of(sim, member) >= sim->keys->committed_term)
 		sim_fail(sim, "member %u calls version %" PRIu64 " of the keys current, and started after %" PRIu64,
 			 member + 1, version, host->version_at_start);
@@ -245,8 +245,10 @@ static void ask_leader(struct sim *sim, unsigned leader)
 	sim_member_go_on(sim, leader, r);
 }
 
-/* Returns true if the other members can learn the key list from member 1. A member that knows no other member's key needs `raftctl key
- * save`. The simulated operator always runs that on member 1, and on all hosts before member 1 changes its key. */
+/* Returns true if the other members can learn the key list from member 1.
+ *
+ * A member that knows no other member's key gets the list only through `raftctl key save`. The simulated operator always runs that
+ * command on member 1, and runs it on all hosts before member 1 changes its key. */
 static bool can_learn_from_first(const struct sim *sim)
 {
 	return (sim->committed.voters & 1u) != 0 && !sim->members[0].lost;
@@ -314,7 +316,8 @@ int sim_fault_change_keys(struct sim *sim, const struct sim_fault *fault)
 
 /* The fault-free final phase ------------------------------------------------------------------------------------- */
 
-/* Saves the key list on all hosts if member 1, whose key all members know, cannot be relied on to pass the list on. */
+/* Members normally learn the key list from member 1, because they all know its key. If member 1 may be unable to send the list, this
+ * saves the list on all hosts. */
 void sim_keys_calm(struct sim *sim)
 {
 	if (sim->keys != NULL && version_of(sim->keys->committed) > 0 &&
@@ -322,8 +325,9 @@ void sim_keys_calm(struct sim *sim)
 		save_list(sim, sim_members(sim));
 }
 
-/* Saves the key list on all hosts if member 1 has a new data directory. Member 1 can pass on only the list in its log, and an empty
- * directory gets no log until there is a leader. A damaged directory may be replaced even after the faults have ended. */
+/* Saves the key list on all hosts if member 1 has a new data directory. Member 1 then has no list to send, because the list is in the
+ * log, and the log stays empty until there is a leader. This can happen even after the faults have ended, when a damaged directory is
+ * replaced. */
 static void save_if_first_is_replaced(struct sim *sim)
 {
 	struct sim_keys *keys = sim->keys;

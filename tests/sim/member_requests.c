@@ -38,7 +38,8 @@ int sim_member_bootstrap(struct sim *sim, unsigned number)
 	return r;
 }
 
-/* Asks the member to step the cluster's time. The command uses the internal expiry ticket, because no client waits for its result. */
+/* Asks the member to move the cluster's time by `step_ms`. No client waits for the result, so the command gets the same ticket as the
+ * member's own expiry commands. */
 int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool moves_deadlines)
 {
 	struct sim_member *member = &sim->members[number];
@@ -69,8 +70,8 @@ void sim_member_snapshot(struct sim *sim, unsigned number)
 	sim_member_go_on(sim, number, r);
 }
 
-/* Returns the store's size limit. Half of the runs use raftd's memory limit. The other half limit record bytes, a limit that the store
- * can reach exactly. */
+/* Returns the store's size limit. Half of the runs limit memory, as raftd does. The other half limit the bytes of the records, because
+ * the store can reach such a limit exactly. */
 static struct admission_limit limit_of(const struct sim *sim, const struct kv_store *store)
 {
 	if (sim->plan.store_bytes % 2 == 0)
@@ -79,7 +80,8 @@ static struct admission_limit limit_of(const struct sim *sim, const struct kv_st
 					.max = {ADMISSION_UNLIMITED, sim->plan.store_bytes / 8, ADMISSION_UNLIMITED}};
 }
 
-/* A tree that was loaded from a snapshot has other nodes. So only the leader that accepted a write answers for the nodes that it adds. */
+/* Checks that the store is within its size limit. The memory of tree nodes counts only on the leader that accepted the write, because
+ * another member may have loaded its tree from a snapshot and then has different nodes. */
 void sim_member_check_memory(struct sim *sim, unsigned number, bool grew_as_leader)
 {
 	const struct kv_store *store = sim->members[number].store;

@@ -16,7 +16,8 @@ static void view_fill(struct sim_view *view, const struct raft *core, const stru
 	}
 }
 
-/* Restarts members that stopped as "removed" but are in the committed configuration. This happens if their addition was committed late. */
+/* Restarts members that stopped as "removed" although the committed configuration lists them. A member can stop like that if the entry
+ * that adds it is committed late. */
 static void start_those_added(struct sim *sim)
 {
 	for (unsigned k = 0; k < sim_members(sim); k++) {

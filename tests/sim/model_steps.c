@@ -1,6 +1,6 @@
 /*
- * Transactions, deadlines and leases in the reference model, written independently of the store from kv/store/transaction.h. Size limits
- * and decimal fractions are not modelled, because simulated clients never exercise them.
+ * Implements transactions, deadlines and leases in the reference model. It follows the specification in kv/store/transaction.h, and was
+ * written independently of the store. Size limits and decimal fractions are not modelled, because simulated clients never exercise them.
  */
 #include "tests/sim/model_internal.h"
 
@@ -282,8 +282,8 @@ static int compare_names(const struct model_key *a, const struct model_key *b)
 	return order != 0 ? order : (int)a->size - (int)b->size;
 }
 
-/* Returns the smallest existing key that starts with the step's key and, unless `after` is NULL, sorts after `after`. Returns NULL if no
- * key matches. */
+/* Returns the smallest existing key that has the step's key as a prefix, or NULL. If `after` is not NULL, only keys greater than it
+ * count. */
 static struct model_key *first_with(struct model *model, const struct kv_step *step, const struct model_key *after)
 {
 	struct model_key *first = NULL;

@@ -44,7 +44,7 @@ struct world {
 	struct sim *sim;
 	struct sim_random random;
 	uint64_t now_us, ticket;
-	unsigned only_in_file;	    /* the member whose configuration file lists only itself, or SIM_MEMBERS_MAX */
+	unsigned only_in_file;	    /* the member whose configuration file lists no other member; SIM_MEMBERS_MAX: none */
 	struct raft_config members; /* the cluster's configuration at the end of the run */
 	struct party parties[SIM_MEMBERS_MAX];
 };

@@ -5,8 +5,8 @@
  * The checks are:
  * - A command is applied at most once, and never if it was refused. The commands of one process are applied in order.
  * - Each request gets exactly one answer, in order.
- * - The answer "unknown" requires a timeout, or a snapshot that may have forgotten the process.
- * - The answer "applied" requires a snapshot that contains the command.
+ * - The answer is "unknown" only after a timeout, or after installing a snapshot that may have no record of the submitting process.
+ * - The answer is REPLICATOR_E_APPLIED only if the member has installed a snapshot that contains the command.
  * - A read sees everything that was committed before it was submitted.
  */
 #include "tests/sim/submitters.h"
@@ -24,7 +24,7 @@
 #define TICKETS ((uint64_t)0xff << 56) /* ticket prefix for submitted requests; no simulated client has the id 0xff */
 #define COMMANDS_MAX 4u		       /* maximum number of commands per replica_submit() call */
 #define SIZE_MAX_BYTES 300u
-#define OPEN_MAX 80u /* maximum unanswered commands per process; together they stay below SIM_PROPOSAL_MAX */
+#define OPEN_MAX 80u /* maximum number of unanswered commands per process; their total size stays below SIM_PROPOSAL_MAX */
 
 static const uint8_t magic[4] = {0xff, 'S', 'U', 'B'};
 
@@ -128,7 +128,8 @@ static int submit_read(struct sim *sim, unsigned member)
 	return r;
 }
 
-/* Isolates the member just after its commands have reached the leader, for long enough that it may need a snapshot. */
+/* Isolates the member just after its commands have reached the leader. The isolation is so long that the member may need a snapshot to
+ * catch up. */
 static void cut_off(struct sim *sim, unsigned member, struct sim_random *random)
 {
 	uint64_t delay_us = sim->plan.delay_min_us + sim->plan.delay_spread_us + 1;

@@ -77,7 +77,7 @@ static void draw_deadline(struct sim_random *random, struct kv_step *step)
 	if (step->deadline >= KV_DEADLINE_AT)
 		step->time = below(random, 8) == 0 ? 0 : below(random, TTL_MAX_MS);
 	if (step->deadline == KV_DEADLINE_AT && below(random, 2) == 0)
-		step->time = SIM_DEADLINE_NEVER; /* otherwise the absolute deadline stays in the distant past */
+		step->time = SIM_DEADLINE_NEVER; /* the small time drawn above would be an absolute deadline in the distant past */
 	if (step->operation == KV_STEP_EXPIRE)
 		step->flags |= rules[below(random, sizeof rules)];
 }
@@ -180,7 +180,7 @@ static void draw_newer(struct sim_random *random, struct parts *parts, struct kv
 		step->flags |= KV_STEP_THEN;
 }
 
-/* Gives the step the most expensive arguments that the model can follow. */
+/* Gives the step the arguments that cost the store the most, among those that the reference model supports. */
 static void make_expensive(struct sim_random *random, uint64_t lease, struct parts *parts, struct kv_step *step)
 {
 	step->flags &= (uint8_t) ~(KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER);

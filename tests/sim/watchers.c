@@ -185,7 +185,7 @@ static void begin(struct sim *sim, struct watcher *watcher, struct sim_random *r
 		watch->flags = KV_WATCH_NOW;
 }
 
-/* Checks that a member can serve a watch from the position that it reported as the start of its history. */
+/* A member that refuses a watch reports where its history begins. Checks that it can serve a watch from that position. */
 static void ask_from_begin(struct sim *sim, unsigned number, const struct watcher *watcher)
 {
 	const struct changes_source source = sim_changes_source(&sim->members[number]);
@@ -351,7 +351,7 @@ void sim_watchers_turn(struct sim *sim, unsigned number)
 
 /* Final checks ------------------------------------------------------------------------------------------ */
 
-/* Checks that a member that has the watcher's position in its history can deliver all later changes. */
+/* Checks that the member can deliver all changes after the watcher's position, provided that its history reaches back that far. */
 static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
 {
 	const struct changes_source source = sim_changes_source(&sim->members[number]);

@@ -7,7 +7,8 @@
 
 #define BRUTE_RULES 32u
 
-/* The state of a key. `write` indexes the mark of its last write, whose revision is checked when the order is complete. */
+/* The state of a key. `write` is the index of the brute_mark for the key's last write. That write's revision is checked when the order
+ * is complete. */
 struct brute_cell {
 	uint64_t value, due;
 	size_t write;
@@ -19,7 +20,8 @@ struct brute_mark {
 	uint64_t revision;
 };
 
-/* A write must not have this revision. With `must`, the write must have this revision if its revision is known. */
+/* A constraint on a write's revision. If `must` is false, the revision must differ from `revision`. If `must` is true, it must be equal
+ * or unknown. */
 struct brute_rule {
 	size_t write;
 	uint64_t revision;
@@ -76,7 +78,8 @@ static bool sees(struct brute *brute, unsigned key, const struct history_seen *s
 	return cell->value == seen->value && pin(brute, cell->write, seen->revision);
 }
 
-/* Returns true if the step's condition holds. If the outcome is not `known`, the revision is checked only when the order is complete. */
+/* Returns true if the step's condition holds. If the operation's outcome is unknown, a condition on the revision is checked later, when
+ * the order is complete. */
 static bool brute_check(struct brute *brute, const struct history_step *step, bool known)
 {
 	const struct brute_cell *cell = &brute->cells[step->key];

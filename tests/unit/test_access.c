@@ -279,7 +279,7 @@ static void test_a_removed_key_is_out_after_a_reload(void **state)
 	struct host *host = *state;
 	struct caller client, operator;
 	char text[256];
-	FILE *config = fopen(host->config, "a"); /* above feature level 4, keys come from the Raft log */
+	FILE *config = fopen(host->config, "a"); /* limit the feature level to 4, because higher levels take keys from the Raft log */
 	assert_true(config != NULL && fputs("feature_level_max = 4\n", config) >= 0 && fclose(config) == 0);
 	start_raftd(host);
 	caller_open(host, CLIENT, true, &client);
@@ -448,7 +448,8 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 {
 	enum { CONNECTIONS = 50, BYTES = 4000000 };
 	static const uint8_t greeting[64] = {0xFF, 0, 0, 0, 0, 0, 0, 0, 1, 0x7F, 3, 1, 'C', 'U', 'R', 'V', 'E'};
-	/* This header announces a command that is never completed. libzmq would refuse and free a complete command. */
+	/* This header announces a command that is never sent in full, because libzmq would refuse a complete command and free its
+	 * memory. */
 	static const uint8_t header[] = {
 		ZMTP_COMMAND | ZMTP_LONG, 0, 0, 0, 0, 0, 0x3D, 0x09, 0, 5, 'H', 'E', 'L', 'L', 'O'};
 	struct host *host = *state;
@@ -457,7 +458,7 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 	uint8_t *hello = calloc(1, BYTES);
 	assert_non_null(hello);
 	memcpy(hello, header, sizeof header);
-	/* By default ASan keeps 256 MB of freed memory. */
+	/* Shrink ASan's quarantine, because by default it keeps 256 MB of freed memory resident. */
 	assert_int_equal(setenv("ASAN_OPTIONS", "quarantine_size_mb=4", 1), 0);
 	start_raftd(host);
 	assert_int_equal(unsetenv("ASAN_OPTIONS"), 0);

@@ -11,7 +11,8 @@
 #define MIB (UINT64_C(1) << 20)
 #define IN_FLIGHT_MAX 64U
 #define STEPS_MAX 5U
-/* Allowance for a node split in both the key tree and the deadline index. kv_amount.memory does not count single splits. */
+/* Extra memory allowed for one node split in the key tree and one in the deadline index, because the estimate kv_amount.memory leaves
+ * out single splits. */
 #define TWO_NODES (2 * (sizeof(struct kv_node) + 16))
 
 static uint64_t random_state = 1;
@@ -132,7 +133,8 @@ static void new_keys_pay_for_their_nodes(void **state)
 	bench_free(&bench);
 }
 
-/* Finds a copy or move between prefixes. An application cannot send that, because its socket reaches only its own keys. */
+/* Returns true if the command copies or moves a key to another prefix. An application cannot send such a command, because its socket
+ * reaches only its own keys. */
 static bool reads_other_prefix(const struct kv_command *command)
 {
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
@@ -239,7 +241,7 @@ static void a_full_store_takes_what_enlarges_nothing(void **state)
 	bench_free(&leader.bench);
 }
 
-/* A COPY that waited for admission would delay all later writes from its host. */
+/* A COPY of a small value must be admitted at once, because a waiting COPY delays all later writes from its host. */
 static void copies_of_small_values_do_not_wait(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = MIB};
@@ -255,7 +257,7 @@ static void copies_of_small_values_do_not_wait(void **state)
 	bench_free(&leader.bench);
 }
 
-/* Every leaf is full, and one transaction puts a key into each. */
+/* Every leaf of the tree is full, and one transaction puts a key into each leaf. */
 static void nodes_that_split_stay_within_the_limit(void **state)
 {
 	enum { LEAVES = 200, IN_ORDER = KV_NODE_SLOTS * 3 / 4 };
@@ -286,7 +288,8 @@ static void nodes_that_split_stay_within_the_limit(void **state)
 	bench_free(&bench);
 }
 
-/* A bridge that dies leaves its results behind, and nothing that an operator can delete would free them. */
+/* The results that sessions keep do not count against the store's limit, because a dead bridge leaves its results behind and an operator
+ * cannot delete them. */
 static void what_sessions_keep_has_a_limit_of_its_own(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = 4 * MIB};

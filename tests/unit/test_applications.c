@@ -1,5 +1,6 @@
 /*
- * Quotas and reports of applications (daemon/applications.h), and their rows (kv/protocol/applications.h).
+ * Tests the quotas and usage reports of applications (daemon/applications.h), and the table that carries the reports
+ * (kv/protocol/applications.h).
  */
 #include "daemon/applications.h"
 #include "kv/store/range.h"

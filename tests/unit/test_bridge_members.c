@@ -62,7 +62,7 @@ static void a_leader_that_joined_later_is_found_when_the_old_one_steps_down(void
 	fixture_elect(f, 2);
 	fixture_say(f, fd, "put a 3\n");
 	fixture_expect(f, fd, "OK 4");
-	assert_true(fixture_now_ms() < begin + 3000); /* faster than the periodic membership query */
+	assert_true(fixture_now_ms() < begin + 3000); /* the bridge did not wait for its periodic membership query */
 	close(fd);
 }
 
@@ -80,7 +80,8 @@ static void a_leader_that_joined_later_is_found_when_the_old_one_falls_silent(vo
 	close(fd);
 }
 
-/* Two members join the only member that the bridge knows. The bridge must discover them without an election or a broken connection. */
+/* The bridge knows a cluster of one member, and then two more members join. The bridge must discover them although no election or broken
+ * connection prompts it. */
 static void members_that_join_are_known_before_the_one_that_can_name_them_is_gone(void **state)
 {
 	struct fixture *f = *state;

@@ -1,4 +1,4 @@
-/* Tests with a real raft-bridge process that pipelined requests take effect in order. */
+/* Tests that pipelined requests take effect in order. Uses a real raft-bridge process. */
 #include "tests/unit/bridge_fixture.h"
 
 #include <setjmp.h>
@@ -116,7 +116,7 @@ static void a_read_shows_no_older_value_than_the_one_before_it(void **state)
 	close(other);
 }
 
-/* Two reads queue up after a slow status request, and the second read was answered before the first. */
+/* The replies to two reads wait behind a slow status request. The leader has answered the second read before the first. */
 static void a_read_that_is_outdated_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -159,7 +159,7 @@ static void a_read_after_a_failed_one_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* A new leader answers the first read after the second read, while the status request is still pending. */
+/* The old leader answers only the second read. A new leader then answers the first read, while the status request is still pending. */
 static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -181,7 +181,8 @@ static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The second read is answered first, so the bridge repeats it to avoid returning an older state. A write to another key follows. */
+/* The leader answers the second read first, so the bridge repeats that read, which might otherwise show an older state than the first. A
+ * write to another key follows. */
 static void a_write_follows_a_read_that_is_asked_again(void **state)
 {
 	struct fixture *f = *state;
@@ -228,7 +229,8 @@ static void reads_and_writes_of_other_keys_are_under_way_together(void **state)
 	close(fd);
 }
 
-/* The bridge expects small values, because it has not seen "big" grow. Its memory must stay bounded while the client does not read. */
+/* The bridge expects small replies, because this connection has not yet read the large value "big". The bridge's memory must stay
+ * bounded while the client reads no replies. */
 static void a_pipeline_of_writes_and_large_values_is_read_late(void **state)
 {
 	enum { PAIRS = 520 };
@@ -290,7 +292,7 @@ static void expect_metric(struct fixture *f, const char *expected)
 	close(fd);
 }
 
-/* A read that waits for a write with an unknown outcome is not itself counted as unknown. */
+/* A read waits behind a write whose outcome is unknown. The metrics must count only the write as unknown. */
 static void a_read_that_is_answered_does_not_count_as_unknown(void **state)
 {
 	struct fixture *f = *state;

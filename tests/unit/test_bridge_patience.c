@@ -1,4 +1,4 @@
-/* Tests with a real raft-bridge process the timeouts of requests that wait for each other or for a leader. */
+/* Tests the timeouts of requests that wait for each other or for a leader. Uses a real raft-bridge process. */
 #include "tests/unit/bridge_fixture.h"
 
 #include <setjmp.h>
@@ -102,7 +102,8 @@ static bool is_answered(int fd)
 	return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
 }
 
-/* Lets the fake members answer only every 20 ms, until the client has a reply. Returns the longest interval that occurred. */
+/* Lets the fake members answer only every 20 ms, until the client has a reply. Returns the longest actual interval between answers, in
+ * ms. */
 static int64_t answer_slowly(struct fixture *f, int fd)
 {
 	int64_t longest = 0;
@@ -116,7 +117,8 @@ static int64_t answer_slowly(struct fixture *f, int fd)
 	return longest;
 }
 
-/* A retry that is in flight at the timeout makes the outcome unknown. So the bridge sends no retry that cannot be answered in time. */
+/* The bridge must not retry a write so late that the answer cannot arrive before the timeout, because the write's outcome would then be
+ * unknown. */
 static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **state)
 {
 	struct fixture *f = *state;
@@ -127,14 +129,15 @@ static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **st
 		fixture_expect_start(f, fd, "OK ");
 		f->members[0].busy_every = 1;
 		fixture_say(f, fd, "put a 2\nput a 3\n");
-		bool is_slower = answer_slowly(f, fd) > 40; /* the test machine was overloaded */
+		bool is_slower = answer_slowly(f, fd) > 40; /* true if the test machine was overloaded */
 		for (unsigned n = 0; n < 2; n++)
 			fixture_expect_start(f, fd, is_slower ? "ERR " : "ERR busy ");
 	}
 	close(fd);
 }
 
-/* A get is queued while there is no leader. When its turn comes, another client has been answered, so the get must not fail early. */
+/* A get waits behind slow status requests while there is no leader. By the time it is sent, a new leader has answered another client, so
+ * the bridge must give the get time to succeed. */
 static void what_waited_without_a_leader_has_its_time_when_others_are_answered(void **state)
 {
 	enum { STATUSES = 6 }; /* each status request takes 500 ms, in sequence */

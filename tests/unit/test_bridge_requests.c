@@ -50,7 +50,7 @@ static void ranges_are_read_page_by_page(void **state)
 	CONVERSE(f, fd, "> scan nothing", "OK 5", "> count s/", "COUNT 5 3", "> count -s \"\"", "COUNT 5 4");
 	CONVERSE(f, fd, "> range s/b t", "KEY 3 s/b \"two words\"", "KEY 4 s/c \"\"", "OK 5");
 	CONVERSE(f, fd, "> range -k -a s/b s/a \"\" 1", "KEY 4 s/c", "MORE 5 s/c");
-	/* A key for -a that lies before the start of the range has no effect. */
+	/* The option -a (start after this key) has no effect if its key lies before the start of the range. */
 	CONVERSE(f, fd, "> range -a a s/c t", "KEY 4 s/c \"\"", "OK 5");
 	CONVERSE(f, fd, "> put -key v", "OK 6", "> scan -- -key", "KEY 6 -key v", "OK 6");
 	close(fd);
@@ -183,7 +183,8 @@ static void old_members_are_named_as_the_reason(void **state)
 	close(fd);
 }
 
-/* A new leader may refuse a transaction because it has not yet applied the entry that raised the feature level. */
+/* A new leader refuses the retry, because it has not yet applied the entry that raised the feature level. The outcome is unknown,
+ * because the old leader may have logged the first attempt. */
 static void a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown(void **state)
 {
 	struct fixture *f = *state;
@@ -247,7 +248,7 @@ static unsigned count_in_flight(struct fixture *f, const int *fds, const char *k
 		snprintf(text, sizeof text, "txn get %s put %s/%u 1\n", key, key, k);
 		fixture_say(f, fds[k], text);
 	}
-	/* Other clients are not blocked. After three pings the bridge has read all the transactions. */
+	/* Another client must still get answers. Its three pings also give the bridge time to read all the transactions. */
 	for (unsigned k = 0; k < 3; k++) {
 		fixture_say(f, other, "ping\n");
 		fixture_expect(f, other, "PONG");

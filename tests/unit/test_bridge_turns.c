@@ -1,11 +1,12 @@
 /*
- * The work of the bridge's turns against their budget, in instructions that callgrind counts. No clock is involved.
+ * Tests that each turn (event loop iteration) of the bridge stays within its work budget. The test measures no time. Instead, callgrind
+ * counts instructions.
  *
- * The commands come from the tables of both protocols, so a new one cannot be forgotten. Each is sent in a pipeline, with every shape of
- * arguments below, to a bridge that has many subscriptions, and a store with the largest values and pages. front/, the codecs and the engine
- * are those of raft-bridge. The test takes the place of the sockets and of the member.
+ * The commands come from the command tables of both protocols, so a new command cannot be forgotten. Each command is sent in a pipeline,
+ * with every argument list in `shapes`. The bridge has many subscriptions, and the store holds the largest possible values and pages.
+ * front/, the codecs and the engine are the real code of raft-bridge. The test replaces the sockets and the member.
  *
- * The test starts itself under valgrind with the argument "count". PRICES=1 prints the table.
+ * The test starts itself under valgrind with the argument "count". PRICES=1 prints the cost of every turn.
  */
 #include "bridge/front/internal.h"
 #include "daemon/base/assert.h"
@@ -21,12 +22,12 @@
 
 #include <cmocka.h>
 
-#define TURN_WORK 64u		      /* the budget of a turn here, so that short pipelines reach it */
-#define PIPELINE 20u		      /* copies of a request, as far as they fit into PIPELINE_SIZE */
-#define PIPELINE_SIZE 2048u	      /* bytes */
-#define UNIT_INSTRUCTIONS_MAX 4000u   /* four times the thousand instructions that a unit of work stands for */
-#define TURN_INSTRUCTIONS_MIN 200000u /* any turn may take this many: to grow a table, or to give memory back */
-#define REQUEST_WORK_MAX 250000u      /* a request cannot be divided: the limit for its work, and its bytes */
+#define TURN_WORK 64u		      /* work budget of one event loop iteration; small, so that short pipelines use it up */
+#define PIPELINE 20u		      /* maximum number of copies of a request in one pipeline */
+#define PIPELINE_SIZE 2048u	      /* maximum size of a pipeline, in bytes */
+#define UNIT_INSTRUCTIONS_MAX 4000u   /* a unit of work stands for 1000 instructions, and may take four times as many */
+#define TURN_INSTRUCTIONS_MIN 200000u /* instructions that any loop iteration may use to grow a table or to free memory */
+#define REQUEST_WORK_MAX 250000u      /* extra work allowed for one expensive request, because it cannot be split */
 
 static const struct command {
 	const char *name;
@@ -40,15 +41,16 @@ static const struct command {
 #undef COMMAND
 };
 
-/* A word is `text`, repeated up to `size` bytes. A # in the text becomes the number of the word. */
+/* A command argument: `text`, repeated to fill `size` bytes. A # in the text is replaced by the argument's number. */
 struct word {
 	const char *text;
 	uint32_t size;
 };
 
-#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* most words have no size, and clang would report each */
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* most initializers omit `size`, and clang would warn about each */
 
-/* The arguments are `first`, and then `times` the words of `then`. Every command gets every shape, unless the shape names its commands. */
+/* A shape is an argument list: the words in `first`, followed by `times` copies of the words in `then`. Every command is sent with every
+ * shape, unless `only` limits the shape to certain commands. */
 static const struct shape {
 	const char *name, *only;
 	struct word first[6], then[3];
@@ -89,7 +91,7 @@ static const struct shape {
 	{.name = "message", .only = "publish", .first = {{"p", 4000}, {"m", 500000}}},
 };
 
-/* The world ------------------------------------------------------------------------------------------- */
+/* The bridge under test ------------------------------------------------------------------------------- */
 
 static struct {
 	struct pool pool;
@@ -97,7 +99,7 @@ static struct {
 	struct clients *clients;
 	struct client *client;
 	struct buffer input; /* what the client has sent and the bridge has not read */
-	struct buffer frame; /* the requests of this turn */
+	struct buffer frame; /* the requests that the bridge has sent to the member in this loop iteration */
 	struct kv_frame replies;
 	struct kv_store *store;
 	uint64_t index, now_ms;
@@ -202,7 +204,8 @@ static void put(const char *key, const uint8_t *value, uint32_t size)
 	(void)kv_store_apply(world.store, ++world.index, world.now_ms, bytes, kv_command_size(&command));
 }
 
-/* Watches and status are refused: their cost does not depend on a request. */
+/* Executes a request as a member would. Watch and status requests are refused, because their cost does not depend on what a client
+ * sends. */
 static struct kv_answer_body execute(const struct kv_frame_item *item)
 {
 	static uint8_t data[KV_RANGE_DATA_SIZE_MAX];
@@ -231,7 +234,7 @@ static struct kv_answer_body execute(const struct kv_frame_item *item)
 		.status = reply.status, .number = reply.revision, .data = reply.results, .size = reply.results_size};
 }
 
-/* Makes one frame of replies. */
+/* Executes the bridge's requests, and collects the replies in one frame. */
 static void serve(void)
 {
 	size_t size;
@@ -261,7 +264,8 @@ static bool is_readable(void)
 	return world.client != NULL && world.input.len > 0 && (world.client->watched & EV_READ) != 0;
 }
 
-/* One turn, as in bridge.c. callgrind counts this function only. Returns the work that the bridge has counted. */
+/* Runs one event loop iteration, as bridge.c does, and returns the units of work that the bridge has counted. callgrind measures only
+ * this function. */
 uint32_t counted(void);
 __attribute__((noinline)) uint32_t counted(void)
 {
@@ -356,10 +360,10 @@ static bool fits(const struct command *command, const struct shape *shape)
 	return strstr(only, name) != NULL;
 }
 
-/* Commands may have changed or deleted what makes the next ones expensive. */
+/* Restores the large value and the long keys that make commands expensive, because an earlier command may have changed or deleted them. */
 static void fill_store(void)
 {
-	static uint8_t value[KV_VALUE_SIZE_MAX]; /* zero bytes, which a line writes as \x00 */
+	static uint8_t value[KV_VALUE_SIZE_MAX]; /* all zero bytes, which the line protocol must escape as \x00 */
 	char key[KV_KEY_SIZE_MAX + 1];
 	struct kv_value found;
 	if (!kv_store_get(world.store, (const uint8_t *)"large", 5, &found) || found.size != sizeof value - 64)
@@ -396,7 +400,7 @@ static void start(void)
 						.turn_work = TURN_WORK};
 	raft_assert(clients_new(&clients, &world.clients) == 0);
 	engine_link(world.engine, 0, ENGINE_LINK_UP, world.now_ms);
-	for (unsigned k = 0; k < 100; k++) { /* these connections stay */
+	for (unsigned k = 0; k < 100; k++) { /* these subscribers stay connected for the whole test */
 		connect_client();
 		add_redis("subscribe", (struct shape){.then = {{"#p", 100}}, .times = k == 0 ? 1000 : 1});
 		add_redis("psubscribe", (struct shape){.then = {{"*?*#"}}, .times = 1});
@@ -435,7 +439,7 @@ static void count_all(void)
 	run(&(struct command){"exec", true}, "most-commands");
 }
 
-/* The judge ------------------------------------------------------------------------------------------- */
+/* Checking the instruction counts --------------------------------------------------------------------- */
 
 static const char *program;
 
@@ -458,7 +462,7 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 	skip(); /* instruction counts would differ from a release build */
 #endif
 	assert_non_null(mkdtemp(directory));
-	/* glibc's `rep movsb` and `rep stosb` are switched off, because valgrind counts them as an instruction for each byte. */
+	/* Disable glibc's `rep movsb` and `rep stosb`, because valgrind counts them as one instruction per byte. */
 	(void)snprintf(
 		command, sizeof command,
 		"LD_BIND_NOW=1 GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu."
@@ -472,7 +476,8 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 		    rmdir(directory) == 0);
 	for (; fgets(line, sizeof line, turns) != NULL; n_turns++) {
 		uint64_t work = strtoull(line, NULL, 10), instructions = next_instructions(counts);
-		/* Two budgets are for requests. The answers of a turn are those to the requests of the turn before. */
+		/* A loop iteration may use four times TURN_WORK: twice for new requests, and twice for the answers to the previous
+		 * iteration's requests. */
 		bool fails = instructions > TURN_INSTRUCTIONS_MIN + UNIT_INSTRUCTIONS_MAX * work ||
 			     work > 4 * TURN_WORK + (strstr(line, "/cheap") != NULL ? 0 : REQUEST_WORK_MAX);
 		if (fails || getenv("PRICES") != NULL)

@@ -70,7 +70,7 @@ static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *
 		(void)strncat(told, (const char *)event.key, event.key_size);
 }
 
-/* The old leader's last page ended in the middle of a transaction, which the new leader has not applied yet. */
+/* The old leader has sent the watcher only the first change of a transaction. The new leader has not applied that transaction yet. */
 static void a_new_leader_tells_no_change_again(void **state)
 {
 	struct member member = {.store = kv_store_new()};

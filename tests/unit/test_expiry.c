@@ -124,7 +124,8 @@ static void the_leader_steps_only_forward_and_only_without_deadlines(void **stat
 	status.majority_ahead_ms = 60000;
 	add_keys(&bench, 1, 50);
 	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
-	expiry_proposed(&expiry, REPLICATOR_E_BUSY, NOW + 3600000); /* simulates a clock that is set back afterwards */
+	/* a proposal an hour in the future simulates a clock that is then set back */
+	expiry_proposed(&expiry, REPLICATOR_E_BUSY, NOW + 3600000);
 	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
 	bench_free(&bench);
 }

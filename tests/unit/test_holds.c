@@ -113,7 +113,8 @@ static void begin_watch(struct world *world, uint64_t index)
 	on_position(key_k(world), index);
 }
 
-/* Executes the oldest pending write. If `change` is given, it is applied and the watch begins before the write's answer arrives. */
+/* Executes the oldest pending write. If `change` is not NULL, the store also applies that change and the bridge's watch begins, both
+ * before the bridge gets the write's answer. */
 static void execute_and(struct world *world, const struct kv_step *change)
 {
 	struct request *request = world->writes[0];
@@ -323,7 +324,7 @@ static void clients_are_told_before_the_lease_can_end(void **state)
 	world.now_ms += 1;
 	turn(&world);
 	assert_true(world.clients[0].lost);
-	settle(&world); /* the members answer again, but the key stays for two more seconds */
+	settle(&world); /* the renewals get answers now, but the key stays in the store for two more seconds */
 	world.bench.time_ms += 1000;
 	expire(&world.bench);
 	assert_string_equal(get(&world.bench, "k"), "v");
@@ -387,7 +388,7 @@ static void a_key_that_somebody_changed_is_lost_at_once(void **state)
 	(void)run(&world.bench, STEP(KV_STEP_APPEND, "k", ARGUMENT("x")));
 	tell_change(&world, KV_EVENT_PUT, world.bench.index);
 	assert_true(world.clients[0].lost);
-	settle(&world); /* the bridge deletes the key, which still has its lease */
+	settle(&world); /* the bridge deletes the key, because the key is still attached to the bridge's lease */
 	assert_string_equal(get(&world.bench, "k"), "");
 	teardown(&world);
 }

@@ -83,7 +83,7 @@ static void test_a_key_has_one_text(void **state)
 	assert_string_equal(key_format(&key, text), "yO0SN1yBpsvwFTpfhKnO8xg9Yoes0fYbQGWKr9T5HkM=");
 	assert_true(key_parse(text, 44, &again));
 	assert_true(key_equal(&key, &again));
-	assert_true(key_parse(text, 43, &again)); /* selecting by double click omits the '=' */
+	assert_true(key_parse(text, 43, &again)); /* the final '=' is optional, because a double click does not select it */
 	assert_true(key_equal(&key, &again));
 	again = key_of(9);
 	assert_false(key_parse(text, 42, &again));

@@ -361,8 +361,8 @@ static void what_no_store_writes_is_refused(void **state)
 		int result;
 	} forgeries[] = {
 		{HEADER + 28, 4, KV_LOAD_COUNTS},  /* more results than entries */
-		{HEADER + 28, 0, KV_LOAD_RECORD},  /* no results declared, so they are parsed as keys */
-		{HEADER + 4, 2, KV_LOAD_RESERVED}, /* a version without results */
+		{HEADER + 28, 0, KV_LOAD_RECORD},  /* the header declares no results, so their bytes are parsed as keys */
+		{HEADER + 4, 2, KV_LOAD_RESERVED}, /* a format version that cannot hold results */
 		{REPLY, KV_RESULTS_GONE, KV_LOAD_REPLY},
 		{REPLY, KV_OK, KV_LOAD_RESULTS}, /* results that no reply refers to */
 		{REPLY + 1, 3, KV_LOAD_RESULTS},
@@ -448,7 +448,7 @@ static void moving_changes_every_deadline_once_and_nothing_else(void **state)
 	uint64_t effort = kv_store_effort(bench.store), hash = kv_store_hash(bench.store);
 	move_deadlines(&bench, 100);
 	move_deadlines(&bench, -30);
-	assert_int_equal(kv_store_effort(bench.store), effort + 2); /* however many deadlines there are */
+	assert_int_equal(kv_store_effort(bench.store), effort + 2); /* each move costs 1, regardless of the number of keys */
 	assert_true(kv_store_hash(bench.store) != hash);
 	assert_int_equal(kv_store_next_deadline(bench.store, 0), NOW + 71);
 	assert_int_equal(kv_store_level(bench.store), 5);
@@ -491,7 +491,7 @@ static void deadlines_after_a_move_are_exact_and_survive_a_snapshot(void **state
 	assert_int_equal(deadline_of(&bench, "new"), NOW + 25);
 	put(&bench, "new", "");
 	put(&bench, "last", "");
-	assert_int_equal(kv_store_level(bench.store), RAFT_LEVEL_MIN); /* the shift has ended with the last deadline */
+	assert_int_equal(kv_store_level(bench.store), RAFT_LEVEL_MIN); /* the store drops its deadline offset once no key has a deadline */
 	kv_store_load_free(loader);
 	free(bytes);
 	bench_free(&bench);

@@ -54,7 +54,7 @@ __attribute__((noinline)) uint64_t counted(uint64_t (*work)(struct trial *trial,
 	return units + kv_store_effort(trial->bench.store) - before;
 }
 
-/* `work` returns the part of its price that the store does not count itself. */
+/* Runs `work` and prints its estimated cost. That is the store's own effort count plus the return value of `work`. */
 static void count(struct trial *trial, const char *name, uint64_t (*work)(struct trial *trial, const void *arg),
 		  const void *arg)
 {
@@ -265,7 +265,7 @@ static void count_reads(struct trial *trial)
 			.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(&put)};
 		apply_entry(trial, &log_entries[k]);
 	}
-	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++) /* they differ from the keys only at their ends */
+	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++) /* the prefixes differ from the keys only in their last bytes */
 		watch.prefixes[k] = (struct kv_watch_prefix){(const uint8_t *)trial->keys[STEPS + k], key_size};
 	count(trial, "watch-nothing", read_changes, &watch);
 	watch.prefixes[KV_WATCH_PREFIXES_MAX - 1].size = 0;

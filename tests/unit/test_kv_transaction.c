@@ -15,16 +15,16 @@
 
 static const uint8_t golden_steps[] = {
 	1,    0x84, 0,	  0,	3,    0,    0,	  0,
-	0,    0,    0,	  0,	0,    0,    0,	  0, /* check, unchanged or absent; sizes of key, wanted, argument */
+	0,    0,    0,	  0,	0,    0,    0,	  0, /* CHECK step, condition "unchanged or absent"; sizes of key, wanted, argument */
 	8,    7,    6,	  5,	4,    3,    2,	  1, /* revision */
 	9,    0,    0,	  0,	0,    0,    0,	  0, /* deadline */
 	'k',  'e',  'y',			     /* */
 	5,    5,    3,	  1,	1,    0,    0,	  0,
-	2,    0,    0,	  0,	3,    0,    0,	  0, /* put, equal, after, value */
+	2,    0,    0,	  0,	3,    0,    0,	  0, /* PUT step, condition "equal", deadline "after", flag "value" */
 	0x10, 0x27, 0,	  0,	0,    0,    0,	  0, /* time */
 	'a',  'o',  'l',  'n',	'e',  'w',	     /* key, wanted, argument */
 	4,    0,    0,	  0,	1,    0,    0,	  0,
-	0,    0,    0,	  0,	0,    0,    0,	  0,	/* part */
+	0,    0,    0,	  0,	0,    0,    0,	  0,	/* PART step */
 	2,    0,    0,	  0,	0,    0,    0,	  0,	/* first */
 	0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, /* last */
 	'b',

@@ -52,7 +52,7 @@ static void a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second(v
 	assert_false(refuse(&search, 0, 5, 10000));
 	assert_int_equal(search.leader, MEMBERS_NONE);
 	assert_false(claim(&search, 1, 4, 10999));
-	assert_true(claim(&search, 1, 4, 11000)); /* a lower term is believed after a second */
+	assert_true(claim(&search, 1, 4, 11000)); /* after a second without a leader, a claim with a lower term is accepted */
 	leader_search_deny(&search, 1, 12000);
 	assert_true(claim(&search, 2, 4, 12000));
 }

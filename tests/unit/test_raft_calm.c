@@ -62,7 +62,7 @@ static void test_after_an_entry_a_heartbeat_comes_as_usual(void **state)
 	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
 	assert_true(c.now_us <= sent_us + RC_HEARTBEAT_US);
 	assert_true(rc_take(&c, 1, 2, RAFT_MESSAGE_APPEND, &append));
-	assert_false(append.append.calm); /* the entry was not acknowledged */
+	assert_false(append.append.calm); /* not idle, because the entry is still unacknowledged */
 }
 
 static void test_leases_are_renewed_as_usual(void **state)
@@ -117,8 +117,8 @@ static void test_an_election_waits_for_a_late_heartbeat_and_not_longer_than_befo
 {
 	(void)state;
 	for (uint64_t seed = 1; seed <= 200; seed++) {
-		/* A follower waits for the longer idle interval, plus the usual margin between heartbeat interval and minimum election
-		 * timeout. */
+		/* A follower must wait at least for the idle heartbeat interval plus a margin. The margin is the same as under load: the
+		 * minimum election timeout minus the normal heartbeat interval. */
 		assert_in_range(first_question_us(seed), RC_CALM_US + (RC_TIMEOUT_MIN_US - RC_HEARTBEAT_US) - 6 * RC_MS,
 				RC_TIMEOUT_MAX_US);
 		rc_fini(&c);

@@ -95,7 +95,7 @@ static void test_the_key_of_a_former_cluster_is_put_aside(void **state)
 	assert_int_equal(add_member_host(&f), CTL_FAILED); /* this host has no cluster key to hand out */
 
 	copy(f.old_key, f.cluster_key);
-	assert_int_equal(write_new(&f, false), CTL_FAILED); /* cluster.key.old would be overwritten */
+	assert_int_equal(write_new(&f, false), CTL_FAILED); /* refused, because it would overwrite cluster.key.old */
 	assert_int_equal(access(f.cluster_key, F_OK), 0);
 	teardown(&f);
 }

@@ -93,7 +93,8 @@ static void after_a_restart_of_all_the_wall_clock_counts_if_it_is_later(void **s
 	}
 }
 
-/* At feature level 2, a briefly wrong clock moves the cluster's time forward for good. Raising the level to 3 resets the time. */
+/* At feature level 2, a clock that is wrong only briefly moves the cluster's time forward permanently. Raising the level to 3 resets the
+ * time. */
 static void level_3_sets_the_clock_anew(void **state)
 {
 	(void)state;
@@ -157,7 +158,8 @@ static void the_founder_does_not_decide(void **state)
 	}
 }
 
-/* After a full restart, the time is right whichever member is elected, and it includes the outage. */
+/* After all members restart, the cluster's time must be correct whichever member is elected. So it must also have advanced during the
+ * outage. */
 static void after_a_restart_of_all_a_majority_decides(void **state)
 {
 	(void)state;
@@ -189,7 +191,8 @@ static void two_wrong_clocks_of_the_three_that_run_are_no_majority_of_five(void 
 	cluster_free(cluster);
 }
 
-/* A key written before the leader knows the time would expire as soon as the time jumps forward. */
+/* A leader refuses writes until it knows the cluster's time. Otherwise a key written meanwhile would expire as soon as the time jumps
+ * forward. */
 static void a_leader_without_the_time_takes_no_commands(void **state)
 {
 	(void)state;
@@ -204,7 +207,8 @@ static void a_leader_without_the_time_takes_no_commands(void **state)
 	cluster_free(cluster);
 }
 
-/* All wall clocks jump forward. The cluster's time must not follow, because only an operator knows whether that hour really passed. */
+/* All wall clocks jump forward by an hour. The cluster's time must not follow, because only an operator knows whether that hour really
+ * passed. */
 static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(void **state)
 {
 	(void)state;
@@ -212,7 +216,7 @@ static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(v
 	set_clocks(cluster, HOUR_MS, HOUR_MS, HOUR_MS);
 	cluster_kill(cluster, 3);
 	cluster_run_ms(cluster, 5000);
-	cluster_node(cluster, 2)->cut = true; /* only member 1 gets the next entry, so only it can win */
+	cluster_node(cluster, 2)->cut = true; /* only member 1 gets the next entry, so only member 1 can win the election */
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	cluster_run_ms(cluster, 20);
 	cluster_kill(cluster, 1);
@@ -293,7 +297,8 @@ static int step(struct replica_cluster *cluster, unsigned id, int64_t step_ms)
 				 cluster->now_us, cluster_right_ms(cluster));
 }
 
-/* The time is set back by less than the log was idle, so timestamps still increase. The leader dies before it announces the new time. */
+/* After 20 s without entries, the time is set back by 10 s, so the log's timestamps still increase. The leader dies before it announces
+ * the new time. */
 static void a_step_back_is_not_undone_by_the_next_leader(void **state)
 {
 	(void)state;
@@ -341,7 +346,8 @@ static void a_step_needs_level_5_and_a_date(void **state)
 	cluster_free(cluster);
 }
 
-/* Older members cannot be asked for their clocks. The upgraded member wins the election because only it has the newest entry. */
+/* Members of an older version cannot be asked for their wall clocks. The upgraded member wins the election because no other member has
+ * the newest entry. */
 static void among_older_members_a_leader_goes_by_its_own_clock(void **state)
 {
 	(void)state;

@@ -138,7 +138,8 @@ static void former_members_that_no_file_names(void **state)
 	cluster_free(cluster);
 }
 
-/* The old members know only the recovered member's old address, so none of their frames arrives. They must be told unasked. */
+/* The recovered member has a new address, so no frame from the old members reaches it. It must contact them itself to tell them of the
+ * recovery. */
 static void former_members_that_cannot_reach_the_recovered_one(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
@@ -246,7 +247,8 @@ static void distance_counts_only_without_an_identity(void **state)
 	cluster_free(cluster);
 }
 
-/* The old host of member 2 campaigns. The rejection goes to the new member 2, which has missed a change of the configuration. */
+/* The old member 2, from before the recovery, asks for a vote. The rejection is delivered to the new member 2, which has missed a
+ * configuration change, and must not stop it. */
 static void rejection_of_a_former_member_does_not_remove_its_replacement(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();

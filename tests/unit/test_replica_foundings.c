@@ -17,7 +17,7 @@ static void connect_all(struct replica_cluster *cluster)
 		cluster_node(cluster, id)->cut = false;
 }
 
-/* Asserts that all members refuse reads and writes, because no bootstrapped history has a majority. */
+/* Asserts that all members refuse reads and writes, because no majority of them stems from the same bootstrap. */
 static void expect_all_yield(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id <= cluster->n; id++) {
@@ -136,7 +136,8 @@ static void contradictions_count_only_without_an_identity(void **state)
 	cluster_free(cluster);
 }
 
-/* Nothing else in the frame speaks against it: a member without an identity takes it, and steps down. */
+/* A frame has a higher term and is valid except for its cluster identity. The leader must ignore it. Only a leader that has no cluster
+ * identity accepts the frame and steps down. */
 static void another_identity_changes_no_term(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);

@@ -63,7 +63,8 @@ static void a_follower_does_not_wait_for_a_heartbeat(void **state)
 	}
 }
 
-/* The leader confirms reads with a quorum only, so the remaining members do not learn the commit index that way. */
+/* To confirm a read, the leader contacts only a quorum. A member outside that quorum must still learn the commit index before the next
+ * heartbeat. */
 static void a_read_outside_the_quorum_does_not_wait_for_a_heartbeat(void **state)
 {
 	struct replica_cluster *cluster = founded();
@@ -143,7 +144,7 @@ static void a_member_that_is_behind_sends_nothing_yet(void **state)
 	cluster_free(cluster);
 }
 
-/* Delivers to the leader the first command of a process of member 2. `run` identifies that process. */
+/* Delivers a command to the leader, as if it were the first command of a process on member 2. `run` identifies that process. */
 static void arrives(struct replica_cluster *cluster, uint64_t term, uint64_t run, uint64_t applied)
 {
 	const uint64_t tag[2] = {htole64(run), htole64(1)};
@@ -160,7 +161,8 @@ static void arrives(struct replica_cluster *cluster, uint64_t term, uint64_t run
 	cluster_run_ms(cluster, 20);
 }
 
-/* A member restarts more often in a term than the leader can track. Replaying all its frames must not duplicate commands. */
+/* A member restarts so often within one term that the leader forgets its earlier processes. Replaying all the member's frames must still
+ * not duplicate commands. */
 static void old_frames_of_forgotten_runs_add_nothing(void **state)
 {
 	struct replica_cluster *cluster = founded();

@@ -129,7 +129,7 @@ static void expect_no_word(struct resp_world *world, const char *request, const 
 	}
 }
 
-/* Errors must avoid these prefixes, because client libraries then retry the request or the whole pipeline. */
+/* No error may begin with one of these words, because client libraries would then retry the request or the whole pipeline. */
 static void no_problem_makes_a_client_repeat(void **state)
 {
 	static const char *const words[] = {"LOADING",	  "READONLY", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN",
@@ -137,7 +137,7 @@ static void no_problem_makes_a_client_repeat(void **state)
 	expect_no_word(*state, "SET a 1\r\n", words, sizeof words / sizeof words[0]);
 }
 
-/* Errors must avoid these prefixes, because phpredis then returns false, as for a missing key, instead of throwing. */
+/* No error may begin with one of these words, because phpredis would then return false, as for a missing key, instead of throwing. */
 static void no_problem_looks_like_a_missing_key(void **state)
 {
 	static const char *const words[] = {"ERR",	 "NOQUORUM",  "NOGOODSLAVE", "NOSCRIPT",
@@ -150,7 +150,8 @@ static void no_problem_looks_like_a_missing_key(void **state)
 		expect_no_word(*state, requests[k], words, sizeof words / sizeof words[0]);
 }
 
-/* After any error but LOADING, django-redis would fall back to GET and SET, and lose concurrent increments. */
+/* Every error for this script must be LOADING. After any other error, django-redis falls back to GET and SET, and loses concurrent
+ * increments. */
 static void counters_of_django_have_an_error_of_their_own(void **state)
 {
 	static const char request[] = "EVAL \"return redis.call('INCRBY', KEYS[1], ARGV[1])\" 1 n 5\r\n";
@@ -359,7 +360,7 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 #define LIMIT_TEXT                                                                                                     \
 	"a request changes at most 64 MiB of values, old and new, and returns at most 1 MiB; use several requests\r\n"
 
-/* A request with skipped steps must fail even though its last step succeeds. */
+/* A request whose steps were partly skipped for exceeding the size limit must fail, even though its last step succeeds. */
 static void writes_that_were_left_out_are_an_error(void **state)
 {
 	struct resp_world *world = *state;
@@ -444,7 +445,7 @@ static void subcommands_of_redis_are_refused_as_such(void **state)
 		int size = snprintf(request, sizeof request, "%s x\r\n", names[k]);
 		resp_world_feed(world, request, (size_t)size);
 		assert_memory_equal(world->out.bytes + world->out.at, "-ERR unknown subcommand '", 25);
-		/* the error gives specific advice instead */
+		/* the error gives specific advice instead of pointing to HELP */
 		assert_null(memmem(world->out.bytes + world->out.at, world->out.len, "HELP", 4));
 		buffer_release(&world->pool, &world->out);
 	}
@@ -478,7 +479,8 @@ static void every_command_is_found(void **state)
 	       "of them\r\n");
 }
 
-/* Sends `begin` and skips that unfinished request, as the bridge does without memory. Then sends `rest` in chunks of `piece` bytes. */
+/* Sends `begin` and discards that unfinished request, as the bridge does when it is out of memory. Then sends `rest` in chunks of
+ * `piece` bytes. */
 static void expect_skipped(const char *begin, const char *rest, size_t piece, const char *replies)
 {
 	struct resp_world world;
@@ -758,7 +760,7 @@ static void sockets_with_the_same_keys_hear_each_other(void **state)
 	assert_string_equal(ask_at(*state, &reader, "PUBLISH a x\r\n"), ":0\r\n");
 }
 
-/* PUBLISH costs more with every subscribed pattern. A transaction with too many such messages is refused. */
+/* The cost of a PUBLISH grows with the number of subscribed patterns. A transaction with too many costly PUBLISH commands is refused. */
 static void others_get_their_turn_after_a_long_publish(void **state)
 {
 	struct resp_world *world = *state;
@@ -783,7 +785,7 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written, use several\r\n");
 }
 
-/* Runs a known script by a made-up name, because this project has no copy of the script's text. */
+/* Runs a script that the bridge knows. It is registered under a made-up SHA-1, because this project has no copy of the script's text. */
 static void expect_script(struct resp_world *world, enum script script, const char *words, const char *reply)
 {
 	char request[128];

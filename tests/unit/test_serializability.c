@@ -121,7 +121,7 @@ static void large_histories_are_linearizable(void **state)
 	}
 }
 
-/* Corrupts a late scan with a key's state from an early scan. The checker must find this violation. */
+/* Replaces one key in the result of a late scan with that key's state from an early scan. The checker must find this violation. */
 static void one_mixed_read_in_a_large_history_is_found(void **state)
 {
 	(void)state;

@@ -568,7 +568,7 @@ static bool has_always_room(void *arg)
 	return true;
 }
 
-/* Only a few subscribers get a large value at once. The rest are marked as lagging and fetch it separately. */
+/* A large value is sent to only a few subscribers at a time. The others are marked as lagging, and fetch it separately. */
 static void a_large_value_is_told_to_few_at_once(void **state)
 {
 	enum { READERS = 200 };
@@ -615,7 +615,7 @@ static void few_prefixes_cover_all(void **state)
 		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
 		assert_true(watch_cover_has(cover, (const uint8_t *)name, (size_t)size));
 	}
-	/* The merged prefixes must not degenerate to "all keys". */
+	/* The bridge merges prefixes to fit them into one request, but the result must not match all keys. */
 	assert_false(watch_cover_has(cover, (const uint8_t *)"red/service-1", 13));
 	for (unsigned k = 0; k < 1000; k++)
 		watch_index_remove(&index, &watches[k]);

@@ -42,7 +42,7 @@ static void server_bind(struct server *server, bool keyed)
 {
 	struct zmq_socket_options options = router_options;
 	options.keyed = keyed;
-	int64_t deadline = now_ms() + DEADLINE_MS; /* libzmq closes a former socket in the background */
+	int64_t deadline = now_ms() + DEADLINE_MS; /* retry, because libzmq frees the previous socket's port in the background */
 	while (zmq_socket_open(server->context, &options, server->endpoint, &server->router) != 0)
 		assert_true(now_ms() < deadline);
 }
@@ -185,7 +185,7 @@ static void test_a_key_of_another_role_is_refused(void **state)
 	server_close(&server);
 }
 
-/* A message that is read after its key was removed is unauthorized, whenever it was sent. */
+/* Once a key is removed, every message from it is unauthorized, even a message that was sent before the removal. */
 static void test_a_removed_key_loses_its_connection(void **state)
 {
 	(void)state;
