@@ -98,7 +98,8 @@ static int write_header(struct backup *backup)
 {
 	uint8_t buf[KV_BACKUP_HEADER_SIZE];
 	struct kv_member_status status;
-	/* The status is read after the last piece, so that its time is not earlier than any entry in the backup. */
+	/* raftctl asks for the member's status after the last piece, so that the time in the status is not earlier than any entry in the
+	 * backup. */
 	int code = ctl_ask_status(backup->ctl, &backup->call, &status);
 	if (code != CTL_OK)
 		return code;
@@ -170,8 +171,8 @@ static void print_result(FILE *to, const struct kv_backup_header *header, const 
 /* Backup into a file ---------------------------------------------------------------------------------- */
 
 /* Renames a file unless the target exists. Returns 0 or a negative errno.
- * NFS and cloud storage lack RENAME_NOREPLACE, so the fallback is lstat and then rename. Two backups cannot race there, because only one of
- * them can create the temporary file. */
+ * NFS and cloud storage lack RENAME_NOREPLACE, so the fallback is lstat and then rename. Two backups cannot race between these calls,
+ * because only one backup can create the temporary file. */
 static int rename_new(const char *from, const char *to)
 {
 	struct stat status;
@@ -410,8 +411,8 @@ static int delete_oldest(struct old_backups *old, int fd, const char *directory,
 	return CTL_OK;
 }
 
-/* Deletes old backups with this identity until `keep` are left, including the new backup. Revisions decide the age, not dates.
- * Also deletes the files that interrupted backups have left. */
+/* Deletes the oldest backups of the cluster with this identity, until `keep` backups are left, counting the new one. The oldest backup
+ * is the one with the lowest revision, whatever its date. Also deletes the files that interrupted backups have left. */
 static int backups_prune(const char *new_path, const char *cluster, uint64_t identity, uint64_t keep)
 {
 	char directory[BACKUPS_PATH_SIZE];

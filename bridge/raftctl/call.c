@@ -1,4 +1,4 @@
-/* See call.h. The engine finds the leader and repeats requests. This file waits for it, and says what went wrong. */
+/* See call.h. The request engine finds the leader and repeats requests. This file waits for the engine's result and prints any error. */
 #include "bridge/raftctl/call.h"
 
 #include "bridge/raftctl/fail.h"
@@ -10,8 +10,9 @@
 
 #include <time.h>
 
-#define CONNECT_US 1000000u /* without any connection for this long, no member runs; links to other hosts get longer */
-#define PACE_US 20000u	    /* between two questions whether the leader has changed */
+/* If no connection succeeds in this time, raftctl reports the members as unreachable. It waits longer for members on other hosts. */
+#define CONNECT_US 1000000u
+#define PACE_US 20000u	    /* Pause between two checks for a new leader. */
 
 static int report_unreachable(const struct ctl_links *links)
 {
@@ -81,8 +82,8 @@ int ctl_call_keys(struct ctl_call *call, const struct request_call *request,
 
 struct outcome {
 	bool replied;
-	bool in_doubt;	 /* a copy of the question that got no reply may have been executed */
-	uint8_t refusal; /* the last one, enum kv_answer; 0: none */
+	bool in_doubt;	 /* An unanswered attempt may have been executed. */
+	uint8_t refusal; /* The last refusal, as an enum kv_answer. 0: there was no refusal. */
 };
 
 static void take_outcome(void *arg, const struct answer *answer)
@@ -172,10 +173,10 @@ int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_i
 
 /* All members ------------------------------------------------------------------------------------------ */
 
-/* Returns until when to wait for the answers that are missing. */
+/* Returns the time at which to stop waiting for the missing answers. */
 static uint64_t limit_us(const struct ctl_links *links, const struct ctl_round *round, const bool *answered)
 {
-	uint64_t limit = 0; /* none is missing */
+	uint64_t limit = 0; /* The limit stays 0 if no answer is missing. */
 	for (unsigned k = 0; k < links->n; k++) {
 		if (answered[k] || links->links[k].refused)
 			continue;
@@ -190,10 +191,10 @@ int ctl_call_all(struct ctl_links *links, const struct ctl_round *round)
 {
 	bool answered[RAFT_MEMBERS_MAX] = {false};
 	if (round->leader_will_do)
-		engine_want_leader(links->engine); /* a new connection asks that first */
+		engine_want_leader(links->engine); /* The engine then looks for the leader as soon as a member connects. */
 	for (unsigned k = 0; k < links->n; k++)
 		(void)ctl_links_ask(links, k, round->type, NULL,
-				    0); /* an unconnected member is asked when it comes up */
+				    0); /* If the member is not connected yet, the loop below asks it later. */
 	for (;;) {
 		struct ctl_event event;
 		uint64_t until_us = limit_us(links, round, answered);

@@ -18,7 +18,7 @@
 
 struct changes {
 	struct connection connection;
-	char position[24]; /* The bridge sent this revision in its last AT line. Empty: no AT line yet. */
+	char position[24]; /* The revision in the bridge's last "AT" line, where a new watch can resume. Empty: no such line came yet. */
 	uint64_t n_printed;
 	uint64_t last_printed_revision;
 	bool wait_reported;
@@ -70,8 +70,8 @@ static void print_line(struct changes *changes, char *line)
 		changes->has_unreadable_line = true;
 }
 
-/* Handles a line that arrives after --count was reached. Further changes of the last transaction are still printed, because a position can
- * only lie between two transactions. Returns true after it has printed the final position. */
+/* Handles a line that arrives after --count changes were printed. The remaining changes of the last transaction are still printed,
+ * because a later watch cannot resume in the middle of a transaction. Returns true after it has printed the final "AT REVISION" line. */
 static bool print_end(struct changes *changes, char *line, bool is_position, uint64_t revision)
 {
 	bool belongs = !is_position && revision == changes->last_printed_revision;
@@ -100,7 +100,7 @@ static int print_lines(struct changes *changes, const struct ctl *ctl, char *lin
 					"cannot watch %s: %s", prefix, connection_explain(line));
 		bool is_position = begins(line, "AT ");
 		uint64_t revision = strtoull(strchr(line, ' ') + 1, NULL, 10);
-		/* -i first lists the present keys, in key order and not by revision. */
+		/* With -i, the watch begins with a list of the existing keys. That list is sorted by key and not by revision. */
 		bool is_listed = ctl->options.list && *changes->position == '\0';
 		bool ends = is_complete && print_end(changes, line, is_position, revision);
 		if (!is_complete)

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define COMPARE_SAMPLES 64u /* A new sample replaces the oldest sample. */
+#define COMPARE_SAMPLES 64u /* Number of samples kept per member. A further sample replaces the oldest one. */
 
 struct compare_sample {
 	uint64_t index; /* 0: the slot is unused */
@@ -27,15 +27,16 @@ struct compare {
 };
 
 enum compare_verdict {
-	COMPARE_SAME,	 /* The members have a common index, and their hashes are equal at every common index. */
-	COMPARE_UNKNOWN, /* The members have no common index. */
+	COMPARE_SAME,	 /* Both members have a sample at the same index, and all such pairs of samples are equal. */
+	COMPARE_UNKNOWN, /* There is no index at which both members have a sample. */
 	COMPARE_DIFFERENT,
 };
 
 void compare_add(struct compare *compare, unsigned member, uint64_t index, uint64_t hash);
 /* Compares members a and b. If they differ, *ret_index is an index with different hashes. If they agree, it is any common index. */
 enum compare_verdict compare_two(const struct compare *compare, unsigned a, unsigned b, uint64_t *ret_index);
-/* Returns COMPARE_DIFFERENT if any two members differ. Returns COMPARE_SAME if a chain of equal pairs connects all n members. */
+/* Returns COMPARE_DIFFERENT if any two members differ. Returns COMPARE_SAME if all n members agree, directly or through others: if a
+ * agrees with b, and b with c, then a agrees with c. */
 enum compare_verdict compare_all(const struct compare *compare, const unsigned *members, unsigned n);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * A connection to the bridge on this host. It speaks the line protocol, with one request at a time. `lock` and `watch` always use the
- * bridge. Other commands use it only for users without an access key.
+ * A connection to the bridge on this host. It speaks the line protocol, with one request at a time. `raftctl lock` and `raftctl watch`
+ * always use the bridge. Other commands use the bridge only if the user has no access key.
  */
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_CONNECTION_H
 #define RAFT_KV_BRIDGE_RAFTCTL_CONNECTION_H

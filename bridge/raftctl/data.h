@@ -11,8 +11,8 @@
 /* Returns the text for a result of the storage, which is a STORAGE_E_ value or a negative errno. */
 const char *ctl_data_error(int result);
 
-/* Returns the id of the member that owns the directory of --data. --id decides; without it, the directory is looked up in raft.conf. Prints
- * an error and returns 0 if no member is found. */
+/* Returns the id of the member whose data directory --data names. The id comes from --id, or else from the member that has this
+ * directory in raft.conf. Prints an error and returns 0 if no member is found. */
 uint64_t ctl_data_owner(const struct ctl *ctl);
 
 /* Returns true and prints an error if a running member uses the directory. */

@@ -21,11 +21,11 @@
 struct search {
 	struct kv_membership *newest; /* newest->count is 0 until a member has answered. */
 	bool first_will_do;
-	bool answered[RAFT_MEMBERS_MAX]; /* The index is the member's position in raft.conf. */
+	bool answered[RAFT_MEMBERS_MAX]; /* The array is indexed by the member's position in raft.conf. */
 };
 
-/* The member list with the highest index is the newest. This also holds after a recovery, because a recovered cluster skips to a higher
- * index. */
+/* Keeps the newest list of members, which is the list with the highest log index. That is true even after a recovery, because a
+ * recovered cluster continues its log at a much higher index. */
 static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *answer)
 {
 	struct search *search = arg;
@@ -38,8 +38,8 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 	return search->first_will_do;
 }
 
-/* Keeps the addresses from raft.conf for all members that answered at them. After all hosts got new addresses, the cluster's list has the
- * old addresses until a leader is elected. */
+/* If a member answered at its address in raft.conf, uses that address instead of the address in the cluster's list. The list can be
+ * outdated: after all hosts have moved, it keeps their old addresses until a leader is elected. */
 static void keep_places(struct config *config, const struct config *file, const struct search *search)
 {
 	for (unsigned k = 0; k < file->n_members; k++)
@@ -72,7 +72,7 @@ bool ctl_read_access(struct ctl *ctl)
 	const char *given[] = {path, NULL};
 	const char *usual[] = {"operator.key", "bridge.key", "bridge.key", NULL};
 	const char *file = ctl->options.key_path;
-	/* `systemctl reload` needs the member's own key on a host without an operator key. */
+	/* With --id, that member's key is tried too, because `systemctl reload` runs raftctl even on hosts without an operator key. */
 	if (ctl->options.id != 0) {
 		(void)snprintf(member, sizeof member, "member-%" PRIu64 ".key", ctl->options.id);
 		usual[1] = member;

@@ -24,10 +24,10 @@ struct dump {
 	struct ctl_call call;
 	const struct ctl *ctl;
 	FILE *file;	       /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
-	uint8_t refused_flags; /* An older member has refused these KV_DUMP_ flags. */
+	uint8_t refused_flags; /* KV_DUMP_ flags that are no longer sent, because an older member refused them. */
 	bool begun;
 	bool more;
-	uint64_t applied, hash; /* A later page must match these values of the first page. */
+	uint64_t applied, hash; /* The first page had these values, and every later page must have the same. */
 	uint8_t last_key[KV_KEY_SIZE_MAX];
 	size_t last_key_size;
 };

@@ -62,8 +62,8 @@ void ctl_ignore_mistake(void *arg, const char *line)
 	(void)line;
 }
 
-/* A pipe hides the exit status, so the failure is also marked in the output. The mark has an open quote and no line feed, so that no reader
- * takes it for an item. `while read` skips the mark, and xargs and the line protocol refuse it. */
+/* Ends the output with a marker that shows the failure, because a pipe hides the exit status. The marker has an unclosed quote and no
+ * line feed, so that no program takes it for an item: `while read` skips it, and xargs and the line protocol refuse it. */
 int ctl_mark_incomplete(int code)
 {
 	(void)fputs(isatty(STDOUT_FILENO) ? "" : "\"incomplete: raftctl failed here", stdout);

@@ -13,7 +13,8 @@ enum ctl_exit {
 	CTL_UNREACHABLE = 3, /* raftctl cannot connect to any member that it needs. */
 	CTL_FAILED = 4,	     /* A member refused the request, or an error occurred on this host. */
 	CTL_TIMEOUT = 5,     /* No answer came in time. A write may or may not take effect. */
-	/* Another client holds the key of `lock`. The value is EX_TEMPFAIL, which the locked command is unlikely to return. */
+	/* Another client holds the lock that `raftctl lock` wants. The value is EX_TEMPFAIL, which the user's command is unlikely to
+	 * return. */
 	CTL_HELD = 75,
 };
 

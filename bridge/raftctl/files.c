@@ -19,8 +19,8 @@ static const char *advice(int error)
 	return error == EACCES || error == EPERM ? ". Run the command as root" : "";
 }
 
-/* Creates the file, and removes it again after an error. An existing file is never replaced, because it may be the operator's next
- * configuration. */
+/* Creates the file, and removes it again after an error. An existing file is never replaced, because the operator may be preparing a new
+ * configuration in it. */
 static int create(const char *path, mode_t mode, const char *text, size_t len)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
@@ -63,7 +63,7 @@ int file_write(const struct new_file *file, const char *text, size_t len)
 		code = file->check(file->arg, path);
 	if (code == CTL_OK)
 		code = publish(path, file->path, file->replace);
-	(void)unlink(path); /* This fails harmlessly if publish has renamed the file. */
+	(void)unlink(path); /* If publish() has renamed the file, this unlink fails, which is harmless. */
 	return code;
 }
 

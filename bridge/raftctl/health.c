@@ -22,9 +22,10 @@ struct health {
 	struct survey survey;
 	uint64_t checks;
 	const char *healthy_word; /* A member that passes the checks is called "live" or "ready". */
-	/* A joining member fails the check: until it votes, the cluster may not survive another loss. */
+	/* A member that is still joining counts as unhealthy, because the cluster may not survive another failure until that member
+	 * votes. */
 	bool joining[RAFT_MEMBERS_MAX];
-	/* The text is empty unless the member is on this host and could not start again. */
+	/* Reason why a member on this host could not start again. The text is empty for all other members. */
 	char next_start_problem[RAFT_MEMBERS_MAX][KEY_WHY_SIZE];
 	enum key_lists keys;
 };

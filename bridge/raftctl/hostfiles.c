@@ -99,7 +99,7 @@ static int find_folder(const struct host_files *files, const struct place *place
 	    snprintf(ret, FILES_PATH_MAX, "%shosts/%s/", here, place->host) >= (int)FILES_PATH_MAX)
 		return ctl_path_too_long();
 	int code = file_make_directory(path, 0700);
-	/* scp -p gives /etc/raft on the other host the mode of this directory, so the mode must be 0755. */
+	/* The mode must be 0755, because `scp -p` copies this directory's mode to /etc/raft on the other host. */
 	return code == CTL_OK ? file_make_directory(ret, 0755) : code;
 }
 
@@ -129,8 +129,8 @@ static int write_host_keys(const struct host_files *files, const struct cluster_
 		return code;
 	if (keys->has_operator)
 		return write_pair(files, keys->folder, "operator.key", "operators on this host", &keys->operator);
-	/* The package has installed an operator.key for its default cluster on that host. This empty key file overwrites it, so that
-	 * raftctl does not use the wrong key. */
+	/* On the other host, the package has installed an operator.key that belongs to its default cluster. This placeholder overwrites
+	 * that key, so that raftctl does not use it. */
 	return keyfiles_write_no_key(keys->folder, "operator.key", files->replace);
 }
 

@@ -31,7 +31,7 @@ static struct host_files files_of(const struct ctl *ctl, const char *text, size_
 
 /* Giving access keys to a cluster --------------------------------------------------------------------- */
 
-/* raft.conf does not list the hosts without members, so the operator must add each of them. */
+/* Tells the operator to run `init --add` for each host that has no member, because raft.conf does not list such hosts. */
 static void print_program_hosts(unsigned step)
 {
 	printf("%u. Make the files of each host that has programs and no member, and follow the steps printed there:\n"
@@ -146,7 +146,7 @@ int ctl_init_keys(struct ctl *ctl)
 				ctl->options.config_path);
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
-	/* The packages pass --force when no member can run yet, so no member is asked then. */
+	/* --force skips asking the members, because the packages' install scripts pass it at a time when no member can run yet. */
 	if (ctl->options.rolling || !ctl->options.force)
 		ctl_discover(ctl);
 	if (keyfiles_exists(ctl->options.config_path, "authorized_keys") && !ctl->options.force)

@@ -114,7 +114,7 @@ static void signal_all(pid_t command, int signal_number)
 
 struct keeper {
 	struct job_options options;
-	int orders;    /* Orders arrive at this socket. -1: raftctl was killed. */
+	int orders;    /* Socket for messages from raftctl. -1: raftctl was killed. */
 	pid_t command; /* 0: the command has ended */
 	int status;
 	uint64_t grace_end_ms; /* 0: the job has not received SIGTERM yet */

@@ -1,8 +1,7 @@
 /*
- * A job is a command and all its descendants, including those that change their process group or session.
- *
- * A keeper process runs between raftctl and the command. The keeper inherits every orphan of the job, and exits when the last process has
- * ended. The keeper also enforces the deadlines, so the job ends in time even if raftctl is blocked or killed.
+ * A job is a command and all its descendants, including those that change their process group or session. raftctl starts a "keeper"
+ * process, which starts the command. The keeper inherits every orphan of the job, and exits when the last process has ended. The keeper
+ * also enforces the deadlines, so the job ends in time even if raftctl is blocked or killed.
  */
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_JOB_H
 #define RAFT_KV_BRIDGE_RAFTCTL_JOB_H
@@ -12,7 +11,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* The deadlines use CLOCK_BOOTTIME. That clock runs on while this host is suspended, as the clocks of the other hosts do. */
+/* The deadlines use CLOCK_BOOTTIME, which keeps running while this host is suspended. That matters because time also passes on the other
+ * hosts. */
 
 struct job_deadlines {
 	uint64_t term_ms; /* At this time all processes of the job get SIGTERM. */
@@ -23,7 +23,7 @@ struct job_options {
 	char *const *command;
 	const sigset_t *signal_mask; /* The command starts with this signal mask. */
 	void (*on_pipe)(int);	     /* The command starts with this SIGPIPE handler. */
-	uint64_t grace_ms;	     /* SIGKILL follows SIGTERM after this time at the latest. */
+	uint64_t grace_ms;	     /* Longest delay between SIGTERM and SIGKILL. */
 	struct job_deadlines deadlines;
 	int guarded_fd; /* The keeper holds this descriptor open until the job has ended, even if raftctl is killed. */
 };

@@ -66,7 +66,8 @@ static bool has_operator_key(const struct key_list *list)
 	bool found = false;
 	if (keyfiles_read_public(list->ctl->options.config_path, "operator.key", &key, &found) != CTL_OK || !found)
 		return false;
-	/* Members of version 0.4 do not show their list. If they refused operator.key, key_list_open has set key_path to a member's key. */
+	/* Members of version 0.4 do not send their list, so only a refusal shows that they lack operator.key. After such a refusal,
+	 * key_list_open has set key_path to a member's key. */
 	bool has = keyring_has(list->file, &key, KEY_OPERATOR, 0) && !list->members.refused &&
 		   (list->has_key_option || list->ctl->options.key_path == NULL);
 	for (unsigned k = 0; k < list->members.n; k++)
@@ -128,8 +129,8 @@ unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)
 
 /* key add --------------------------------------------------------------------------------------------- */
 
-/* The operator may give a listed public key in place of a name or a host. This function replaces it by that key's name or host. Hosts
- * without members need this, because they may not see the names. */
+/* If the operator gave a public key as the name or the host of the new key, replaces it by the name or host that the list has for that
+ * key. Commands from a host without a member use this form, because such a host may be unable to read the names in the list. */
 static int resolve_names(const struct key_list *list, struct key_line *line)
 {
 	char *texts[] = {line->host, line->comment};

@@ -60,7 +60,7 @@ static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_v
 	bool any_up = false, any_refused = false;
 	forget_views(members);
 	if (ctl_call_all(links, &round) != 0)
-		return; /* The remaining members count as silent. */
+		return; /* Members that have not answered so far are treated as unreachable. */
 	for (unsigned k = 0; k < links->n; k++) {
 		any_up = any_up || links->links[k].up;
 		any_refused = any_refused || links->links[k].refused;
@@ -68,8 +68,9 @@ static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_v
 	members->refused = any_refused && !any_up;
 }
 
-/* Chooses the newest list from the log, or authorized_keys if no member has such a list. A member with data from before a recovery has
- * another cluster identity, and its list loses against a current member's list. */
+/* Chooses the newest list of keys that a member has in its log. If no member has one, chooses authorized_keys.
+ * Versions are comparable only within one cluster identity, and a recovery changes the identity. If the identities differ, the list of a
+ * member that has followed a leader since its start wins. */
 static void choose_ring(struct key_list *list)
 {
 	const struct key_view *best = NULL;
@@ -171,8 +172,8 @@ static bool key_may_change(const struct key_list *list, const struct key_change 
 	       (line->role == KEY_MEMBER && config_find_member(&list->ctl->config, line->member) != NULL);
 }
 
-/* Falls back to the keys of this host's members, which may also change the list. So no change can lock the operators out of a member's
- * host. */
+/* If the present private key may not make the change, tries the keys of this host's members, because members may also change the list.
+ * So an operator on a member's host can never be locked out. */
 bool key_list_may_change(struct key_list *list, const struct key_change *change)
 {
 	const struct config *config = &list->ctl->config;
@@ -562,7 +563,8 @@ static void check_old_members(const struct ctl *ctl, uint64_t id, const struct k
 	explicit_bzero(&access, sizeof access);
 }
 
-/* Returns true if a connected member has shown no list, and no other member reports that the log can hold the list. */
+/* Returns true if some connected members are probably too old to send their list of keys: they sent none, and no other member says that
+ * the cluster can keep the list in its log. */
 static bool has_old_members(const struct ctl_links *links, const struct key_views *members)
 {
 	unsigned n_up = 0;

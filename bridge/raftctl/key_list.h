@@ -15,7 +15,8 @@ struct key_views {
 	unsigned n;
 	uint64_t ids[RAFT_MEMBERS_MAX];
 	struct key_view views[RAFT_MEMBERS_MAX];
-	/* The caller sets this flag. Only a list from a member that has followed a leader since its start stops the wait. */
+	/* If the caller sets this flag, the wait ends when the first member sends a list from its log. That member must have followed a
+	 * leader since its start. */
 	bool stop_at_first_log_list;
 	bool refused; /* No member is connected, and at least one member refuses this host's keys. */
 };
@@ -24,7 +25,7 @@ struct key_list {
 	struct ctl *ctl;
 	char file_path[KEY_PATH_SIZE];
 	struct keyring *file; /* `file` holds the list that was read from authorized_keys. */
-	/* This flag is set if authorized_keys lists members. On a host without a member, the file has only cluster keys. */
+	/* authorized_keys contains member keys, so this host has a member. On other hosts, the file has only cluster keys. */
 	bool is_member_host;
 	struct key_views members;
 	bool in_log;		    /* A member has answered with a list from the log. */
@@ -47,8 +48,8 @@ struct key_change {
 /* Fails if this host's authorized_keys may be outdated, or if the list is in the log of a stopped cluster. Call this before writing any
  * file. */
 int key_list_check(const struct key_list *list) __attribute__((warn_unused_result));
-/* Returns true if this host has a private key that may change the list in the log, and that the change does not remove. Later connections
- * use that key. */
+/* Returns true if this host has a private key with the right to change the list in the log. A key that the change would remove does not
+ * count. Later connections use the key that was found. */
 bool key_list_may_change(struct key_list *list, const struct key_change *change);
 /* If the list is in the log, changes it there and waits for the members. Otherwise changes authorized_keys. Pointers into list->ring are
  * invalid afterwards. */

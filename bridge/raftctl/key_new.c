@@ -19,7 +19,7 @@ struct fresh {
 	char path[FILES_PATH_MAX];
 	bool has_old_key;  /* This host already has a key for the role. */
 	bool is_pending;   /* The key stays in a ".new" file until the members know it. */
-	bool is_listed;	   /* The key is added to the log, or to authorized_keys on a member's host. */
+	bool is_listed;	   /* The list in the log, or authorized_keys on a member's host, gets the key from this host. */
 	bool is_encrypted; /* The old key is stored encrypted, and systemd decrypts it for the member. */
 	struct key old;
 };
@@ -47,9 +47,9 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 	return key_parse_names(ctl, at, &ret->line);
 }
 
-/* Chooses the host and the name of a new key, so that 'raftctl key remove HOST' finds all keys of a host. Both come from the replaced key,
- * or else from this host's bridge key, unless the operator gave them. If this host cannot see the list, the older public key is used as a
- * placeholder, which 'raftctl key add' resolves. */
+/* Chooses the name and the host that the list shows for a new key, so that 'raftctl key remove HOST' finds all keys of a host. Unless
+ * the operator gave them, both are copied from the key being replaced, or else from this host's bridge key.
+ * If this host cannot read the list, it writes that existing public key in their place, and 'raftctl key add' looks them up later. */
 static int name_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_line *line = &fresh->line;
@@ -107,8 +107,8 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	int code = keyfiles_read_public(ctl->options.config_path, fresh->file_name, &fresh->old, &fresh->has_old_key);
 	if (code == CTL_OK)
 		code = check_encrypted(ctl, fresh);
-	/* Even a host's first operator key stays pending. Otherwise raftctl would connect with it before the members know it,
-	 * and could not tell them to reload authorized_keys. */
+	/* Even a host's first operator key waits in a ".new" file. Otherwise raftctl would use it before the members know it. They would
+	 * refuse the connection, so raftctl could not tell them to reload authorized_keys. */
 	fresh->is_pending =
 		fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
 	if (code == CTL_OK)
@@ -254,7 +254,7 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 	printf("%u. Remove the old key%s:\n     raftctl key remove %s\n", step, where, key_format(&fresh->old, text));
 }
 
-/* If an earlier command left a pending key, prints its steps again, because the operator may have lost them. */
+/* If an earlier command left a ".new" key file, prints the instructions for that key again, because the operator may have lost them. */
 static void print_pending(const struct key_list *list, struct fresh *fresh)
 {
 	char name[80];

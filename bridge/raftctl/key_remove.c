@@ -1,4 +1,5 @@
-/* raftctl key remove: removes one key, all keys with a name or a host, or the keys that a host had because of a member. */
+/* raftctl key remove: removes a single key, all keys with a given name or host, or the keys of a member. Removing the keys of a host's
+ * last member also removes that host's operator keys. */
 #include "bridge/raftctl/key.h"
 
 #include "bridge/raftctl/places.h"
@@ -14,7 +15,7 @@ struct choice {
 	bool is_key;
 	struct key key;
 	uint64_t member;
-	/* The operator keys of this host are removed with its last member. Empty: the host has other members. */
+	/* The member's host, whose operator keys are removed as well. Empty if that host has other members. */
 	char host[KEY_COMMENT_MAX + 1];
 };
 
@@ -67,8 +68,7 @@ static bool is_last(const struct keyring *ring, const struct choice *choice, con
 	return true;
 }
 
-/* Refuses to remove the last cluster key, or the last key of a member. If the list is in the log, the leader checks the members' keys
- * instead. */
+/* Refuses to remove the last cluster key, or the last key of a member. The second check is left to the leader if the list is in the log. */
 static int check_line(const struct key_list *list, const struct choice *choice, const struct key_line *line)
 {
 	const struct ctl *ctl = list->ctl;

@@ -29,14 +29,14 @@ struct client {
 	const struct ctl *ctl;
 	struct ctl_links *links; /* NULL: requests go to the bridge */
 	struct buffer unread_lines;
-	uint64_t revision, deleted; /* The engine's last answer had these values. */
+	uint64_t revision, deleted; /* The revision and the number of deleted keys from the engine's last answer. */
 	struct line_protocol protocol;
 	struct speaker speaker;
 	const char *command;
-	struct value value;		   /* This value is sent in place of its argument. */
+	struct value value;		   /* If it was read, this value replaces its command-line argument in the request. */
 	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
 	size_t last_key_size;		   /* 0: the scan starts at the beginning */
-	struct connection connection;	   /* Requests are built in its buffer, also when the engine executes them. */
+	struct connection connection;	   /* Its buffer is used to build requests, even those that do not go to the bridge. */
 	struct ctl_items items;
 	int exit_code; /* ask and read_next set this when they return NULL. */
 };
@@ -134,7 +134,7 @@ static int check_delete(const struct ctl *ctl)
  * UTF-8. */
 static bool controls_terminal(const uint8_t *data, size_t size)
 {
-	unsigned n_following = 0; /* This counts the missing bytes of the current UTF-8 character. */
+	unsigned n_following = 0; /* Number of continuation bytes that the current UTF-8 character still needs. */
 	for (size_t k = 0; k < size; k++) {
 		uint8_t byte = data[k];
 		bool follows = n_following > 0 && (byte & 0xc0) == 0x80;
@@ -336,7 +336,8 @@ static char *ask_bridge(struct client *client)
 {
 	const struct ctl_options *options = &client->ctl->options;
 	uint64_t end_us = ctl_deadline_us(client->ctl);
-	/* For status, CTL_UNREACHABLE means that no member answers. Without a bridge no member was asked, so status fails with CTL_FAILED. */
+	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member answers, although no member was
+	 * asked. */
 	enum ctl_exit without_bridge = strcmp(client->command, "status") == 0 ? CTL_FAILED : CTL_UNREACHABLE;
 	char *line;
 	do {

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #define CTL_NO_LEADER (-1)
-#define CTL_CALL_ID UINT64_MAX /* of the question of call.c. Its reply is no event */
+#define CTL_CALL_ID UINT64_MAX /* Request id for the questions of call.c. Their answers cause no CTL_NEWS_ANSWER. */
 
 struct answer;
 
@@ -43,10 +43,10 @@ struct ctl_links {
 	uint64_t connect_us; /* A member that is not connected after this time counts as unreachable. */
 	/* `leader` is an index into `links`, or CTL_NO_LEADER. engine_want_leader starts the search. */
 	int leader;
-	unsigned replier; /* the link whose `answer` came last */
+	unsigned replier; /* Index of the link that received the latest answer. */
 	unsigned n;
 	struct ctl_link links[RAFT_MEMBERS_MAX];
-	/* This callback gets the answer to a request for keys. The pointer is reset to NULL after the call. */
+	/* This callback gets the answer to a request that reads or writes keys. The pointer is reset to NULL after the call. */
 	void (*take)(void *arg, const struct answer *answer);
 	void *arg;
 };

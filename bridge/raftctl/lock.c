@@ -25,7 +25,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#define WAIT_LONG "1h" /* Without --wait, raftctl repeats requests that each wait an hour for the key. */
+#define WAIT_LONG "1h" /* Without --wait, raftctl waits for the key forever, in requests of one hour each. */
 #define READ_EVERY_MS 500u
 #define TERM_AFTER_MS 5000u /* The job gets SIGTERM five seconds after the last read that found the key. */
 #define KILL_AFTER_MS 6500u /* The job gets SIGKILL 6.5 seconds after the last read that found the key. */
@@ -156,8 +156,8 @@ static void send_read(struct lock *lock)
 		(void)connection_send(&lock->connection); /* The next read notices a closed connection. */
 }
 
-/* Takes the key again after the bridge has ended or restarted. The key outlives the bridge for a few seconds. A changed revision shows that
- * another client has held the key meanwhile. Returns false if the key is lost. */
+/* Takes the key again after the bridge has ended or restarted. That is possible because the key expires only some seconds after the
+ * bridge ends. Returns false if the key is lost: it is gone, or a new revision shows that another client has held it meanwhile. */
 static bool take_again(struct lock *lock, uint64_t end_ms)
 {
 	char *answer = NULL;
@@ -166,7 +166,7 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 		connection_close(&lock->connection);
 		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 			continue;
-		/* A bridge that reaches no majority answers late, so the wait needs a limit. */
+		/* The wait needs a limit, because the bridge answers late if it cannot reach a majority. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
 		uint64_t sent_ms = clock_ms(CLOCK_BOOTTIME);
 		if (!ask(lock, "get", NULL, &answer))

@@ -53,7 +53,8 @@ static void print_value(struct log_view *view, const struct kv_command *command)
 		printf("%" PRIu32, command->value_size);
 }
 
-/* Prints a deadline as the line protocol writes it. That protocol has no form for "kept" and "ms-later". */
+/* Prints a deadline in the syntax of the line protocol. "kept" and "ms-later" are additions for two kinds of deadline that the protocol
+ * lacks. */
 static void print_deadline(const struct kv_step *step)
 {
 	switch ((enum kv_deadline)step->deadline) {

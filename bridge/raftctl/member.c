@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #define PAUSE_US 50000u
-#define ANSWER_MARGIN_US 500000u /* With less time left before the deadline, another answer might not arrive. */
+#define ANSWER_MARGIN_US 500000u /* raftctl stops asking this long before the deadline, because a further answer might come too late. */
 /* A member counts as gone after this silence. A shorter silence may be a pause or a restart. */
 #define GONE_US 10000000u
 
@@ -372,9 +372,9 @@ static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const 
 	}
 }
 
-/* A working old member is removed after the new member has a vote, so that the data never has fewer copies. An old member that is gone is
- * removed first, because it raises the size of a majority and never votes (Raft dissertation, section 4.1). Steps that an earlier attempt
- * has completed are skipped. */
+/* Replaces member `old` by a new member, and skips the steps that an earlier attempt has completed.
+ * If the old member works, it is removed only after the new member has a vote, so that the number of copies never drops. If the old
+ * member is gone, it is removed first, because it makes the required majority larger but never votes (Raft dissertation, section 4.1). */
 static int replace_member(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add, uint64_t old)
 {
 	const struct kv_change remove = {.type = KV_CHANGE_REMOVE, .id = old};

@@ -54,8 +54,8 @@ static bool has_encrypted_key(const struct ctl *ctl, uint64_t id)
 	       keyfiles_exists(ctl->options.config_path, own);
 }
 
-/* A host with the private cluster key needs authorized_keys, unless raft.conf says that no port uses keys. raftd refuses to start by the
- * same rule. */
+/* Returns true if raftd would refuse to start because authorized_keys is missing. A host needs that file if it has the private cluster
+ * key, unless raft.conf has a keyed_ports line. */
 static bool lacks_key_file(const struct ctl *ctl)
 {
 	char why[KEY_WHY_SIZE];

@@ -27,7 +27,7 @@ struct places {
 /* Groups the members by host, in the order of the configuration. Host names are resolved to find out which host is the local one. */
 void places_find(const struct config *config, struct places *ret);
 
-/* This line of the printed steps makes a running bridge load a new private key. The command does nothing if no bridge is running. */
+/* The operator is told to run this command, so that a running bridge loads a new private key. It does nothing if no bridge is running. */
 #define PLACES_RESTART_BRIDGE "     systemctl try-restart raft-bridge\n"
 
 /* Returns true if the path is the default raft.conf, which the systemd units use. */
@@ -51,7 +51,7 @@ unsigned places_print_spread(const struct places *places, const char *config_pat
 #define PORT_MAX 65535u
 
 struct ports {
-	bool has[PORT_MAX + 2]; /* The last element is always false, and ends every range. */
+	bool has[PORT_MAX + 2]; /* The last element is always false, so that a search for the end of a range stops there. */
 };
 
 /* Returns the TCP port of a valid endpoint, or 0 if the endpoint has no port. */
@@ -63,8 +63,8 @@ unsigned port_of_clients(const struct config *config);
 /* Adds the endpoint's TCP port to the set. An endpoint without a port is ignored. */
 void ports_add(struct ports *ports, const char *endpoint);
 
-/* Writes consecutive ports as a range, such as 7401-7403. `between` separates the ranges, except that `before_last` precedes the last
- * range. */
+/* Writes the ports, with consecutive ports as a range such as 7401-7403. The separator is `between`, or `before_last` in front of the
+ * last range. */
 void ports_write(const struct ports *ports, const char *between, const char *before_last, FILE *file);
 
 /* Prints the set as "TCP port 7501" or "TCP ports 7401 and 7501". */

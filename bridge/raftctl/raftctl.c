@@ -16,10 +16,11 @@ enum option_type { OPTION_FLAG, OPTION_NUMBER, OPTION_TEXT };
 
 struct option_row {
 	const char *name; /* The name has no leading "--". NULL: the option has only a letter. */
-	/* Not NULL: all commands accept the option. The text names its value in the help, and is "" for a flag. */
+	/* If this is not NULL, all commands accept the option. The help shows the text as the placeholder for the option's value. It is
+	 * "" for an option without a value. */
 	const char *everywhere;
 	const char *preset;  /* This value applies if the option is not given. */
-	const char *must_be; /* An error message describes the valid numbers with this text. */
+	const char *must_be; /* Description of the valid numbers, for the error message. */
 	const char *help;    /* NULL: the descriptions of the commands explain the option */
 	uint64_t max;
 	size_t offset; /* The value is stored at this offset in struct ctl_options. */

@@ -31,7 +31,7 @@ struct ctl {
 	struct access access; /* Connections use these access keys. */
 	/* `config` is read from raft.conf. ctl_discover then replaces its members by the cluster's current members. */
 	struct config config;
-	struct config known;		 /* `known` adds to `config` the members that only raft.conf names. */
+	struct config known;		 /* The members of `config`, plus those that appear only in raft.conf. */
 	struct kv_membership membership; /* membership.count is 0 if no member has answered. */
 	const char *command;
 	bool asks_bridge; /* Requests go to the bridge instead of the members. */
@@ -96,8 +96,8 @@ int ctl_find_neighbour(const struct ctl *ctl, uint64_t id, struct ctl_neighbour 
 int ctl_refuse_neighbour(const struct ctl *ctl, const struct ctl_neighbour *neighbour, const char *advice);
 
 /* Asks the members in raft.conf for the cluster's current members, and stores these in ctl->config. Waits for the leader, or for all
- * members if there is no leader, and takes the newest list. A member has an old list if it was away, or if its data is from before a
- * recovery. */
+ * members if there is no leader, and takes the newest list. One answer is not enough, because a member has an outdated list if it was
+ * down or if its data is from before a recovery. */
 void ctl_discover(struct ctl *ctl);
 /* Works like ctl_discover, but takes the first list that arrives. Any list is good enough to find the leader or a single member. */
 void ctl_discover_any(struct ctl *ctl);

@@ -30,7 +30,7 @@ struct recovered {
 	struct kv_store *store;
 	struct ctl_new_data data;
 	uint64_t commit_index; /* The entries up to this index are known to be committed. */
-	/* The cluster has reset its clock. From then on, the time of the last entry counts and not the highest time. */
+	/* Once the cluster has reset its clock, its time is that of the last entry. Before that, it is the highest time of any entry. */
 	bool clock_was_reset;
 };
 
@@ -75,7 +75,7 @@ static int load_snapshot(struct storage *storage, uint64_t index, struct recover
 		r = STORAGE_E_CORRUPT;
 	if (r == 0) {
 		note_time(recovered, time_ms, config.level);
-		/* The log continues after `index`, so the snapshot must not reach further. */
+		/* The snapshot must contain nothing newer than `index`, because the log entries after `index` are applied next. */
 		kv_store_load_between(loader, 0, index);
 	}
 	int code = r == 0 ? feed_snapshot(reader, loader, &recovered->store)
@@ -156,8 +156,8 @@ static void warn(const struct recovered *recovered, const char *directory)
 		directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
 
-/* Refuses to recover while another member is running, because its cluster may work without this directory. No message advises deleting that
- * member's data. */
+/* Refuses to recover while another member is running, because that member's cluster may still work without this directory. The error
+ * messages must never advise deleting the running member's data. */
 static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *data)
 {
 	struct ctl_neighbour neighbour;
@@ -195,7 +195,7 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	if (code != CTL_OK)
 		return code;
 	struct ctl_new_data data = recovered->data;
-	/* The gap lets former members and the recovered cluster recognise each other. */
+	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
 	data.index += RAFT_RECOVERY_GAP;
 	code = ctl_data_create(ctl, replacement.fresh, &data, recovered->store);
 	if (code == CTL_OK)

@@ -202,7 +202,8 @@ static int find_units(struct restart *restart)
 
 /* Asking for the state of the cluster ----------------------------------------------------------------- */
 
-/* Returns the role that the member had when raftctl started. The member may have gained or lost its vote since, which its status shows. */
+/* Returns the role that the member had when raftctl started. The member's status shows whether it has gained or lost its vote since
+ * then. */
 static unsigned member_role(const struct ctl *ctl, uint64_t id)
 {
 	const struct kv_member *member = kv_membership_find(&ctl->membership, id);
@@ -244,8 +245,8 @@ static bool take_status(void *arg, unsigned link, const struct kv_answer_body *a
 	return false;
 }
 
-/* Marks the members that the leader does not hear. A leader before version 0.5 does not report this. The members' own status must then
- * suffice, or such a cluster could never be upgraded. */
+/* Marks the members from which the leader gets no answers. A leader before version 0.5 cannot report them. In that case no member is
+ * marked, because otherwise such a cluster could never be restarted for an upgrade. */
 static void ask_leader(struct restart *restart, uint64_t leader)
 {
 	struct ctl_replication replication;

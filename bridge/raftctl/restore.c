@@ -97,8 +97,8 @@ int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struc
 	return code;
 }
 
-/* The new cluster starts at this program's feature level, unless feature_level_max limits it. So clients can use all requests before the
- * last member runs. Members with an older program report that they need an upgrade. */
+/* The new cluster starts at this program's feature level, unless feature_level_max limits it. So clients can use all requests even while
+ * some members have not started yet. Members with an older program report that they need an upgrade. */
 static unsigned choose_level(const struct ctl *ctl, const struct kv_store *store)
 {
 	unsigned limit = ctl->config.feature_level_max;
@@ -109,8 +109,8 @@ static unsigned choose_level(const struct ctl *ctl, const struct kv_store *store
 }
 
 /* Returns the time at which the restored cluster starts. This host's clock is never used, because it may be wrong.
- * A backup below feature level 5 has no time. If its deadlines lie after 2001, the time starts in 2001. A restarted member would take an
- * earlier time as a sign of clocks that were never set, and would not step the time forward. */
+ * A backup below feature level 5 contains no time. If its keys expire after 2001, the cluster starts in 2001 and not at 0. The reason is
+ * that members take a time before 2001 for a clock that was never set, and would not advance it to the real date after a restart. */
 static uint64_t choose_time_ms(const struct kv_backup_header *header, const struct kv_store *store)
 {
 	uint64_t first_ms = kv_store_next_deadline(store, 0);

@@ -39,10 +39,10 @@ struct rolling_view {
 
 struct rolling_verdict {
 	bool led;	  /* The cluster has a leader. */
-	unsigned well;	  /* These voters are up to date. No count here includes the member to be restarted. */
+	unsigned well;	  /* Number of voters that are up to date. The counts in this struct exclude the member to be restarted. */
 	unsigned needed;  /* A restart requires well >= needed. */
-	unsigned silent;  /* These voters did not answer raftctl. */
-	unsigned unheard; /* These voters answered raftctl, but the leader does not hear them. */
+	unsigned silent;  /* Number of voters that did not answer raftctl. */
+	unsigned unheard; /* Number of voters that answer raftctl but not the leader. */
 	bool joining;	  /* Another member is joining, and the cluster needs its vote. */
 	bool can_be_spared;
 };

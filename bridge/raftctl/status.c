@@ -30,8 +30,8 @@ static void print_holders(const struct survey *survey, uint64_t level)
 	}
 }
 
-/* Prints members that keep the level from rising. If `told` is true, these are members with an old version. Otherwise they are members that
- * did not answer. */
+/* Prints the members that keep the feature level from rising. With `told`, prints those that reported too old a version. Without it,
+ * prints those that did not answer. */
 static void print_too_low(const struct survey *survey, uint64_t level, bool told, const char *separator)
 {
 	for (unsigned k = 0; k < survey->n_members; k++) {
@@ -61,7 +61,7 @@ static void print_level(const struct survey *survey, const struct kv_member_stat
 	printf("\n");
 }
 
-/* Callers walk through all set bits, so that checks and alarms of newer members are shown, too. */
+/* Callers use this to visit every set bit, so that they also show checks and alarms that only newer members know. */
 static uint64_t lowest_bit(uint64_t bits)
 {
 	return bits & -bits;
@@ -196,7 +196,7 @@ static void print_warnings(const struct survey *survey)
 		const struct kv_member_status *status = &survey->members[k].status;
 		uint64_t failed = survey->members[k].told ? page_failed_checks(&survey->members[k]) : 0;
 		uint64_t alarms = survey->members[k].told ? status->alarms : 0;
-		/* Such a member was removed, was not added yet, or has data from before a recovery. */
+		/* A running member outside the cluster was removed, was not added yet, or has data from before a recovery. */
 		if (k >= survey->n_members && survey_shows(survey, k)) {
 			printf("%smember %" PRIu64 " runs, but does not belong to the cluster\n", before, status->id);
 			before = "";
@@ -296,7 +296,8 @@ static void print_table(const struct survey *survey, const struct kv_application
 		print_lease(leader);
 	unsigned n = survey_reachable(survey);
 	switch (page_compare_copies(survey->members, survey->n_members)) {
-	/* Without a leader there may be no data, and a single copy cannot be compared. */
+	/* Agreement is reported only with a leader and at least two answers. Without a leader the members may have no data, and a single
+	 * copy proves nothing. */
 	case PAGE_COPIES_AGREE:
 		if (leader == NULL || n < 2)
 			break;

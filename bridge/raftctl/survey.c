@@ -10,8 +10,8 @@
 /* A connected member gets this extra time to answer, because its host may be busy. */
 #define ANSWER_US 500000u
 
-/* Members that only raft.conf names were usually removed and do not run, so raftctl waits only briefly for them. After the cluster's
- * members have answered, the wait lasts as long as those answers took, but at least 200 ms. */
+/* A member that is in raft.conf but not in the cluster was usually removed and does not run, so raftctl waits only briefly for it. Once
+ * the cluster's members have answered, raftctl waits as long again as they took, but at least 200 ms. */
 #define OTHERS_US_MIN 200000u
 
 struct questions {
@@ -69,7 +69,8 @@ static bool take_table(void *arg, unsigned link, const struct kv_answer_body *an
 	return kv_replication_decode(answer->data, answer->size, arg);
 }
 
-/* The leader's status is read first to learn its version, because an older leader would log the unknown request in its journal. */
+/* Reads the leader's status first, to see whether the leader knows KV_REQUEST_REPLICATION. An older leader is not sent that request,
+ * because it would complain in its journal. */
 void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret)
 {
 	struct ctl_links links;
@@ -88,8 +89,8 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 	ctl_links_close(&links);
 }
 
-/* A new leader measures silence from its election, so a short silence alone proves nothing. The member must also have confirmed an entry,
- * or be receiving a snapshot. */
+/* A short silence_us does not prove that the leader has heard from the member, because a new leader starts counting at its election. So
+ * the member must also have confirmed an entry, or be receiving a snapshot. */
 const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us)
 {
 	const struct kv_follower *row = kv_replication_find(&replication->table, id);

@@ -25,7 +25,7 @@ const struct kv_follower *ctl_heard_since(const struct ctl_replication *replicat
 
 struct survey {
 	const struct config *config;
-	/* The first n_members links go to the cluster's members. Further links go to members that only raft.conf names. */
+	/* The first n_members links go to the cluster's members. Further links go to members that appear only in raft.conf. */
 	struct ctl_links links;
 	unsigned n_members;
 	bool refused; /* A member refuses this host's keys, and the error was printed. */
@@ -33,15 +33,15 @@ struct survey {
 	struct ctl_replication replication; /* members[k].replication points into this table. */
 };
 
-/* Asks the cluster's members, and the members that only raft.conf names. With --id, only that member is asked. Returns 0, or prints an
- * error and returns a negative errno. The caller closes ret_survey->links in both cases. */
+/* Asks the cluster's members, and the members that appear only in raft.conf. With --id, only that member is asked. Returns 0, or prints
+ * an error and returns a negative errno. The caller closes ret_survey->links in both cases. */
 int survey_take(const struct ctl *ctl, struct survey *ret_survey) __attribute__((warn_unused_result));
 
 unsigned survey_reachable(const struct survey *survey); /* Counts the cluster's members that answered. */
 /* Returns the reason why a member's status is missing. The caller appends " at ADDRESS". */
 const char *survey_explain_absence(const struct survey *survey, unsigned link);
-/* Returns true if the member belongs in the output. A member that only raft.conf names may have been removed, so it is shown only if it
- * answers. */
+/* Returns true if the member belongs in the output. A member that appears only in raft.conf may have been removed, so it is shown only
+ * if it answers. */
 bool survey_shows(const struct survey *survey, unsigned link);
 
 #endif

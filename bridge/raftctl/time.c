@@ -1,8 +1,9 @@
 /*
  * raftctl time: compares the cluster's time with the clocks of the hosts, and sets it to the time of a majority.
  *
- * A difference has two possible causes: time passed unnoticed, or the date was wrong. The deadlines of keys need opposite treatment in
- * these cases. No program can tell the causes apart, so the operator names the cause.
+ * The two can differ because time passed that the cluster did not notice, or because the cluster's date was wrong. Keys should age in
+ * the first case, but keep their remaining time in the second. No program can tell the cases apart, so the operator must say which one
+ * applies.
  */
 #include "bridge/raftctl/raftctl.h"
 

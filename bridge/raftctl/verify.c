@@ -1,6 +1,7 @@
 /*
- * raftctl verify: compares the members' copies of the data while clients write. Each member is asked repeatedly for two hashes: of its
- * current state, and of its state at the last mark in the log. The command ends when all copies could be compared.
+ * raftctl verify: compares the members' copies of the data while clients write. Each member is asked repeatedly for two hashes: that of
+ * its current state, and that of its state at the last "mark". A mark is a log index at which every member records its hash. The command
+ * ends when all copies could be compared.
  */
 #include "bridge/raftctl/raftctl.h"
 

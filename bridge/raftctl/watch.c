@@ -258,7 +258,8 @@ static void show_event_json(const struct kv_story_event *event, const struct cat
 	end_json(&json);
 }
 
-/* Returns true if the event's journal text adds to its title. It does for warnings, and for titles that contain no member id. */
+/* Returns true if the event's journal text should be printed as well as its title. That is the case for warnings, and for titles that
+ * contain no member id. */
 static bool wants_text(const struct kv_story_event *event, const struct catalogue_entry *entry)
 {
 	return event->text[0] != '\0' && (event->level <= WARNING || strpbrk(entry->title, "0123456789") == NULL);
@@ -523,7 +524,7 @@ static int run(struct watch *watch)
 			return CTL_FAILED; /* take_answer has printed the error. */
 		if (gives_up)
 			return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
-		/* If an old member leads, raftctl cannot see its heartbeats. */
+		/* Silence is not reported if a member is too old to show its heartbeats, because that member may be the leader. */
 		if (any_member_answered(watch) && too_old == 0)
 			tell_silence(watch);
 		if (ferror(stdout) != 0)

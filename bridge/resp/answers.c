@@ -17,7 +17,8 @@
 /* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
 static void put_problem(const struct answer *answer, struct resp_writer *writer, const char *code, const char *text)
 {
-	/* After any error but LOADING, django-redis falls back to GET and SET, which loses concurrent increments. */
+	/* The incr script of django-redis always gets LOADING. After any other error the library would fall back to GET and SET, which
+	 * loses concurrent increments. */
 	if ((answer->form & (uint8_t)~RESP_FORM_3) == FORM_COUNTER)
 		code = "LOADING";
 	resp_put_error(writer, "%s %s", code, text);
@@ -266,8 +267,8 @@ static void write_shortest_ttl(struct resp_writer *writer, struct kv_results *re
 		resp_put_null(writer);
 }
 
-/* If the store skipped any of the next `n` steps, writes a single error instead of their results and returns true. Client libraries
- * would return an error inside an array as a value. */
+/* If the store skipped any of the next `n` steps, writes a single error instead of their results and returns true. The error is not put
+ * inside an array, because client libraries would then return it as if it were a value. */
 static bool write_left_out(struct resp_writer *writer, uint8_t form, struct kv_results *results, uint32_t n)
 {
 	struct kv_results rest = *results;
@@ -348,7 +349,7 @@ static void write_failed_check(const struct speaker *speaker, uint8_t form, cons
 		resp_put_integer(writer, 0);
 }
 
-/* Writes the reply to a command whose checks passed. `answer` must cover only this command. */
+/* Writes the reply to a command whose checks passed. `answer` must contain nothing of other commands. */
 static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results,
 			  struct resp_writer *writer)
 {
@@ -469,7 +470,8 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 	if (form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) {
 		struct resp_client *client = speaker->state;
 		client->subscribing = false;
-		if (answer->notes_size > 0) { /* without names, the bridge itself refused the request */
+		/* The notes hold the channel names. They are empty if the bridge itself refused the request. */
+		if (answer->notes_size > 0) {
 			resp_begin_subscriptions(speaker->codec->arg, client, answer, &writer);
 			return;
 		}
@@ -496,7 +498,8 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 			resp_write_raft_pair(&writer, true, answer->number, NULL, 0);
 		else if (form == FORM_COUNT)
 			resp_put_integer(&writer, 1);
-		else if (form != FORM_RAFT_WATCH) /* clients would take this for the next command's reply */
+		/* RAFT.WATCH gets no OK here, because clients would take it for the next command's reply. */
+		else if (form != FORM_RAFT_WATCH)
 			resp_put_simple(&writer, "OK");
 		break;
 	case ANSWER_NOT_FOUND:

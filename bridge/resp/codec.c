@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SHOWN_WORDS_MAX 128u	  /* bytes of a request that an error quotes, as in Redis */
+#define SHOWN_WORDS_MAX 128u	  /* An error message quotes at most this many bytes of a request, as in Redis. */
 #define EFFORT_PER_WORK 250u	  /* nanoseconds per unit of codec_input.work */
 
 static const char no_memory_text[] = "OVERLOADED the bridge is short of memory; nothing was written, try again";
@@ -42,7 +42,7 @@ void resp_check_key(struct resp_call *call, const struct line_word *key)
 
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key)
 {
-	static struct kv_step nowhere; /* a dummy that spares callers a NULL check */
+	static struct kv_step nowhere; /* If no step can be added, this dummy is returned, so that callers need no NULL check. */
 	struct resp *resp = call->resp;
 	struct kv_step *step = resp->n_steps < KV_STEPS_MAX ? new_step(resp) : NULL;
 	resp_check_key(call, key);
@@ -293,7 +293,8 @@ static void reject(struct resp_call *call, const char *error)
 	resp_forget_watched(client);
 }
 
-/* Refuses a subcommand. The error begins as in Redis, so that clients know they can continue without the subcommand. */
+/* Refuses a subcommand. The error begins with the same words as in Redis, because clients recognise these words and continue without the
+ * subcommand. */
 static void refuse_part(struct resp_call *call, const struct resp_command *command)
 {
 	const struct line_word *part = &call->words[1];
@@ -492,7 +493,7 @@ static int skip_line(struct speaker *speaker, const uint8_t *bytes, size_t len, 
 	return newline != NULL ? CODEC_EMPTY : CODEC_MORE;
 }
 
-/* Completes a "$length" line whose beginning skip() saved in client->cut. Resets cut_size once the line is complete. */
+/* Appends input to the partial "$length" line that skip() saved in client->cut. Resets cut_size once the line is complete. */
 static int join_cut(struct resp *resp, struct resp_client *client, const uint8_t *bytes, size_t len, size_t *ret_taken,
 		    struct resp_problem *ret_problem)
 {
@@ -593,7 +594,7 @@ static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
 		if (resp_read(reader, bytes, len, &resp->words, &taken, &problem) != RESP_MORE)
 			taken = len; /* the request is malformed, so keep nothing of it */
 	} else if (bytes[0] == '*') {
-		reader->in_array = reader->too_big = true; /* no valid array length is this long */
+		reader->in_array = reader->too_big = true; /* The array's length line is incomplete, and already too long to be valid. */
 		reader->left = 1;
 	}
 	reader->at = 0;

@@ -73,7 +73,8 @@ static const struct {
 };
 #define N_REFUSED (sizeof refused / sizeof refused[0])
 
-/* Redis's ACL categories. A command belongs to a category if it has the flag or is listed. Each name is surrounded by spaces. */
+/* Redis's ACL categories. A command belongs to a category if it has the category's `flag` or appears in `names`. Each name in `names` is
+ * surrounded by spaces. */
 static const struct {
 	const char *name;
 	uint16_t flag;

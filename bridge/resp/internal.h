@@ -13,12 +13,12 @@
 #include <sys/queue.h>
 
 #define RESP_VERSION "7.2.4"		   /* the Redis version reported to clients */
-#define RESP_TIMEOUT_MS 1500u		   /* shorter than the time after which clients retry */
+#define RESP_TIMEOUT_MS 1500u		   /* Requests time out before client libraries would resend them. */
 #define RESP_KEPT_BUFFER_MAX (64u * 1024u) /* larger buffers are freed after the request */
 #define RESP_NO_DATABASE                                                                                               \
 	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
 #define RESP_SHORT_WORDS_MAX 1000u
-#define RESP_EFFORT_MAX 50000000u /* nanoseconds for the commands of one transaction, or the patterns of one request */
+#define RESP_EFFORT_MAX 50000000u /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */
 #define RESP_CHANNEL_SIZE_MAX 4096u
 #define RESP_NAME_MAX 64u /* size limit for CLIENT SETNAME and SETINFO */
 
@@ -97,14 +97,14 @@ enum resp_flag {
 	RESP_CONTAINER = 128, /* has subcommands */
 	RESP_ADMIN = 256,
 	RESP_PUBSUB = 512,
-	RESP_SHORT = 1024, /* accepts at most RESP_SHORT_WORDS_MAX arguments, as each is costly */
+	RESP_SHORT = 1024, /* accepts at most RESP_SHORT_WORDS_MAX arguments, because each one is costly */
 };
 
 struct resp_call;
 struct resp_command {
 	const char *name; /* lowercase; "client|id" is CLIENT ID */
 	void (*run)(struct resp_call *call);
-	int8_t arity; /* counts the name too; -2: at least two */
+	int8_t arity; /* number of words, including the name; -2 means at least two */
 	uint16_t flags;
 	int8_t first_key, last_key, key_step; /* key positions, as COMMAND reports them */
 };
@@ -118,7 +118,7 @@ const struct resp_command *resp_command_find(const struct line_word *name,
 /* The state of a key at the time of WATCH. */
 struct resp_watched {
 	struct resp_watched *next;
-	uint64_t revision, deadline; /* 0: the key, or its deadline, did not exist */
+	uint64_t revision, deadline; /* 0: the key did not exist, or had no deadline */
 	uint16_t key_size;
 	uint8_t key[];
 };
@@ -176,8 +176,8 @@ struct resp_glob {
 	size_t n_tokens, n_stars;
 	uint64_t effort;			   /* estimated nanoseconds spent on compiling and matching */
 	uint16_t stars[RESP_CHANNEL_SIZE_MAX + 1]; /* the position of each '*', counted in tokens */
-	/* Each row covers 64 single-byte tokens of the pattern, a bit for each. No text is longer than a channel name, so a pattern with
-	 * more tokens never matches. */
+	/* Each row describes 64 tokens of the pattern, with one bit per token. A token matches a single byte. The rows suffice for the
+	 * longest channel name; a pattern with more tokens can never match. */
 	struct resp_glob_row {
 		uint64_t masks[256]; /* for each byte value, the tokens that list it */
 		uint64_t inverted;   /* tokens that are negated, like [^a] */
@@ -194,7 +194,7 @@ struct resp {
 	uint8_t renamed[KV_KEY_SIZE_MAX]; /* the new name of the key that is being renamed */
 	uint16_t renamed_size;		  /* 0: no rename in progress */
 	struct buffer message;		  /* holds a push message while it is sent */
-	struct resp_client *answered;	  /* if set, push messages for this client go to `answer` */
+	struct resp_client *answered;	  /* The client whose reply is being written, or NULL. Its push messages go into `answer`. */
 	struct output *answer;
 	uint64_t last_id;
 	uint64_t n_commands; /* commands executed since CONFIG RESETSTAT */
@@ -207,7 +207,7 @@ struct resp {
 	struct resp_cursor cursors[RESP_CURSORS];
 	uint64_t last_cursor;
 	struct resp_script scripts[RESP_SCRIPTS];
-	uint32_t n_scripts; /* scripts cached so far; picks the next slot */
+	uint32_t n_scripts; /* number of scripts cached so far; modulo RESP_SCRIPTS, it is the next slot */
 
 	struct buffer spent_queue; /* the last EXEC's queue; freed at the next request */
 	struct resp_watched *spent_watched;
@@ -247,7 +247,7 @@ struct resp_call {
 	uint8_t form;
 	bool has_range;
 	uint8_t holds;	  /* KV_PUT: take a lock (RAFT.HOLD); KV_DELETE: release it */
-	uint64_t wait_ms; /* how long to wait for a taken lock */
+	uint64_t wait_ms; /* how long to wait if another client holds the lock */
 	bool asks_status; /* the reply needs the store's statistics */
 	bool watches;	  /* stream changes of the key range (RAFT.WATCH) */
 	bool lists;	  /* RAFT.WATCH LIST: send the existing keys first */
@@ -299,8 +299,8 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer);
 struct resp_note {
 	uint8_t form;
 	uint16_t n_steps;
-	uint16_t n_checks; /* the leading steps that guard this command's other steps */
-	uint32_t size;	   /* bytes that follow: the command's saved data, or its finished reply */
+	uint16_t n_checks; /* number of leading steps that are conditions for the command's other steps */
+	uint32_t size;	   /* size of the data after this struct: what the command saved, or its finished reply */
 };
 
 /* Adds `size` bytes, which may be negative, to the memory that is accounted to the connection. */
@@ -331,7 +331,8 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 extern const struct line_word resp_message_key; /* a dummy key for steps that need some key */
 void resp_add_message(struct resp_call *call, const struct line_word *channel,
 		      const struct line_word *text); /* adds a PUBLISH step */
-/* Delivers to local subscribers the messages of a finished transaction that were not replicated ("muted"). */
+/* Delivers the "muted" messages of a finished transaction to this bridge's subscribers. A message is muted if the cluster is too old to
+ * publish it. */
 void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer);
 
 /* raft.c */

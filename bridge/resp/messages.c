@@ -1,10 +1,10 @@
 /*
- * PUBLISH, and delivery to subscribers of published messages, keyspace notifications, and key changes with revision and value. All three
- * come from the Raft log, so every host delivers them once and in the same order.
+ * Implements PUBLISH, and delivers three things to subscribers: published messages, keyspace notifications, and key changes with
+ * revision and value. All three come from the Raft log, so every host delivers them once and in the same order.
  *
  * A published message is a KV_STEP_PUBLISH that holds a u16 channel size, the channel and the text. If the cluster is too old for that
- * step, the session mutes the message (kv/store/transaction.h). A muted message reaches only this bridge's subscribers, when its request
- * is answered.
+ * step, the message is "muted": its step is replaced by one without effect (kv/store/transaction.h). A muted message reaches only this
+ * bridge's subscribers, when its request is answered.
  */
 #include "bridge/resp/internal.h"
 
@@ -16,7 +16,8 @@
 #include <string.h>
 
 #define CHANNEL_AT sizeof(uint16_t) /* offset of the channel name in a message */
-#define NOT_LOGGED UINT64_MAX	    /* log index for local messages, which all subscriptions get */
+/* Index of a message that is not in the log. It is so high that no subscription skips the message as old. */
+#define NOT_LOGGED UINT64_MAX
 
 static const char keyspace_text[] = "__keyspace@0__:";
 static const char keyevent_text[] = "__keyevent@0__:";
@@ -225,7 +226,7 @@ static void tell_keyspace(struct delivery *delivery, struct line_word key, const
 		notify(delivery, key, "expire"); /* SET with EX sends both "set" and "expire" */
 }
 
-/* Strips the audience's key prefix from `key`. Returns false if the key lacks that prefix. */
+/* Strips the subscribers' key prefix from `key`. Returns false if the key lacks that prefix. */
 static bool strip(const struct resp_audience *audience, struct line_word *key)
 {
 	const struct key_space *space = audience->space;
@@ -242,7 +243,8 @@ static void tell_audience(struct delivery *delivery, const struct kv_event *even
 	struct line_word key = {event->key, event->key_size}, renamed = {resp->renamed, resp->renamed_size};
 	bool sees = strip(delivery->audience, &key);
 	if (event->kind == KV_EVENT_MESSAGE) {
-		if (sees && key.size == resp_message_key.size) /* the publisher has exactly this key prefix */
+		/* Only subscribers with exactly the publisher's key prefix get the message. */
+		if (sees && key.size == resp_message_key.size)
 			deliver_message(delivery, event->value, event->value_size);
 		return;
 	}

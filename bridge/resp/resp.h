@@ -44,7 +44,7 @@ struct resp_options {
 
 /* Returns NULL if out of memory. */
 struct resp *resp_new(const struct resp_options *options);
-struct resp *resp_free(struct resp *resp); /* end all connections first; accepts and returns NULL */
+struct resp *resp_free(struct resp *resp); /* All connections must have ended. Accepts NULL, and always returns NULL. */
 const struct codec *resp_codec(const struct resp *resp);
 
 enum resp_kind { RESP_KIND_READ, RESP_KIND_WRITE, RESP_KIND_PUBSUB, RESP_KIND_OTHER, RESP_KINDS };
@@ -64,7 +64,7 @@ size_t resp_all_kept_bytes(const struct resp *resp);
 struct resp_wish {
 	bool messages;	/* there is at least one subscription */
 	bool keys;	/* a subscription also needs changes of keys */
-	uint64_t after; /* log index of the first subscription; RESP_AFTER_NOW: unknown */
+	uint64_t after; /* log index at which the first subscription began; RESP_AFTER_NOW: unknown */
 };
 struct resp_wish resp_get_wish(const struct resp *resp);
 /* Sends an event to its subscribers. Events must be passed in log order. Returns the estimated cost in nanoseconds. */

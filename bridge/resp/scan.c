@@ -86,7 +86,7 @@ static void finish_range(struct resp_call *call, struct line_word prefix, enum r
 	const struct kv_range *range = &call->resp->range;
 	call->form = (uint8_t)form;
 	uint8_t *copy =
-		call->in_exec ? resp_scratch(call, prefix.size) : NULL; /* the next command overwrites `prefix` */
+		call->in_exec ? resp_scratch(call, prefix.size) : NULL; /* `prefix` is copied, because the next command overwrites it. */
 	if (copy == NULL)
 		return;
 	put_bytes(copy, prefix.data, prefix.size);

@@ -32,7 +32,7 @@ static const struct counter {
 	uint8_t window;
 	uint8_t amount;	 /* the increment; 1 if the script lacks it */
 	uint8_t renews;	 /* if this argument is "1", every hit restarts the window */
-	uint8_t limit;	 /* the next four fields apply above this count */
+	uint8_t limit;	 /* the next four fields apply only while the counter exceeds this limit */
 	uint8_t extends; /* if this argument is "true", every hit restarts the window */
 	uint8_t doubles; /* if this argument is "true", every hit doubles the window */
 	uint8_t ban;	 /* hits over the limit before a ban; -1: never ban */
@@ -162,7 +162,8 @@ static void set_above(struct kv_step *step, int64_t limit)
 	step->revision = (uint64_t)limit;
 }
 
-/* Extends the deadline by 0 ms, which deletes a key that has no deadline or has expired. */
+/* Deletes the counter unless its window is still running. The step sets the deadline 0 ms later, and for a key without a deadline that
+ * means now. */
 static void remove_unless_running(struct resp_call *call, const struct line_word *key)
 {
 	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;
@@ -184,7 +185,8 @@ static void add_count(struct resp_call *call, const struct counter *counter, con
 	}
 }
 
-/* For a doubling window, adds a conditional EXPIRE for each possible length. The last step whose condition holds wins. */
+/* Emulates a window that doubles with each hit over the limit. Adds one EXPIRE step for each possible length, which runs only if the
+ * count is high enough. The last step that runs decides the length. */
 static void add_longer_windows(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
 {
 	int64_t limit = arguments->limit, ms = arguments->window_ms;

@@ -11,7 +11,7 @@ static const struct plan {
 	uint8_t n_arguments; /* required arguments: the token first, any TTL last */
 	bool several;	     /* acts on all of KEYS, not only on KEYS[1] */
 	bool all;	     /* acts only if the condition holds for every key */
-	uint8_t n_skipped;   /* ignored arguments before the token */
+	uint8_t n_skipped;   /* number of arguments before the token, which are ignored */
 } plans[SCRIPT_FIRST_COUNTER] = {
 	[SCRIPT_TAKE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
 	[SCRIPT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
@@ -78,7 +78,8 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 		step->flags = KV_STEP_IF_DEADLINE;
 }
 
-/* Handles an invalid TTL or number. The Lua script would fail on it only if its condition holds, so a read tests the condition. */
+/* Handles an invalid TTL or number. The real Lua script would reach that argument, and fail, only if its condition is true. So a GET
+ * step tests the condition, and its result decides whether the reply is an error. */
 static void refuse_argument(struct resp_call *call, const struct line_word *key, uint8_t condition,
 			    const struct line_word *token, enum resp_form form)
 {

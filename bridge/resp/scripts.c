@@ -196,8 +196,8 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 	}
 	sha1(text->data, text->size, digest);
 	write_hex(digest, ret_name);
-	/* A script with an embedded pattern is not cached, because EVALSHA would lack the pattern. Clients resend the text after
-	 * NOSCRIPT. */
+	/* A script with a pattern in its text is not cached, because the cache keeps no text and EVALSHA would need the pattern. EVALSHA
+	 * then fails with NOSCRIPT, and the client sends the text again. */
 	if (script != SCRIPT_CLEAR_QUOTED &&
 	    find_seen(resp, &(struct line_word){(const uint8_t *)ret_name, strlen(ret_name)}) == SCRIPT_NONE) {
 		struct resp_script *seen = &resp->scripts[resp->n_scripts++ % RESP_SCRIPTS];

@@ -25,8 +25,8 @@ enum script {
 	SCRIPT_SHOW,		   /* GET and PTTL */
 	SCRIPT_COUNT,		   /* INCRBY */
 	SCRIPT_COUNT_PRESENT,	   /* INCRBY if the key exists */
-	/* The scripts of @sesamecare-oss/redlock take a database number before the token. It is ignored, as they fall back to the
-	 * current database. */
+	/* The scripts of @sesamecare-oss/redlock take a database number before the token. The number is ignored, because the scripts use
+	 * the current database if they cannot select that one. */
 	SCRIPT_SELECT_TAKE_ALL,
 	SCRIPT_SELECT_RENEW_ALL,
 	SCRIPT_SELECT_RELEASE_EACH,

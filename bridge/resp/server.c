@@ -76,7 +76,8 @@ static void write_memory(struct text *text, const struct resp_store *store)
 	add_text(text, "maxmemory_policy:noeviction\r\n");
 }
 
-/* A socket with a key prefix cannot count its expiring keys. It reports subexpiry instead, because clients expect at least two fields. */
+/* For a socket with a key prefix, the number of expiring keys is unknown. The line then has subexpiry=0 instead of that number, because
+ * clients expect at least two fields. */
 static void write_keyspace(struct text *text, const struct resp_store *store)
 {
 	begin_section(text, "Keyspace");
@@ -121,7 +122,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint8_t se
 		add_number(&text, "evicted_keys", 0);
 	}
 	if ((sections & SECTION_REPLICATION) != 0) {
-		/* Without a leader, omit the role. After "slave", some clients would avoid writing for a minute. */
+		/* Without a leader the role is omitted, because "role:slave" would make some clients stop writing for a minute. */
 		begin_section(&text, "Replication");
 		add_text(&text, "%s", facts.has_leader ? "role:master\r\n" : "");
 	}
@@ -306,7 +307,7 @@ void resp_slowlog_get(struct resp_call *call)
 		resp_no_entries(call);
 }
 
-/* Acknowledged writes are already on a majority, so WAIT replies at once with the size of a majority minus the leader. */
+/* WAIT replies at once, because acknowledged writes are already on a majority. The reply is the number of followers in a majority. */
 void resp_wait(struct resp_call *call)
 {
 	int64_t n, timeout;

@@ -139,7 +139,8 @@ bool resp_waits_for_replies(struct resp_call *call)
 	return call->waits;
 }
 
-/* Saves the channel names, each as a u32 size and bytes, until the leader answers a dummy read. */
+/* Sends a dummy read to the leader; the subscription begins when it is answered. Until then the request keeps the channel names, each as
+ * a u32 size followed by the bytes. */
 static void subscribe(struct resp_call *call, enum resp_form form)
 {
 	if (resp_waits_for_replies(call))

@@ -11,10 +11,10 @@
 
 #include <string.h>
 
-#define QUEUE_SIZE_MAX (2u * 1024u * 1024u)    /* per connection; a transaction has at most 1 MiB */
+#define QUEUE_SIZE_MAX (2u * 1024u * 1024u)    /* Limit for one connection's MULTI queue. The transaction itself may have at most 1 MiB. */
 #define QUEUES_SIZE_MAX (256u * 1024u * 1024u) /* total for all connections */
 #define WATCHED_MAX 1000u
-#define REPLIES_SIZE_MAX (4u * 1024u * 1024u) /* per transaction, for replies computed in the bridge */
+#define REPLIES_SIZE_MAX (4u * 1024u * 1024u) /* Limit for the replies within one EXEC that the bridge computes itself. */
 
 /* Commands that wait for EXEC ------------------------------------------------------------------------------ */
 
@@ -53,7 +53,7 @@ void resp_enqueue(struct resp_call *call)
 		resp_put_error(&call->reply, "ERR Command not allowed inside a transaction");
 		return;
 	}
-	if (client->multi_failed) { /* EXEC will fail anyway, so spare a pipelining client more errors */
+	if (client->multi_failed) { /* EXEC will fail anyway. Replying QUEUED spares a pipelining client further errors. */
 		resp_put_simple(&call->reply, "QUEUED");
 		return;
 	}
@@ -112,7 +112,8 @@ static void free_watched(struct resp_watched **first)
 
 /* EXEC ----------------------------------------------------------------------------------------------------- */
 
-/* Checks locks before watched keys, so that a lost lock yields an error. Programs would retry after the null reply for a changed key. */
+/* Locks are checked before watched keys, so that EXEC reports a lost lock as an error. Otherwise a changed key could hide the loss: EXEC
+ * would reply null, and the program would just retry. */
 static void add_checks(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
@@ -316,7 +317,7 @@ void resp_unwatch(struct resp_call *call)
 	resp_put_simple(&call->reply, "OK");
 }
 
-/* A key that is watched twice is checked twice. The first check is the one that counts. */
+/* If a key is watched twice, EXEC checks both recorded states. So any change since the first WATCH aborts the transaction. */
 void resp_take_watched(struct resp_client *client, const struct answer *answer)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
