@@ -29,7 +29,8 @@ static bool has_members_elsewhere(const struct access *access, const char *own_h
 	return false;
 }
 
-/* Detects an endpoint that other hosts cannot reach. Debian and Ubuntu map the host's own name to 127.0.1.1 in /etc/hosts. */
+/* Records the endpoint if it resolves to a loopback address although other hosts must reach it. This is common, because Debian and
+ * Ubuntu map the host's own name to 127.0.1.1 in /etc/hosts. */
 static void note_loopback(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
 {
 	char host[ENDPOINT_TEXT_SIZE];
@@ -51,7 +52,7 @@ static int wait_for_name(const char *endpoint)
 		return r;
 	struct pollfd found = {.fd = lookup_fd(lookup), .events = POLLIN};
 	char address[ENDPOINT_TEXT_SIZE];
-	(void)poll(&found, 1, LOOKUP_MS); /* if a signal interrupts the wait, the start is retried */
+	(void)poll(&found, 1, LOOKUP_MS); /* if a signal interrupts the wait, raftd tries to start again later */
 	enum lookup_news news = lookup_take(lookup, address);
 	lookup_free(lookup);
 	return news == LOOKUP_ADDRESS ? 0 : -EAGAIN;
@@ -172,7 +173,8 @@ const char *access_explain_reload(const struct access *access)
 		       : "authorized_keys was read again; nothing else has changed";
 }
 
-/* access_tend applies the new list to the clients' port in the same turn, before the reply to the reload is sent. */
+/* Reloads authorized_keys. The new keys take effect on the clients' port before the reply is sent, because access_tend runs later in the
+ * same turn of the event loop. */
 bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
 	if (access->keys == NULL)
@@ -203,7 +205,8 @@ static void answer_view(const struct access *access, struct client *client, uint
 				.can_use_log = access->member->status.level >= RAFT_LEVEL_KEYS,
 				.is_current = keys->confirmed && !access->member->status.former,
 				.list = keys->list,
-				.used_s = (uint64_t *)clients_page()}; /* the array is smaller than the reply, which fits the buffer */
+				/* borrows the reply buffer, which is large enough because this array is smaller than the reply */
+				.used_s = (uint64_t *)clients_page()};
 	for (size_t k = 0; k < keyring_size(keys->list); k++)
 		view.used_s[k] = key_guard_last_use_s(access->keys->guard, &keyring_at(keys->list, k)->key);
 	uint8_t *data = client_answer_data(client, id, key_view_size(keys->list));
@@ -313,9 +316,10 @@ bool access_identify(struct access *access, const struct transport_event *event)
 	return event->type == TRANSPORT_FRAME;
 }
 
-/* Restricts requests until this member has caught up with a leader, because it may still accept a key that the cluster has removed.
- * Mainly status queries are allowed. The member's own key is exempt, because its host has the data anyway. Returns false after replying
- * to a refused request. */
+/* Allows only a few requests, mainly status queries, until this member has caught up with a leader. Until then it may accept a key that
+ * the cluster has removed. The member's own key is not restricted, because its host has the data anyway.
+ *
+ * Returns false after replying to a refused request. */
 static bool may_ask_early(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	char text[240];
@@ -328,7 +332,7 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_STORY:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_RELOAD:
-	case KV_REQUEST_BOOTSTRAP: /* only a member without data accepts a bootstrap */
+	case KV_REQUEST_BOOTSTRAP: /* safe to allow, because a member that has data refuses a bootstrap */
 		return true;
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
@@ -348,7 +352,7 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_CHANGE:
 	case KV_REQUEST_CHANGE_KEYS:
 		if (access->member->status.role != RAFT_LEADER)
-			return true; /* a follower only replies with the leader's id */
+			return true; /* safe to allow, because a follower only replies with the leader's id */
 		break;
 	default:
 		break;

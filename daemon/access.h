@@ -1,6 +1,6 @@
 /*
- * Controls access to this member: checks its endpoints, follows its access keys, and checks each request against the sender's key.
- * kv/protocol/access.h has the table of rights. Without keys every request is allowed, and the checks cost nothing.
+ * Controls access to this member: checks its endpoints, keeps its access keys up to date, and checks each request against the sender's
+ * key. kv/protocol/access.h has the table of rights. Without keys every request is allowed, and the checks cost nothing.
  *
  * What this must not know: what the requests do.
  */
@@ -15,7 +15,7 @@ struct access {
 	const struct member *member;
 	struct clients *clients;
 	struct member_keys *keys; /* NULL: no port uses keys */
-	bool keys_are_current;	  /* false: keys may have been removed while this member was away */
+	bool keys_are_current;	  /* false: the cluster may have removed keys while this member was offline */
 	/* The next three fields describe the sender of the current frame. */
 	uint32_t caller;		    /* bits of enum kv_caller */
 	const struct key_line *caller_line; /* NULL: the endpoint uses no keys */

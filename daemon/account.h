@@ -2,8 +2,8 @@
  * Counts and limits the memory that clients make a member allocate. This covers pending requests, and replies until libzmq has written
  * them. `make check-layering` refuses any other allocation in the files that serve clients.
  *
- * No client can take all the memory. A client's replies may take as much as remains free, and its requests a quarter of what remains
- * free. Each client is also guaranteed a small amount.
+ * No client can take all the memory. A client's replies may use at most as much memory as stays free afterwards. For its requests, the
+ * limit is a quarter of that. Each client is also guaranteed a small amount.
  *
  * What this must not know: what is stored in the memory, and who the clients are.
  */
@@ -18,8 +18,9 @@
 #define ACCOUNT_SHARED_MAX ((uint64_t)160 * 1024 * 1024)
 #define ACCOUNT_ASSURED                                                                                                \
 	((uint64_t)32 *                                                                                                \
-	 1024) /* guaranteed for each client's replies, and half as much for its requests, even when the shared memory is used up */
-#define ACCOUNT_BLOCK_OVERHEAD 1024U /* added to each block's size, for its slot in a queue and the time spent scanning that queue */
+	 1024) /* bytes that each client may always use for replies, even when the shared memory is used up; requests get half as much */
+/* bytes charged extra per allocation, for its slot in a queue and for the time spent scanning that queue */
+#define ACCOUNT_BLOCK_OVERHEAD 1024U
 
 /* A client's usage, multiplied by this value, must fit into the account's free memory. */
 enum account_use { ACCOUNT_REPLY = 1, ACCOUNT_REQUEST = 4 };
@@ -29,7 +30,7 @@ struct account {
 	uint64_t used;
 };
 
-/* `part` is the number of bytes that the client already has in the account. */
+/* Returns true if a client may allocate `bytes` more. `part` is the number of bytes already charged to that client. */
 static inline bool account_has_room(const struct account *account, uint64_t part, enum account_use use, uint64_t bytes)
 {
 	return part + bytes <= (use == ACCOUNT_REPLY ? ACCOUNT_ASSURED : ACCOUNT_ASSURED / 2) ||

@@ -4,7 +4,7 @@
 #include "daemon/base/minmax.h"
 #include "kv/store/ring.h"
 
-/* The margin below store_max is a twentieth of it, but at most two values of the maximum size. */
+/* A store counts as full at a margin below store_max. The margin is store_max / 20, but at most the size of two maximum-size values. */
 #define MARGIN_PARTS 20U
 #define MARGIN_MAX (2 * (uint64_t)KV_VALUE_SIZE_MAX)
 
@@ -18,7 +18,7 @@ static bool is_nothing(const struct kv_growth *growth)
 	return growth->most.memory == 0 && !growth->moves;
 }
 
-/* Returns true if the growth fits the limit. An amount that already exceeds its limit blocks only writes that add to that amount. */
+/* Returns true if the growth fits the limit. Keys, bytes and memory are checked separately, and each only if the write adds to it. */
 static bool fits(const struct admission_limit *limit, const struct kv_growth *reserved, const struct kv_growth *growth)
 {
 	const struct kv_amount *added = &growth->most;
@@ -57,7 +57,8 @@ static enum admission_verdict let_wait(struct admission *admission, const struct
 	return ADMISSION_WAIT;
 }
 
-/* `now` is the write's growth in the applied state. */
+/* Returns true if the write adds no memory, or only adds digits to counters while that is allowed. `now` is the write's growth if it
+ * were applied to the current store. */
 static bool needs_no_room(const struct admission_limit *limit, const struct kv_growth *now)
 {
 	return now->most.memory == 0 || (!now->enlarges && limit->used.bytes < limit->counters_below);
@@ -78,7 +79,7 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 	return is_too_large(limit, &now) && !kv_store_has_applied(store, command);
 }
 
-/* `any` is the write's largest growth in any state that the writes in flight can produce, and is the amount to reserve. */
+/* Decides on one write. `any` is the amount to reserve: the most that the write can add, whatever the writes in flight do first. */
 static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit,
 				    const struct kv_store *store, const struct kv_command *command,
 				    const struct kv_growth *any)
@@ -95,8 +96,9 @@ static enum admission_verdict judge(const struct admission *admission, const str
 		return ADMISSION_FULL;
 	if (reservation_fits || is_nothing(&reserved))
 		return ADMISSION_ACCEPT;
-	/* A write in flight may shrink a key that this write enlarges again. That is safe, because this write's reservation covers the
-	 * freed room. A move in flight frees no room, because the value stays under another name. */
+	/* A write that needs no room in the current store is safe to accept. If a write in flight shrinks the key first, this write only
+	 * takes back the freed room, which it has reserved. But it must wait for a move in flight, because a move removes the key
+	 * without freeing room. */
 	return needs_no_room(limit, &now) && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 
@@ -107,7 +109,7 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 	struct kv_growth any = kv_command_growth_after(store, largest, command, limit->prefix, limit->prefix_size);
 
 	if (limit->sessions_full && command->sequence >= command->acknowledged + KV_RING_CAPACITY_MIN)
-		return ADMISSION_WAIT; /* until the client has acknowledged earlier replies */
+		return ADMISSION_WAIT; /* the write must wait until its client has acknowledged earlier replies */
 	if (is_nothing(&any))
 		return ADMISSION_ACCEPT;
 	if (admission->inherited != 0 ||

@@ -1,13 +1,14 @@
 /*
  * Decides whether a leader may accept a write without the state exceeding a limit. The simulator's members use this too.
  *
- * Until it is applied, an accepted write reserves the most memory that it can add after the writes in flight (kv/store/growth.h). Far
- * from the limit, this needs no lookup except for the source of a copy or move. If the reservation does not fit, the write is checked
- * against the applied state.
+ * An accepted write reserves memory until it is applied. It reserves the most that it can add, whatever the writes in flight do first
+ * (kv/store/growth.h). Far from the limit, computing this needs no lookup except for the source of a copy or move.
  *
- * A write that does not fit the applied state either gets ADMISSION_FULL. A write is accepted if it enlarges no key, or if nothing is
- * reserved. Any other write gets ADMISSION_WAIT. When a write must wait a second time, the writes of other sessions wait until it is
- * decided, so that no write starves.
+ * If the reservation does not fit, the write is checked against the current store, without any reservations. If it does not fit there,
+ * it gets ADMISSION_FULL. If it fits, it is accepted when it enlarges no key or when nothing is reserved. Otherwise it gets
+ * ADMISSION_WAIT.
+ *
+ * When a write must wait a second time, the writes of other sessions wait until it is decided, so that no write starves.
  *
  * A new leader does not know how much the entries of earlier terms add. So writes that can add data wait until those entries are
  * applied.
@@ -19,31 +20,35 @@
 
 #include "kv/store/growth.h"
 
-/* A limit for all keys with one prefix, and their usage in the applied state. */
+/* A limit for the keys that have a given prefix, and the amount that these keys use now. */
 struct admission_limit {
 	const uint8_t *prefix;
 	size_t prefix_size;
 	struct kv_amount used;
 	struct kv_amount max; /* ADMISSION_UNLIMITED: this amount has no limit */
 	uint64_t used_slots;  /* kv_store_slots; needed only for a limit on memory */
-	bool sessions_full;   /* the replies that sessions keep have reached ADMISSION_KEPT_MAX */
+	bool sessions_full;   /* the replies stored for retried requests take ADMISSION_KEPT_MAX bytes or more */
 	bool full;	      /* refuse every write that enlarges the data, even if it fits */
-	uint64_t counters_below; /* while used.bytes is below this, counters may gain digits beyond the limit */
+	/* while used.bytes is below this value, an increment that lengthens a number is accepted even above `max` */
+	uint64_t counters_below;
 };
 #define ADMISSION_UNLIMITED UINT64_MAX
 
-/* The limit of kv_store_kept_memory. Transaction results take at most KV_KEPT_RESULTS_SIZE_MAX of it, and the rest is for kept replies. */
+/* Memory limit for the replies and transaction results that are stored for retried requests (kv_store_kept_memory). The results take at
+ * most KV_KEPT_RESULTS_SIZE_MAX of it. */
 #define ADMISSION_KEPT_MAX ((uint64_t)128 * 1024 * 1024)
 
 #define ADMISSION_WAITED_SLOTS 64U
-/* How long a starving session keeps its priority. This is twice a bridge's longest pause before it retries a write. */
+/* How long a session has priority after its write had to wait twice. This is double the longest pause before a bridge retries a write. */
 #define ADMISSION_PRIORITY_US 100000U
 
-/* The reservations under one limit. Zero-initialise. */
+/* The memory that accepted, unapplied writes have reserved against one limit. Zero-initialise. */
 struct admission {
 	uint64_t term;	    /* the term in which this member leads; 0: it does not lead */
-	uint64_t inherited; /* index of the last entry that may be from an earlier term; 0: that entry is applied */
-	/* Reservations are released in two groups. When entry older_until is applied, `older` is released and `newer` becomes `older`. */
+	/* index of the last log entry that this leader may have inherited from earlier terms; 0 once that entry is applied */
+	uint64_t inherited;
+	/* The sums of the older and of the newer reservations. When the log is applied up to index older_until, `older` is released and
+	 * `newer` takes its place. */
 	struct kv_growth older, newer;
 	uint64_t older_until;
 	uint64_t waited[ADMISSION_WAITED_SLOTS]; /* hashes of requests that were told to wait */
@@ -67,8 +72,8 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
 			    const struct kv_command *command);
 
-/* Returns the memory usage from which a store counts as full. The margin up to store_max is for the last writes, for counters that gain
- * digits, and for tree nodes of keys that get a new deadline or name. */
+/* Returns the memory usage at which a store counts as full, a little below store_max. The margin leaves room for the last accepted
+ * writes, for numbers that get longer when incremented, and for tree nodes of keys that get a new deadline or name. */
 uint64_t admission_full_from(uint64_t store_max);
 /* Returns the limit on the memory of the whole store. */
 struct admission_limit admission_store_limit(const struct kv_store *store, uint64_t store_max);

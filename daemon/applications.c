@@ -5,9 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS) /* a report stays valid for 2.5 intervals, so one report may be lost */
-/* Counters may exceed a quota by a twentieth. Otherwise each increment near the quota would be admitted separately, and delay all writes
- * of its host. */
+/* a bridge's usage report stays valid for 2.5 reporting intervals, so that one lost report does no harm */
+#define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS)
+/* Increments of stored numbers may exceed a quota by 1/20. Otherwise, near the quota, increments would be accepted only one at a time,
+ * and would delay all writes from the same host. */
 #define COUNTERS_PARTS 20U
 
 _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV_APPLICATION_NAME_SIZE &&
@@ -16,10 +17,11 @@ _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV
 
 /* Quotas ----------------------------------------------------------------------------------------------- */
 
-/* An existing quota keeps its reservations. A new quota waits until the writes in flight are applied, because their growth is unknown. */
+/* Sets up a quota. An existing quota keeps its reservations. Under a new quota, writes must wait until the writes in flight are applied,
+ * because it is unknown how much those add. */
 static void set_quota(struct quota *quota, const struct config_socket *socket, const struct applications *before)
 {
-	quota->admission.inherited = UINT64_MAX; /* until the next applications_update */
+	quota->admission.inherited = UINT64_MAX; /* makes writes wait until the next applications_update */
 	for (unsigned k = 0; k < before->n_quotas; k++)
 		if (strcmp(before->quotas[k].name, socket->name) == 0 &&
 		    strcmp(before->quotas[k].prefix, socket->prefix) == 0)

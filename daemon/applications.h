@@ -19,8 +19,8 @@ struct quota {
 	char prefix[CONFIG_PREFIX_MAX + 1];
 	struct admission_limit limit;
 	struct admission admission;
-	uint64_t counted_at; /* the store's applied index plus 1 when limit.used was counted; 0: never */
-	uint64_t crowded_us; /* the time of the last frame in which a write had to wait for this quota */
+	uint64_t counted_at; /* 1 + the store's applied index at the time limit.used was computed; 0: never computed */
+	uint64_t crowded_us; /* time at which a write last had to wait for room in this quota; identifies that write's frame */
 	uint64_t refused;    /* writes refused since the quota was set */
 };
 
@@ -46,9 +46,11 @@ void applications_fini(struct applications *applications);
 
 /* Calls admission_update for each quota. */
 void applications_update(struct applications *applications, uint64_t term, uint64_t last_index, uint64_t applied);
-/* Calls admission_judge for each quota. If `waits` is set, the write must wait for another reason and reserves nothing. With
- * ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set if a write of this frame
- * waits for room in that application's quota. `now_us` identifies the frame. */
+/* Checks a write against each quota with admission_judge. Set `waits` if the write must wait anyway; it then reserves nothing. `now_us`
+ * must be the same for all writes of a frame, because it identifies the frame.
+ *
+ * With ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set only if a write of
+ * this frame waits for room in a quota, and names that quota's application. */
 enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store,
 					  const struct kv_command *command, bool waits, uint64_t now_us,
 					  const char **ret_name);
@@ -57,7 +59,7 @@ enum admission_verdict applications_judge(struct applications *applications, con
  * out. */
 bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size,
 			      uint64_t now_us);
-/* Lists the applications of raft.conf, followed by applications that only bridges report. */
+/* Lists the applications of raft.conf, followed by those that bridges report but raft.conf lacks. */
 void applications_list(const struct applications *applications, const struct kv_store *store, uint64_t now_us,
 		       struct kv_applications *ret_list);
 

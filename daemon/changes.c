@@ -11,17 +11,18 @@
 #define BEGIN_COMPARISONS (8u * KV_WATCH_COMPARISONS_PER_EFFORT)
 #define ENTRY_COMPARISONS 16u
 #define EVENT_COMPARISONS 8u
-#define BYTES_PER_COMPARISON 8u /* bytes of log entries or of a page that count as one comparison */
+#define BYTES_PER_COMPARISON 8u /* processing this many bytes of log entries or of a reply costs as much as one key comparison */
 
 struct changes_wait {
 	uint64_t client;
 	uint64_t id;
 	uint64_t since_us;
-	uint64_t kept; /* bytes of this request in the account */
+	uint64_t kept; /* bytes charged to the memory account for this request */
 	struct kv_watch watch;
 	uint32_t comparisons; /* cost of matching one change against this request */
-	uint64_t ahead_of; /* if the client is ahead of this member, the request is skipped until this index is applied */
-	bool searched;	   /* the request takes part in the shared search, which has reached changes_waits.searched */
+	uint64_t ahead_of; /* the request is skipped until this index is applied; set if the client's position is ahead of this member */
+	/* true if the request has no matching change up to changes_waits.searched, so search_new_entries checks later entries for it */
+	bool searched;
 	bool found;	   /* the search found a matching change right after the request's position */
 	uint8_t body[];	   /* `watch` points into these bytes */
 };
@@ -152,8 +153,8 @@ bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, con
 struct search {
 	struct changes_waits *waits;
 	struct kv_changes_reader reader;
-	unsigned missing; /* requests that have matched no change so far */
-	uint32_t passed;  /* changes of the current entry that were visited */
+	unsigned missing; /* number of waiting requests for which no matching change has been found yet */
+	uint32_t passed;  /* number of changes of the current entry that were visited so far */
 	uint64_t comparisons, comparisons_max;
 };
 
@@ -168,7 +169,8 @@ static bool search_event(void *arg, const struct kv_event *event)
 	for (unsigned k = 0; k < waits->n; k++) {
 		struct changes_wait *wait = waits->waits[k];
 		search->comparisons += wait->comparisons;
-		/* A request that arrived while the search lagged may already be past this entry. */
+		/* Skip a request whose position is already past this entry. That happens if it arrived while the search was behind the
+		 * log. */
 		if (!wait->searched || wait->found || event->index <= wait->watch.position.after ||
 		    !kv_watch_wants(&wait->watch, event))
 			continue;
@@ -199,7 +201,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	uint64_t begin = kv_changes_begin(source->store);
 	for (unsigned k = 0; k < waits->n; k++)
 		search.missing += waits->waits[k]->searched && !waits->waits[k]->found;
-	/* After a snapshot was installed, the skipped entries cannot be searched. The clients' pages report that gap. */
+	/* Entries that an installed snapshot has replaced cannot be searched. Each client learns of that gap from its reply. */
 	bool lost = waits->searched < begin || waits->searched < source->first_index - 1;
 	if (search.missing > 0 && !lost && waits->searched < source->applied) {
 		kv_changes_read(source->store, waits->searched, &search.reader);
@@ -208,7 +210,8 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	}
 	if (search.missing > 0 && !lost)
 		return waits->searched < source->applied;
-	/* The search cannot finish, so each remaining request reads its own page from where the search ended. */
+	/* The search for all requests together cannot finish. So each remaining request reads the log separately, from where that search
+	 * ended. */
 	for (unsigned k = 0; k < waits->n && waits->searched < source->applied; k++) {
 		struct changes_wait *wait = waits->waits[k];
 		if (wait->searched && !wait->found && wait->watch.position.after < waits->searched)
@@ -220,7 +223,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	return false;
 }
 
-/* Answers the request, or lets it wait for later entries. Returns the comparisons that this took. */
+/* Answers the request, or lets it wait for later entries. Returns the work done, counted in key comparisons. */
 static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const struct changes_source *source,
 			   uint8_t *data, changes_answer *answer, void *arg)
 {
@@ -231,7 +234,8 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 	if (!write_page(source, &wait->watch, data, &page))
 		return page.comparisons; /* the log cannot be read now; retry in the next turn */
 	const struct kv_watch_position *position = &page.writer.page.position;
-	/* A client can be ahead of a new leader, even by only part of an entry. */
+	/* The request keeps waiting if there is no event. After a change of leader, the client's position may even be ahead of this
+	 * member, possibly by only part of an entry. */
 	if (page.writer.page.count == 0 && position->after >= source->applied) {
 		wait->searched = position->after == source->applied && position->skip == 0;
 		wait->found = false;

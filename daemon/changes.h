@@ -19,7 +19,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A page of changes ends when it reaches any of these limits, even if it is empty, so that one client cannot delay other clients. */
+/* Limits on the work for one page of changes, so that one client cannot delay other clients. The page ends at the first limit reached,
+ * even if it is still empty. */
 #define CHANGES_WORK_MAX 500u /* in the units of kv_store_effort */
 #define CHANGES_ENTRIES_MAX 4096u
 #define CHANGES_LOG_BYTES_MAX (1024u * 1024u)
@@ -43,7 +44,7 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 /* Limit of waiting watch requests (KV_WATCH_WAIT). Each client has at most one. */
 #define CHANGES_WAITS_MAX 1024u
 #define CHANGES_FORGOTTEN_US                                                                                           \
-	60000000u /* an older waiting request is dropped, because a live client would have repeated it */
+	60000000u /* a request that has waited this long is dropped, because a live client would have repeated it by then */
 
 struct changes_wait;
 
@@ -52,9 +53,10 @@ struct changes_waits {
 	struct account *account;
 	struct changes_wait *waits[CHANGES_WAITS_MAX];
 	unsigned n;
-	uint64_t searched; /* index of the last entry that was searched for the waiting requests */
+	uint64_t searched; /* index of the last log entry that was checked against the waiting requests */
 	uint32_t searched_events; /* number of changes already searched in the entry after `searched` */
-	unsigned unvisited; /* number of requests at the start of `waits` that the last changes_wake had no work left for */
+	/* number of requests, at the start of `waits`, that the last changes_wake skipped because it reached its work limit */
+	unsigned unvisited;
 };
 
 /* Adds a valid KV_WATCH_WAIT request, replacing the client's previous request. Returns false if too many requests wait or memory runs
@@ -66,7 +68,7 @@ bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, con
 typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page,
 			    size_t size);
 /* Answers the waiting requests that match a change. Call it after entries were applied or requests arrived. `data` is a buffer as for
- * changes_write_page. Searching and writing pages each stop at work_max. Returns true if work is left for another call. */
+ * changes_write_page. work_max limits the search and the writing of pages separately. Returns true if work is left for another call. */
 bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
 		  changes_answer *answer, void *arg);
 /* Answers all waiting requests with size 0, because this member no longer leads. `answer` is NULL if the process is exiting. */

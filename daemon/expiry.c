@@ -4,7 +4,7 @@
 #include "daemon/base/role.h"
 #include "kv/protocol/admin.h"
 
-/* Pause before a proposal is retried that was refused because a queue or the disk was full. */
+/* Delay before a proposal is retried after a full queue or disk has refused it. */
 #define RETRY_MS 20u
 
 /* Returns the earliest time for a retry, or 0 if the cluster's time was set back since the refusal. */
@@ -29,8 +29,8 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 	return due_ms > retry_ms(expiry, status) ? due_ms : retry_ms(expiry, status);
 }
 
-/* The time is never stepped back automatically. Hosts without a clock battery start in 1970 after a power cut, and keys written then
- * would later need an operator. */
+/* The leader never steps the time back automatically, because hosts without a clock battery start in 1970 after a power cut. Keys
+ * written in "1970" would get wrong deadlines, and an operator would later have to correct the time. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store)
 {

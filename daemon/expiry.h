@@ -21,7 +21,7 @@
 
 struct expiry {
 	unsigned under_way; /* commands that were proposed and are not yet applied or dropped */
-	unsigned more;	    /* how many commands beyond the first may be in flight; grows while no client writes */
+	unsigned more;	    /* number of commands that may be in flight in addition to the first; it grows while no client is writing */
 	uint64_t again_ms;  /* the earliest time to retry a refused proposal */
 };
 
@@ -32,9 +32,9 @@ struct expiry {
 /* Returns the cluster's time at which the next command is due, or EXPIRY_NEVER if this member has nothing to propose. */
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store);
-/* Returns the milliseconds by which the leader should step the cluster's time automatically, or 0. It steps only while no key has a
- * deadline, because then it does not matter whether time passed or the date was wrong. The step also moves the deadlines of writes in
- * flight. */
+/* Returns the milliseconds by which the leader should advance the cluster's time automatically, or 0. It does so only while no key has a
+ * deadline, because then it does not matter whether time really passed or the date was wrong. Deadlines set by writes in flight move by
+ * the same amount. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store);
 /* Encodes a command that moves all deadlines by move_ms. If move_ms is 0, the command removes expired keys instead. */

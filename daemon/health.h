@@ -24,7 +24,7 @@ struct health {
 	uint64_t turn_us_max, turn_work_max;
 };
 
-/* Starts copying journal lines into health.story. */
+/* Starts copying journal lines into health.story, the list of recent events. */
 void health_begin_story(struct health *health);
 void health_note_turn(struct health *health, uint64_t began_us);
 /* Refreshes the member's status. Returns the values listed in facts.def, and the replicator's metrics. */

@@ -16,17 +16,18 @@
  * states held by snapshots and dumps, for the log cache, and for the system. */
 #define DEFAULT_PERCENT 40u
 #define MIB (UINT64_C(1) << 20)
-/* Besides its store, a member needs a quarter of its memory, but no more than REST_MAX. */
+/* A member needs a quarter of its memory for things other than the store, but at most this many bytes. */
 #define REST_MAX (256 * MIB)
 #define THREADS_MAPPED (512 * MIB) /* address space for the stacks and malloc arenas of threads, which LimitAS= counts */
-/* The most memory that one turn can add: one share of work plus one transaction, whose values are also kept for watchers. */
+/* The most memory that one turn of the event loop can add: the writes that fit into WORK_SHARE, plus one maximum transaction. That
+ * transaction counts twice, because its values are also kept for watchers. */
 #define TURN_GROWTH_MAX (2 * (uint64_t)KV_TOUCHED_SIZE_MAX + 16 * MIB)
-/* The store is packed when the free part of the heap has grown by this fraction of store_max. */
+/* The store is defragmented when the unused part of the heap has grown by store_max / PACK_PARTS. */
 #define PACK_PARTS 8u
-#define LOOK_EFFORT 4000u /* store effort between two readings of the resident memory */
+#define LOOK_EFFORT 4000u /* work (in units of kv_store_effort) between two measurements of the resident memory */
 #define RELEASED_SIZE MIB
 #define RELEASED_AT_ONCE 4u
-#define PINS_US 900000u /* interval at which an idle member checks whether pins have expired */
+#define PINS_US 900000u /* interval at which an idle member checks whether the states held for dumps and backups have expired */
 #define LOG_ENTRIES_AT_ONCE 256u
 #define NEARLY_FULL_PERCENT 90u
 /* "store-has-room" is logged only below this percentage of the limit, so that a store near its limit does not flood the journal. */
@@ -80,13 +81,13 @@ void limit_configure(struct limit *limit)
 	limit->store_max = config->store_max;
 	if (config->store_max == 0)
 		limit->store_max = service_memory(sharing, SERVICE_MEMORY_FAST) / 100u * DEFAULT_PERCENT;
-	/* A configured store_max overrides the estimate of this member's share. But the store must still fit into the host's total
-	 * memory. */
+	/* The store may use this member's estimated share of the host's memory, or store_max if that is larger. In both cases it must
+	 * fit into the host's total memory. */
 	limit->bearable_bytes = min_u64(max_u64(limit->store_max, memory - min_u64(memory / 4, REST_MAX)),
 					service_memory(1, SERVICE_MEMORY_HARD) / 16 * 15);
 }
 
-/* Returns the most memory that the readable, unapplied entries of the log can add to the store. */
+/* Returns an upper bound for the memory that the unapplied log entries will add to the store. Only entries that can be read now count. */
 static uint64_t expect_growth(struct limit *limit)
 {
 	struct raft_entry entries[LOG_ENTRIES_AT_ONCE];
@@ -125,7 +126,8 @@ void limit_judge_store(struct limit *limit)
 		stop_for_memory(limit, bytes, max_u64(service_memory_mapped(), bytes) + expect_growth(limit));
 }
 
-/* A running member that only lacks room for two states at once does not stop. It keeps its old state and retries the snapshot. */
+/* Stops the member if the snapshot's data are too large for its memory. If a running member merely cannot hold the old and the new state
+ * together, it keeps the old state and retries the snapshot. */
 void limit_judge_snapshot(struct limit *limit)
 {
 	uint64_t bytes = kv_store_load_memory(limit->loader);
@@ -166,15 +168,15 @@ static void log_fullness(struct limit *limit)
 
 /* The heap --------------------------------------------------------------------------------------------- */
 
-/* glibc extends the heap by 132 KiB at a time, in pages of 4 KiB. For a million keys that meant 2,500 system calls and 80,000 page
- * faults, a third of the loading time. So a heap larger than LARGE grows by 16 MiB and uses huge pages. A small heap does not, because
- * huge pages would double an idle member's memory. */
-#define LARGE (8 * MIB) /* a member without data stays far below */
+/* glibc extends the heap by 132 KiB at a time, in pages of 4 KiB. Loading a million keys thus caused 2,500 system calls and 80,000 page
+ * faults, which took a third of the time. So a heap larger than LARGE grows by 16 MiB and uses huge pages. A small heap does not,
+ * because huge pages would double an idle member's memory. */
+#define LARGE (8 * MIB) /* the heap of a member without data stays far below this size */
 #define STEP (16 * MIB)
 #define HUGE_PAGE (2 * MIB)
 #define KEPT (4 * MIB)
-/* malloc's mmap threshold. It is set explicitly, because glibc stops adapting it once any other limit is set. Frames and values are
- * smaller; larger buffers return to the kernel when freed. */
+/* Size from which malloc uses mmap, so that a freed buffer returns to the kernel. Frames and values are smaller than this. It is set
+ * explicitly, because glibc stops adapting this threshold once any other malloc limit is set. */
 #define MAPPED_MIN (2 * MIB)
 
 void limit_prepare_heap(void)
@@ -189,7 +191,7 @@ static uintptr_t heap_begin, heap_end;
 void limit_follow_heap(void)
 {
 	static uintptr_t large_until;
-	uintptr_t end = (uintptr_t)sbrk(0); /* no system call */
+	uintptr_t end = (uintptr_t)sbrk(0); /* sbrk(0) is cheap, because it makes no system call */
 
 	if (end == heap_end)
 		return;
@@ -212,8 +214,9 @@ void limit_follow_heap(void)
 	large_until = end;
 }
 
-/* Returns free pages to the kernel, a few mebibytes per call. A single malloc_trim would block for too long on a large heap. So this
- * allocates large free blocks and discards their pages, until malloc has to grow the heap. Returns false when finished. */
+/* Returns free pages to the kernel, a few mebibytes per call, because a single malloc_trim would block for too long on a large heap. It
+ * allocates large blocks from the free space and discards their pages, until malloc would have to grow the heap. The result is false
+ * when finished. */
 static bool release_some(struct limit *limit)
 {
 	size_t page = (size_t)sysconf(_SC_PAGESIZE);
@@ -233,7 +236,7 @@ static bool release_some(struct limit *limit)
 	return true;
 }
 
-/* Returns the resident bytes outside the store, and sets *ret_taken to all resident bytes. */
+/* Returns how much of the process's resident memory is not used by the store. Sets *ret_taken to the total resident memory. */
 static uint64_t unused_bytes(const struct limit *limit, uint64_t *ret_taken)
 {
 	uint64_t resident = metrics_resident_bytes(), bytes = kv_store_memory(limit->member->store);
@@ -255,7 +258,8 @@ static bool tend_heap(struct limit *limit)
 		limit->heap_work = release_some(limit) ? HEAP_RELEASES : HEAP_IDLE;
 		return true;
 	}
-	/* Do not pack while a snapshot holds an old state. Its memory would be mistaken for fragmentation, and cannot be moved. */
+	/* Do not defragment while a snapshot holds an old state. That state's memory would be mistaken for fragmentation, and cannot be
+	 * moved. */
 	if (limit->member->status.snapshotting || limit->loader != NULL || kv_pins_any(&limit->pins))
 		return false;
 	if (limit->heap_work == HEAP_PACKS) {

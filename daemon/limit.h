@@ -17,15 +17,15 @@ struct limit {
 	uint64_t bearable_bytes; /* the largest store that the host has memory for */
 	uint64_t checked_bytes;	 /* the store's size at the last check of the host's memory */
 	bool full_logged;
-	bool lacks_memory;		/* the process must stop; the memory that it needs has been logged */
+	bool lacks_memory;		/* true if the process must stop for lack of memory; the required amount has been logged */
 	struct kv_pins pins;		/* states held for running dumps and backups */
 	struct kv_store_loader *loader; /* the state of a snapshot that is being loaded; NULL: none */
 	struct kv_garbage garbage;	/* old states that wait to be freed */
 	enum { HEAP_IDLE, HEAP_PACKS, HEAP_RELEASES } heap_work;
 	struct kv_pack pack;
 	void *released;		 /* linked list of allocated blocks whose pages were returned to the kernel */
-	uint64_t least_unused;	 /* minimum of the resident bytes outside the store since the last packing began */
-	uint64_t look_at_effort; /* kv_store_effort at which the resident bytes are read again */
+	uint64_t least_unused;	 /* lowest value of (resident memory - store memory) since the last defragmentation began */
+	uint64_t look_at_effort; /* the resident memory is measured again when kv_store_effort reaches this value */
 };
 
 /* Configures malloc. Call it once, before any thread starts. */
@@ -42,7 +42,7 @@ void limit_configure(struct limit *limit);
 void limit_judge_store(struct limit *limit);
 void limit_judge_snapshot(struct limit *limit);
 uint64_t limit_alarms(const struct limit *limit); /* bits of enum kv_alarm */
-/* Logs when the store becomes full or has room again. Frees some old states, or packs part of the store if the heap is fragmented. */
+/* Logs when the store becomes full or has room again. Frees some old states, or defragments part of the store if necessary. */
 uint64_t limit_tend(struct limit *limit);
 
 #endif

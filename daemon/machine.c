@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Records the state hash at each multiple of KV_MARK_ENTRIES, so that members can be compared. The hash is taken before the first
- * command at or after that index, where all members have the same state. */
+/* Records the state hash each time the log index reaches a multiple of KV_MARK_ENTRIES, so that members can be compared. The hash is
+ * taken just before the first command at or after that multiple, because all members have the same state there. */
 static void note_mark(struct machine *machine, uint64_t index)
 {
 	uint64_t mark = index / KV_MARK_ENTRIES * KV_MARK_ENTRIES;
@@ -18,7 +18,7 @@ static void note_mark(struct machine *machine, uint64_t index)
 	machine->mark_passed = mark;
 	kv_store_stats(machine->member->store, &stats);
 	if (stats.applied >= mark)
-		return; /* the loaded state is already past this mark */
+		return; /* the hash at this index is unknown, because the store was loaded from a snapshot that already includes it */
 	machine->mark_index = mark;
 	machine->mark_hash = kv_store_hash(machine->member->store);
 }
@@ -77,7 +77,8 @@ static void log_event(void *arg, const struct replicator_event *event)
 					.peer = event->peer};
 	(void)arg;
 	if (strcmp(event->name, "slow-turn") == 0)
-		return; /* this event is for users of the library; the store already bounds the work of a turn */
+		/* this warning is meant for other users of the replicator; raftd limits the work per turn of its event loop itself */
+		return;
 	if (event->lasts)
 		service_log_lasting(event->level, event->name, &fields, "%s", event->text);
 	else
@@ -173,7 +174,8 @@ static int restore_end(void *arg, bool success)
 		kv_store_discard(machine->member->store, &limit->garbage);
 		machine->member->store = store;
 		machine->member->effort_before = kv_store_effort(store);
-		machine->mark_index = machine->mark_passed = 0; /* the snapshot may have skipped marks */
+		/* forget the recorded hash, because the snapshot may be past later indexes at which hashes are recorded */
+		machine->mark_index = machine->mark_passed = 0;
 	}
 	return r;
 }

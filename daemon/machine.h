@@ -13,7 +13,7 @@ struct machine {
 	struct writes *writes;
 	struct reads *reads;
 	uint64_t mark_index, mark_hash; /* the last index at which the state hash was recorded, and that hash (see kv_member_status) */
-	uint64_t mark_passed;		/* the last multiple of KV_MARK_ENTRIES that was checked */
+	uint64_t mark_passed;		/* the last multiple of KV_MARK_ENTRIES that the applied index has reached */
 };
 
 /* The `arg` of these callbacks is a struct machine. */

@@ -8,11 +8,11 @@
 
 #include "daemon/member.h"
 
-/* The state of a start that failed but may succeed later, because an address, a name, a port, the data directory or disk space is
- * missing. raftd retries by itself, because systemd gives up after several failed starts in a row. */
+/* The state of raftd while it retries a failed start. A start is retried if an address, a host name, a port, the data directory or disk
+ * space is unavailable. raftd retries by itself, because systemd gives up after several failed starts in a row. */
 struct wait {
-	uint64_t since_us;   /* when the first failed attempt began; 0: none has failed */
-	uint64_t attempt_us; /* when the last attempt began */
+	uint64_t since_us;   /* time at which the first failed attempt began; 0: none has failed */
+	uint64_t attempt_us; /* time at which the last attempt began */
 	bool released;	     /* systemd was told not to wait for this start any longer */
 	char reason[512];
 };
@@ -36,7 +36,7 @@ struct manager {
 	struct manager_told {
 		uint32_t role, blank, n_voters, n_answering;
 		uint64_t leader, term, commit, missing, duplicate, former;
-		uint64_t at_us; /* when the line was sent; 0: never */
+		uint64_t at_us; /* time at which the status line was sent; 0: never */
 	} told;
 	uint64_t leaderless_since_us; /* 0: there is a leader */
 	bool leaderless_logged;

@@ -1,8 +1,8 @@
 #include "daemon/member.h"
 
-/* The leader first adds a new data directory to the membership, and promotes the member once it has caught up. So a voter has the data.
- * Any other member has the data once it has applied the entry that names its directory. After a start, the log must be applied first.
- * The result then stays true, because the member can only lag. */
+/* A voter has the cluster's data, because the leader promotes a member only after it has caught up. Any other member has the data once
+ * it has applied the membership entry that lists its data directory. After a start, the committed entries must be applied first. A true
+ * result is cached, because from then on the member can lag but not lose the data. */
 bool member_has_data(struct member *member)
 {
 	const struct replicator_status *status = &member->status;

@@ -11,11 +11,12 @@
 #include "daemon/service/service.h"
 #include "kv/store/store.h"
 
-/* Each activity may do this much work in one turn of the event loop, in units of kv_store_effort. The activities are receiving frames,
- * applying entries, waking watchers, answering reads, and maintaining the heap. An activity stops after the request that reaches its
- * share, and continues in the next turn. */
+/* One "share" of work: the amount that each activity may do in one turn of the event loop, in units of kv_store_effort. The activities
+ * are receiving frames, applying entries, waking watchers, answering reads, and maintaining the heap. An activity that reaches this
+ * limit finishes its current request, and continues in the next turn. */
 #define WORK_SHARE 1000U
-#define WORK_BYTES 1024U /* bytes of frames and replies that count as one unit of work; they are copied and hashed several times */
+/* this many bytes of frames and replies count as one unit of work, because they are copied and hashed several times */
+#define WORK_BYTES 1024U
 
 /* The *_tend functions run once per turn of the event loop. They return the microseconds until they must run again, or NO_TURN if they
  * need no timer. */
@@ -31,8 +32,8 @@ struct member {
 	struct kv_store *store;		 /* replaced when a snapshot is installed */
 	bool has_data;			 /* cached result of member_has_data */
 	bool hands_over;		 /* the process is stopping, and exits once it no longer leads */
-	uint64_t work;			 /* work done in this turn, in addition to the store's effort */
-	uint64_t effort_before;		 /* kv_store_effort when the turn began */
+	uint64_t work;			 /* work done in this turn of the event loop that kv_store_effort does not count */
+	uint64_t effort_before;		 /* value of kv_store_effort when this turn of the event loop began */
 };
 
 static inline uint64_t member_turn_work(const struct member *member)
@@ -50,7 +51,7 @@ static inline bool member_serves_as_leader(const struct member *member)
 	return member->status.role == RAFT_LEADER && !member->status.former;
 }
 
-/* Returns the number of members according to the log, or to raft.conf before the cluster is founded. */
+/* Returns the number of members in the log's membership. Before the cluster is founded, returns the number in raft.conf. */
 static inline unsigned member_count(const struct member *member)
 {
 	return member->status.blank ? member->config->n_members : member->status.n_peers + 1;

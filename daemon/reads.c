@@ -12,18 +12,18 @@ _Static_assert(KV_WATCH_DATA_SIZE_MAX <= CLIENTS_PAGE_SIZE && KV_RANGE_DATA_SIZE
 /* One read of a frame. In batch.items, each read_item is followed by its bytes. */
 struct read_item {
 	uint64_t id;
-	const uint8_t *bytes; /* the key, steps, or the whole body of a range or watch */
+	const uint8_t *bytes; /* the key of a get, the steps of a transaction, or the whole body of a range or watch request */
 	size_t size;
 	uint8_t type; /* enum kv_request_type */
 };
 
 struct batch {
-	uint64_t ticket; /* 0: the reads are stale reads, and need no confirmation */
+	uint64_t ticket; /* 0 for stale reads, which the replicator need not confirm */
 	uint64_t after;	 /* the batch waits until all writes with a lower ticket have finished */
 	struct client *client;
 	uint32_t n;	/* number of unanswered reads */
 	size_t next;	/* offset in `items` of the first unanswered read */
-	uint8_t *items; /* allocated from the account */
+	uint8_t *items; /* the copied reads; their memory is charged to the client */
 };
 
 void reads_init(struct reads *reads, struct member *member, struct clients *clients, const struct writes *writes)
@@ -158,7 +158,8 @@ static void answer_item(struct member *member, struct client *client, const stru
 				       : item->type == KV_REQUEST_RANGE ? read_range(member, item)
 									: read_changes(member, item);
 	client_answer(client, item->id, answer);
-	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size; /* changes.c has already counted the work for a watch's page */
+	/* a watch's reply adds no work here, because changes.c has already counted it */
+	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size;
 	member->work += 1 + (item->size + unpaid) / WORK_BYTES;
 }
 
@@ -225,8 +226,8 @@ static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work
 		free_items(reads, batch);
 }
 
-/* Answers ready batches in order. A client that has used up a turn's share of work is skipped until the next round. Returns true if
- * work_end was reached. */
+/* Answers ready batches in order, and returns true if the work reached work_end. The client whose batch reached work_end is skipped
+ * until the next round, so that other clients get their turn. */
 static bool answer_round(struct reads *reads, uint64_t work_end, bool *ret_passed_over)
 {
 	for (size_t k = 0; k < reads->ready.count; k++) {
@@ -254,7 +255,8 @@ static void answer_ready(struct reads *reads)
 		reads->round++;
 		(void)answer_round(reads, work_end, &passed_over); /* unanswered batches stay in the queue */
 	}
-	size_t kept = 0; /* compact the queue, because finished batches may follow the batch of a blocked client */
+	/* remove finished batches from the whole queue, because they may sit behind the unfinished batch of a blocked client */
+	size_t kept = 0;
 	for (size_t k = 0; k < reads->ready.count; k++) {
 		const struct batch *batch = pending_at(&reads->ready, k);
 		if (batch->n > 0)
@@ -297,7 +299,7 @@ void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-/* Decodes a read and returns its kind. Returns READ_KINDS for another type of request, a malformed read, or a watch that waits. */
+/* Decodes a read and returns its kind. Returns READ_KINDS if the request is not a read, is malformed, or is a watch with KV_WATCH_WAIT. */
 static enum read_kind decode_read(const struct member *member, const struct kv_frame_item *item,
 				  struct read_item *ret_read)
 {
@@ -344,8 +346,11 @@ void reads_take(struct reads *reads, struct client *client, const struct kv_fram
 	}
 }
 
-/* Copies the frame's reads of one kind, because the frame is freed after this turn. Only the counted reads are copied, because a key
- * reload in the same frame may have refused later reads. If the account is full, answers "busy" and returns NULL. */
+/* Copies the frame's reads of one kind, because the frame is freed after this turn of the event loop. If the client may allocate no more
+ * memory, answers "busy" and returns NULL.
+ *
+ * Only as many reads are copied as reads_take has accepted. Later reads may have been refused, if a request in the same frame reloaded
+ * the access keys. */
 static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv_frame_reader reader,
 			   enum read_kind kind)
 {

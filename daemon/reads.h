@@ -16,12 +16,13 @@ struct reads {
 	struct member *member;
 	struct clients *clients;
 	const struct writes *writes;
-	/* Queues of batches. A batch waits for the replicator's confirmation, then for earlier writes if it is ordered, and then to be
-	 * answered. */
+	/* A batch of reads passes through these queues. It waits in `unconfirmed` for the replicator's confirmation, in `ordered` for
+	 * earlier writes (only with KV_GET_ORDERED), and in `ready` to be answered. */
 	struct pending_queue unconfirmed, ordered, ready;
 	uint64_t next_ticket;
-	uint64_t waiting;	      /* reads in all batches */
-	uint64_t round;		      /* number of the current round; each client may use one turn's share of work per round */
+	uint64_t waiting;	      /* number of reads in all batches */
+	/* number of the current round of answering; a client that uses up WORK_SHARE must wait for the next round */
+	uint64_t round;
 	struct changes_waits watches; /* requests that wait for a change */
 	bool more_to_wake;
 	uint64_t outcomes[KV_ANSWERS], stale_answers;
@@ -42,7 +43,7 @@ void reads_end_frame(struct reads *reads, struct client *client, const struct kv
 /* Called exactly once for each batch's ticket. `result` is 0, or the reason why the replicator cannot confirm the reads. */
 void reads_confirmed(struct reads *reads, uint64_t ticket, int result);
 
-/* Wakes watchers and answers reads. Each of the two activities does at most one share of work. */
+/* Wakes watchers and answers reads. Each of the two activities stops when its work reaches WORK_SHARE. */
 void reads_tend(struct reads *reads);
 /* Returns the microseconds until reads_tend must run again. Call it after clients_tend, which may free room for replies. */
 uint64_t reads_wait_us(const struct reads *reads);

@@ -52,7 +52,8 @@ static bool is_for_bridge(const char *name)
 	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !is_of_application(name));
 }
 
-/* Returns true for settings that this member uses. Sections of other members do not count, because their addresses come from the log. */
+/* Returns true for settings that this member uses. The [member] sections of other members are excluded, because their addresses come
+ * from the log. */
 static bool is_ours(const struct member *member, const char *name)
 {
 	char own[64];
@@ -69,7 +70,7 @@ static void note_difference(void *arg, const char *name)
 	bool founded = !report->member->status.blank;
 	if (is_for_bridge(name) || (founded && !is_ours(report->member, name)))
 		return;
-	now = !is_ours(report->member, name); /* before the founding, other members' addresses can be reloaded */
+	now = !is_ours(report->member, name); /* other members' addresses can be reloaded as long as the cluster is not founded */
 	now |= is_of_application(name);
 	for (size_t k = 0; k < sizeof reloadable / sizeof reloadable[0]; k++)
 		now |= strcmp(name, reloadable[k]) == 0;
@@ -113,8 +114,8 @@ static void take_over(struct reload *reload, const struct config *config)
 				       config->snapshot_log_percent);
 }
 
-/* Before the founding, applies the other members' addresses from the file. Afterwards the log decides, and differences are only
- * reported. */
+/* Applies the other members' addresses from the file if the cluster is not founded yet. In a founded cluster the addresses come from the
+ * log, so differences are only reported. */
 static void reload_members(struct reload *reload, const struct config *config, struct report *report)
 {
 	struct replicator_membership membership = {0};
@@ -176,7 +177,8 @@ static void apply(struct reload *reload, const struct config *config, struct rep
 	add_text(text, "", report->later);
 }
 
-/* Runs before the configuration is applied, so that an error in authorized_keys leaves both unchanged. */
+/* Reloads authorized_keys. This runs before the configuration is applied, so that an error in that file leaves both the keys and the
+ * configuration unchanged. */
 static bool reload_keys(struct reload *reload, struct report *report)
 {
 	char *rest = NULL, message[REPLICATOR_MESSAGE_MAX];
@@ -206,8 +208,8 @@ bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE])
 	return keys_good;
 }
 
-/* Before the founding, members know each other's addresses only from raft.conf. A corrected address is often that of another host, so
- * every member reloads a changed file automatically. */
+/* Until the cluster is founded, every member reloads raft.conf automatically when the file changes. The file is then the only source of
+ * addresses, and a corrected address often has to reach members on other hosts. */
 void reload_tend(struct reload *reload)
 {
 	char text[RELOAD_TEXT_SIZE];

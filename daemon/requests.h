@@ -6,7 +6,7 @@
 
 #include "daemon/admin.h"
 
-#define CALLERS_MAX 64u /* further clients are not counted */
+#define CALLERS_MAX 64u /* maximum number of recent clients that are tracked; further clients are ignored */
 
 struct requests {
 	struct member *member;
@@ -15,17 +15,19 @@ struct requests {
 	struct writes *writes;
 	struct reads *reads;
 	const struct admin *admin;
-	/* Clients that recently asked for the leader or the membership. They show how many clients cannot reach the leader. */
+	/* Clients that recently asked who leads, or asked for the membership. A client that keeps asking who leads probably cannot reach
+	 * the leader. */
 	struct caller {
 		uint64_t connection;
 		uint64_t last_us;		  /* time of the client's last query; 0: the slot is free */
-		/* times of the first and last of its repeated queries for the leader; asks_since_us 0: none */
+		/* times of the first and the last query in the client's current series of queries for the leader; asks_since_us is 0 if
+		 * there is no series */
 		uint64_t asks_since_us, asked_us;
 	} callers[CALLERS_MAX];
 	uint64_t callers_leader; /* the leader's id at the time of the last query */
 };
 
-/* Receives and handles frames until none is left, or one share of work is used up. */
+/* Receives and handles frames until none is left, or until the work reaches WORK_SHARE. */
 void requests_take(struct requests *requests);
 
 #endif

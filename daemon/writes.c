@@ -8,16 +8,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Limit on the bytes of values that one client's pending writes may return. Larger amounts would queue up in this process, delay
- * heartbeats, and finally be dropped. Beyond the limit the client is answered "busy" and retries. */
+/* Limit on the total size of the values in the replies to one client's pending writes. Beyond it, the client is answered "busy" and
+ * retries. Without the limit, replies would queue up in this process, delay heartbeats, and finally be dropped. */
 #define RETURNING_MAX (16U * 1024U * 1024U)
-/* Four rewritten bytes count as one returned byte, because rewriting large values delays the requests of all clients. */
+/* Stored bytes that a write rewrites also count towards RETURNING_MAX, divided by this number, because rewriting large values delays all
+ * clients. */
 #define REWRITTEN_PER_RETURNED 4U
-#define PACED_SIZE (256U * 1024U) /* a write that rewrites this many stored bytes is answered with KV_REPLY_PACE */
-#define RETURNING_SMALL 4096U /* while a client has no room for replies, writes that return more bytes are answered "busy" */
-#define UNSEEN_MAX 16U	      /* the reply size of one transaction in 16 is estimated */
-#define LOOKS 1000U	      /* after a large transaction, the reply sizes of the next 1,000 are estimated */
-/* The longest timer for a key's deadline. The cluster's time may run 0.1 % faster than the timer, so expiry is at most 10 ms late. */
+#define PACED_SIZE (256U * 1024U) /* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE) */
+#define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
+#define UNSEEN_MAX 16U	      /* normally the reply size is estimated for only one in this many transactions */
+#define LOOKS 1000U	      /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
+/* Maximum duration of the timer that waits for a key's deadline. The cluster's time may run 0.1 % faster than the timer, so this limit
+ * keeps expiry at most 10 ms late. */
 #define WAIT_MAX_MS 10000U
 
 struct proposal {
@@ -27,7 +29,8 @@ struct proposal {
 	bool pace;
 };
 
-#define PROPOSAL_MEMORY (2 * sizeof(struct proposal)) /* the queue grows by doubling */
+/* memory charged per proposal; twice its size, because the queue doubles when it grows */
+#define PROPOSAL_MEMORY (2 * sizeof(struct proposal))
 
 bool writes_init(struct writes *writes, struct member *member, const struct limit *limit)
 {
@@ -44,7 +47,7 @@ void writes_fini(struct writes *writes)
 	applications_fini(&writes->applications);
 }
 
-/* Proposals that wait ---------------------------------------------------------------------------------- */
+/* Pending proposals ------------------------------------------------------------------------------------ */
 
 static void release(const struct proposal *proposal)
 {
@@ -123,8 +126,8 @@ static void propose_taken(struct writes *writes)
 
 /* Writes of clients ------------------------------------------------------------------------------------ */
 
-/* Estimates the size of a transaction's reply. An estimate costs as much as a small read, so transactions are only sampled until a large
- * one is found. */
+/* Estimates the size of a transaction's reply. Because an estimate costs as much as a small read, most transactions are skipped until
+ * one with a large reply is found. */
 static void measure(struct writes *writes, const struct kv_command *command, struct proposal *proposal)
 {
 	const struct kv_store *store = writes->member->store;
@@ -141,8 +144,8 @@ static void measure(struct writes *writes, const struct kv_command *command, str
 	proposal->pace = rewritten >= PACED_SIZE;
 }
 
-/* Returns true if the write must wait, because its client reads slowly or already expects too many bytes. A client with room for replies
- * may always have one write in flight. */
+/* Returns true if the write must wait, because its client reads replies too slowly or already awaits too many reply bytes. A client
+ * whose reply buffer is not full may always have one write in flight. */
 static bool returns_too_much(const struct client *client, uint64_t returning)
 {
 	if (!client_has_room(client))
@@ -168,8 +171,8 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 	const struct writes_frame *frame = &writes->frame;
 	const char *application = NULL;
 	*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_DISK_FULL, .number = KV_FULL_STORE};
-	/* A provisional cluster time lags by an unknown amount. A time to live counted from it would expire as soon as the time is
-	 * stepped. */
+	/* Refuse a time to live while the cluster's time is provisional, because that time may be far behind. The key would expire as
+	 * soon as the time is corrected. */
 	if (writes->member->status.time_provisional && has_time_to_live(command)) {
 		ret_refusal->status = KV_FULL_NO_TIME;
 		return false;
@@ -184,7 +187,8 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 	if (verdict == ADMISSION_ACCEPT)
 		verdict = admission_judge(&writes->admission, &frame->store_limit, store, command, frame->now_us);
 	else if (admission_is_too_large(&frame->store_limit, store, command))
-		verdict = ADMISSION_FULL; /* refuse now, or the client would need one retry for each write of its pipeline */
+		/* refuse at once instead of answering "busy", or the client would need one retry for each of its pipelined writes */
+		verdict = ADMISSION_FULL;
 	if (verdict == ADMISSION_FULL)
 		writes->refused_growth++;
 	if (verdict == ADMISSION_WAIT) {
@@ -200,7 +204,8 @@ void writes_take(struct writes *writes, struct client *client, const struct kv_f
 	struct writes_frame *frame = &writes->frame;
 	struct proposal proposal = {.client = client, .id = item->id};
 	struct kv_command command;
-	/* A command that older members cannot decode must not reach the log before they are gone. */
+	/* Refuse malformed commands, commands that only the leader may create, and commands above the cluster's feature level, which
+	 * older members cannot decode. */
 	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation == KV_EXPIRE ||
 	    command.operation == KV_MOVE_DEADLINES || member->status.level < kv_command_level(&command)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
@@ -289,8 +294,8 @@ uint64_t writes_tend(struct writes *writes)
 	return 0;
 }
 
-/* Returns why the leader must not step the time, or NULL if it may. A repeated request is refused, because the first step removed the
- * difference. */
+/* Returns why the leader must not step the time, or NULL if it may. A repeated request is refused, because after the first step the
+ * cluster's time no longer differs from the members' clocks. */
 static const char *step_refusal(const struct replicator_status *status, const struct kv_time_step *step)
 {
 	int64_t ahead_ms = status->majority_ahead_ms;
@@ -314,7 +319,7 @@ void writes_take_time_step(struct writes *writes, struct client *client, const s
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}
-	propose_taken(writes); /* earlier writes of the frame have lower tickets, so they must be proposed first */
+	propose_taken(writes); /* propose the frame's earlier writes first, because proposals must reach the replicator in ticket order */
 	replicator_get_status(writes->member->replicator, &status, sizeof status);
 	const char *refusal = status.role == RAFT_LEADER ? step_refusal(&status, &step) : NULL;
 	if (refusal != NULL) {

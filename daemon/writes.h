@@ -11,7 +11,8 @@
 #include "daemon/limit.h"
 #include "daemon/replicator/pending.h"
 
-#define WRITES_AT_ONCE 8192U /* writes per replicator_propose call, which accepts all or none; a frame may need several calls */
+/* maximum number of writes in one replicator_propose call, which accepts all of them or none; a frame may need several calls */
+#define WRITES_AT_ONCE 8192U
 
 struct writes {
 	struct member *member;
@@ -27,8 +28,10 @@ struct writes {
 	struct writes_frame {
 		uint64_t now_us; /* 0: the current frame has had no write yet */
 		struct admission_limit store_limit;
-		bool out_of_order; /* a write was refused, so later writes of sessions in this frame must be retried too */
-		int refusal;	   /* an error from the replicator, which also refuses the frame's remaining writes */
+		/* a write of a session was refused; to keep their order, the frame's later writes with a session are refused too */
+		bool out_of_order;
+		/* the error with which the replicator refused a write; the frame's remaining writes get the same error */
+		int refusal;
 		uint32_t n_taken;  /* number of queued proposals that were not passed to the replicator yet */
 	} frame;
 	struct replicator_command taken[WRITES_AT_ONCE];
@@ -51,7 +54,8 @@ void writes_dropped(struct writes *writes, uint64_t ticket, int why);
 /* Releases the memory reservations of applied writes, and proposes the leader's own commands. */
 uint64_t writes_tend(struct writes *writes);
 
-/* Returns the ticket for the next write. All writes accepted so far have finished once first_ticket reaches this value. */
+/* Returns the ticket (sequence number) of the next write. When first_ticket reaches this value, all writes accepted so far have
+ * finished. */
 static inline uint64_t writes_next_ticket(const struct writes *writes)
 {
 	return writes->first_ticket + writes->proposals.count;

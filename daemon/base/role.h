@@ -6,8 +6,8 @@
 
 #include <stdint.h>
 
-/* RAFT_LEARNER covers every member that may not start an election. That includes members without data, removed members, and members that
- * the configuration lists with a different data directory. */
+/* Every member that may not start an election has the role RAFT_LEARNER. That includes members without data, removed members, and
+ * members that the configuration lists with a different data directory. */
 enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER, RAFT_LEARNER };
 #define RAFT_ROLES 5u
 

@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <signal.h>
 
-/* Starts a thread whose name `top -H` shows. Returns 0 or a negative errno. */
+/* Starts a thread and gives it a name, which appears in `top -H`. Returns 0 or a negative errno. */
 static inline int thread_start(pthread_t *ret_thread, const char *name, void *(*run)(void *), void *arg)
 {
 	sigset_t all;

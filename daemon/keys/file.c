@@ -20,7 +20,8 @@ struct reading {
 	struct keyring *ring;
 	unsigned line;
 	struct key_line noted; /* host and time from the last "#:added" line, which describes the key in the next line */
-	struct key_span noted_prefix; /* start of the key that "#:added" refers to, in case a user has deleted that key's line */
+	/* first characters of the key that "#:added" describes; they reveal if a user has deleted that key's line */
+	struct key_span noted_prefix;
 };
 
 static void mistake(struct reading *reading, const char *what, struct key_span word)

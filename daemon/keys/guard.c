@@ -10,7 +10,7 @@
 
 struct key_guard {
 	unsigned roles;
-	pthread_mutex_t mutex; /* Only the owner's thread writes `ring`, so that thread may read it without the mutex. */
+	pthread_mutex_t mutex; /* Only the thread that owns the guard writes `ring`, so that thread may read it without the mutex. */
 	struct keyring *ring;
 	uint64_t *used_s; /* time of last use for each line of `ring`; both threads write it atomically */
 	bool any_refused;
@@ -71,7 +71,8 @@ bool key_guard_set(struct key_guard *guard, struct keyring *ring)
 	free(guard->used_s);
 	guard->used_s = used_s;
 	guard->ring = ring;
-	guard->reports.n = 0; /* Report a key again if the new list also refuses it. */
+	/* Forget which keys were logged as refused, so that they are logged again if the new list also refuses them. */
+	guard->reports.n = 0;
 	(void)pthread_mutex_unlock(&guard->mutex);
 	(void)keyring_free(old);
 	return true;

@@ -19,8 +19,8 @@ struct key_refused {
 	bool has_line; /* the key is in the list, with a role that this endpoint does not serve */
 };
 
-/* `roles` has the bit 1 << role set for each key_role that the endpoint accepts. Takes ownership of `ring`, even on failure. Returns
- * NULL if out of memory. */
+/* Creates a guard. `roles` is a bit mask of the accepted roles, with the bit (1 << role) for each key_role. Takes ownership of `ring`,
+ * even on failure. Returns NULL if out of memory. */
 struct key_guard *key_guard_new(struct keyring *ring, unsigned roles);
 struct key_guard *key_guard_free(struct key_guard *guard); /* Accepts NULL. Always returns NULL. */
 

@@ -33,7 +33,7 @@ bool key_equal(const struct key *a, const struct key *b);
 /* authorized_keys ---------------------------------------------------------------------------------------- */
 
 enum key_role {
-	KEY_CLUSTER, /* the CURVE server key of all members, which every client needs in order to connect */
+	KEY_CLUSTER, /* the public key that all members use as CURVE servers; every client needs it in order to connect */
 	KEY_MEMBER,
 	KEY_CLIENT,
 	KEY_OPERATOR,

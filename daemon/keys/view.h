@@ -8,12 +8,13 @@
 
 struct key_view {
 	struct key member_key, cluster_key; /* the public keys that the member uses */
-	uint64_t started_s;		    /* the member's start, in seconds since 1970; earlier uses of keys are unknown */
+	/* time at which the member started, in seconds since 1970; uses of keys before then are unknown */
+	uint64_t started_s;
 	uint64_t file_time_s;		    /* modification time of the authorized_keys file that the member has read */
 	bool can_use_log;		    /* The cluster's feature level allows storing the key list in the log. */
 	bool is_current;		    /* The member has followed a leader since it started. */
 	struct keyring *list;		    /* the list that the member enforces; version 0 means that it comes from authorized_keys */
-	uint64_t *used_s; /* for each key in `list`, its last use at this member; 0: not used since the start */
+	uint64_t *used_s; /* for each key in `list`, the time of its last use at this member; 0: not used since the member started */
 };
 
 size_t key_view_size(const struct keyring *list);

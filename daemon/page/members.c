@@ -58,7 +58,7 @@ uint64_t page_failed_checks(const struct page_member *member)
 		return failed | KV_CHECK_HEARD;
 	if (seen->state != KV_FOLLOWER_CURRENT)
 		failed |= KV_CHECK_APPLIED;
-	/* The leader knows before the member does that the member's replies arrive. */
+	/* If the leader has received this member's replies, the KV_CHECK_HEARD check passes, even if the member does not know that yet. */
 	return seen->match > 0 ? failed & ~(uint64_t)KV_CHECK_HEARD : failed;
 }
 

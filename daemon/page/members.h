@@ -24,19 +24,22 @@ struct page_member {
 enum page_copies { PAGE_COPIES_AGREE, PAGE_COPIES_INCOMPARABLE, PAGE_COPIES_DIFFER };
 
 uint64_t page_term(const struct page_member *members, unsigned n); /* the highest term of all members */
-/* Returns the member that claims to lead in the highest term, or NULL. A leader of an older term has been deposed without knowing it. */
+/* Returns the member that claims to lead in the highest term, or NULL. Claims in older terms are ignored, because those leaders have
+ * been deposed. */
 const struct kv_member_status *page_leader(const struct page_member *members, unsigned n);
 /* Compares the members' state hashes. Hashes are comparable only between members that have applied the same index. */
 enum page_copies page_compare_copies(const struct page_member *members, unsigned n);
 /* Returns the number of committed entries that the member has not applied yet. */
 uint64_t page_lag(const struct kv_member_status *status, const struct kv_member_status *leader);
-/* Returns bits of enum kv_check for a member that has reported its status. The leader's view of the member overrides the member's own. */
+/* Returns the health checks that the member fails, as bits of enum kv_check. The member must have reported its status. Where the leader
+ * and the member disagree, the leader's view is used. */
 uint64_t page_failed_checks(const struct page_member *member);
 uint64_t page_unknown_checks(const struct page_member *member);
 /* The result of health checks. PAGE_UNKNOWN means that no check failed, but the member's version is too old to run checks. */
 enum page_verdict { PAGE_FAILS, PAGE_UNKNOWN, PAGE_PASSES };
 enum page_verdict page_judge(const struct page_member *member, uint64_t checks);
-void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict); /* Writes false, null or true. */
+/* Writes the verdict as JSON: false for PAGE_FAILS, null for PAGE_UNKNOWN, true for PAGE_PASSES. */
+void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict);
 /* Members before version 0.2 report no feature levels, so these functions return level 1 for them. */
 uint64_t page_level(const struct kv_member_status *status);
 uint64_t page_level_known(const struct kv_member_status *status);

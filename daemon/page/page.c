@@ -15,7 +15,7 @@ static void write_number(struct json *json, const char *key, uint64_t value)
 		json_null(json, key);
 }
 
-/* Returns the status of the leader of the highest term, or else of a member that follows that leader, or NULL. */
+/* Returns the status of the current leader. If that is missing, returns the status of one of its followers, or else NULL. */
 static const struct kv_member_status *find_informed(const struct page_state *state)
 {
 	const struct kv_member_status *found = page_leader(state->members, state->n_members);

@@ -16,7 +16,7 @@ struct page_state {
 	unsigned n_members;
 	const struct kv_applications *applications;
 	const struct kv_story *story;
-	uint64_t now_ms; /* on the same clock as the events in `story` */
+	uint64_t now_ms; /* the current time, on the same clock as the events in `story` */
 };
 
 void page_write(const struct page_state *state, struct metrics_text *text);

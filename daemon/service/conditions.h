@@ -33,8 +33,8 @@ struct conditions {
 /* Records an occurrence of a condition. Returns true if the caller should log it. *ret_times counts the occurrences, starting at 1. */
 bool conditions_note(struct conditions *conditions, const char *event, uint64_t peer, const char *text, uint64_t now_us,
 		     uint64_t *ret_times);
-/* Removes a condition that has not occurred for CONDITION_OVER_US, and copies it to *ret_ended without the advice in its text. Returns
- * false if no condition has ended. */
+/* Removes a condition that has not occurred for CONDITION_OVER_US, and copies it to *ret_ended with only the first sentence of its text.
+ * Returns false if no condition has ended. */
 bool conditions_take_ended(struct conditions *conditions, uint64_t now_us, struct condition *ret_ended);
 
 #endif

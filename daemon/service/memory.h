@@ -19,8 +19,9 @@ enum service_memory_kind {
 	SERVICE_MEMORY_HARD, /* the limit above which the kernel kills the process (MemoryMax=) */
 };
 
-/* Returns the smallest of the machine's RAM and the cgroup v2 limits of the unit, its slice and the container. Each amount is divided
- * among `sharing` processes, except the limit of the process's own service unit. */
+/* Returns the memory that this process may use: the minimum of the machine's RAM and the cgroup v2 limits of the unit, its slice and the
+ * container. Each of these is first divided by `sharing`, the number of processes that share it. The limit of the process's own service
+ * unit is not divided. */
 uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind);
 /* Calls service_memory_from with the real values for this process. */
 uint64_t service_memory(unsigned sharing, enum service_memory_kind kind);

@@ -11,7 +11,7 @@ static struct {
 	pthread_mutex_t lock;
 	pthread_cond_t filled, emptied;
 	void (*deliver)(const struct outbox_line *line); /* NULL until the thread is started */
-	unsigned first, count;				 /* The first line stays in its slot while it is being delivered. */
+	unsigned first, count;				 /* The line at index `first` stays in the queue while it is being delivered. */
 	struct outbox_line lines[OUTBOX_LINES];
 } outbox = {.lock = PTHREAD_MUTEX_INITIALIZER, .filled = PTHREAD_COND_INITIALIZER, .emptied = PTHREAD_COND_INITIALIZER};
 
@@ -27,7 +27,7 @@ static void *deliver_lines(void *arg)
 		(void)pthread_mutex_lock(&outbox.lock);
 		outbox.count--;
 		outbox.first =
-			/* Restarting at slot 0 keeps the memory of most slots untouched. */
+			/* An empty queue restarts at slot 0, so that most slots are never touched and take no physical memory. */
 			outbox.count == 0 ? 0 : (outbox.first + 1) % OUTBOX_LINES;
 		if (outbox.count == 0)
 			(void)pthread_cond_signal(&outbox.emptied);

@@ -1,9 +1,10 @@
 /*
  * Writes the log with O_DIRECT and O_DSYNC. A single system call writes and syncs a record, and the kernel copies nothing.
  *
- * Only whole pages are written, because a smaller write would make a disk with 4096-byte sectors read first. So the last page of each
- * write is kept in memory, and rewritten by the next write. If direct I/O does not work, the caller falls back to buffered writes, so
- * correctness must not depend on this file.
+ * Only whole pages are written, because a disk with 4096-byte sectors would have to read the sector before a smaller write. So the last
+ * page of each write is kept in memory, and rewritten by the next write.
+ *
+ * If direct I/O does not work, the caller falls back to buffered writes, so correctness must not depend on this file.
  */
 #include "daemon/storage/disk_posix_internal.h"
 
@@ -68,9 +69,9 @@ int disk_posix_write_direct(struct lane *lane, const struct disk_job *job)
 	uint64_t end = job->offset + job->size;
 	if (job->size == 0 || end % PAGE != 0)
 		return -EINVAL;
-	/* The first `head` bytes are copied to the aligned page buffer. They either complete a partly written page or are an unaligned
-	 * header. The remaining bytes must be page-aligned in memory, because some disks refuse other addresses and some kernels report
-	 * that as a failure. */
+	/* The first `head` bytes are copied to an aligned buffer, because they complete a partly written page or are an unaligned
+	 * header. The other bytes are written in place, so they must be page-aligned in memory. Some disks refuse unaligned addresses,
+	 * and some kernels report that as a failed write. */
 	uint64_t head = before > 0 || (uintptr_t)job->buf % PAGE != 0 ? PAGE - before : 0;
 	if (job->size > head && (uintptr_t)(job->buf + head) % PAGE != 0)
 		return -EINVAL;

@@ -1,8 +1,8 @@
 /*
  * Reserve files, which are deleted to free space when a write finds the disk full (see disk.h).
  *
- * A file system snapshot or `cp --reflink` shares a file's blocks, and deleting the file then frees nothing. So reserve files with
- * shared blocks are recreated when the disk is opened, and after every rename in the background.
+ * Deleting a file frees nothing if a file system snapshot or `cp --reflink` shares its blocks. So reserve files with shared blocks are
+ * recreated. This happens when the disk is opened, and after every rename that runs in the background.
  */
 #include "daemon/storage/disk_posix_internal.h"
 
@@ -36,7 +36,8 @@ bool disk_posix_spend_reserve(struct posix_disk *disk)
 		bool removed = unlinkat(disk->directory, name, 0) == 0;
 		if (!emptied && !removed)
 			continue;
-		/* btrfs frees the space only after a sync. If the sync fails, the retried job reports whether there is room. */
+		/* btrfs frees the space only after a sync. A failed sync is ignored, because the retried write will show whether there
+		 * is room. */
 		(void)syncfs(disk->directory);
 		return true;
 	}
@@ -79,6 +80,6 @@ void disk_posix_renew_reserve(struct posix_disk *disk, struct lane *lane)
 		unsigned n_reserves;
 		name_of(k, job.name);
 		if (is_shared(disk, job.name, &job.size) && disk_posix_execute(disk, lane, &job, &n_reserves) < 0)
-			return; /* The disk is full, so leave the renewal to the next call. */
+			return; /* The disk is full, so the next call must recreate this reserve file. */
 	}
 }

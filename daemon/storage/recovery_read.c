@@ -18,7 +18,7 @@
 #include <string.h>
 
 #define WINDOW_BYTES ((size_t)256 * 1024)
-#define PROBES 8u	     /* number of offsets per file, and of other files, that are read to see whether the disk works */
+#define PROBES 8u	     /* to test whether the disk still works, this many offsets per file and this many other files are read */
 #define TRIES 3u	     /* A page counts as damaged after this many failed reads. */
 #define UNREADABLE_BYTE 0xee /* No valid header begins with this byte. */
 

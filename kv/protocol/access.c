@@ -16,7 +16,7 @@ static const struct {
 	unsigned callers;
 } requests[] = {
 	[KV_REQUEST_COMMAND] = {"write", USERS},
-	[KV_REQUEST_GET] = {"read", ALL}, /* Every role may read, because the reads in a frame are answered together. */
+	[KV_REQUEST_GET] = {"read", ALL}, /* Reads must be open to all roles, because the reads in a frame are answered together. */
 	[KV_REQUEST_STATUS] = {"see the status", ALL},
 	[KV_REQUEST_DUMP] = {"read all keys", ALL},
 	[KV_REQUEST_LOG] = {"read the log", OPERATORS},
@@ -36,8 +36,8 @@ static const struct {
 	[KV_REQUEST_RANGE] = {"read", ALL},
 	[KV_REQUEST_WATCH] = {"read", ALL},
 	[KV_REQUEST_KEYS] = {"see the access keys", ALL},
-	/* Members may change keys, because a member could do so anyway by becoming leader. This lets operators recover from any change
-	 * that would lock them out. */
+	/* A member's key may change the access keys, because a member could do so anyway by becoming leader. Operators who have locked
+	 * themselves out can therefore recover with a member's key. */
 	[KV_REQUEST_CHANGE_KEYS] = {"change the access keys", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},

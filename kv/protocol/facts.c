@@ -74,7 +74,7 @@ const char *kv_check_text(uint64_t check, bool failed)
 	return "unknown check";
 }
 
-/* Members of version 0.1 run no health checks, but they do report their leader. */
+/* Members of version 0.1 run no health checks, so the check for a leader is derived from the leader id that they report. */
 uint64_t kv_status_failed_checks(const struct kv_member_status *status)
 {
 	if (kv_status_tells(status, KV_FACT_failed_checks))
@@ -82,7 +82,8 @@ uint64_t kv_status_failed_checks(const struct kv_member_status *status)
 	return status->leader == 0 ? KV_CHECK_LEADER : 0;
 }
 
-/* Infers which checks a member runs from the status fields that were added in the same release as those checks. */
+/* Returns the checks that the member's version lacks. A check counts as missing if the member does not send the status fields that were
+ * added in the same release. */
 uint64_t kv_status_unknown_checks(const struct kv_member_status *status)
 {
 	if (!kv_status_tells(status, KV_FACT_failed_checks))

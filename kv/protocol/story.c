@@ -7,7 +7,7 @@
 
 #define HEADER_SIZE 16u
 #define EVENT_HEADER_SIZE 48u
-#define SAME_MS 10000u /* Reports from different members within this time count as the same event. */
+#define SAME_MS 10000u /* Matching reports from different members count as one event if they are within this time of each other. */
 
 /* An OWN event concerns the member that logs it. A SHARED event concerns the cluster or another member, so several members may log it. */
 enum scope { OWN, SHARED };
@@ -126,7 +126,7 @@ void kv_story_note_line(struct kv_story *story, const char *name, const char *te
 	kv_story_note(story, &event);
 }
 
-/* Converts a follower's report of a new leader into a "leader" event. The leader's own event may have been lost when its process ended. */
+/* Converts a follower's report of a new leader into a "leader" event, because the leader's own report is lost if its process has ended. */
 static void take_as_leader(struct kv_story_event *event)
 {
 	if (!is_same(event->name, "follower") || event->peer == 0)

@@ -185,8 +185,8 @@ static bool add_event(void *arg, const struct kv_event *event)
 		return true;
 	}
 	if (event->value_is_lost) {
-		/* The event's value is lost, so the available history begins after this entry. Earlier events are delivered first, in a
-		 * page of their own. */
+		/* The event's value is no longer stored, so tell the client that the history begins after this entry. If the page
+		 * already has events, deliver those first, and report the gap in the next page. */
 		if (writer->page.count == 0)
 			writer->page.begin = event->index;
 		return false;

@@ -31,7 +31,7 @@
 
 struct kv_watch_position {
 	uint64_t after; /* index of the last log entry that the client has received completely */
-	uint32_t skip;	/* number of changes of the next entry that are already handled, matching or not */
+	uint32_t skip;	/* number of changes in the entry after `after` that were already sent or filtered out */
 };
 
 struct kv_watch_prefix {
@@ -58,7 +58,8 @@ uint32_t kv_watch_comparisons(const struct kv_watch *watch);
 #define KV_WATCH_COMPARISONS_PER_EFFORT 64u /* This many prefix comparisons count as one unit of kv_store_effort. */
 
 struct kv_watch_page {
-	uint64_t begin; /* The member has the history after this index. If `begin` exceeds the position, the requested events are gone. */
+	/* The member has the changes of all entries after this index. If the client's position is lower, the requested events are gone. */
+	uint64_t begin;
 	struct kv_watch_position position; /* the position to send in the next request */
 	uint32_t count;
 	const uint8_t *events; /* the events that are not decoded yet */
@@ -86,7 +87,7 @@ struct kv_watch_writer {
 	uint32_t passed; /* number of changes of the current entry that were added or skipped */
 };
 /* Starts a page. The log holds the entries after log_begin, and is applied up to `applied`. Returns false if there is nothing to add,
- * because the history after the client's position is gone or empty. */
+ * because no entries follow the client's position or they are no longer available. */
 bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store,
 			 uint64_t log_begin, uint64_t applied, uint8_t *data);
 /* Adds the events of the next applied entry. `command` is NULL if the entry is not a command. Returns false if the page is full. */

@@ -19,7 +19,8 @@
 #define BLOCK_SIZE_MIN ((size_t)16 * 1024)
 #define NOT_IN_LOG UINT32_MAX
 #define KEPT_APART (UINT32_MAX - 1)
-#define NOTED_VALUE_SIZE_MAX 64u /* larger values get their own allocation, so that they can be dropped before their notes */
+/* larger values are allocated separately, so that they can be freed while the rest of the change history is kept */
+#define NOTED_VALUE_SIZE_MAX 64u
 #define TIMED 0x80u /* bit in noted_event.kind: the put also set a deadline */
 
 struct kv_notes_block {
@@ -44,7 +45,8 @@ struct note {
 };
 
 struct noted_event {
-	/* Offsets into the logged command's value. NOT_IN_LOG: the bytes follow this struct. KEPT_APART: a pointer to the value follows. */
+	/* Offsets of the key and the value within the value of the logged command. NOT_IN_LOG means that the bytes follow this struct.
+	 * KEPT_APART means that a pointer to the value follows. */
 	uint32_t key_at, value_at;
 	uint32_t value_size;
 	uint16_t key_size;
@@ -80,8 +82,8 @@ static void drop_oldest_value(struct kv_changes *changes)
 	free(value);
 }
 
-/* Enforces KV_NOTES_SIZE_MAX. Drops the oldest large values while they use more than half of the limit, and otherwise the oldest notes.
- * Nothing that belongs to entry `index` is dropped. */
+/* Shrinks the change history to KV_NOTES_SIZE_MAX. If the large values use more than half of that limit, the oldest of them are dropped.
+ * Otherwise the oldest notes are dropped. Nothing that belongs to entry `index` is dropped. */
 static void make_room(struct kv_changes *changes, uint64_t index)
 {
 	while (changes->memory > (size_t)KV_NOTES_SIZE_MAX) {
@@ -150,7 +152,7 @@ static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
 	to->last_at = 0;
 	to->last_index = from->last_index;
 	from->size = from->last_at;
-	from->last_index--; /* an upper bound for the index of the block's new last note is enough */
+	from->last_index--; /* may be too high for the note that is now last, which is harmless because readers need only an upper bound */
 }
 
 /* Appends `size` bytes to the note for entry `index`, and creates that note if needed. Returns the new bytes, or NULL if out of memory. */
@@ -266,7 +268,8 @@ uint64_t kv_changes_begin(const struct kv_store *store)
 uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index)
 {
 	const struct kv_changes *changes = &store->changes;
-	/* A restore or a recovery leaves a large gap in the log indexes. Indexes inside the gap may belong to lost entries. */
+	/* A restore or a recovery leaves a large gap in the log indexes. A position inside the gap must not be advanced, because it may
+	 * refer to entries that were lost. */
 	bool has_gap = changes->loaded_until - changes->loaded >= RAFT_RECOVERY_GAP;
 
 	if (index < changes->loaded || index >= changes->loaded_until || (has_gap && index > changes->loaded))
@@ -335,8 +338,8 @@ static const uint8_t *decode_event(const struct kv_changes_reader *reader, const
 	return at + (noted.value_at == NOT_IN_LOG ? noted.value_size : 0);
 }
 
-/* Reports the change made by an entry without a note. A successful put, cas or delete needs no note, because the command describes the
- * change. */
+/* Reports the change of an entry that has no note in the history. Such an entry is a successful put, cas or delete, whose command
+ * describes the change. */
 static bool tell_command(uint64_t index, const struct kv_command *command,
 			 bool (*visit)(void *arg, const struct kv_event *event), void *arg)
 {

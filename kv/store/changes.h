@@ -4,11 +4,11 @@
  * Most of this is evident from the log. The store keeps the rest in memory, as "notes". They record the effects of transactions and
  * expiry, and the commands that had no effect. A successful put needs no note.
  *
- * Notes are not part of the replicated state, so they are neither hashed nor included in snapshots. A member's history starts where its
- * store was loaded, or later once old notes have been dropped. kv_changes_begin() returns that start.
+ * Notes are not part of the replicated state, so they are neither hashed nor included in snapshots. A member's history starts at the
+ * index at which its store was loaded. That start moves forward when old notes are dropped, and kv_changes_begin() returns it.
  *
- * A short step can compute a large value. Such values are stored apart from their notes, and are dropped first. That shortens the
- * history only for the keys concerned.
+ * A small transaction step can compute a large value. Such values are stored apart from their notes, and are dropped first. That
+ * shortens the history only for the keys concerned.
  */
 #ifndef RAFT_KV_KV_STORE_CHANGES_H
 #define RAFT_KV_KV_STORE_CHANGES_H
@@ -57,7 +57,8 @@ struct kv_changes {
 	struct kv_noted_value *oldest_value, *newest_value;
 	size_t values_memory;
 	uint64_t values_begin; /* large values are available for all entries after this log index */
-	/* The value of the command being applied. Notes store offsets into it instead of copies, because the log keeps these bytes. */
+	/* The value of the command being applied. The change history stores offsets into this value instead of copies, because the log
+	 * keeps these bytes. */
 	const uint8_t *command_value;
 	size_t command_value_size;
 };
@@ -75,8 +76,8 @@ void kv_changes_loaded(struct kv_store *store, uint64_t index);
 
 /* Returns the log index after which changes are available, provided that the log still holds those entries. */
 uint64_t kv_changes_begin(const struct kv_store *store);
-/* Returns the loaded snapshot's index if nothing changed between `index` and that snapshot, otherwise `index`. This lets a watch skip
- * entries that are no longer in the log. */
+/* Returns the index of the loaded snapshot if no key changed between `index` and that snapshot. Otherwise returns `index`. This lets a
+ * watch skip entries that are no longer in the log. */
 uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index);
 /* Returns the bytes used by the change history. */
 size_t kv_changes_memory(const struct kv_store *store);

@@ -52,8 +52,8 @@ enum kv_operation {
 	 * ends the lease. The reply's revision is the lease id. The reply is KV_NOT_FOUND if the lease has ended, or if too many leases
 	 * exist. */
 	KV_LEASE = 8,
-	/* Adds a signed number of ms, given in `expected`, to every deadline. The leader proposes this when it steps the cluster's time
-	 * by that amount. */
+	/* Adds a signed number of ms, given in `expected`, to every deadline. The leader proposes this when it corrects the cluster's
+	 * time by that amount. */
 	KV_MOVE_DEADLINES = 9,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */

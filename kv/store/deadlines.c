@@ -104,7 +104,7 @@ static uint64_t deadline_of(const struct kv_record *record)
 	return be64toh(big_endian);
 }
 
-/* Seeks a key in the index, with a fast path for the first key. Expiry always removes the first key, for which a normal search may have
+/* Seeks a key in the index. The first key has a fast path, because expiry always removes that key, and a normal search for it may have
  * to compare whole keys. */
 static void seek_due(const struct kv_deadlines *deadlines, const struct due_key *due, struct kv_path *ret_path)
 {
@@ -152,7 +152,7 @@ uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
 	return kv_shift_add(deadlines->shift, deadline_of(kv_path_record(&path)));
 }
 
-/* Copies keys, starting at `path`, whose deadline is at most `time`. Returns their count. */
+/* Copies the keys whose deadline is at most `time`, starting at `path`. Returns their count. */
 static unsigned list_from(struct kv_path *path, uint64_t time, struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
 {
 	unsigned n = 0;

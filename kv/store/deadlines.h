@@ -16,7 +16,8 @@
  * removed. */
 struct kv_shift {
 	int64_t ms;
-	bool exists; /* stays true even if `ms` returns to 0, because records may still hold deadlines above KV_TIME_MAX */
+	/* true once deadlines were moved; it stays true if `ms` returns to 0, because stored deadlines may still exceed KV_TIME_MAX */
+	bool exists;
 };
 
 struct kv_deadlines {
@@ -27,7 +28,8 @@ struct kv_deadlines {
 
 /* Converts a stored deadline to the real deadline, clamped to the range 1 to KV_TIME_MAX. 0 (no deadline) stays 0. */
 uint64_t kv_shift_add(struct kv_shift shift, uint64_t stored);
-/* Returns the largest stored deadline that has passed at `time`, or 0 if no stored deadline can have passed. */
+/* Converts a real time to the scale of the stored deadlines: returns the largest stored value that is due at `time`, or 0 if no value
+ * is. */
 uint64_t kv_shift_remove(struct kv_shift shift, uint64_t time);
 void kv_deadlines_move(struct kv_deadlines *deadlines, int64_t step_ms);
 
@@ -44,7 +46,8 @@ bool kv_deadlines_build(struct kv_deadlines *deadlines, struct kv_due *due, size
 	__attribute__((warn_unused_result));
 /* Returns the earliest deadline after skipping the first `skip` keys, or UINT64_MAX if no key remains. */
 uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip);
-/* kv_deadlines_list() copies at most this number of keys whose deadline has passed at `time`, earliest first, and returns their count. */
+/* The most keys that one call of kv_deadlines_list() copies. That function lists the keys that are due at `time`, earliest first, and
+ * returns their count. */
 #define KV_DUE_KEYS_MAX 16u
 struct kv_due_key {
 	size_t size;

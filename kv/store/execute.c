@@ -543,7 +543,8 @@ static uint8_t run_publish(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-/* Seeks the first key that is at or after the step's prefix and after its argument. Returns false at the end of the tree. */
+/* Seeks the first key for a KEYS listing. That key must sort at or after the step's prefix, and strictly after the step's argument.
+ * Returns false at the end of the tree. */
 static bool seek_listed(struct operation *operation)
 {
 	const struct kv_step *step = operation->step;

@@ -1,6 +1,6 @@
 /*
- * Computes an upper bound for the memory that a command adds to the store. Removals are not subtracted, and an unknown key counts as
- * new. So the bounds of several steps can be added, even if the steps use the same keys.
+ * Computes an upper bound for the memory that a command adds to the store. Removals are not subtracted, and a key that is not known to
+ * exist counts as new. So the bounds of several steps can be added, even if the steps use the same keys.
  */
 #include "kv/store/growth.h"
 
@@ -19,15 +19,16 @@
 	(sizeof(struct kv_node) + 16 + RECORD_OVERHEAD + KV_RECORD_NUMBER_SIZE +                                       \
 	 KV_KEY_SIZE_MAX) /* a leaf node plus its separator key */
 #define INNER_MEMORY (sizeof(struct kv_node) + 16 + KV_NODE_SLOTS * sizeof(struct kv_node *))
-/* The node memory charged to each new key. After a split or merge, a node takes at least KV_NODE_SLOTS_MIN insertions to split again, so
- * these keys share the new node's cost. */
+/* The memory for tree nodes that is charged to each new key. After a split or merge, a node needs at least KV_NODE_SLOTS_MIN insertions
+ * before it splits again. So the cost of a new node is divided among that many keys. */
 #define GROWTH_PER_SLOT ((LEAF_MEMORY + INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
 #define TREES 3U
 #define INNER_LEVELS_MAX 8U /* enough for 64 billion keys */
 
 struct estimate {
 	const struct kv_store *store; /* NULL: treat every written key as new */
-	/* If `store` is NULL, the source keys of COPY and MOVE are looked up in this store, provided that they have the prefix. */
+	/* The store in which the source keys of COPY and MOVE are looked up if `store` is NULL. Only source keys that begin with
+	 * `prefix` are looked up. */
 	const struct kv_store *sources;
 	const uint8_t *prefix;
 	size_t prefix_size;
@@ -115,8 +116,8 @@ static bool add_number(struct estimate *estimate, const struct kv_record *record
 	return true;
 }
 
-/* Returns an upper bound for the size of the value that the step writes. For APPEND and OVERWRITE, a longer existing value keeps its
- * size. */
+/* Returns an upper bound for the size of the value that the step writes. For OVERWRITE, this is the end of the written range, even if
+ * the existing value is longer. For APPEND, the existing value counts only if `record` is given. */
 static uint64_t written_size(const struct estimate *estimate, const struct kv_step *step,
 			     const struct kv_record *record)
 {
@@ -204,7 +205,7 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 		estimate->largest =
 			min_u64(max_u64(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
 		estimate->growth.largest = max_u64(estimate->growth.largest, min_u64(reached, estimate->largest));
-		/* After a MOVE, an existing key may have been renamed, so count every later write as a new key. */
+		/* Count every write after a MOVE as a new key, because the MOVE may have renamed the existing key. */
 		if (estimate->growth.moves) {
 			size = step.operation == KV_STEP_APPEND ? appended : size;
 			record = NULL;
@@ -251,7 +252,8 @@ uint64_t kv_store_slots(const struct kv_store *store)
 	return store->keys + store->deadlines.count + store->leases.keys.count;
 }
 
-/* Only nodes that are more than three quarters full split before they are paid for. Each tree may also need a new root. */
+/* A node that is more than three quarters full can split before GROWTH_PER_SLOT has been charged for enough keys to cover the new node.
+ * So this counts one split for each node that can be so full, and a new root for each tree. */
 uint64_t kv_split_memory(uint64_t used_slots, uint64_t new_slots)
 {
 	uint64_t full_leaves = used_slots / (KV_NODE_SLOTS - KV_NODE_SLOTS_MIN);

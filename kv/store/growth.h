@@ -12,16 +12,16 @@
 struct kv_amount {
 	uint64_t keys;
 	uint64_t bytes; /* record bytes, counted as in struct kv_usage */
-	/* Heap bytes, counted as by kv_store_memory(). Each new key is charged its share of a quarter-full tree node. kv_split_memory()
-	 * covers splits of nodes that are already fuller. */
+	/* Heap bytes, counted as by kv_store_memory(). This includes each new key's share of a tree node, assuming that the node is only
+	 * a quarter full. Splits of nearly full nodes need more, which kv_split_memory() returns. */
 	uint64_t memory;
 };
 
 struct kv_growth {
 	struct kv_amount most;
 	uint64_t slots; /* number of new entries in the key tree and in the deadline and lease indexes */
-	/* True if the command adds a key, a deadline or a lease, or makes a key or value longer. A counter that gains digits does not
-	 * set this flag, although `most` includes the digits. */
+	/* True if the command adds a key, a deadline or a lease, or makes a key or value longer. An increment that only lengthens a
+	 * number does not set this flag, although `most` includes the extra digits. */
 	bool enlarges;
 	bool moves; /* the command renames a key, so a later write to the old name may create a new key */
 	uint64_t largest; /* upper bound for the size of any value that the command enlarges */
@@ -31,8 +31,8 @@ struct kv_growth {
  * every state. With a store the bound is tighter, but holds only if this command is applied next. */
 struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command,
 				   const uint8_t *prefix, size_t prefix_size);
-/* Like kv_command_growth() without a store, but tighter, because the sources of COPY and MOVE are looked up. `largest_before` must be
- * the highest kv_growth.largest, for this prefix, of all commands that are still in flight. */
+/* Like kv_command_growth() with a NULL store, but the bound is tighter, because the sources of COPY and MOVE are looked up in `store`.
+ * `largest_before` must be the maximum of kv_growth.largest over all commands in flight, for the same prefix. */
 struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before,
 					 const struct kv_command *command, const uint8_t *prefix, size_t prefix_size);
 

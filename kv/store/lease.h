@@ -52,8 +52,9 @@ uint64_t kv_leases_ended(const struct kv_leases *leases);
 /* Removes a lease that has ended and has no keys left. */
 void kv_leases_close(struct kv_leases *leases, uint64_t id);
 
-/* Returns the cluster time at which the leader must write its next entry for the sake of leases. That is the next possible expiry, but
- * at most one second after the last entry, and immediately if an ended lease awaits removal. Returns UINT64_MAX if there are no leases. */
+/* Returns the cluster time at which the leader must write its next entry, so that leases expire on time. That is the next possible
+ * expiry, but at most one second after the last entry. If an ended lease awaits removal, the entry is due at once. Returns UINT64_MAX if
+ * there are no leases. */
 uint64_t kv_leases_due(const struct kv_leases *leases);
 
 uint64_t kv_leases_hash(const struct kv_leases *leases); /* returns 0 if there are no leases */

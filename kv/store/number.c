@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#define EXPONENT_MAX 100000000 /* exponents stop growing here, which is far beyond the digits of any valid number */
+#define EXPONENT_MAX 100000000 /* a parsed exponent is capped near this value, which is far too large for any valid number */
 
 /* Integers --------------------------------------------------------------------------------------------------- */
 

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Limits for one batch of moves. Old blocks are freed only after the batch, because malloc would otherwise reuse them at once and
- * nothing would be compacted. */
+/* Limits for one batch of reallocations. The old blocks are freed only after the batch, because malloc would otherwise reuse them at
+ * once and nothing would be compacted. */
 #define BLOCKS_MAX 1024U
 #define BYTES_MAX ((size_t)2 * 1024 * 1024)
 #define BLOCKS_PER_EFFORT 2U
@@ -45,7 +45,8 @@ static bool is_shared(const struct kv_path *path)
 	return false;
 }
 
-/* Reallocates each tree node whose first record is the path's current record, and that node's separator key in its parent. */
+/* Reallocates the tree nodes that begin with the path's current record. Also reallocates the separator key of each such node in its
+ * parent. */
 static void move_nodes(struct moves *moves, struct kv_tree *tree, struct kv_path *path)
 {
 	for (unsigned depth = path->height; depth-- > 0 && path->steps[depth].slot == 0;) {

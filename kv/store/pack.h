@@ -1,8 +1,9 @@
 /*
  * Defragments the heap incrementally, by reallocating the store's records and tree nodes. The store's contents do not change.
  *
- * After many small values are deleted, the survivors keep the free blocks between them from merging, and larger values do not fit. The
- * allocator puts a moved record into the smallest free block that fits. So records end up close together, and their old blocks merge.
+ * After many small values are deleted, the remaining values separate the free blocks, so each free block is too small for larger values.
+ * The allocator puts a moved record into the smallest free block that fits. So records end up close together, and their old blocks
+ * merge.
  */
 #ifndef RAFT_KV_KV_STORE_PACK_H
 #define RAFT_KV_KV_STORE_PACK_H

@@ -13,7 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Encoded size of a key with its value in a range page or dump page, without deadline and lease. Range pages never carry these two. */
+/* Encoded size of a key with its value in a range page or dump page. It excludes the deadline and the lease, which only dump pages
+ * carry. */
 #define KV_ITEM_SIZE(key_size, value_size) (16u + (size_t)(key_size) + (size_t)(value_size))
 size_t kv_item_size(const struct kv_item *item); /* KV_ITEM_SIZE, plus 8 bytes each for a deadline and a lease */
 void kv_item_encode(uint8_t *data, const struct kv_item *item);
@@ -71,8 +72,8 @@ struct kv_range_page {
 #define KV_RANGE_SIZE_MAX (256u * 1024u)
 #define KV_RANGE_DATA_SIZE_MAX (KV_RANGE_PAGE_HEADER_SIZE + 16u + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
 
-/* The cost of range reads in the units of kv_store_effort(): the cost of a count, and the number of returned items per unit. Bytes cost
- * extra. */
+/* The cost of range reads in the units of kv_store_effort(). A count costs KV_RANGE_COUNT_EFFORT units, and a listing costs one unit per
+ * KV_RANGE_ITEMS_PER_EFFORT items. Bytes cost extra. */
 #define KV_RANGE_COUNT_EFFORT 4u
 #define KV_RANGE_ITEMS_PER_EFFORT 4u
 

@@ -524,8 +524,8 @@ int kv_store_load_feed(struct kv_store_loader *loader, const uint8_t *bytes, siz
 		if (loader->have < loader->size)
 			break;
 		loader->result = take_part(loader);
-		/* For speed, each input block is checksummed in one call. When the trailer starts, the bytes before it must be added
-		 * first. */
+		/* For speed, the input is normally added to the checksum once per call, at the end. But the trailer holds the checksum,
+		 * so the bytes before the trailer must be added now. */
 		if (!ended && !is_summed(loader->part)) {
 			hash_add(loader->checksum, bytes, taken);
 			ended = true;

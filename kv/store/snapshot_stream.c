@@ -288,7 +288,8 @@ size_t kv_snapshot_stream_read(struct kv_snapshot_stream *stream, uint8_t *buf, 
 		}
 		if (stream->next == KV_SNAPSHOT_NOTHING)
 			break;
-		/* For speed, each output block is checksummed in one call. The bytes so far must be added before the trailer is written. */
+		/* For speed, the output is normally added to the checksum once per call, at the end. But the trailer holds the checksum,
+		 * so the bytes before the trailer must be added now. */
 		if (stream->next == KV_SNAPSHOT_END)
 			hash_add(stream->checksum, buf, size);
 		write_next(stream);

@@ -40,8 +40,9 @@ enum kv_step_operation {
 	KV_STEP_CLEAR = 14, /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
 	/* The next two operations need feature level KV_COMMAND_LEVEL_MESSAGE, as do KV_IF_ABOVE and KV_STEP_THEN. */
 	KV_STEP_PUBLISH = 15, /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
-	/* Counts the keys that have this key as prefix, in result.number. With KV_STEP_VALUE it lists the matching keys after the
-	 * argument instead, each as a u16 size and the bytes. The list is limited to `first` keys and KV_LISTED_SIZE_MAX bytes. */
+	/* Counts the keys that have this key as prefix, and returns the count in result.number. With KV_STEP_VALUE it instead lists
+	 * those that sort after the argument, each as a u16 size and the bytes. The list is limited to `first` keys and
+	 * KV_LISTED_SIZE_MAX bytes. */
 	KV_STEP_KEYS = 16,
 };
 #define KV_LISTED_SIZE_MAX (256u * 1024u)
@@ -83,8 +84,10 @@ enum kv_deadline {
 #define KV_STEP_IF_LATER 8u
 #define KV_STEP_IF_EARLIER 16u
 /* Makes a PUT attach the key to the step's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
- * result.number is the key's current lease, or 0. A PUT without this flag detaches the key, unless it keeps the deadline. Other steps
- * that keep the deadline also keep the lease. A copied key has no lease. */
+ * result.number is the key's current lease, or 0.
+ *
+ * Without this flag, a step that keeps the key's deadline also keeps its lease, and any other PUT detaches the key. A copied key has no
+ * lease. */
 #define KV_STEP_LEASE 32u
 /* Skips this step with KV_STEP_MISMATCH if the previous step ended with that status. This lets one condition guard several steps. */
 #define KV_STEP_THEN 64u
@@ -126,8 +129,8 @@ bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_ke
 /* Returns true if any of the validated steps can write or publish. Otherwise the transaction is a read, and needs no log entry. */
 bool kv_steps_write(const uint8_t *bytes, size_t size);
 
-/* To "mute" a KV_STEP_PUBLISH, it is rewritten as this harmless step of equal size, which older members accept. The message becomes its
- * `wanted` value. */
+/* Older members refuse KV_STEP_PUBLISH. kv_steps_mute() therefore replaces it with this operation and condition, which change nothing.
+ * The message becomes the step's `wanted` value, so the encoded size stays the same. */
 #define KV_MUTED_OPERATION KV_STEP_SIZE
 #define KV_MUTED_CONDITION KV_IF_DIFFERENT
 /* Rewrites each KV_STEP_PUBLISH in the validated steps as a no-op, in place. Returns false if there is no such step. */
@@ -137,7 +140,7 @@ bool kv_steps_mute(uint8_t *bytes, size_t size);
 
 enum kv_step_status {
 	KV_STEP_OK = 0,
-	KV_STEP_NOT_FOUND = 1,	/* the key does not exist; for COPY and MOVE the source key, and for PUT the lease */
+	KV_STEP_NOT_FOUND = 1,	/* the key does not exist; for COPY and MOVE this refers to the source key, and for PUT to the lease */
 	KV_STEP_MISMATCH = 2,	/* the step's condition, or an EXPIRE flag such as KV_STEP_IF_LATER, does not hold */
 	KV_STEP_NO_NUMBER = 3,	/* the value or the argument of an addition is not a valid number */
 	KV_STEP_OVERFLOW = 4,	/* the sum is out of range */
