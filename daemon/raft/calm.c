@@ -4,13 +4,16 @@
  * A "calm" append is a heartbeat which announces that the next heartbeat may come later. In each acknowledgement, a follower reports its
  * "patience": how much it extends its election timeout after a calm append. Older versions report 0.
  *
- * The leader sends calm appends only to a follower that reports patience, is near, has all entries, and has answered the previous
- * append. No read, transfer or lease may need quick replies. The leader may then delay the next append by the follower's patience.
+ * The leader sends calm appends only to a follower that reports patience, has a short round trip, has all entries, and has answered the
+ * previous append. It sends none while a read or a leadership transfer is pending, or if leases are enabled. After a calm append, the
+ * leader may delay the next append by the follower's patience.
  *
- * Elections do not become likelier, because a heartbeat may still be late by election_timeout_min - heartbeat. A hung leader is detected
- * as quickly as before. The longer timeout starts earlier, and its random part is a quarter of the usual range, so it ends before
- * election_timeout_max. A leader also does not step down before its followers start an election. Even if heartbeats and replies are each
- * late by that margin, the replies arrive within election_timeout_max.
+ * Elections do not become likelier, because a heartbeat may still be late by the usual margin, election_timeout_min - heartbeat. A hung
+ * leader is detected as quickly as before. The extended timeout starts at an earlier heartbeat, and its random part is cut to a quarter,
+ * so it ends within election_timeout_max of the hang.
+ *
+ * A leader also does not step down before its followers start an election. Even if heartbeats and replies are each late by the whole
+ * margin, the replies arrive within election_timeout_max.
  *
  * This file must not depend on how elections work.
  */
@@ -53,7 +56,8 @@ uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer)
 	raft_assert(core->role == RAFT_LEADER);
 	if (core->options.lease || core->transfer.target != RAFT_NO_MEMBER || core->reads.n > core->reads.n_done)
 		return 0;
-	/* Slower heartbeats leave less randomness in the election timeouts, so members with long round trips would split their votes. */
+	/* A distant peer gets ordinary heartbeats. Calm appends leave less randomness in the election timeouts, so members with long
+	 * round trips would split their votes. */
 	if (peer->trip_us > spread_us(&core->options) / 16)
 		return 0;
 	if (peer->kind != RAFT_PEER_MEMBER || peer->probing || peer->snapshot || peer->match != core->log.last_index)

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #define REPEATED_US 500000u
-#define CLAIM_KEPT_US 5000000u /* after a longer pause, a repeated claim counts as new */
+#define CLAIM_KEPT_US 5000000u /* replica_is_repeated forgets a claim that is not repeated within this time */
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 
@@ -61,8 +61,8 @@ const struct raft_config_member *replica_find_member(const struct replica *repli
 	return config != NULL ? raft_config_find(config, id) : NULL;
 }
 
-/* A directory with a snapshot is never blank, even if the snapshot is not installed, refused or damaged. The next start might load that
- * snapshot over a newly founded cluster, or mistake the new log for its continuation. */
+/* A directory with a snapshot is never blank, even if the snapshot is damaged, was refused, or is not installed yet. If a cluster were
+ * founded there, the next start might load the old snapshot and treat the new log as its continuation. */
 bool replica_is_blank(const struct replica *replica)
 {
 	struct storage_snapshot_progress received;
@@ -120,15 +120,15 @@ bool replica_knows_level(const struct replica *replica, uint64_t id)
 
 	if (peer != NULL && peer->level != 0)
 		return peer->level >= replica->level;
-	/* Without a hello, rely on the configuration. A voter or a named directory has confirmed the level, either when it rose or when
-	 * the member joined. */
+	/* The peer has sent no hello, so rely on the configuration. A voter, or a member whose data directory is recorded there, has
+	 * confirmed the feature level when the level rose or when the member joined. */
 	const struct raft_config_member *member = replica_find_member(replica, id);
 	return replica->level == RAFT_LEVEL_MIN ||
 	       (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
 }
 
-/* Frames to older programs carry no identity, because those programs would drop them. They must still receive endpoints and "not a
- * member". */
+/* A frame to an older program omits the cluster identity, because that program would drop the frame. Older programs must still receive
+ * endpoint announcements and "not a member" frames. */
 struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to)
 {
 	bool has_identity = replica->identity != 0 && type != WIRE_HELLO && replica_knows_level(replica, to);
@@ -160,7 +160,7 @@ void replica_send_hello(struct replica *replica, uint64_t to)
 	struct wire_message wire = replica_wire_message(replica, WIRE_HELLO, to);
 	const struct replica_peer *peer = replica_find_peer(replica, to);
 
-	wire.hello.version_min = (uint16_t)replica->level; /* an older program would misread the log */
+	wire.hello.version_min = (uint16_t)replica->level; /* a program below this feature level would misread the log */
 	wire.hello.version_max = (uint16_t)replica_agreed_level(replica);
 	wire.hello.blank = replica_is_blank(replica) && !replica->has_set_aside;
 	if (wire.hello.blank && replica_is_first_founder(replica))

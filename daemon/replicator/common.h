@@ -47,23 +47,23 @@ enum replica_endpoint_source { ENDPOINT_ANNOUNCED, ENDPOINT_LOG, ENDPOINT_FILE, 
 struct replica_peer {
 	uint64_t id;	/* 0: the slot is free */
 	unsigned level; /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
-	uint64_t named_us;   /* when the peer's configured data directory last sent a Raft message */
+	uint64_t named_us;   /* when the last Raft message came from the data directory that the configuration records for this peer */
 	uint64_t greeted_us; /* when replica_greet last sent the peer a hello */
 	uint64_t told_us;    /* when the peer was last told that it is no member */
 	uint64_t snapshot_offered_us;
 	uint64_t next_keys_offer_us;
-	uint64_t lost_clients; /* the number of clients that ask this peer for the leader and cannot reach the leader */
+	uint64_t lost_clients; /* the number of clients that cannot reach the leader and keep asking this peer for it */
 
 	struct {
 		uint64_t heard_us; /* 0: no hello has come */
 		uint64_t incarnation;
-		/* The nonce in the peer's hello: its own as founder, or an echo of this member's; 0: none. */
+		/* The nonce in the peer's hello; 0: none. A founding peer sends its own nonce, and other peers echo this member's nonce. */
 		uint64_t number;
 		bool blank;
 	} hello;
 
-	/* A new data directory that sent a hello under this peer's id. The leader accepts it once it answers an append of this term and
-	 * round. */
+	/* A new data directory that sent a hello under this peer's id. The leader accepts the directory after it has answered an append
+	 * of this term and heartbeat round. */
 	struct replica_returned {
 		uint64_t incarnation, term, round; /* 0: there is no such directory */
 		uint64_t numbered_us;		   /* when the round began */
@@ -98,7 +98,7 @@ struct replica_frame {
 	struct replica_peer *peer; /* the slot of the sender's id, or NULL */
 };
 
-/* A statement of another member that this member believes only after it was repeated. */
+/* Tracks a statement by another member, such as a very high term. The statement is believed only after it was repeated. */
 struct replica_claim {
 	uint64_t from;
 	uint64_t first_us, last_us;
@@ -127,12 +127,14 @@ struct replica {
 	/* What start.c found in the data directory. */
 	uint64_t incarnation;
 	bool has_set_aside;	  /* damaged files were set aside, so this member must not found a cluster */
-	uint64_t promises_end_us; /* when longer lease promises from before the restart expire; 0: there were none */
+	/* time at which lease promises from before the restart expire, if they were longer than the present ones; else 0 */
+	uint64_t promises_end_us;
 
 	/* The cluster that this member belongs to. */
 	uint64_t identity; /* 0: no configuration with an identity is known to be committed */
 	bool is_removed;
-	uint64_t followed_config_index; /* the configuration that the connections match; UINT64_MAX: update them */
+	/* index of the configuration for which peers were connected; UINT64_MAX: connections need an update */
+	uint64_t followed_config_index;
 	uint64_t founding_number;	/* the nonce in a founder's hellos; an echo proves that the reply is fresh */
 	struct replica_meeting successor, other_founding;
 	struct replica_peer *peers; /* REPLICA_PEERS_MAX */
@@ -201,8 +203,8 @@ static inline uint64_t replica_term(const struct replica *replica)
 
 /* A rate limit. Returns true and sets *last_us to now if the interval has passed, or if *last_us is 0. */
 bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t interval_us);
-/* Returns true once member `from` has repeated a claim for half a second. A single frame proves nothing, because a faulty program may
- * send any number. */
+/* Returns true once member `from` has kept making the same claim for half a second. A single frame is not believed, because it may come
+ * from a faulty program. */
 bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from);
 
 /* The configuration ----------------------------------------------------------------------------------- */
@@ -215,7 +217,7 @@ const struct raft_config *replica_config_or_file(const struct replica *replica);
 const struct raft_config *replica_committed_config(const struct replica *replica, uint64_t *ret_index);
 /* Returns NULL if the current configuration has no member with this id. */
 const struct raft_config_member *replica_find_member(const struct replica *replica, uint64_t id);
-/* True if this member's data directory never belonged to a cluster, and has promised nothing. */
+/* True if this member's data directory never belonged to a cluster, and has no term, entries or snapshot. */
 bool replica_is_blank(const struct replica *replica);
 bool replica_is_first_founder(const struct replica *replica);
 /* The highest feature level that this member accepts for the cluster. */
@@ -224,20 +226,22 @@ unsigned replica_agreed_level(const struct replica *replica);
 bool replica_meets(const struct replica *replica, const struct replica_meeting *meeting);
 /* True if this member has data from before a recovery or a restore. Such a member serves no requests. */
 bool replica_is_former(const struct replica *replica);
-/* True if this member refuses reads and writes: its cluster was replaced, or has met a cluster with the same name and lacks a majority. */
+/* True if this member must refuse reads and writes. That happens if a recovered cluster has replaced its cluster. It also happens if its
+ * cluster lacks a majority and another cluster with the same name exists. */
 bool replica_yields(const struct replica *replica);
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
 
 /* Returns NULL if the id has no slot. This member's own id never has a slot. */
 struct replica_peer *replica_find_peer(const struct replica *replica, uint64_t id);
-/* Returns false if member `id` may not support the cluster's feature level. That member then gets no entries, snapshots or identity. */
+/* Returns false unless member `id` is known to support the cluster's feature level. After false, the member is sent no entries, no
+ * snapshots and no cluster identity. */
 bool replica_knows_level(const struct replica *replica, uint64_t id);
 /* Fills in the header of a frame to another member. The term stays 0, because only the core knows whether the newest term is durable. */
 struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to);
 void replica_send_wire(struct replica *replica, const struct wire_message *wire);
 void replica_send_hello(struct replica *replica, uint64_t to);
-/* Sends the peer at most one hello a second. The peer's reply replaces information from a stale hello. */
+/* Sends the peer a hello, at most once a second. The peer replies with its own hello, which refreshes what is known about it. */
 void replica_greet(struct replica *replica, struct replica_peer *peer);
 
 /* The journal. The embedding program writes the lines -------------------------------------------------- */

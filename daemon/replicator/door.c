@@ -77,7 +77,8 @@ static void name_sender(const struct replica *replica, struct replica_frame *fra
 		frame->sender = SENDER_SUCCESSOR;
 	else if (generation == own && wire->identity != replica->identity)
 		frame->sender = SENDER_OTHER_FOUNDING;
-	/* After a restore, a member keeps its old identity until it installs a snapshot. */
+	/* An older identity does not make a configured member an outsider. After a restore, a member keeps its old identity until it
+	 * installs a snapshot. */
 	else if (generation < own && frame->sender != SENDER_MEMBER)
 		frame->sender = SENDER_FORMER;
 }
@@ -189,16 +190,16 @@ static void note_refusal(struct replica *replica, struct replica_frame *frame, c
 
 /* Handling admitted frames ---------------------------------------------------------------------------- */
 
-/* A blank member has no term of its own, so it cannot check a leader's term. Older releases have reached very high terms. A blank member
- * therefore accepts such a term, but only after the leader has repeated it. */
+/* Returns true if a blank member should ignore this append because its term is very high. A blank member has no term to compare with,
+ * and clusters of older releases have really reached such terms. So the term is accepted once the leader has repeated it. */
 static bool doubts_term(struct replica *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
 	       !replica_is_repeated(replica, &replica->door->far_term, append->from);
 }
 
-/* A message counts as lost if the disk has no room for it, and the sender retries. Heartbeats need no room, so a leader stays in
- * contact. */
+/* Passes a Raft message to the core. If the disk has no room for the resulting write, the message is dropped and the sender retries.
+ * Heartbeats cause no write, so a member with a full disk still hears its leader. */
 static int replica_take_message(struct replica *replica, struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -301,8 +302,8 @@ static int admit(struct replica *replica, const struct transport_event *arrived)
 	}
 	name_sender(replica, &frame);
 	enum verdict verdict = verdicts[frame.sender][purposes[wire->type]];
-	/* A member with a new directory and a higher term can never follow this leader. The leader must step down, or that member could
-	 * never rejoin. */
+	/* A reply with a higher term reaches the core even if it comes from a member's new data directory. That member cannot follow a
+	 * leader of a lower term, so it can rejoin only if this leader steps down. */
 	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
 	if (verdict == TAKE || (verdict == PROBE && unseats))
 		return take(replica, &frame);
@@ -336,7 +337,8 @@ static int take_news(struct replica *replica, const struct transport_event *news
 	case TRANSPORT_PEER_UP:
 		replica_log_about(replica, about, 7, "peer-up", "connected to member %llu", id);
 		replica_send_hello(replica, id);
-		/* A removed member cannot ask if its key was removed, too. But it still accepts connections. */
+		/* Tell a removed member of its removal now. If its key was removed too, it cannot connect to ask, but it still accepts
+		 * connections. */
 		replica_tell_unasked(replica, id);
 		break;
 	case TRANSPORT_PEER_DOWN:

@@ -40,8 +40,8 @@ static int read_files(const struct member_keys *keys, struct keyring **ret_ring,
 	return REPLICATOR_E_CONFIG;
 }
 
-/* Without authorized_keys and without keyed_ports in raft.conf, no port uses keys. If a private key exists, authorized_keys was probably
- * lost. The start is then refused, because the store would be open to everybody. */
+/* Refuses the start if a private key exists, but neither authorized_keys nor keyed_ports in raft.conf. The file was then probably lost,
+ * and the ports would be open to everybody. */
 static int check_not_lost(const char *config_path, const struct config *config, char *message)
 {
 	struct key key;
@@ -135,7 +135,8 @@ bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_
 		return false;
 	keys->generation = in_force->generation;
 	unsigned n = keyring_cluster_keys(ring, keys->zmq.cluster_keys);
-	/* A member that was away may have a new cluster key that its list lacks. The other members already serve with that key. */
+	/* Also try this member's own cluster key when connecting, if the list lacks it. A member that was down during a key change has
+	 * an outdated list, while the other members already serve with the new key. */
 	if (!keyring_has(ring, &keys->own.cluster, KEY_CLUSTER, 0)) {
 		keys->zmq.cluster_keys[1] = keys->zmq.cluster_keys[n - 1];
 		keys->zmq.cluster_keys[0] = keys->own.cluster;
@@ -147,7 +148,8 @@ bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_
 
 /* Keys as texts ---------------------------------------------------------------------------------------- */
 
-/* Returns the ring's line for this private key. Returns NULL if there is no such line, or if the text is not a key. */
+/* Returns the keyring's line with the public half of the private key in `text`. Returns NULL if there is no such line, or if the text is
+ * not a key. */
 static const struct key_line *find_pair(const struct keyring *ring, const char *text, struct key *ret_private)
 {
 	struct key public_key;

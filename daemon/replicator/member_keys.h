@@ -16,23 +16,23 @@ struct replica;
 
 /* The public halves of a member's private keys. */
 struct replica_own_keys {
-	struct key member;  /* the member connects with this key */
-	struct key cluster; /* the member serves with this key */
+	struct key member;  /* the key for this member's outgoing connections */
+	struct key cluster; /* the key with which this member accepts connections */
 };
 
 struct replica_keys {
 	struct keyring *file; /* authorized_keys; NULL: this member has no keys, and nothing below is used */
 	uint64_t file_digest;
 	struct replica_own_keys own;
-	bool uses_log; /* the program can change a list in the log, so the leader puts its list there */
+	bool uses_log; /* the embedding program can edit a key list in the log, so the leader stores its list there */
 
 	struct keyring *heard;	  /* the newest committed list that another member has sent; NULL: none */
 	struct keyring *list;	  /* the newest known committed list; version 0 means a copy of the file */
 	struct keyring *accepted; /* `list`, plus the keys that an uncommitted change adds */
 	uint64_t generation;	  /* counts the times that `accepted` was replaced */
 	bool log_has_list;	  /* the current configuration has a list that this member accepts */
-	uint64_t fitting_version; /* the version of the oldest list with a key of this member; 0: none was seen */
-	bool confirmed;		  /* `list` is at least as new as the cluster's list was at this member's start */
+	uint64_t fitting_version; /* version of the oldest list that contains one of this member's keys; 0: none was seen */
+	bool confirmed;		  /* `list` includes every change that the cluster had committed when this member started */
 	bool leader_answered;	  /* the leader has answered this member's request for the list */
 	uint64_t confirm_us;	  /* when the request for the leader's list may be retried */
 
@@ -57,9 +57,11 @@ const struct replica_keys *replica_get_keys(const struct replica *replica);
 /* Returns false until a leader has confirmed the key list after the start. Until then this member may still accept removed keys. */
 bool replica_keys_are_current(const struct replica *replica);
 
-/* Replaces the key list. `next` has the stamp of the list that it was derived from, with version 0 while the log has no list. Results
- * are as for replica_change. With REPLICATOR_E_MEMBERSHIP, `why` has the reason. REPLICATOR_E_NOT_READY means that the members are being
- * polled, and the caller should retry soon. */
+/* Replaces the key list. `next` must carry the stamp (cluster identity and version) of the list that it was derived from. That version
+ * is 0 while the log has no list.
+ *
+ * Results are as for replica_change. With REPLICATOR_E_MEMBERSHIP, `why` has the reason. REPLICATOR_E_NOT_READY means that the members
+ * are being asked which keys they use, and the caller should retry soon. */
 int replica_change_keys(struct replica *replica, const struct keyring *next, uint64_t now_us, uint64_t wall_ms,
 			char why[KEY_WHY_SIZE]) __attribute__((warn_unused_result));
 
@@ -76,7 +78,7 @@ struct member_keys {
 	char *config_path; /* NULL: the program has given the keys as texts */
 	uint64_t id;
 	struct config config; /* the configuration at the start; ports never change later */
-	uint64_t generation;  /* the generation of the replica's list that the guard uses; 0: authorized_keys */
+	uint64_t generation;  /* the replica_keys.generation that the guard was last given; 0: the guard uses authorized_keys */
 	struct replica_own_keys own;
 	struct key_guard *guard; /* NULL: no port uses keys */
 	struct transport_keys zmq;
@@ -106,7 +108,8 @@ int member_keys_reload(struct member_keys *keys, struct keyring **ret_file, char
  * memory is short, the next call retries. */
 bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_force);
 
-/* Wrappers of the replica_*keys* functions, for raftd. Other programs cannot change a list in the log, so they keep authorized_keys. */
+/* Wrappers of the replica_*keys* functions, for raftd. Other programs cannot edit a key list in the log, so they keep using
+ * authorized_keys. */
 struct replicator;
 void replicator_keep_keys_in_log(struct replicator *replicator);
 const struct replica_keys *replicator_get_keys(const struct replicator *replicator);

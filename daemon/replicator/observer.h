@@ -1,8 +1,9 @@
 /*
- * Measurements for operators, taken from the messages that enter and leave the consensus core. No decision rests on them.
+ * Measurements for operators, taken from the messages that enter and leave the consensus core. No decision depends on them.
  *
- * Beats show a leader's heartbeats: which members answered, and how fast. replicator_get_beats in replicator.h defines a beat.
- * A late vote shows why no candidate wins: the members are too far apart for their election timeouts.
+ * A "beat" records one round of a leader's heartbeats: which members answered, and how fast (see replicator_get_beats in replicator.h).
+ *
+ * A "late vote" is one that arrived after the election timeout. It shows that no candidate wins because the members are too far apart.
  */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_OBSERVER_H
 #define RAFT_KV_DAEMON_REPLICATOR_OBSERVER_H
@@ -22,7 +23,7 @@ struct observer {
 
 	uint64_t campaign_term;
 	uint64_t votes_asked_us;
-	uint64_t late_vote_us; /* the duration of a vote that outlasted its election; 0 while there is a leader */
+	uint64_t late_vote_us; /* round trip of a vote that arrived after the election timeout; 0 while there is a leader */
 };
 
 /* Call this after each step that the core has accepted. */

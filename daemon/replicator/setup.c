@@ -38,8 +38,8 @@ void setup_founders(const struct config *config, struct raft_config *ret)
 	}
 }
 
-/* One batch fits into one frame and one flush. A follower's window fills a link of 10 Gbit/s with a round trip of 5 ms. The limit for
- * uncommitted entries bounds a leader's memory when the quorum is slow. */
+/* A batch is small enough for one frame and one disk flush. The window of bytes in flight to a follower is large enough for 10 Gbit/s at
+ * a round trip of 5 ms. The limit for uncommitted entries bounds a leader's memory when the quorum is slow. */
 #define BATCH_BYTES_MAX (512u * 1024u)
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)

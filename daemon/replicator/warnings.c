@@ -10,17 +10,20 @@
 #include <string.h>
 
 #define LOOK_US 250000u
-#define SILENT_US 1000000u  /* a busy follower answers within this time and an election timeout */
-#define LASTING_US 5000000u /* a follower is reported after this time, which outlasts a restart or a burst of writes */
-#define ANNOUNCED_US 2000000u /* consecutive announcements are at most this time and an election timeout apart */
-#define TOGETHER_US 500000u   /* announcements that are closer together have waited in a queue */
+#define SILENT_US 1000000u  /* even a busy follower answers within this time plus an election timeout */
+/* a silent or lagging follower is logged after this time, which is longer than a restart or a burst of writes */
+#define LASTING_US 5000000u
+/* two endpoint announcements count as consecutive if they are at most this time plus an election timeout apart */
+#define ANNOUNCED_US 2000000u
+#define TOGETHER_US 500000u   /* announcements within this time count as one, because they must have waited in a queue */
 #define ROUND_MS 50u	      /* suggested timeouts are multiples of 50 ms */
 #define TRIP_US_MIN 10000u    /* suggested timeouts assume at least this round trip */
 #define CONNECTIONS_MAX 4u    /* incoming connections remembered for each peer */
 #define OVERLAP_US 5000000u   /* queued frames from a closed connection are processed within this time */
 #define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
 #define DUPLICATE_LOG_US 1000000u
-/* A configuration is compared with the file after this time, because joining members replay old ones. */
+/* A configuration is compared with the file only after it has been in force this long, because a joining member passes through old
+ * configurations. */
 #define DIFFERENCE_US 5000000u
 
 struct follower {
@@ -211,7 +214,7 @@ static void look_at_followers(struct replica *replica)
 		const struct raft_progress *progress = &status.peers[k];
 		struct follower *follower = find_follower(replica, progress->id);
 		if (follower == NULL)
-			follower = find_follower(replica, 0); /* there are as many slots as a status has peers */
+			follower = find_follower(replica, 0); /* a free slot exists, because there is one for every possible peer */
 		follower->id = progress->id;
 		report_follower(replica, &status, progress, follower);
 		report_distance(replica, progress, follower);

@@ -1,4 +1,4 @@
-/* See curve.h. libzmq makes pairs in a text form of its own, Z85. */
+/* See curve.h. libzmq returns key pairs in its own text encoding, Z85. */
 #include "daemon/transport/curve.h"
 
 #include "daemon/base/assert.h"
@@ -76,7 +76,7 @@ int curve_load(const char *config_path, const struct keyring *ring, const char *
 	for (unsigned k = 0; r == 0 && k < keys.n_cluster_keys; k++)
 		fits = fits || key_equal(&cluster_public, &keys.cluster_keys[k]);
 	if (r == 0 && !fits) {
-		/* Others expect a cluster key from authorized_keys, so none of them could connect. */
+		/* Refuse to start, because clients and members expect a cluster key from authorized_keys and could not connect. */
 		(void)snprintf(
 			ret_why, KEY_WHY_SIZE,
 			"the private key cluster.key belongs to no line 'cluster' of authorized_keys, beside %.1000s; "

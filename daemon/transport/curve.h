@@ -11,8 +11,8 @@ int curve_new(struct key *ret_private, struct key *ret_public) __attribute__((wa
 /* Computes the public key of a private key. 0 or -ENOTSUP. */
 int curve_public(const struct key *private_key, struct key *ret_public) __attribute__((warn_unused_result));
 
-/* Takes the cluster's public keys from ring, and reads the private key of this process from the file own_name, such as "bridge.key". If the
- * process serves, it also reads the cluster's private key. 0 or negative errno; ret_why then says what is missing and what to do. */
+/* Takes the cluster's public keys from `ring`, and reads this process's private key from the file own_name, such as "bridge.key". If
+ * `serves` is set, also reads the cluster's private key. Returns 0, or a negative errno and advice for the operator in ret_why. */
 int curve_load(const char *config_path, const struct keyring *ring, const char *own_name, bool serves,
 	       struct transport_keys *ret, char ret_why[KEY_WHY_SIZE]) __attribute__((warn_unused_result));
 

@@ -188,7 +188,7 @@ static int check_path_free(const char *path)
 	return r == -ECONNREFUSED || r == -ENOENT ? 0 : r;
 }
 
-/* Binds a socket to the address and closes it again. A port that was only bound is free at once. */
+/* Tests whether the address can be bound. The test socket never listens or connects, so the port is free again as soon as it is closed. */
 static int try_address(const struct addrinfo *found)
 {
 	static const int on = 1;

@@ -1,10 +1,10 @@
 /*
- * Endpoints as text, tcp://host:port or ipc:///path: whether one is well formed, and which addresses its host has.
+ * Checks and resolves endpoints of the form tcp://host:port or ipc:///path.
  *
- * libzmq gets only addresses, because its versions treat names differently. 4.3.4 cannot bind a name, and 4.3.5 binds only its first
- * address. Both look names up in the thread that moves all frames.
+ * Host names are resolved here, because libzmq's versions treat them differently: 4.3.4 cannot bind a name, and 4.3.5 binds only its
+ * first address. Both also look names up in their I/O thread, which stalls all frames.
  *
- * What this must not know: ZeroMQ's sockets, who is behind an endpoint.
+ * This file must not know about ZeroMQ's sockets, or which program is behind an endpoint.
  */
 #ifndef RAFT_KV_DAEMON_TRANSPORT_ENDPOINT_H
 #define RAFT_KV_DAEMON_TRANSPORT_ENDPOINT_H
@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define ENDPOINT_TEXT_SIZE 320u /* an endpoint with an address or a name, and its final zero */
+#define ENDPOINT_TEXT_SIZE 320u /* buffer size for an endpoint, including the terminating NUL */
 #define ENDPOINT_ADDRESSES_MAX 16u
 
 struct endpoint_addresses {
@@ -32,13 +32,15 @@ bool endpoint_host_is_loopback(const char *host);
 /* True if the host of a tcp endpoint is a name, whose addresses may change. */
 bool endpoint_has_name(const char *endpoint);
 
-/* All addresses of the endpoint's host, the best first. Blocks as long as the resolver does. 0 or negative errno: -ENODEV the
- * name is unknown, -EAGAIN there is no answer now. */
+/* Finds all addresses of the endpoint's host, the best first. Blocks as long as the resolver does. Returns 0 or a negative errno:
+ * -ENODEV if the name is unknown, -EAGAIN if the resolver has no answer now. */
 int endpoint_resolve(const char *endpoint, struct endpoint_addresses *ret);
 
-/* The addresses of the endpoint's host on which this machine can listen. A link-local address is used
- * only if there is no other. An ipc endpoint and the name of an interface are returned as they are. -EADDRNOTAVAIL: no
- * address is this machine's; -EADDRINUSE: the port, or the path, is served by another process; -EEXIST: the path is no socket. */
+/* Finds the addresses of the endpoint's host on which this machine can listen. A link-local address is used only if there is no other.
+ * An ipc endpoint or an interface name is returned unchanged.
+ *
+ * Returns -EADDRNOTAVAIL if no address belongs to this machine, -EADDRINUSE if another process listens at the port or path, and -EEXIST
+ * if the path is not a socket. */
 int endpoint_resolve_local(const char *endpoint, struct endpoint_addresses *ret);
 
 /* True if other machines can reach none of the addresses. */

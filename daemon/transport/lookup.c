@@ -14,14 +14,14 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A round tries one address. Then the name is looked up again, and its next address is tried. Each round is twice as long as the last,
- * so that a slow connection succeeds, too. */
+/* Each address is tried for one "round". Then the name is looked up again, and its next address is tried. Each round is twice as long as
+ * the last, so that even a slow connection attempt can finish. */
 #define ROUND_MS_MIN 250u
 #define ROUND_MS_MAX 4000u
 #define REPORT_UNKNOWN_AFTER_MS 5000u
 
 struct lookup {
-	char name[ENDPOINT_TEXT_SIZE]; /* the endpoint with the name */
+	char name[ENDPOINT_TEXT_SIZE]; /* the endpoint as given, with its host name */
 	int fd;
 	pthread_mutex_t mutex; /* guards the fields below */
 	pthread_cond_t changed;
@@ -29,10 +29,10 @@ struct lookup {
 	bool connected;
 	uint64_t round_ms;	   /* how long the next round takes */
 	uint64_t due_ms;	   /* when the name is to be looked up */
-	uint64_t failing_since_ms; /* 0: the name has addresses */
+	uint64_t failing_since_ms; /* time since which lookups have failed; 0: the name has addresses */
 	bool unknown_told;
 	enum lookup_news news;
-	char address[ENDPOINT_TEXT_SIZE]; /* the endpoint with the address that is tried; "": none */
+	char address[ENDPOINT_TEXT_SIZE]; /* the endpoint with the IP address that is being tried; "": none */
 };
 
 static void tell(struct lookup *lookup, enum lookup_news news)
@@ -92,7 +92,7 @@ static void destroy(struct lookup *lookup)
 {
 	(void)pthread_cond_destroy(&lookup->changed); /* no thread waits for the condition any more */
 	(void)pthread_mutex_destroy(&lookup->mutex);
-	(void)close(lookup->fd); /* an eventfd loses nothing */
+	(void)close(lookup->fd); /* closing an eventfd cannot lose data */
 	free(lookup);
 }
 
@@ -171,7 +171,7 @@ enum lookup_news lookup_take(struct lookup *lookup, char ret_endpoint[ENDPOINT_T
 	(void)pthread_mutex_lock(&lookup->mutex);
 	enum lookup_news news = lookup->news;
 	ssize_t n = read(lookup->fd, &count, sizeof(count));
-	raft_assert(n == (ssize_t)sizeof(count) || errno == EAGAIN); /* EAGAIN: there is no news */
+	raft_assert(n == (ssize_t)sizeof(count) || errno == EAGAIN); /* EAGAIN: the thread has reported nothing new */
 	memcpy(ret_endpoint, lookup->address, sizeof(lookup->address));
 	lookup->news = LOOKUP_NONE;
 	(void)pthread_mutex_unlock(&lookup->mutex);
@@ -183,7 +183,7 @@ void lookup_set_connected(struct lookup *lookup, bool connected)
 	(void)pthread_mutex_lock(&lookup->mutex);
 	lookup->connected = connected;
 	lookup->news = LOOKUP_NONE;
-	lookup->address[0] = '\0'; /* the next address is news, even if it is the same */
+	lookup->address[0] = '\0'; /* so that the next address is reported even if it is unchanged */
 	lookup->failing_since_ms = 0;
 	lookup->round_ms = ROUND_MS_MIN;
 	lookup->due_ms = clock_ms(CLOCK_MONOTONIC) + ROUND_MS_MIN;

@@ -1,11 +1,11 @@
 /*
- * Looks up the addresses of a host name in a thread, for a socket that connects to the host. The host may have moved, so the lookup is
- * repeated while the socket has no connection.
+ * Looks up the addresses of a host name in a separate thread, for a socket that connects to the host. The host may have moved, so the
+ * lookup is repeated while the socket has no connection.
  *
- * A lookup can block for half a minute when the DNS server is gone. libzmq would do it in the thread that moves all frames, and the cluster
- * would stop.
+ * A lookup can block for half a minute when the DNS server is gone. libzmq would do it in its I/O thread, which would stall all frames
+ * and stop the cluster.
  *
- * What this must not know: ZeroMQ, who is behind the name.
+ * This file must not know about ZeroMQ, or which program is behind the name.
  */
 #ifndef RAFT_KV_DAEMON_TRANSPORT_LOOKUP_H
 #define RAFT_KV_DAEMON_TRANSPORT_LOOKUP_H
@@ -16,9 +16,9 @@
 
 struct lookup;
 
-/* endpoint: tcp, with a name. 0 or negative errno. */
+/* `endpoint` must be a tcp endpoint with a host name. Returns 0 or a negative errno. */
 int lookup_new(const char *endpoint, struct lookup **ret) __attribute__((warn_unused_result));
-/* Returns NULL at once. If a lookup is under way, the thread ends after it. */
+/* Frees the lookup without blocking, and returns NULL. If the resolver is still working, the thread ends when it has finished. */
 struct lookup *lookup_free(struct lookup *lookup);
 
 enum lookup_news {
@@ -28,7 +28,7 @@ enum lookup_news {
 };
 enum lookup_news lookup_take(struct lookup *lookup, char ret_endpoint[ENDPOINT_TEXT_SIZE]);
 
-/* The descriptor is readable while lookup_take has news. */
+/* Returns a descriptor that is readable while lookup_take has a result. */
 int lookup_fd(const struct lookup *lookup);
 
 /* Lookups pause while the socket is connected. */

@@ -25,30 +25,30 @@
 
 #define MONITOR_EVENTS (ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
 
-/* All strangers together may send the bytes of two of the largest frames. */
+/* Connections that have not completed a frame yet may together send as many bytes as two frames of the maximum size. */
 #define WHOLE_FRAMES_MAX 2u
-/* No handshake is larger. A stranger that has sent less is never closed for its bytes. */
+/* An upper bound for the size of a handshake. A connection that has sent less is never closed for sending too much. */
 #define HANDSHAKE_BYTES 2048u
 /* The interval at which bytes are counted while there are more than WHOLE_FRAMES_MAX strangers. */
 #define COUNT_MS 2
-/* libzmq has closed an older connection unless its handshake is complete. */
+/* A connection of this age has either completed its handshake or been closed by libzmq. */
 #define AGE_MAX_MS (ZMQ_HANDSHAKE_MS + 1000)
 #define DESCRIPTOR_SLOTS 8192u
 
 struct stranger {
-	int fd;		 /* libzmq may close it at any time, and any part of the process may then get its number */
-	uint64_t cookie; /* the kernel's number of the socket, which is never used again */
+	int fd;		 /* libzmq may close this descriptor at any time, and its number may then be reused */
+	uint64_t cookie; /* the kernel's unique id of the socket */
 	uint64_t since_ms;
 	bool exceeds_handshake;
 	bool to_close;
 	char address[KEY_ADDRESS_SIZE]; /* "": not known */
 };
 
-/* What is known of a descriptor. Descriptors with the same remainder share a slot. */
+/* State for one descriptor. Descriptors that are equal modulo DESCRIPTOR_SLOTS share a slot. */
 struct slot {
-	uint64_t connection;		    /* of the last frame; only the owner uses it */
-	atomic_uint_least64_t heard_cookie; /* of the socket that has sent a frame */
-	uint64_t last_end;		    /* n_ended after the last connection here; only the thread uses it */
+	uint64_t connection;		    /* the connection of the last frame; used only by the thread that owns the socket */
+	atomic_uint_least64_t heard_cookie; /* the cookie of the last socket here that has sent a frame */
+	uint64_t last_end;		    /* n_ended just after this slot's last connection ended; used only by the monitor thread */
 };
 
 struct hang_up {
@@ -60,15 +60,15 @@ struct strangers {
 	struct strangers_options options;
 	void *router, *monitor;
 	int monitor_fd;
-	int owner_fd, thread_fd; /* a socket pair: reports go to the owner, struct hang_up to the thread */
+	int owner_fd, thread_fd; /* a socket pair: the monitor thread sends reports, and receives struct hang_up */
 	pthread_t thread;
 	bool started;
 
 	struct slot slots[DESCRIPTOR_SLOTS];
 	atomic_uint_least64_t n_refused, n_ended;
 
-	/* The rest belongs to the thread. */
-	uint32_t failure; /* why the connection of the next ZMQ_EVENT_DISCONNECTED ends; 0: not known */
+	/* Only the monitor thread uses the remaining fields. */
+	uint32_t failure; /* the handshake error that explains the next ZMQ_EVENT_DISCONNECTED; 0: not known */
 	struct reports reports;
 	struct stranger *list; /* oldest first */
 	unsigned n, capacity;
@@ -95,7 +95,7 @@ static struct slot *slot_of(struct strangers *strangers, int fd)
 	return &strangers->slots[(unsigned)fd % DESCRIPTOR_SLOTS];
 }
 
-/* 0: the descriptor is no socket. */
+/* Returns the kernel's unique id of the socket, or 0 if the descriptor is not a socket. */
 static uint64_t cookie_of(int fd)
 {
 	uint64_t cookie = 0;
@@ -104,7 +104,7 @@ static uint64_t cookie_of(int fd)
 	return getsockopt(fd, SOL_SOCKET, SO_COOKIE, &cookie, &size) == 0 ? cookie : 0;
 }
 
-/* Connections that have sent a frame, or have outlived the time for a handshake, are strangers no longer. */
+/* Stops tracking connections that have sent a frame, or are older than the time limit for a handshake. */
 static void forget_known(struct strangers *strangers)
 {
 	uint64_t now = clock_ms(CLOCK_MONOTONIC);
@@ -129,7 +129,8 @@ static void report(struct strangers *strangers, const struct stranger *stranger,
 	reports_expire(&strangers->reports, now_us);
 	if (!reports_has(&strangers->reports, report.address) &&
 	    reports_add(&strangers->reports, report.address, now_us))
-		(void)send(strangers->thread_fd, &report, sizeof(report), MSG_NOSIGNAL); /* the few reports fit */
+		/* reports are rate-limited, so the socket's buffer has room */
+		(void)send(strangers->thread_fd, &report, sizeof(report), MSG_NOSIGNAL);
 }
 
 /* Events of the monitor ------------------------------------------------------------------------------------ */
@@ -196,8 +197,8 @@ static bool reserve(struct strangers *strangers)
 	return true;
 }
 
-/* libzmq reports the end of a connection before it closes the descriptor. So when no event is left, each cookie in the list is of a
- * connection of this socket. False: memory is short, and events may be left. */
+/* Handles all waiting monitor events. Afterwards every cookie in the list belongs to a connection of the listening socket, because
+ * libzmq reports a disconnect before it closes the descriptor. Returns false if memory is short, and events may then be left. */
 static bool take_events(struct strangers *strangers)
 {
 	uint32_t value = 0;
@@ -229,13 +230,14 @@ static void hang_up(int fd)
 		(void)shutdown(fd, SHUT_RDWR);
 }
 
-/* Works on a copy of the descriptor, which stays the same socket after its cookie was compared. */
+/* Closes the connection if the descriptor still refers to the socket with this cookie. A duplicate of the descriptor is used, because
+ * libzmq may close the original at any time. */
 static void close_connection(int original, uint64_t cookie)
 {
 	if (cookie == 0 || cookie_of(original) != cookie)
-		return; /* the descriptor may be a file by now, whose locks end when a copy is closed */
+		return; /* the descriptor may be a file by now, and closing a duplicate would release the file's locks */
 	int copy = fcntl(original, F_DUPFD_CLOEXEC, 0);
-	int fd = copy >= 0 ? copy : original; /* there may be no free descriptor */
+	int fd = copy >= 0 ? copy : original; /* use the original if no descriptor is free for a duplicate */
 
 	if (cookie_of(fd) == cookie)
 		hang_up(fd);
@@ -256,7 +258,8 @@ static void close_marked(struct strangers *strangers)
 	strangers->n = n;
 }
 
-/* Does what the owner has asked for. False: the owner has shut its socket down, to stop the thread. */
+/* Handles one request to close a connection. Returns false if the other end of the socket pair was shut down, which tells this thread to
+ * stop. */
 static bool serve_owner(struct strangers *strangers)
 {
 	struct hang_up asked;
@@ -265,7 +268,8 @@ static bool serve_owner(struct strangers *strangers)
 	if (n != (ssize_t)sizeof(asked))
 		return n != 0;
 	int fd = (int)asked.fd;
-	uint64_t cookie = cookie_of(fd); /* before the events are taken, which then tell whose cookie it is */
+	/* Read the cookie first. The events taken afterwards then show whether the descriptor had been reused. */
+	uint64_t cookie = cookie_of(fd);
 	if (take_events(strangers) && slot_of(strangers, fd)->last_end <= asked.n_drained)
 		close_connection(fd, cookie);
 	return true;
@@ -288,7 +292,7 @@ static void limit_number(struct strangers *strangers)
 	}
 }
 
-/* Returns 0 for a Unix socket, because the mode of its file keeps strangers out. */
+/* Returns 0 for a Unix socket. It needs no limit, because its file permissions control who can connect. */
 static uint64_t bytes_received(int fd)
 {
 	struct tcp_info info = {0};
@@ -297,7 +301,8 @@ static uint64_t bytes_received(int fd)
 	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_bytes_received : 0;
 }
 
-/* Marks all strangers that exceed a handshake, not only the largest. libzmq would go on reading the others, and accept slowly meanwhile. */
+/* If the strangers together have sent too much, marks for closing all that have sent more than a handshake. Closing only the largest
+ * would leave libzmq busy reading the others, and slow to accept connections. */
 static void limit_bytes(struct strangers *strangers)
 {
 	uint64_t sum = 0;
@@ -357,7 +362,7 @@ int strangers_start(struct zmq_context *context, void *router, const struct stra
 	strangers->router = router;
 	strangers->owner_fd = pair[0];
 	strangers->thread_fd = pair[1];
-	/* With a queue that is bounded, libzmq waits for the thread rather than accept ever more connections. */
+	/* The monitor's queue is bounded, so libzmq stops accepting connections when the monitor thread falls behind. */
 	if (r == 0)
 		r = zmq_open_monitor(context, router, MONITOR_EVENTS, 1, &strangers->monitor, &strangers->monitor_fd);
 	if (r == 0)
@@ -410,7 +415,7 @@ void strangers_hang_up(struct strangers *strangers, int fd, uint64_t n_drained)
 {
 	const struct hang_up asked = {fd, n_drained};
 
-	/* If the queue is full, the connection's next frame asks again. */
+	/* If the queue is full, the request is lost. It is repeated when the connection sends its next frame. */
 	(void)send(strangers->owner_fd, &asked, sizeof(asked), MSG_NOSIGNAL);
 }
 

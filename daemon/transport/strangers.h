@@ -1,8 +1,9 @@
 /*
- * Bounds what strangers can make a listening socket hold. A stranger is a connection from which no frame has come yet.
+ * Limits the memory and descriptors that strangers can use up at a listening socket. A stranger is a connection from which no frame has
+ * come yet.
  *
- * libzmq accepts every connection, and has one limit for the size of a message before and after the handshake. So a thread follows the
- * socket's monitor, asks the kernel how much each stranger has sent, and closes connections. README.md, "Strangers", has the rules.
+ * libzmq accepts every connection, and allows equally large messages before and after the handshake. So a thread follows the socket's
+ * monitor, asks the kernel how much each stranger has sent, and closes connections. README.md, "Strangers", has the rules.
  */
 #ifndef RAFT_KV_DAEMON_TRANSPORT_STRANGERS_H
 #define RAFT_KV_DAEMON_TRANSPORT_STRANGERS_H
@@ -12,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define STRANGERS_MAX 512u /* at one listening socket */
+#define STRANGERS_MAX 512u /* the most connections without a first frame at one listening socket */
 
 struct strangers;
 struct zmq_context;
@@ -20,7 +21,7 @@ struct zmq_context;
 enum stranger_end {
 	STRANGER_OTHER_MECHANISM, /* only one of the two ends uses keys */
 	STRANGER_OTHER_CLUSTER,	  /* the stranger expects another cluster key */
-	STRANGER_LARGE,		  /* the stranger has sent more than a handshake, and all together too much */
+	STRANGER_LARGE,		  /* it sent more than a handshake, while all strangers together exceeded the byte limit */
 	STRANGER_CROWD,		  /* there were too many strangers, and this was the oldest */
 };
 
@@ -31,28 +32,30 @@ struct stranger_report {
 };
 
 struct strangers_options {
-	uint64_t frame_size_max;  /* of the socket */
+	uint64_t frame_size_max;  /* the listening socket's limit for the size of a frame */
 	unsigned descriptors_max; /* connections with this descriptor or a higher one are refused; 0: no limit */
 };
 
-/* router: libzmq's socket, not bound yet. 0 or negative errno. */
+/* Starts the thread that watches `router`, a libzmq socket that is not bound yet. Returns 0 or a negative errno. */
 int strangers_start(struct zmq_context *context, void *router, const struct strangers_options *options,
 		    struct strangers **ret) __attribute__((warn_unused_result));
 /* Ends the thread. Call it before the socket is closed. NULL is fine. */
 void strangers_stop(struct strangers *strangers);
 
-/* A connection has sent a frame, and is no stranger any more. Its number is not 0. */
+/* Records that a connection has sent a frame, and so is no longer a stranger. `connection` must not be 0. */
 void strangers_note_frame(struct strangers *strangers, uint64_t connection, int fd);
 
 /* The number of accepted connections that have ended. */
 uint64_t strangers_count_ended(const struct strangers *strangers);
-/* Asks the thread to close the connection of a frame. A frame can outlive its connection, and its descriptor may belong to another socket
- * by now. So nothing is closed if a connection with this descriptor has ended whose frames may have been unread. n_drained is what
- * strangers_count_ended returned before the last receive that found no frame. */
+/* Asks the thread to close the connection on which a frame arrived. n_drained is what strangers_count_ended returned before the last
+ * receive that found no frame.
+ *
+ * Nothing is closed if a connection with this descriptor has ended since then. The frame may be from that connection, and the descriptor
+ * may now belong to another socket. */
 void strangers_hang_up(struct strangers *strangers, int fd, uint64_t n_drained);
 
 int strangers_report_fd(const struct strangers *strangers); /* readable while a report waits */
 bool strangers_take_report(struct strangers *strangers, struct stranger_report *ret);
-uint64_t strangers_count_refused(const struct strangers *strangers); /* connections beyond descriptors_max */
+uint64_t strangers_count_refused(const struct strangers *strangers); /* counts connections refused because of descriptors_max */
 
 #endif

@@ -24,7 +24,7 @@ enum request_frame {
 #define TEXT_MAX 64u
 
 struct frame {
-	size_t size; /* of the frame, of which at most TEXT_MAX bytes are kept */
+	size_t size; /* the frame's full size; `text` keeps at most TEXT_MAX bytes */
 	char text[TEXT_MAX + 1];
 };
 
@@ -39,7 +39,7 @@ const char *zap_plain_address(const char *address)
 	return strncmp(address, "::ffff:", 7) == 0 ? address + 7 : address;
 }
 
-/* Receives a request whole. False: the context has ended. */
+/* Receives all frames of one request. Returns false if the libzmq context has ended. */
 static bool receive(void *socket, struct frame frames[N_FRAMES])
 {
 	bool more = true;
@@ -52,7 +52,7 @@ static bool receive(void *socket, struct frame frames[N_FRAMES])
 		while ((size = zmq_msg_recv(&part, socket, 0)) < 0 && zmq_errno() == EINTR)
 			;
 		if (size < 0) {
-			raft_assert(zmq_errno() == ETERM); /* without answers nobody could connect any more */
+			raft_assert(zmq_errno() == ETERM); /* any other error is fatal, because nobody can connect without this thread */
 			return false;
 		}
 		if (k < N_FRAMES) {

@@ -9,15 +9,16 @@
 
 #include "daemon/keys/guard.h"
 
-/* Every ROUTER has this domain, also without keys, because a domain keeps peers of ZMTP 1 and 2 out. Such a peer makes libzmq 4.3.4 abort
- * if it connects while the ROUTER is being closed. */
+/* Every ROUTER gets this ZAP domain, even without keys, because libzmq then refuses peers that speak ZMTP 1 or 2. Such a peer makes
+ * libzmq 4.3.4 abort if it connects while the ROUTER is being closed. */
 #define ZAP_DOMAIN "raft-kv"
 
 struct zap;
 
-/* Answers for all sockets of a libzmq context, as the guard decides. Call it before any socket is bound. 0 or negative errno. */
+/* Starts the thread that admits or refuses connections, as `guard` decides, for all sockets of a libzmq context. Call it before any
+ * socket is bound. Returns 0 or a negative errno. */
 int zap_start(void *zmq_context, struct key_guard *guard, struct zap **ret) __attribute__((warn_unused_result));
-/* Waits for the thread, which ends with the context. Call it after zmq_ctx_term. Returns NULL; NULL is fine. */
+/* Waits for the thread, which ends with the context. Call it after zmq_ctx_term. Accepts and returns NULL. */
 struct zap *zap_join(struct zap *zap);
 
 /* Removes the "::ffff:" with which an IPv6 socket reports IPv4 addresses. */

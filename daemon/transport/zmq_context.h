@@ -28,25 +28,27 @@ int zmq_set_int(void *handle, int name, int value);
 /* Applies all of a socket's settings except its keys. */
 int zmq_set_options(void *handle, const struct zmq_socket_options *options);
 
-/* Endpoints that a ROUTER binds next use keys. -ENOKEY: the context has no keys for a ROUTER. */
+/* Makes a ROUTER use keys on the endpoints that it binds from now on. Returns -ENOKEY if the context has no keys for a ROUTER. */
 int zmq_set_server_keys(void *handle, const struct zmq_context *context);
-/* A DEALER uses keys when it connects next. *cluster_key is an index into the cluster's keys, and wraps around.
- * -ENOKEY: the context has no keys for a DEALER. */
+/* Makes a DEALER use keys for its next connection. *cluster_key is an index into the cluster's keys, and wraps around. Returns -ENOKEY
+ * if the context has no keys for a DEALER. */
 int zmq_set_client_keys(void *handle, const struct zmq_context *context, unsigned *cluster_key);
 
-/* Receives one part of a message. 1: the caller must close *part; 0: no message waits; or negative errno. */
+/* Receives one part of a message. Returns 1 if *part was filled, and the caller must then close it. Returns 0 if no message waits, or a
+ * negative errno. */
 int zmq_receive_part(void *handle, zmq_msg_t *part);
 /* Drops the remaining parts of a message. This never waits, because libzmq delivers only whole messages. */
 void zmq_drain_parts(void *handle);
 
-/* Opens the reading end of a monitor for these events of a socket, before the socket binds or connects. libzmq's I/O thread blocks while
- * 1,000 + queue_events events are unread; with 0 it never blocks. The caller closes *ret_monitor if it is not NULL, also after a failure. */
+/* Opens a monitor that receives the given events of a socket. Call it before the socket binds or connects. libzmq's I/O thread blocks
+ * while 1,000 + queue_events events are unread, but never if queue_events is 0. The caller closes *ret_monitor if it is not NULL, also
+ * after a failure. */
 int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor,
 		     int *ret_fd);
 /* Returns the monitor's next ZMQ_EVENT_*, or 0. */
 unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value);
 
-/* zmq_socket_send without a copy. The message is closed afterwards. */
+/* Like zmq_socket_send, but does not copy the data. Closes the message. */
 int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity *to, zmq_msg_t *message);
 
 #endif

@@ -2,8 +2,9 @@
  * The time in log entries: milliseconds since 1970, from one clock for the whole cluster. ../README.md, "The time of entries", has the
  * rules.
  *
- * A leader advances the last time that it heard with its monotonic clock. Appends carry the leader's time, so any member can continue
- * from it. Wall clocks only start and correct this time, and only a majority of them can.
+ * A new leader starts from the last cluster time that it heard, and advances it by its monotonic clock. Appends carry the leader's time,
+ * so any member can continue from it. The members' wall clocks serve only to initialise and correct the cluster time, and a majority of
+ * them is needed for that.
  *
  * This file does not know who reads the time.
  */
@@ -12,7 +13,7 @@
 #include <stdlib.h>
 
 #define SLEW_DIVISOR 1000u
-#define STEP_BACK_MS 2000u /* a command that is 2 s older than the local time may come from a backward step */
+#define STEP_BACK_MS 2000u /* if a command's time lags this member's by more than this, the cluster time may have been set back */
 
 #define POLL_US 2000000u
 #define URGENT_POLL_US 100000u /* the poll interval while the time is unknown or newly provisional */
@@ -95,9 +96,9 @@ void replica_clock_truncate(struct replica *replica, uint64_t from)
 {
 	struct replica_clock *clock = replica->clock;
 
-	clock->last_ms = 0; /* the new entries set it */
+	clock->last_ms = 0; /* the entries that replace the truncated ones set last_ms again */
 	if (clock->has_led)
-		forget(clock); /* a former leader's time may come from a step that is being truncated */
+		forget(clock); /* this member has led, so its time may include a time change whose entry is now truncated */
 	if (clock->set_index == 0 || from > clock->set_index)
 		return;
 	clock->shared = false;
@@ -137,16 +138,16 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 
 /* Counting wall clocks -------------------------------------------------------------------------------- */
 
-/* The members' clock readings give a range. It begins at the latest time that a majority has reached, and ends at the earliest time that
- * a majority has not passed. A minority of wrong clocks can widen the range, but the true time stays within it. A median is unsafe,
- * because two wrong clocks of five can be two of the three readings. */
+/* The result of reading the members' wall clocks is a range of times. It begins at the latest time that a majority of clocks has
+ * reached, and ends at the earliest time that a majority has not passed. A minority of wrong clocks can widen the range, but the true
+ * time stays within it. A median would be unsafe: if three of five members answer, two of the three readings may be wrong. */
 
 struct tally {
 	bool has_majority;
 	bool is_clear;	  /* more readings would hardly change the range */
 	bool counts_file; /* the cluster has fewer voters than the configuration file has members */
-	unsigned n_old;	  /* members that are too old to answer a clock poll */
-	bool needs_old;	  /* a majority is impossible without the members that are too old */
+	unsigned n_old;	  /* the number of members whose program is too old to answer a clock poll */
+	bool needs_old;	  /* a majority of clocks cannot be reached without members that run an old program */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
@@ -189,8 +190,9 @@ static bool read_member(const struct replica *replica, uint64_t id, struct tally
 	return true;
 }
 
-/* After a founding, restore or recovery there is only one voter, whose clock must not decide alone. So while the file has more members
- * than there are voters, all clocks count, and a majority of the file's members is needed. */
+/* Normally only the voters' clocks count. But after a founding, restore or recovery there is only one voter, whose clock must not decide
+ * alone. So while the configuration file has more members than there are voters, all members' clocks count, and a majority of the file's
+ * members must answer. */
 static struct tally count_clocks(const struct replica *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
@@ -292,14 +294,15 @@ void replica_on_clock_answer(struct replica *replica, const struct wire_message 
 
 	if (peer == NULL || asked_us > replica->poll->asked_us || asked_us <= peer->reading.asked_us)
 		return;
-	/* Ignore the cluster time of a member whose log ends differently, because a time step may lie between the two logs. */
+	/* Ignore the member's cluster time if its last entry has another time than ours. One of the two logs may then lack an entry that
+	 * set the cluster time forward or back. */
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock->last_ms ? wire->clock_answer.time_ms : 0;
 	peer->reading = (struct replica_reading){.asked_us = asked_us,
 						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
 						 .time = {time_ms, replica->now_us}};
 	replica->poll->has_news = true;
 	if (!replica->clock->shared)
-		replica->level_look_us = replica->now_us; /* raising the level may wait for this answer */
+		replica->level_look_us = replica->now_us; /* a rise of the feature level may have been waiting for this answer */
 }
 
 bool replica_poll_allows_level(struct replica *replica, unsigned level)
@@ -307,7 +310,8 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
 	struct tally tally = count_clocks(replica);
-	/* All members are running, because their levels are known. If they are no majority of the file, waiting would not help. */
+	/* Do not wait for more clocks if the cluster has at most half as many members as the configuration file. All its members are
+	 * already running, so a majority of the file will never answer. */
 	if (is_decided(replica, &tally) ||
 	    replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
 		return true;
@@ -342,7 +346,8 @@ static void begin_term(struct replica *replica, uint64_t index)
 	struct replica_clock *clock = replica->clock;
 
 	clock->has_led = true;
-	clock->tell_index = has_steps(replica) ? index : 0; /* earlier entries may be uncommitted time steps */
+	/* Appends carry no time until this entry commits, because earlier uncommitted entries may have changed the time. */
+	clock->tell_index = has_steps(replica) ? index : 0;
 	if (clock->state != REPLICA_TIME_UNKNOWN)
 		set(replica, replica_clock_now_ms(replica));
 	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
@@ -356,7 +361,8 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 		begin_term(replica, index);
 	if (!raises(replica->clock, entry))
 		return replica_clock_now_ms(replica);
-	/* The new time may be earlier than the old time, because no key has a deadline yet. */
+	/* This entry starts the cluster's shared clock. The time may jump back here, which is harmless because no key has a deadline
+	 * yet. */
 	replica->clock->state = REPLICA_TIME_KNOWN;
 	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
 	struct tally tally = count_clocks(replica);
@@ -380,12 +386,12 @@ void replica_clock_step(struct replica *replica, int64_t step_ms)
 {
 	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
 		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
-	replica->poll->due_us = replica->now_us; /* the next poll tells the followers about the step */
+	replica->poll->due_us = replica->now_us; /* poll at once, so that the followers learn of the time change */
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
 }
 
-/* Continues the cluster time that another member has kept. If there is none, all members were down, and only the wall clocks know for
- * how long. */
+/* Starts the leader's clock from the cluster time that another member reports. If no member knows that time, all members were down, and
+ * the wall clocks are used because only they have measured the downtime. */
 static void start_time(struct replica *replica, const struct tally *tally)
 {
 	const struct replica_clock *clock = replica->clock;
@@ -393,12 +399,13 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
 	uint64_t time_ms = tally->earliest_ms;
 
-	/* One member's time must not pass the wall clocks. Clocks that are earlier than the log were never set, and are no limit. */
+	/* A time that a single member reports is capped by the majority's wall clocks. The cap is skipped if those clocks are behind the
+	 * log's time, because they were then never set. */
 	if (waits && tally->known_ms != 0)
 		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
 											   : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
-		time_ms = own_ms; /* the clocks were set for the first time, so the decades have not really passed */
+		time_ms = own_ms; /* the wall clocks were just set for the first time, so ignore their jump of decades */
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
 	replica->poll->due_us = replica->now_us; /* the next poll tells the followers the new time */
 }
@@ -433,7 +440,8 @@ static void follow_majority(struct replica *replica, const struct tally *tally)
 	replica_clock_slew(replica, time_ms);
 }
 
-/* The leader polls once its first entry is committed. A majority's logs then match the leader's log, so their cluster times are usable. */
+/* The leader polls clocks only after its first entry is committed. A majority then has the same log as the leader, so the cluster times
+ * that those members report are usable. */
 static bool is_polling(const struct replica *replica)
 {
 	if (!replica_leads(replica) || !replica->clock->shared)

@@ -8,13 +8,14 @@
 
 /* Schedules the snapshots that replace damaged, already applied entries. Both fields are 0 without damage. */
 struct replica_damage {
-	uint64_t at;	/* a snapshot that covers this entry is due at once, because followers may need it */
+	uint64_t at;	/* a damaged entry; a snapshot that includes it is due at once, because followers may need the entry */
 	uint64_t until; /* a second snapshot is due when this entry is applied */
 };
 
 struct replica_writes {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	bool is_held;		/* a newer write is durable, but the disk has no room for the core's next write */
+	/* the core is not yet told of a newer durable write, because the disk lacks room for the write that would follow */
+	bool is_held;
 	bool is_stall_reported; /* the core knows that the disk does not answer */
 };
 
@@ -84,13 +85,13 @@ struct replica_submitted {
 	uint64_t run;
 	uint64_t timeout_us; /* 0: none */
 	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
-	uint64_t refusals;   /* the counter in the leader's newest refusal */
+	uint64_t refusals;   /* the leader's count of refusals to this member, as stated in its newest refusal */
 
 	struct pending_queue commands;
 	uint64_t first_command; /* the number of the oldest command */
 	uint64_t bytes;		/* the total size of the queued commands */
 	size_t n_exposed;	/* commands that were sent in this term and not refused, and so may be in the log */
-	size_t n_sent;		/* commands sent since the last retry began; more than n_exposed after a refusal */
+	size_t n_sent;		/* the number of commands sent since the last retry began, including refused ones */
 	uint64_t sent_bytes;
 	uint64_t commands_retry_us;
 	unsigned n_retries; /* retries since a command was last applied */
@@ -104,25 +105,26 @@ struct replica_submitted {
 	struct snapshot_runs applied_runs; /* the newest applied command of each run; a snapshot replaces this table */
 };
 
-/* A run is one start of one member. There is one more slot than members, so an evicted run has always ended. */
+/* A run is the lifetime of one member's process. The table has one more slot than there can be members, so only runs that have ended are
+ * evicted. */
 #define REPLICA_RUNS_MAX (RAFT_MEMBERS_MAX + 1u)
 
-/* The leader's state for one run, which is one start of a member that submits commands. */
+/* The leader's state for one run (one lifetime of a member's process) that submits commands. */
 struct replica_run {
 	uint64_t run, member;
 	uint64_t next;	     /* commands with lower numbers are not appended any more */
 	uint64_t last_index; /* the index of the run's newest command; 0: the slot is free */
-	uint64_t told_index; /* the member need not be told of commits up to here */
+	uint64_t told_index; /* the member needs no notice of commits up to this index */
 };
 
 struct replica_submitters {
 	uint64_t term; /* the term to which `runs` and `refusals` belong */
 	struct replica_run runs[REPLICA_RUNS_MAX];
 	uint64_t refusals[REPLICA_RUNS_MAX]; /* indexed by member id modulo the size; reset only with the term */
-	struct pending_queue askers; /* one element for each submitted read in replica_requests.reads, in order */
+	struct pending_queue askers; /* the requesting member of each submitted read in replica_requests.reads, in the same order */
 	bool some_wait;		     /* some member waits for a new commit index */
 	uint32_t n_readers;
-	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may lack the commit index of their read */
+	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may not know yet that the entry for which their read waits is committed */
 };
 
 static inline bool replica_has_submitted(const struct replica *replica)
@@ -158,16 +160,16 @@ int replica_tell_submitters(struct replica *replica) __attribute__((warn_unused_
 /* Client counts that the embedding program reports through replica_set_clients. */
 struct replica_reach {
 	unsigned n_served; /* clients that use this leader */
-	unsigned n_lost;   /* clients that ask this follower for the leader and cannot reach the leader */
+	unsigned n_lost;   /* clients that cannot reach the leader and keep asking this follower for it */
 	uint64_t counted_us;
-	uint64_t look_us; /* when the leader next compares its clients with the followers' lost clients */
+	uint64_t look_us; /* time of the leader's next check whether a follower could serve more clients */
 };
 
 struct replica_room {
 	uint64_t tick_held_us; /* ticks are delayed until then, because the disk has no room for their writes */
-	bool full;	       /* the journal last reported the disk as full */
+	bool full;	       /* the last journal line about disk space said that the disk is full */
 	bool refused_entries;  /* the full disk has refused entries; smaller entries may still fit */
-	uint64_t tried;	       /* the voter that leadership was offered to last */
+	uint64_t tried;	       /* the last voter to which leadership was offered */
 	uint64_t again_us;     /* no further voter is tried before then */
 
 	/* Tracks a proposal that was refused because of the disk's backlog, until the disk makes progress. */
@@ -194,7 +196,7 @@ struct replica_divergence {
 	struct replica_checkpoint ring[REPLICA_CHECKPOINTS]; /* indexed by checkpoint number, modulo the size */
 	uint64_t newest;
 
-	/* The leader's question about an entry that is not applied yet. */
+	/* The leader has asked for the state hash after this entry, which is not applied here yet. */
 	uint64_t wanted; /* 0: none */
 	uint64_t wanted_by, wanted_term;
 
@@ -202,7 +204,7 @@ struct replica_divergence {
 	bool open;
 	uint64_t asked, asked_hash, asked_us, asked_term;
 	uint64_t again_us;
-	uint64_t reported; /* the entry whose differences were reported */
+	uint64_t reported; /* the last entry for which differing state hashes were logged */
 };
 
 void replica_note_checkpoint(struct replica *replica); /* call this after each applied entry */
@@ -221,14 +223,14 @@ void replica_on_hashes(struct replica *replica, const struct wire_message *wire)
 
 enum replica_time_state {
 	REPLICA_TIME_UNKNOWN,	  /* the time of the last entry is used, and a leader refuses commands */
-	REPLICA_TIME_PROVISIONAL, /* the time advances from the last entry until a majority's clocks are heard */
+	REPLICA_TIME_PROVISIONAL, /* the time advances from the last entry's time until a majority has answered the clock poll */
 	REPLICA_TIME_KNOWN,
 };
 
 struct replica_clock {
 	uint64_t last_ms;   /* the time of the newest log entry */
 	bool shared;	    /* the feature level is at least RAFT_LEVEL_CLOCK */
-	uint64_t set_index; /* the entry that enabled the shared clock, in case it is truncated; 0: none */
+	uint64_t set_index; /* index of the entry that enabled the shared clock, kept to detect its truncation; 0: none */
 
 	enum replica_time_state state;
 	struct replica_running_time time;
@@ -281,11 +283,11 @@ void replica_tend_poll(struct replica *replica);
 uint64_t replica_poll_deadline_us(const struct replica *replica);
 void replica_on_clock_question(struct replica *replica, const struct wire_message *wire);
 void replica_on_clock_answer(struct replica *replica, const struct wire_message *wire);
-/* Stores the time within the majority's range that is nearest to the cluster's time. Returns false if too few clocks were heard
- * recently. */
+/* The wall clocks of a majority give a range of times. Stores the time in that range that is nearest to the cluster's time. Returns
+ * false if too few members have reported their clocks recently. */
 bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_ms);
-/* True if this member may write a configuration of `level` now. Starting the cluster's clock needs the majority's time. After false a
- * poll is under way, and the caller retries. */
+/* True if this member may write a configuration of `level` now. A level that starts the cluster's clock must wait until a majority has
+ * reported its wall clocks. If the result is false, those clocks are being polled and the caller retries. */
 bool replica_poll_allows_level(struct replica *replica, unsigned level);
 
 #endif

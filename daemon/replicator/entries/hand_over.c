@@ -1,9 +1,9 @@
 /*
  * Handles a full disk, and automatic leadership transfers. ../README.md, "A full disk", has the rules.
  *
- * The core does not get an event whose write has no room. A message then counts as lost, and ticks and disk confirmations are delayed.
- * So the member goes silent instead of stopping. A leader hands over as soon as it refuses any entry, although smaller entries may still
- * fit.
+ * An event is withheld from the core if the disk has no room for the write that it would cause. Such a message is dropped, and such a
+ * tick or write completion is delayed. So a member with a full disk goes silent instead of stopping. A leader hands over leadership as
+ * soon as it refuses any entry, although smaller entries may still fit.
  */
 #include "daemon/replicator/entries/entries.h"
 
@@ -12,17 +12,17 @@
 #define HELD_TICK_US 500000u		  /* retry delay for a tick whose write has no room */
 #define HAND_OVER_PAUSE_US 5000000u	  /* the pause after leadership was offered to all voters */
 
-#define COUNT_KEPT_US 3000000u	 /* a count of lost clients expires after this time */
+#define COUNT_KEPT_US 3000000u	 /* a count of clients that cannot reach the leader expires after this time */
 #define SERVED_KEPT_US 12000000u /* a count of served clients expires after this time; clients send every few seconds */
 #define LOOK_US 500000u
-#define AGAIN_US 30000000u /* the shortest interval between transfers for unreachable clients */
+#define AGAIN_US 30000000u /* the shortest interval between leadership transfers made because clients cannot reach the leader */
 
 static bool disk_is_full(const struct replica *replica)
 {
 	return !storage_takes(replica->storage, 0, MORE_THAN_ANY, false);
 }
 
-/* Returns false if the disk refuses all client entries, or the large entries. */
+/* Returns false if the disk is too full for client entries, even if only large entries were refused. */
 static bool takes_entries(const struct replica *replica)
 {
 	return storage_has_room(replica->storage) && !replica->room->refused_entries;
@@ -109,8 +109,8 @@ void replica_note_refusal(struct replica *replica)
 	room->written_bytes = written_bytes(replica);
 }
 
-/* True if the disk has written nothing for an election timeout since a proposal was refused. One record counts as progress, because one
- * write of the core may take many records. */
+/* True if the disk has written nothing for an election timeout since a proposal was refused. Any written log record counts as progress,
+ * because a large write consists of many records and may take long to complete. */
 static bool queue_waits_in_vain(struct replica *replica)
 {
 	struct replica_room *room = replica->room;
@@ -143,9 +143,9 @@ int replica_tend_room(struct replica *replica, bool log_waits_in_vain)
 
 /* Clients that cannot reach the leader ---------------------------------------------------------------- */
 
-/* The embedding program counts clients that keep asking this follower for the leader, although it has told them. Followers report that
- * count in their acknowledgements. If no follower would serve more clients, the leader stays, and the clients log the unreachable
- * endpoint. */
+/* A client that keeps asking a follower who leads, although it got an answer, evidently cannot reach the leader. The embedding program
+ * counts such clients, and followers report the count in their acknowledgements. The leader hands over only to a follower whose count
+ * exceeds the leader's own number of clients. Otherwise the clients just log the unreachable endpoint. */
 
 void replica_set_clients(struct replica *replica, unsigned n_served, unsigned n_lost, uint64_t now_us)
 {

@@ -1,8 +1,8 @@
 /*
- * Requests of the embedding program, and their answers. A proposal, a read or a leadership transfer becomes one step of the core.
+ * Requests of the embedding program, and their answers.
  *
- * Every proposal has a ticket, and ends in exactly one call of `apply` or `dropped`. After `dropped` the entry may still be applied,
- * without a ticket.
+ * A proposal, a read or a leadership transfer becomes one step of the core. Every proposal has a ticket, and ends in exactly one call of
+ * `apply` or `dropped`. After `dropped` the entry may still be applied, but `apply` then gets no ticket.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/untagged.h"
@@ -27,7 +27,7 @@ static int result_from_core(int r)
 		return REPLICATOR_E_NOT_READY;
 	case RAFT_E_UNKNOWN_MEMBER:
 		return REPLICATOR_E_TARGET;
-	default: /* a negative errno; requests cause no other results of the core */
+	default: /* a negative errno, because the core gives no other results for requests */
 		return r;
 	}
 }
@@ -47,7 +47,7 @@ void replica_requests_fini(struct replica *replica)
 
 int replica_admit(const struct replica *replica)
 {
-	/* Check the role first, because clients stay with a member that answers "disk full" or "busy". */
+	/* Check the role first, because a client that is answered "disk full" or "busy" would not look for the leader. */
 	if (!replica_leads(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica_is_former(replica))
@@ -132,7 +132,7 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
-	/* Set this before proposing: the append with the entry must not carry the time from before the step. */
+	/* Set tell_index before proposing, because the append that sends this entry must not carry the old time. */
 	uint64_t tell_index = replica->clock->tell_index;
 	replica->clock->tell_index = replica->status.last_index + 1;
 	int r = propose_at(replica, command, 1, ticket, time_ms);

@@ -70,7 +70,7 @@ int replica_note_durable(struct replica *replica)
 	replica->writes->is_stall_reported = false;
 	replica->writes->is_held = !replica_has_room(replica, &event);
 	if (replica->writes->is_held)
-		return 0; /* the core is told when there is room */
+		return 0; /* the core learns of the durable write later, when the disk has room */
 	replica->writes->durable_seq = durable;
 	return replica_tell_core(replica, &event);
 }
@@ -96,9 +96,9 @@ int replica_watch_disk(struct replica *replica)
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
 
-/* A snapshot replaces damaged entries that are already applied (daemon/README.md, rule 4). The first snapshot is taken at once, because
- * the quorum may depend on a member that needs those entries. A second snapshot follows when the current log is fully applied, and
- * replaces any further damage. Damage in unapplied entries stops the member. */
+/* Damaged entries that are already applied are replaced by a snapshot (daemon/README.md, rule 4). That snapshot is taken at once,
+ * because a follower may need those entries before it can help form a quorum. Later entries may be damaged too, so a second snapshot
+ * follows when the current log is fully applied. Damage in unapplied entries stops the member. */
 
 static void stop_damaged(struct replica *replica, uint64_t index, int error)
 {
@@ -273,7 +273,7 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 	if (n_peers == 0)
 		return;
 	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < replica->status.base_index)
-		return; /* the snapshot before the log is damaged, and a new one is due */
+		return; /* the snapshot that precedes the log is damaged, so wait for its replacement */
 	for (size_t k = 0; k < n_peers; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
 		if (peer == NULL || replica->now_us < peer->snapshot_offered_us + replica->options.raft.heartbeat_us ||
@@ -281,7 +281,7 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 			continue;
 		peer->snapshot_offered_us = replica->now_us;
 		struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_OFFER, peer->id);
-		wire.term = replica_term(replica); /* a leader's term is durable */
+		wire.term = replica_term(replica); /* a leader's term may be sent, because it is always durable */
 		wire.snapshot_offer.index = newest.index;
 		wire.snapshot_offer.term = newest.term;
 		wire.snapshot_offer.size = newest.file_bytes;
@@ -409,7 +409,8 @@ void replica_follow_configs(struct replica *replica)
 		replica->level_look_us = replica->now_us;
 		storage_raise_level(replica->storage, replica->level);
 	}
-	/* A configuration that is not committed may be truncated, and the next leader may then choose another identity. */
+	/* Take the cluster identity only from a committed configuration. An uncommitted one may be truncated, and the next leader may
+	 * then choose another identity. */
 	const struct raft_config *committed = replica_committed_config(replica, &index);
 	replica->identity = committed != NULL ? committed->identity : 0;
 }
@@ -438,7 +439,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 		raft_assert(r == 0);
 	}
 	if (update.write.truncate_from != 0 || update.write.reset_index != 0)
-		replica->followed_config_index = UINT64_MAX; /* another configuration may be at the same index now */
+		replica->followed_config_index = UINT64_MAX; /* the rewritten log may have a different configuration at the same index */
 	replica->is_removed |= update.removed;
 	for (size_t k = 0; k < update.n_messages; k++)
 		replica_send(replica, &update.messages[k]);

@@ -1,9 +1,11 @@
 /*
  * Accepts commands and reads on any member, and forwards them to the leader. ../README.md, "Requests on any member", has the reasoning.
  *
- * The submitting member sends a command to the leader of one term, as often as needed. That leader appends it at most once, and answers
- * only to refuse. The member recognises the command by its tag in the log, or by the table of runs in a snapshot. A run is one start of
- * one member.
+ * The submitting member addresses a command to the leader of one term, and resends it as often as needed. That leader appends it at most
+ * once, and replies only if it refuses the command.
+ *
+ * Each command is tagged with a number and its "run", which identifies one lifetime of the member's process. The member learns of
+ * success when it finds the tag in the log, or in a snapshot's table of the newest command of each run.
  *
  * This file does not know what a command means.
  */
@@ -17,7 +19,7 @@
 #include <string.h>
 
 #define TIMEOUT_US 5000000u
-#define COMMAND_OVERHEAD 64u /* bytes that count for a command besides its tag and data */
+#define COMMAND_OVERHEAD 64u /* bytes added to each command's size when the queue limit is checked */
 #define WINDOW_BATCHES 4u    /* batches in flight to the leader; a retry sends all of them again */
 #define RETRY_DOUBLINGS 3u
 
@@ -122,7 +124,7 @@ int replica_submit(struct replica *replica, const struct replicator_command *com
 		bytes += RAFT_ENTRY_TAG_SIZE + commands[k].size + COMMAND_OVERHEAD;
 	}
 	if (!storage_has_room(replica->storage))
-		return REPLICATOR_E_DISK_FULL; /* this member could not store the entry, and so never apply it */
+		return REPLICATOR_E_DISK_FULL; /* this member could not store the entry, so it would never apply it */
 	if (n_before > 0 && bytes > replica->options.raft.uncommitted_bytes_max)
 		return REPLICATOR_E_BUSY;
 	for (uint32_t k = 0; k < n; k++) {
@@ -222,7 +224,8 @@ uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, 
 	return pop_command(submitted);
 }
 
-/* A leader appends a run's commands in order. So the snapshot contains exactly the pending commands up to the run's newest number. */
+/* The snapshot records the newest command number of this process. Exactly the pending commands up to that number are in the snapshot,
+ * because a leader appends a process's commands in order. */
 void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -236,7 +239,8 @@ void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 		drop_command(replica);
 }
 
-/* Handles the leader's refusal. All frames in flight carry a lower refusal count, so the leader will append none of them. */
+/* Handles the leader's refusal of commands. The leader will also refuse all frames that are still in flight, because they carry an
+ * outdated count of refusals. */
 void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -250,7 +254,8 @@ void replica_on_submit_refusal(struct replica *replica, const struct wire_messag
 		submitted->n_exposed = (size_t)n_appended;
 }
 
-/* An applied entry of a later term ends the old term: commands that were sent for that term and not seen can never be committed. */
+/* Marks all pending commands as unsent when an entry of a later term is applied. Resending is safe, because commands of the old term
+ * that are not applied by then can never be committed. */
 static void follow_state(struct replica *replica)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -303,7 +308,7 @@ void replica_answer_submitted(struct replica *replica)
 	}
 	if (timed_out)
 		explain_timeout(replica);
-	/* The send window may have room again, or this member may have reached the new leader's term. */
+	/* Unsent requests may be sendable now, because the send window has room again or an entry of the new leader's term was applied. */
 	if ((timed_out || replica->requests->n_applied_in_turn > 0) &&
 	    (submitted->n_sent < submitted->commands.count || submitted->n_asked < submitted->reads.count))
 		replica->work_left = true;
@@ -357,7 +362,8 @@ static uint64_t *refusals_of(struct replica *replica, uint64_t member)
 	return &replica->submitters->refusals[member % REPLICA_RUNS_MAX];
 }
 
-/* True if the frame was sent before its sender knew of the newest refusal. The leader's own commands are never in flight. */
+/* True if the frame was sent before its sender learned of the newest refusal. This never applies to the leader's own commands, because
+ * they do not cross the network. */
 static bool is_refused(struct replica *replica, const struct wire_message *wire)
 {
 	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
@@ -395,8 +401,8 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
-	/* The run may have been evicted. All its commands then precede this slot's newest entry, so a sender that has applied that entry
-	 * has seen them. */
+	/* An unknown sender may have been evicted from the table, and its commands may already be in the log. They would precede
+	 * slot->last_index, so wait until the sender has applied that entry and has seen them. */
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
@@ -476,7 +482,7 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 		return;
 	}
 	replica_send_wire(replica, &wire);
-	add_reader(replica, asker.member); /* the member may lack the commit index for its read */
+	add_reader(replica, asker.member); /* the member may not know yet that its read index is committed */
 }
 
 int replica_tell_submitters(struct replica *replica)
@@ -512,7 +518,8 @@ static uint64_t find_leader(const struct replica *replica)
 {
 	if (replica_term(replica) != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
-	/* A member that lacks committed entries may get a snapshot next, and would then never learn the indexes of its commands. */
+	/* Do not send while this member lacks committed entries. It may catch up by a snapshot, and would then never learn the indexes
+	 * of its commands. */
 	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)
 		return RAFT_NO_MEMBER;
 	return replica->status.leader;

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWERS_US 1000000u /* the members' reports of their keys stay valid for this time after the deadline */
+#define ANSWERS_US 1000000u /* answers to a poll of the members' keys stay valid for this long after they were due */
 /* The shortest interval at which a member is sent the list. A member without a leader sends a hello every second. */
 #define OFFER_US 900000u
 
@@ -26,8 +26,8 @@ static uint64_t version_of(const struct keyring *ring)
 
 /* Which list counts ------------------------------------------------------------------------------------ */
 
-/* The log's lists count only from the first list that has a key of this member. 'raftctl init --keys --force' replaces all keys of a
- * stopped cluster, so earlier lists would lock all members out. */
+/* Returns false for a key list that is older than the first list with one of this member's keys. Such a list would lock all members out
+ * after 'raftctl init --keys --force' has replaced all keys of a stopped cluster. */
 static bool counts(struct replica_keys *keys, const struct keyring *ring)
 {
 	bool fits = keyring_find(ring, &keys->own.member) != NULL || keyring_find(ring, &keys->own.cluster) != NULL;
@@ -36,7 +36,8 @@ static bool counts(struct replica_keys *keys, const struct keyring *ring)
 	return keys->fitting_version != 0 && version_of(ring) >= keys->fitting_version;
 }
 
-/* Decodes the configuration's key list. *ret stays NULL if there is no list that counts. Returns 0 or -ENOMEM. */
+/* Decodes the configuration's key list. *ret stays NULL if the list is missing, invalid, or older than this member's keys. Returns 0 or
+ * -ENOMEM. */
 static int read_list(struct replica_keys *keys, const struct raft_config *config, struct keyring **ret)
 {
 	if (config == NULL || config->keys_size == 0)
@@ -56,8 +57,8 @@ static const struct keyring *newer(const struct keyring *best, const struct keyr
 	return is_ours && version_of(other) > version_of(best) ? other : best;
 }
 
-/* A key is accepted from when it is in the log until its removal is committed. So members that disagree about a change still accept each
- * other. `pending` is the list of an uncommitted change, or NULL. Returns NULL without memory. */
+/* Returns the committed keys plus those of `pending`, which is an uncommitted list or NULL. A new key is thus accepted at once, and a
+ * removed key until its removal commits. So members that disagree about a change still accept each other. Returns NULL without memory. */
 static struct keyring *make_accepted(const struct keyring *list, const struct keyring *pending)
 {
 	struct keyring *accepted = keyring_copy(list);
@@ -86,7 +87,7 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
 	struct keyring *list = keyring_copy(best != NULL ? best : keys->file);
 	if (list != NULL && best == NULL)
-		keyring_set_stamp(list, (struct key_stamp){0}); /* the file may be a copy from before a restore */
+		keyring_set_stamp(list, (struct key_stamp){0}); /* drop the file's version, because the file may be from before a restore */
 	struct keyring *accepted = list != NULL ? make_accepted(list, newest) : NULL;
 	if (accepted == NULL) {
 		(void)keyring_free(list);
@@ -102,7 +103,8 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 	return 0;
 }
 
-/* A leader's commit index covers everything that was ever committed once it has reached an entry of the leader's own term. */
+/* True if this member knows of every committed entry. Only a commit index at an entry of the leader's own term is sure to include all
+ * commits of earlier terms. */
 static bool has_all_committed(const struct replica *replica)
 {
 	return replica->status.leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
@@ -223,7 +225,8 @@ void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 	replica_send_wire(replica, &wire);
 }
 
-/* Question numbers are odd, and differ after each restart. With count 0, the question asks the leader for its key list. */
+/* Returns the number that identifies a question about keys. It is odd, so never 0, and differs after each restart. Count 0 is reserved
+ * for asking the leader for its key list. */
 static uint64_t question_number(const struct replica *replica, uint64_t count)
 {
 	return (replica->options.seed + 2 * count) | 1;
@@ -268,7 +271,8 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	keys->outdated = true;
 }
 
-/* A member without keys also answers, with digest 0, because it may be the leader while the other members get keys. */
+/* A member without keys also answers questions, with digest 0. It may be the leader while keys are being introduced on the other
+ * members. */
 void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -355,7 +359,8 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 	return false;
 }
 
-/* Refuses a key change that would lock out member `id`. Undoing it would need another change, which may need that member's vote. */
+/* Refuses a key change that would lock out member `id`. Such a change might be irreversible, because committing its reversal may need
+ * that member. */
 static int check_member(struct replica *replica, const struct raft_config *config, const struct keyring *next,
 			uint64_t id, char why[KEY_WHY_SIZE])
 {
@@ -418,7 +423,7 @@ static int check_change(struct replica *replica, const struct raft_config *confi
 	for (unsigned k = 0; r == 0 && k < config->n_members; k++)
 		r = check_member(replica, config, next, config->members[k].id, why);
 	if (r != REPLICATOR_E_NOT_READY)
-		replica->keys->question = 0; /* the operator may restart a member before the next attempt */
+		replica->keys->question = 0; /* discard the answers, because a member may restart with other keys before the next attempt */
 	return r;
 }
 
@@ -443,8 +448,8 @@ int replica_change_keys(struct replica *replica, const struct keyring *next, uin
 
 /* The first list --------------------------------------------------------------------------------------- */
 
-/* True if all members have the same authorized_keys. Joining members are skipped, so a new or restored cluster takes its first member's
- * file. */
+/* True if all members have the same authorized_keys. Joining members are skipped, so in a new or restored cluster only the founder's
+ * file matters. */
 static bool files_agree(struct replica *replica, const struct raft_config *config)
 {
 	bool agree = true;

@@ -17,7 +17,8 @@ _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a c
 #define ANNOUNCE_US 1000000u
 #define TRY_US 5000000u /* how long one endpoint is tried; connecting and an election each take well under a second */
 #define CONNECT_AGAIN_US 10000000u /* retry delay after a connection could not be opened */
-#define GUEST_US 3000000u	   /* how long a guest keeps its slot; a removed member sends a hello every second */
+/* How long an unknown sender may keep the one guest slot. A removed member sends several hellos in this time. */
+#define GUEST_US 3000000u
 #define CORRECT_US 50000u
 
 /* Peers ----------------------------------------------------------------------------------------------- */
@@ -100,7 +101,8 @@ void replica_connect_members(struct replica *replica, const struct raft_config *
 	}
 }
 
-/* Disconnects removed peers, then retries the other peers. Their connections may have failed for lack of slots or memory. */
+/* Disconnects removed peers first, and then reconnects the remaining peers. Connecting to those may have failed earlier for lack of
+ * slots or memory. */
 static void review_peers(struct replica *replica)
 {
 	struct replica_peer *const end = replica->peers + REPLICA_PEERS_MAX;
@@ -157,7 +159,8 @@ static bool file_differs(const struct replica_peer *peer)
 	       strcmp(peer->endpoints[ENDPOINT_FILE], peer->endpoints[ENDPOINT_LOG]) != 0;
 }
 
-/* True if the peer answers at the file's endpoint, and this member listens at another endpoint than the log says. */
+/* True if the peer is connected at its endpoint from the configuration file, and this member's own endpoint also differs between file
+ * and log. */
 static bool have_both_moved(const struct replica *replica, const struct replica_peer *peer)
 {
 	const struct raft_config_member *logged = replica_find_member(replica, replica->options.raft.id);
@@ -195,7 +198,8 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 	uint64_t leader = replica->status.leader;
 	bool may_have_moved = replica_leads(replica) && file_differs(peer);
 
-	/* A new leader may have found its voters by their announcements. It would lose them if it returned to the log's endpoints. */
+	/* If both members have moved, stop trusting the log's endpoints. A new leader may have reached its voters only at the endpoints
+	 * that they announced, and would lose them by switching back. */
 	if (may_have_moved && have_both_moved(replica, peer))
 		connections->doubts_log = true;
 	bool is_in_doubt = may_have_moved && connections->doubts_log;
@@ -204,7 +208,8 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 		if (peer->source != ENDPOINT_LOG)
 			connect_at(replica, peer, ENDPOINT_LOG);
 	} else if (announcement != NULL) {
-		/* A member that does not lead may have moved while it was down, and announce its old endpoint again and again. */
+		/* If a peer that does not lead repeats the same announcement, try its next endpoint. It may have moved while it was
+		 * down, and still announce its old endpoint. */
 		bool leads =
 			leader == peer->id || (announcement->term != 0 && announcement->term >= replica_term(replica));
 		bool is_news = strcmp(peer->endpoints[ENDPOINT_ANNOUNCED], announcement->endpoint.peer) != 0;
@@ -235,7 +240,8 @@ void replica_on_endpoint(struct replica *replica, const struct replica_frame *fr
 
 	if (replica_find_member(replica, wire->from) != NULL) {
 		if (frame->sender == SENDER_FORMER || frame->sender == SENDER_OTHER_FOUNDING)
-			/* The sender only shares a member's id, and must not take over that member's connection. */
+			/* The sender belongs to another cluster and merely has a member's id. It must not take over that member's
+			 * connection. */
 			return;
 		/* A peer that is connected at the file's endpoint may still announce the outdated endpoint from its log. */
 		if (peer != NULL && !(peer->source == ENDPOINT_FILE && replica_is_connected(replica, peer->id)))
@@ -262,8 +268,8 @@ static const struct raft_config_member *find_listed(const struct replica *replic
 	return is_same ? NULL : listed;
 }
 
-/* A leader, or a member without a leader, announces its endpoint to silent members. Those members may have a wrong endpoint or none.
- * They could then not acknowledge entries, vote, or report a removal. */
+/* A leader, or a member without a leader, announces its endpoint to members that it does not hear. They may be silent because they lack
+ * its correct endpoint, and so cannot send acknowledgements, votes or "not a member". */
 static void announce_endpoint(struct replica *replica)
 {
 	struct raft_status status;
@@ -276,19 +282,21 @@ static void announce_endpoint(struct replica *replica)
 		return;
 	const struct raft_config_member *listed = find_listed(replica, self);
 	if (replica->connections->doubts_log && listed != NULL)
-		self = listed; /* this member listens at the endpoint of its file */
+		self = listed; /* this member listens at the endpoint from its configuration file */
 	for (unsigned k = 0; k < status.n_peers; k++) {
 		if (replica->now_us < status.peers[k].last_contact_us + replica->options.raft.election_timeout_max_us)
 			continue;
 		struct wire_message wire = replica_wire_message(replica, WIRE_ENDPOINT, status.peers[k].id);
-		wire.term = replica_leads(replica) ? replica_term(replica) : 0; /* a leader's term is durable */
+		/* a leader's term may be sent, because it is always durable */
+		wire.term = replica_leads(replica) ? replica_term(replica) : 0;
 		memcpy(wire.endpoint.peer, self->peer_endpoint, strlen(self->peer_endpoint) + 1);
 		replica_send_wire(replica, &wire);
 	}
 }
 
-/* All members may have changed addresses while they were down. The leader writes the file's endpoints into the log for the members that
- * it reaches there. Once all members are reached, the log counts again, because later differences are an operator's changes. */
+/* Corrects the log after all members have changed addresses while they were down. For each member that answers at its endpoint from the
+ * configuration file, the leader writes that endpoint into the log. Once all members are reached, the log takes precedence again,
+ * because later differences come from an operator's changes. */
 static int correct_log(struct replica *replica)
 {
 	struct raft_config config = *replica_config(replica);

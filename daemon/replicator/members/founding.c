@@ -11,17 +11,20 @@
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
-#define MISSING_US 5000000u /* a blank member logs each member that stays silent for this time */
+#define MISSING_US 5000000u /* a blank member logs a warning about each member that is silent for this long */
 #define NUMBER_US 2000000u  /* the founder changes the nonce in its hellos at this interval */
-#define CERTAIN_US 1000000u /* another cluster counts only if a second frame comes after this time */
+#define CERTAIN_US 1000000u /* another cluster is believed to exist once two of its frames have arrived this far apart */
 #define OTHER_FOUNDING_KEPT_US 15000000u
-#define SUCCESSOR_KEPT_US 60000000u /* long, because former members must take turns at the successor's guest slot */
+/* How long a member remembers that its cluster was replaced. The time is long, because the new cluster has only one connection slot for
+ * answering all former members. */
+#define SUCCESSOR_KEPT_US 60000000u
 #define LOOK_US 5000000u
 #define LOG_US 1000000u
 
 /* Founding -------------------------------------------------------------------------------------------- */
 
-/* The founder is the only voter. The other members join with the incarnation from their hello, or 0. */
+/* Builds the first configuration, in which the founder is the only voter. The other members are joining, each with the incarnation from
+ * its hello, or 0 if it sent none. */
 static void founding_config(const struct replica *replica, struct raft_config *ret)
 {
 	*ret = replica->options.founders;
@@ -47,17 +50,17 @@ static int found(struct replica *replica, const struct raft_config *config)
 	return r == RAFT_OK || r < 0 ? r : REPLICATOR_E_MEMBERSHIP;
 }
 
-/* Changes the founder's nonce, because a stale hello may predate a founding. Only a hello that echoes the newest nonce proves that its
- * sender is still blank. The first nonce after each start is random. */
+/* Changes the nonce in the founder's hellos periodically. A member counts as blank only if its hello echoes the newest nonce, because it
+ * may have joined a cluster since an older hello. The first nonce after each start is random. */
 void replica_number_hellos(struct replica *replica)
 {
 	if (replica_is_due(replica, &replica->membership->numbered_us, NUMBER_US))
 		replica->founding_number += 2; /* the nonce stays odd, because 0 means none */
 }
 
-/* Only the member with the lowest id founds, and only when all other members are blank. So two members never both found, and a founder
- * that loses its disk does not found again. A member that set damaged files aside is not blank, because an empty cluster must not
- * replace data that still exists. */
+/* Only the member with the lowest id may found the cluster, and only when all other members are blank. So two members never found two
+ * clusters, and a founder that loses its disk does not found a second one. A member that has set damaged files aside is not blank,
+ * because an empty cluster must not replace data that still exists. */
 static bool may_found(const struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -98,7 +101,7 @@ int replica_set_founders(struct replica *replica, const struct raft_config *foun
 		return REPLICATOR_E_MEMBERSHIP;
 	if (own == NULL || raft_config_find(&config, id) == NULL)
 		return REPLICATOR_E_CONFIG;
-	/* This member listens at its old endpoints until it is started again. */
+	/* Keep this member's present endpoints, because it listens there until it is restarted. */
 	bool set = raft_config_set(&config, own);
 	raft_assert(set);
 	replica->now_us = now_us;
@@ -157,8 +160,9 @@ int replica_tend_founding(struct replica *replica)
 
 /* Other clusters with this name ----------------------------------------------------------------------- */
 
-/* Sends a hello to members that are only in the configuration file. Otherwise two clusters whose configurations lack each other would
- * never meet. A member of another cluster replies with a hello or "not a member", and so each side notices the other. */
+/* Sends a hello to members that are only in the configuration file, in order to detect another cluster with the same name. Two clusters
+ * that have no common member would otherwise never exchange a frame. A member of the other cluster replies with a hello or "not a
+ * member", so both sides notice. */
 void replica_look_for_other_clusters(struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -170,7 +174,8 @@ void replica_look_for_other_clusters(struct replica *replica)
 		if (replica_find_member(replica, founders->members[k].id) != NULL)
 			continue;
 		replica_send_hello(replica, founders->members[k].id);
-		/* After a recovery, former members may lack this member's new endpoint or an accepted key, and so cannot answer. */
+		/* After a recovery, send "not a member" without waiting for a reply. Former members may be unable to reply, because they
+		 * lack this member's new endpoint or an accepted key. */
 		if (replica->status.config_index >= RAFT_RECOVERY_GAP)
 			replica_tell_unasked(replica, founders->members[k].id);
 	}
@@ -193,7 +198,7 @@ static bool note_meeting(const struct replica *replica, struct replica_meeting *
 void replica_meet_other_cluster(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct replica_about about = {.peer = frame->wire.from};
-	/* During an election, two members of the same cluster can briefly follow different leaders. */
+	/* Wait out an election before believing in another cluster, because members of one cluster can briefly follow different leaders. */
 	uint64_t election_us = max_u64(CERTAIN_US, 4 * replica->options.raft.election_timeout_max_us);
 
 	if (frame->sender == SENDER_SUCCESSOR) {
@@ -219,8 +224,8 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
 		replica_on_endpoint(replica, frame); /* replies to the sender need a connection */
-	/* Only inference.c needs the index. The rejection may reach a current member with the sender's id, and an index could make that
-	 * member believe that it was removed. */
+	/* Send the configuration index only if the receiver needs it to recognise a recovery (inference.c). The reply may reach a
+	 * current member with the sender's id, which could conclude from the index that it was removed. */
 	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);
 	if (frame->wire.type != WIRE_NOT_A_MEMBER)
 		replica_tell_outsider(replica, frame, needs_index ? replica->status.config_index : 0);

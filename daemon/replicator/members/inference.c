@@ -1,17 +1,19 @@
 /*
  * Recognises frames from other clusters when the frame or this member has no cluster identity. All such heuristics are in this file.
  *
- * `raftctl recover` and `restore` skip at least RAFT_RECOVERY_GAP indexes. So if two logs are far apart, the log with the higher indexes
- * belongs to the successor. Within one cluster a leader has all committed entries (paper, section 5.4), and one term has one leader
- * (section 5.2). So a contradiction shows a separately founded cluster.
+ * `raftctl recover` and `restore` skip at least RAFT_RECOVERY_GAP indexes. So if the indexes of two logs are far apart, the higher ones
+ * belong to the recovered cluster.
+ *
+ * Within one cluster a leader has all committed entries (paper, section 5.4), and one term has one leader (section 5.2). A frame that
+ * contradicts either rule comes from a separately founded cluster.
  *
  * The frame "not a member" lets its receiver apply these heuristics, too. It carries the index of the sender's configuration, or 0 after
- * a contradiction. Its term field holds the incarnation of the sender's leader.
+ * such a contradiction. Its term field holds the incarnation of the sender's leader.
  */
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/members/members.h"
 
-#define FAR (RAFT_RECOVERY_GAP / 2) /* both clusters may have grown since the recovery */
+#define FAR (RAFT_RECOVERY_GAP / 2) /* only half the gap, because the old cluster's log may have grown since the recovery */
 
 static bool is_far_behind(uint64_t index, uint64_t other)
 {

@@ -98,8 +98,8 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 		if (replica_is_repeated(replica, &replica->levels->newer, from))
 			replica_fail_level(replica, level);
 	} else if (replica_is_due(replica, &replica->levels->too_new_logged_us, LOG_US)) {
-		/* The sender may be a leader that the local log does not name yet. This journal line is then the only hint why the
-		 * member lags. */
+		/* Log the ignored entries, because the sender may be a leader that the local log does not list yet. Nothing else would
+		 * show why this member lags. */
 		replica_log_lasting(replica, (struct replica_about){.peer = from}, 4, "too-old",
 				    "ignored entries of feature level %u from the unknown member %llu: this program, "
 				    "raft-kv " RAFT_KV_VERSION ", supports levels up to %u. If that member belongs to "
@@ -148,7 +148,7 @@ unsigned replica_level_of_all(const struct replica *replica, const struct raft_c
 		const struct replica_peer *peer = replica_find_peer(replica, member->id);
 		if (peer == NULL || peer->level == 0 || member->incarnation == 0 ||
 		    peer->hello.incarnation != member->incarnation)
-			return RAFT_LEVEL_MIN; /* a member that was not heard may support only this level */
+			return RAFT_LEVEL_MIN; /* assume the lowest level for a member that has sent no hello */
 		if (peer->level < lowest)
 			lowest = peer->level;
 	}

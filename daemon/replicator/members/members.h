@@ -40,13 +40,13 @@ int replica_propose_config(struct replica *replica, const struct raft_config *co
 
 void replica_number_hellos(struct replica *replica); /* renews the founder's nonce; call it before sending hellos */
 int replica_tend_founding(struct replica *replica) __attribute__((warn_unused_result));
-/* While this member is blank, returns a member of the configuration file that was not heard recently. Otherwise returns 0. */
+/* If this member is blank, returns the id of a member that is in the configuration file but was not heard recently. Otherwise returns 0. */
 uint64_t replica_missing_founder(const struct replica *replica);
 void replica_look_for_other_clusters(struct replica *replica);
 /* Handles a frame from SENDER_FORMER, SENDER_SUCCESSOR or SENDER_OTHER_FOUNDING. */
 void replica_meet_other_cluster(struct replica *replica, const struct replica_frame *frame);
-/* True if this member was recently told that its cluster was replaced. It then announces no endpoint, so that other old members get the
- * successor's one guest slot. */
+/* True if this member was recently told that a recovered cluster has replaced its cluster. It then stops announcing its endpoint,
+ * because the new cluster can answer only one former member at a time. */
 bool replica_lets_others_ask(const struct replica *replica);
 
 /* inference.c: for frames without an identity, and for members without one ---------------------------- */
@@ -69,7 +69,7 @@ struct replica_connections {
 	uint64_t settled_us; /* when this member last knew a leader */
 	uint64_t announced_us;
 	uint64_t corrected_us; /* when endpoints in the log were last compared with the configuration file */
-	bool doubts_log;       /* the log's endpoints may be outdated, so the file's endpoints are tried, too */
+	bool doubts_log;       /* the log's endpoints may be outdated, so those from the configuration file are tried, too */
 	bool has_strayed;      /* some peer may be connected at an endpoint that is not in the log */
 
 	uint64_t guest; /* the id of the one peer that is in neither configuration nor file; 0: none */
@@ -87,8 +87,8 @@ int replica_tend_connections(struct replica *replica) __attribute__((warn_unused
 
 struct replica_levels {
 	unsigned logged;	    /* the feature level that was last logged */
-	uint64_t too_old_logged_us; /* when another member's old program was last logged */
-	uint64_t too_new_logged_us; /* when a stranger's entries of a higher level were last logged */
+	uint64_t too_old_logged_us; /* when the journal last reported that another member's program is too old */
+	uint64_t too_new_logged_us; /* when the journal last reported an unknown sender's entries of an unsupported level */
 	struct replica_claim newer; /* tracks claims that the cluster's level is too high for this program */
 };
 
@@ -98,7 +98,8 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 void replica_fail_level(struct replica *replica, unsigned level);
 /* Records the feature levels in a hello. Returns false if the sender and this member are incompatible. */
 bool replica_note_level(struct replica *replica, const struct replica_frame *hello);
-/* The highest feature level that all members accept. Returns RAFT_LEVEL_MIN if some member's configured directory has sent no hello. */
+/* The highest feature level that all members accept. Returns RAFT_LEVEL_MIN if some member has sent no hello from the data directory
+ * that `config` records for it. */
 unsigned replica_level_of_all(const struct replica *replica, const struct raft_config *config);
 int replica_tend_level(struct replica *replica) __attribute__((warn_unused_result));
 

@@ -1,7 +1,7 @@
 /*
  * Cluster membership: changes of the configuration, members with a new data directory, removed members, and hellos.
  *
- * A member sends hellos to all members that it knows, until a configuration names its data directory. From these hellos the founder
+ * A member sends hellos to all members that it knows, until a configuration records its data directory. From these hellos the founder
  * learns that all members are blank (founding.c). A leader learns from them that a member has returned with an empty directory.
  */
 #include "daemon/base/assert.h"
@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-#define HELLO_US 200000u	     /* the interval of hellos from a member that no configuration names */
+#define HELLO_US 200000u	     /* interval between hellos while no configuration records this member's data directory */
 #define LEADERLESS_HELLO_US 1000000u /* the interval of hellos from a member without a leader */
 #define TELL_US 1000000u	     /* the shortest interval at which a peer is told that it is no member */
 
@@ -144,8 +144,9 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 
 /* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */
 
-/* Makes the sender a joining member with its new directory, in one change (../../raft/README.md says why that is safe). A refused change
- * is retried after the sender's next hello and reply. */
+/* Records the sender's new data directory in the configuration. The same change demotes a voter to a joining member, so the new
+ * directory never inherits a vote (../../raft/README.md, "Incarnations"). If the change is refused, it is retried after the sender's
+ * next hello and append reply. */
 static int take_incarnation(struct replica *replica, const struct wire_message *wire)
 {
 	struct raft_config config = *replica_config(replica);
@@ -194,12 +195,14 @@ int replica_probe_directory(struct replica *replica, const struct replica_frame 
 
 	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
 		return 0;
-	/* A member with an earlier directory restored may follow this leader without sending hellos. Greeting it makes it send a hello. */
+	/* Send a hello so that the member answers with one. If an earlier data directory was restored there, the member may follow this
+	 * leader and send no hellos by itself. */
 	replica_greet(replica, peer);
 	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
 	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
 		return 0;
-	/* The configured directory may have returned while this reply was in flight. So require a reply to a new round. */
+	/* The member may have gone back to its configured data directory while this reply was in flight. So start a new round of
+	 * appends, and wait for a reply to that round. */
 	if (peer->named_us >= peer->returned.numbered_us ||
 	    replica->now_us >= peer->returned.numbered_us + timeout_us) {
 		expect_answer(replica, peer, wire->from_incarnation);
@@ -218,7 +221,7 @@ void replica_tell_outsider(struct replica *replica, const struct replica_frame *
 	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->told_us, TELL_US))
 		return;
 	if (frame->wire.identity != 0)
-		/* A sender that uses identities can read one, even if it sent no hello. */
+		/* The sender's frame had a cluster identity, so it can read one in the reply, even if it sent no hello. */
 		wire.identity = replica->identity;
 	wire.term = replica_leader_directory(replica);
 	wire.not_a_member.config_index = config_index;
@@ -249,9 +252,9 @@ const struct raft_config_member *replica_find_self(const struct replica *replica
 	return self;
 }
 
-/* Handles "not a member". This member was removed if the sender's configuration is newer than the last configuration that names this
- * directory. A directory that was never named may be about to join, so it keeps running. A member with a leader learns of its removal
- * from the log instead. */
+/* Handles "not a member". This member concludes that it was removed if the sender's configuration is newer than the last one that
+ * contains this member's data directory. A member whose directory was never in a configuration keeps running, because it may be about to
+ * join. A member with a leader learns of its removal from the log instead. */
 void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame)
 {
 	uint64_t named_index;
@@ -280,7 +283,7 @@ int replica_on_hello(struct replica *replica, const struct replica_frame *frame)
 	peer->hello.incarnation = wire->from_incarnation;
 	peer->hello.number = wire->term;
 	peer->hello.blank = wire->hello.blank;
-	/* Connect at once, because after a long absence the next attempt may be far away. */
+	/* Connect at once, because the transport retries only rarely after a peer was down for long. */
 	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
 		replica->transport->ops->connect_now(replica->transport, wire->from);
 	replica_greet(replica, peer); /* the reply tells an outdated program the cluster's level */

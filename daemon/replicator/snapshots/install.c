@@ -74,7 +74,7 @@ static void take_block(void *arg, const struct storage_received_block *block)
 	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
 		return;
 	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
-		replica_ahead_drop(replica); /* installing hits the same error later, and logs it */
+		replica_ahead_drop(replica); /* the installation will hit the same error later, and log it */
 		return;
 	}
 	ahead->until = block->end;
@@ -127,7 +127,8 @@ static void ask(struct replica *replica, uint64_t offset)
 	replica_send_wire(replica, &wire);
 }
 
-/* Requests at least one piece, and as many as the buffer has room for. A piece that finds no room must be resent, with all later pieces. */
+/* Requests as many pieces as the buffer has room for, but at least one. More would be wasteful, because a piece that does not fit must
+ * be sent again with all later pieces. */
 static void ask_ahead(struct replica *replica)
 {
 	struct replica_receiving *receiving = &replica->installing->receiving;
@@ -383,7 +384,7 @@ static bool is_to_be_loaded(const struct replica *replica, const struct raft_eve
 	       raft_term_at(replica->core, event->snapshot.index) != event->snapshot.term;
 }
 
-/* A snapshot that is not loaded still tells the core that its entries are committed. */
+/* Reports a snapshot to the core without loading it, so that the core learns that the snapshot's entries are committed. */
 static int tell_core(struct replica *replica, const struct raft_event *event)
 {
 	replica->installing->unloaded_index = event->snapshot.index;
@@ -508,7 +509,7 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	replica->applied = index;
 	replica->installing->refused = (struct replica_refused){0};
 	replica->installing->n_installed++;
-	/* The leader does not know of the installation yet, and may still offer a newer snapshot. */
+	/* Ignore offers for a while, because the leader does not know of the installation yet and may offer a newer snapshot. */
 	replica->installing->receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	replica_log_about(replica, (struct replica_about){.index = index}, 5, "snapshot-installed",
 			  "installed the snapshot of entry %llu, term %llu", (unsigned long long)index,
@@ -517,7 +518,8 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	return 0;
 }
 
-/* Loads one slice. If the log has caught up meanwhile, or this member leads, the log is applied instead. */
+/* Loads one slice of the snapshot. Abandons the snapshot if the log has caught up meanwhile or this member leads, because the log is
+ * then applied instead. */
 static int restoring_go_on(struct replica *replica)
 {
 	struct raft_event event = installed_event(replica);
@@ -534,11 +536,11 @@ static int restoring_go_on(struct replica *replica)
 	if (r == 0 && replica_has_room(replica, &event))
 		return finish(replica, &event);
 	restoring_drop(replica);
-	return r != 0 ? give_up(replica, r) : 0; /* without room, the next offer retries */
+	return r != 0 ? give_up(replica, r) : 0; /* if the disk lacked room, the leader's next offer restarts the installation */
 }
 
-/* True if the offered snapshot is already on the disk, but not installed. A newer local snapshot replaces *offered, because the leader
- * may have nothing newer to offer until this member catches up. */
+/* True if the offered snapshot is already on the disk, but not installed. If the disk has an even newer snapshot, *offered is changed to
+ * that one, because the leader may have nothing newer to offer until this member catches up. */
 static bool is_here(const struct replica *replica, struct replica_receiving *offered)
 {
 	const struct replica_receiving *last = &replica->installing->restoring.received;
@@ -553,7 +555,8 @@ static bool is_here(const struct replica *replica, struct replica_receiving *off
 	return newest.term == offered->term;
 }
 
-/* A refusal expires with the term, because a restarted sender may have written a good snapshot of the same entry. */
+/* True if this snapshot from this sender failed to load recently. A new term ends the pause, because a restarted sender may have written
+ * a good snapshot of the same entry. */
 static bool is_refused(const struct replica *replica, const struct replica_receiving *offered)
 {
 	const struct replica_refused *refused = &replica->installing->refused;
@@ -581,7 +584,7 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
 		receiving->from = wire->from;
 		receiving->leader_term = wire->term;
-		/* Files of the same snapshot may differ between members. */
+		/* Update the size, because the sender may have changed and its file of the same snapshot may differ. */
 		receiving->total = wire->snapshot_offer.size;
 		return 0; /* the transfer is running, and lost pieces are requested again */
 	}
@@ -662,8 +665,8 @@ void replica_drop_outrun(struct replica *replica)
 	receiving_end(replica);
 }
 
-/* A snapshot that was never loaded may hold an invalid state. It is kept while it covers entries that are not durable in the log, or
- * while no other snapshot connects to the log. */
+/* Deletes a received snapshot that was never loaded, because its state may be invalid. The snapshot is kept while it contains entries
+ * that are not durable in the log, or while no other snapshot reaches the start of the log. */
 void replica_drop_unloaded(struct replica *replica)
 {
 	struct replica_installing *installing = replica->installing;

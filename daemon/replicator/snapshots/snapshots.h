@@ -30,11 +30,11 @@ struct replica_taking {
 	size_t filled, taken;
 	uint64_t next_us; /* when the next slice may be produced */
 	bool read_all;
-	bool finishing; /* the storage has all bytes, and makes them durable */
+	bool finishing; /* the storage has received all bytes and is making them durable */
 	uint64_t retry_us;
 	bool no_room;	   /* the last snapshot failed for lack of room, and that was logged */
 	bool wanted;	   /* a snapshot is due, whatever the size of the log */
-	uint64_t moved_us; /* when the snapshot last made progress, or the log began to wait for one */
+	uint64_t moved_us; /* time of the snapshot's last progress, or at which new entries began to wait for a snapshot */
 	uint64_t n_taken;
 	uint64_t index;	      /* the index of the last snapshot that was begun */
 	uint64_t known_index; /* the index of the last snapshot that this process wrote or loaded */
@@ -63,7 +63,7 @@ struct replica_receiving {
 	uint64_t requested; /* the pieces up to this offset were requested */
 	uint64_t again_us;  /* when the request for pieces is retried */
 	bool in_vain;	    /* the last request got no answer */
-	uint64_t first_us;  /* when the first bytes were requested; 0: some have arrived */
+	uint64_t first_us;  /* time of the first request for bytes; 0 once some have arrived */
 };
 
 /* A snapshot that is being loaded from the disk into the state machine. */
@@ -95,7 +95,7 @@ struct replica_installing {
 	uint8_t *keys; /* holds restoring.config.keys, which the core needs after the reader is closed */
 	struct replica_refused refused;
 	uint64_t receive_after_us; /* no snapshot is received before then, after a lack of room or a refusal */
-	uint64_t unloaded_index;   /* a received snapshot that the log made unnecessary; 0: none */
+	uint64_t unloaded_index;   /* a received snapshot that was not loaded because the log caught up; 0: none */
 	uint64_t n_installed;
 };
 

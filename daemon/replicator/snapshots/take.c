@@ -18,7 +18,9 @@
 #define PACE_US 800u
 
 #define SENDING_KEEP_US 10000000u /* an idle snapshot file is closed after this time, so that its space can be freed */
-#define BLOCKS_PER_PIECE 2u /* blocks verified per piece; a piece holds fewer, so verification catches up after skips */
+/* Blocks that the sender verifies for each piece that it sends. This is more than a piece holds, so verification catches up if the
+ * receiver has skipped ahead. */
+#define BLOCKS_PER_PIECE 2u
 
 static void taking_end(struct replica *replica)
 {
@@ -62,8 +64,8 @@ int replica_snapshot(struct replica *replica)
 	return 0;
 }
 
-/* The size of the log at which a snapshot is due. It grows with the state, so that log and snapshots together stay within a multiple of
- * the state. */
+/* Returns the log size at which a snapshot is due. This threshold grows with the state, so that log and snapshots together stay within a
+ * multiple of the state's size. */
 static uint64_t log_share(const struct replica *replica, const struct storage_snapshot_info *newest)
 {
 	uint64_t share = newest->file_bytes / 100 * replica->options.snapshot_log_percent;
@@ -91,7 +93,7 @@ static bool is_due(const struct replica *replica)
 	if (!has_news(replica, &newest))
 		return false;
 	if (newest.index < replica->status.base_index)
-		return true; /* the snapshot before the log is damaged, so a start would have no state */
+		return true; /* the snapshot that precedes the log is damaged, so a restart would find no state */
 	if (replica->taking->wanted || newest.index < replica->damage->at ||
 	    (newest.index < replica->damage->until && replica->applied >= replica->damage->until))
 		return true;
@@ -148,7 +150,7 @@ static int taking_begin(struct replica *replica)
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	replica_drop_outrun(replica);
 	taking->buf = malloc(REPLICA_SNAPSHOT_SLICE);
-	begin.config = taking->buf; /* the buffer is unused before the first slice, and the storage copies the bytes */
+	begin.config = taking->buf; /* borrow the slice buffer, which is still unused; the storage copies the bytes */
 	if (taking->buf != NULL)
 		begin.config_size = snapshot_meta_encode_with_runs(
 			replica->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
@@ -177,7 +179,7 @@ uint64_t replica_taking_deadline_us(const struct replica *replica)
 	const struct replica_taking *taking = replica->taking;
 	if (needs_slice(taking))
 		return taking->next_us;
-	/* A cluster of one member may have no other event that would trigger the retry. */
+	/* Set a deadline for the retry after a full disk, because a cluster of one member may have no other event to trigger it. */
 	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
@@ -219,7 +221,8 @@ static int taking_feed(struct replica *replica)
 		if (n > 0)
 			taking->moved_us = replica->now_us;
 		if (n > 0 && taking->taken < taking->filled)
-			/* In other cases the deadline or the disk's completion triggers the next turn. */
+			/* The storage took only part of the slice, so continue at once. In all other cases a deadline or a completed
+			 * disk write triggers the next turn. */
 			replica->work_left = true;
 	} else {
 		replica_drop_unloaded(replica);
@@ -254,7 +257,7 @@ static int compact(struct replica *replica)
 	uint64_t index, term;
 	if (!is_superfluous(replica, &index, &term))
 		return 0;
-	/* Entries that are not durable in the log would rest on the snapshot file alone. */
+	/* Wait until the entries are durable in the log, because otherwise the snapshot file would be their only copy. */
 	if (index > replica->applied || index > replica->status.durable_index)
 		return 0;
 	/* After a start, the core's log begins at the newest snapshot, but the log on the disk begins earlier. So the storage is
@@ -345,10 +348,10 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 {
 	const struct snapshot_reader *reader = replica->sending->reader;
 	uint64_t offset =
-		reader != NULL ? snapshot_reader_offset(reader) : 0; /* without a reader the header is damaged */
+		reader != NULL ? snapshot_reader_offset(reader) : 0; /* a missing reader means that the header is damaged */
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
-		return; /* the file is being read; the next request finds the damage again */
+		return; /* another reader has the file open; the next request will find the damage again */
 	replica_log_about(replica, (struct replica_about){.index = index}, 2, "damaged",
 			  "the file snapshot-%016llx is damaged or unreadable at offset %llu. This member sends it to "
 			  "nobody and writes a new snapshot",
@@ -386,8 +389,8 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 	return sending->term == term;
 }
 
-/* Continues verifying the file, at most up to `end`. Returns 0 if no damage was found. A receiver that resumed a transfer may be further
- * ahead, but it verifies the whole file itself. */
+/* Continues verifying the file, at most up to `end`. Returns 0 if no damage was found. After a resumed transfer, pieces may be sent
+ * before they are verified here. That is safe, because the receiver verifies the whole file itself. */
 static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 {
 	for (unsigned k = 0; k < BLOCKS_PER_PIECE && snapshot_reader_offset(reader) < end; k++) {
