@@ -23,7 +23,7 @@ static bool find_path(const char *name, char path[PATH_SIZE])
 	return (size_t)snprintf(path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE;
 }
 
-/* The members: one frame of replies, whose checksum and cluster tell whether it can be used ----------- */
+/* The members. They are stored as a reply frame, whose checksum and cluster id reveal an unusable file --- */
 
 static bool decode(const char *cluster_name, const uint8_t *data, size_t size, struct kv_membership *ret)
 {

@@ -1,8 +1,8 @@
 /*
  * What one start of the bridge leaves for the next in $STATE_DIRECTORY. Without that directory nothing is remembered.
  *
- * - The members: the configuration file of a host without members may be out of date by years.
- * - The lease on which the held keys hang: a client that comes back gets the key that it had.
+ * - The members, because the configuration file of a host without members may be out of date by years.
+ * - The lease to which held keys are attached, so that a client that reconnects gets its key back.
  */
 #ifndef RAFT_KV_BRIDGE_REMEMBER_H
 #define RAFT_KV_BRIDGE_REMEMBER_H

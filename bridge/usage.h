@@ -1,6 +1,6 @@
 /*
- * Tells all members how many connections and requests each application has on this host. The members sum the hosts up for operators.
- * Nothing runs if the bridge has no application socket, and nothing is sent while no application is connected.
+ * Tells all members how many connections and requests each application has on this host. The members add up the numbers of all hosts for
+ * operators. Nothing runs if the bridge has no application socket, and nothing is sent while no application is connected.
  */
 #ifndef RAFT_KV_BRIDGE_USAGE_H
 #define RAFT_KV_BRIDGE_USAGE_H
@@ -15,8 +15,10 @@
 struct usage {
 	uint64_t due_ms;
 	uint64_t counted_ms;
-	uint64_t requests[KV_APPLICATIONS_MAX];	  /* of each application, at counted_ms */
-	uint64_t skip_until_ms[RAFT_MEMBERS_MAX]; /* a member too old for reports gets none until this time; it may be upgraded later */
+	uint64_t requests[KV_APPLICATIONS_MAX];	  /* each application's number of requests at the time counted_ms */
+	/* A member whose release does not know these reports gets none until this time. It is then tried again, as it may have been
+	 * upgraded. */
+	uint64_t skip_until_ms[RAFT_MEMBERS_MAX];
 };
 
 void usage_turn(struct usage *usage, const struct clients *clients, struct engine *engine, uint64_t now_ms);

@@ -1,6 +1,6 @@
 /*
- * Requests of clients, and the answers to them, as codecs and the rest of the bridge exchange them. They depend neither on the client's
- * protocol nor on members.
+ * The requests of clients and their answers, in the form that codecs and the rest of the bridge exchange. This form depends neither on
+ * the client's protocol nor on the cluster's members.
  */
 #ifndef RAFT_KV_BRIDGE_BASE_CALL_H
 #define RAFT_KV_BRIDGE_BASE_CALL_H
@@ -16,11 +16,11 @@
 #define CALL_NO_MEMORY_TEXT "the bridge is short of memory; the request was not executed, try again"
 
 enum request_kind {
-	REQUEST_WRITE,	/* put, delete, cas: through the session's window */
+	REQUEST_WRITE,	/* put, delete, cas: numbered, so that each is applied at most once (engine/window.h) */
 	REQUEST_READ,	/* get: from the leader */
 	REQUEST_STALE,	/* get -s: from any member */
-	REQUEST_STATUS, /* from every member */
-	REQUEST_WATCH,	/* changes, until the next request of the connection */
+	REQUEST_STATUS, /* status: every member is asked */
+	REQUEST_WATCH,	/* reports changes of keys until the connection sends its next request */
 	REQUEST_LOCAL,	/* answered by the bridge: help, ping, quit, errors */
 	REQUEST_HOLD,	/* KV_PUT holds a key for the connection, KV_DELETE releases it (engine/holds.c) */
 };
@@ -35,7 +35,7 @@ struct request_call {
 	uint8_t type;	   /* of a read: KV_REQUEST_GET, _READ or _RANGE */
 	uint8_t form;	   /* tells the codec how to format the answer; opaque to the engine */
 	bool repeats;	   /* of a write: its only step is a KV_STEP_CLEAR, to be repeated while there are more keys */
-	uint64_t expected; /* cas; hold: how long to wait for the key, in ms */
+	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
 	struct line_word key;
 	struct line_word value;
 	const struct kv_step *steps; /* KV_TRANSACTION, KV_REQUEST_READ */
@@ -46,12 +46,15 @@ struct request_call {
 	uint32_t timeout_ms; /* used if it is shorter than request_timeout_ms; 0: not set */
 };
 
-/* A read with any other `type` is an operator's question, and `value` is its body. A question to the leader is retried like any read, so
- * it may be executed twice. A REQUEST_STALE question is retried only when it is refused or its connection ends.
+/* An operator's question is a read whose `type` is not KV_REQUEST_GET, _READ or _RANGE. `value` is the body of the question. A question
+ * to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE question is retried only when it is refused or
+ * its connection ends.
  *
- * engine_events.replied gets the final reply, with `expected` as its id. Then ANSWER_OK follows, whose number counts the earlier copies
- * that may have been executed. Without a final reply, the answer is LINE_E_UNKNOWN if a copy may have been executed, and otherwise
- * LINE_E_NO_QUORUM. Its number is then the last refusal (enum kv_answer), or 0. */
+ * The member's final reply goes to engine_events.replied, with `expected` as its id. The stream then gets ANSWER_OK, whose `number` says
+ * how many earlier attempts may have been executed.
+ *
+ * If no final reply comes, the stream gets LINE_E_UNKNOWN when an attempt may have been executed, and otherwise LINE_E_NO_QUORUM.
+ * `number` is then the last refusal (enum kv_answer), or 0. */
 
 /* A `type` for REQUEST_STATUS. The answer is the encoded kv_member_status of the leader, or else of the member that has applied most. It
  * is empty if no member answered. */
@@ -59,14 +62,14 @@ struct request_call {
 
 /* Values of `type` for REQUEST_WATCH. The prefix is `range->from`. */
 #define WATCH_CALL_LIST 1u  /* begin with the present keys */
-#define WATCH_CALL_AFTER 2u /* begin after `expected` */
+#define WATCH_CALL_AFTER 2u /* begin after the log entry whose index is in `expected` */
 
 enum answer_kind {
 	ANSWER_NONE,
 	ANSWER_OK,	 /* number: revision */
 	ANSWER_MISMATCH, /* number: revision */
 	ANSWER_NOT_FOUND,
-	ANSWER_VALUE, /* number: revision; data: the value. For a hold, it means that another client has the key */
+	ANSWER_VALUE, /* `number` is the revision and `data` the value. A REQUEST_HOLD gets this answer when another client has the key. */
 	ANSWER_RESULTS,	     /* data: results of steps; number: revision of the write, or of the state that was read */
 	ANSWER_CHECK_FAILED, /* like ANSWER_RESULTS, with only the result of the failed check */
 	ANSWER_PAGE,	     /* data: a page of a range; number: revision of the state */
@@ -80,7 +83,7 @@ struct answer {
 	enum request_kind asked;
 	uint8_t form; /* as in struct request_call */
 	uint64_t number;
-	uint64_t total;			    /* the keys that a repeating request has deleted */
+	uint64_t total;			    /* the number of keys that a request with `repeats` has deleted */
 	const struct line_problem *problem; /* ANSWER_PROBLEM */
 	const uint8_t *data;		    /* a value, results, a page or text */
 	uint32_t size;

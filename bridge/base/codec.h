@@ -21,10 +21,11 @@ struct codec;
  * the other fields. */
 struct speaker {
 	const struct codec *codec;
-	const struct key_space *space; /* the engine adds its prefix to the keys of requests; the codec strips it from answers */
+	/* The engine adds the prefix of this key space to the keys of requests, and the codec strips it from answers. */
+	const struct key_space *space;
 	void *state;
-	uint32_t scanned; /* bytes of the unfinished request that were looked at */
-	bool skipping;	  /* the unfinished request is dropped up to its end */
+	uint32_t scanned; /* how many bytes of the unfinished request the codec has already examined */
+	bool skipping;	  /* the codec discards input until the unfinished request ends */
 	bool busy;	  /* some requests of the connection are unanswered */
 	bool guarded;	  /* the client must give the password first, if a password is set */
 	bool may_flush;	  /* one command may delete all keys of the space */
@@ -41,8 +42,9 @@ enum codec_verdict {
 
 /* The result of parsing the first request of the input. Its pointers are valid until the next call. */
 struct codec_input {
-	size_t taken; /* the bytes that were consumed, possibly of an incomplete request */
-	uint32_t work; /* the cost of the request beyond its bytes, in units of about a thousand instructions */
+	size_t taken; /* the number of bytes consumed, which may include part of an incomplete request */
+	/* The CPU cost of the request, in addition to the cost that is charged for its size. A unit is about a thousand instructions. */
+	uint32_t work;
 	bool last;    /* this is the last request: the connection is closed after its answer */
 	struct request_call call;
 	struct line_problem problem;
@@ -51,22 +53,22 @@ struct codec_input {
 };
 
 struct codec {
-	void *arg; /* the codec's state that all its connections share */
+	void *arg; /* state that all connections of this codec share */
 	/* Parses the first request, and may modify the bytes. The caller sets `taken`, `work` and `last` to 0 first. */
 	int (*read)(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input);
-	/* Makes the codec drop the rest of an unfinished request that was already answered. `bytes` is its beginning. */
+	/* Makes the codec discard the rest of an unfinished request that was already answered. `bytes` is the part received so far. */
 	void (*skip)(struct speaker *speaker, uint8_t *bytes, size_t len);
 	/* Formats an answer, and strips the socket's prefix from its keys. */
 	void (*write)(struct speaker *speaker, const struct answer *answer, struct output *output);
-	/* Formats a change for a watch with this form. A NULL event means that all changes up to entry `at` were written. A codec
-	 * without watches leaves this function NULL. */
+	/* Formats a change of a key. `form` comes from the call that began the watch. A NULL event means that all changes up to log
+	 * entry `at` were written. A codec without watches leaves this function NULL. */
 	void (*change)(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
 		       struct output *output);
 	/* Called when the connection ends. May be NULL. */
 	void (*end)(struct speaker *speaker);
 	bool writes_first;    /* clients may write a whole pipeline before they read an answer */
-	bool ends_quietly;    /* the bridge ends a connection only when nothing is unanswered or half read */
-	bool ends_with_watch; /* a watch ends only together with its connection, and the answer ANSWER_OK writes nothing */
+	bool ends_quietly;    /* a stopping bridge closes the connection only when no request is unanswered or partly read */
+	bool ends_with_watch; /* When a watch ends, its connection is closed. The watch's final ANSWER_OK produces no output. */
 	const char *unfinished; /* the error for a request that is cut off by the end of the input; may be NULL */
 };
 

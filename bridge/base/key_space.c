@@ -78,7 +78,7 @@ size_t key_space_steps_size(const struct key_space *space, const struct kv_step 
 	return size;
 }
 
-/* What may be asked --------------------------------------------------------------------------------------- */
+/* Checking that a call is allowed ------------------------------------------------------------------------- */
 
 static bool refuse(enum line_error error, const char *text, struct line_problem *ret_problem)
 {

@@ -17,7 +17,7 @@ struct key_space {
 	const uint8_t *prefix; /* not owned */
 	size_t prefix_size;
 	bool may_write;
-	const char *name;   /* of the socket's section in raft.conf; "" for the main socket */
+	const char *name;   /* the name of the socket's section in raft.conf; "" for the main socket */
 	char too_long[160]; /* the error text for a key that is too long with the prefix */
 };
 extern const struct key_space key_space_all;

@@ -45,7 +45,7 @@ size_t memory_used(void)
 
 /* The pool -------------------------------------------------------------------------------------------- */
 
-#define POOL_CLASS_BYTES_MAX (2u * 1024u * 1024u) /* of one free list; more goes back to malloc */
+#define POOL_CLASS_BYTES_MAX (2u * 1024u * 1024u) /* the most bytes that one free list keeps; further items are freed */
 
 /* Under AddressSanitizer the pool keeps nothing, so that a use after free is seen. */
 #if defined(__SANITIZE_ADDRESS__)
@@ -63,7 +63,7 @@ struct pool_item {
 	struct pool_item *next;
 };
 
-/* Returns the first class whose items have at least `size` bytes, or POOL_CLASSES. */
+/* Returns the smallest size class whose items have at least `size` bytes, or POOL_CLASSES if there is none. */
 static unsigned class_of(size_t size)
 {
 	if (size <= POOL_SIZE_MIN)

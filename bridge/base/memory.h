@@ -1,6 +1,6 @@
 /*
- * Counts all memory that clients can cause in this process, and offers a pool and buffers on top of that. The engine, the codecs and
- * front/ allocate here. `make check-layering` forbids them malloc and free, so every new buffer is counted.
+ * An allocator that counts all memory used on behalf of clients, with a pool and buffers built on it. The engine, the codecs and front/
+ * allocate here. `make check-layering` forbids them to call malloc and free, so every new buffer is counted.
  */
 #ifndef RAFT_KV_BRIDGE_BASE_MEMORY_H
 #define RAFT_KV_BRIDGE_BASE_MEMORY_H
@@ -15,7 +15,7 @@ void *memory_zero(size_t n, size_t size);
 void *memory_resize(void *memory, size_t n, size_t size);
 void memory_free(void *memory);
 
-size_t memory_used(void); /* bytes, as the allocator has rounded them */
+size_t memory_used(void); /* the bytes in use, including the allocator's rounding */
 
 /* The pool keeps bounded free lists for short-lived objects, because a busy bridge needs a hundred thousand of them a second. */
 
@@ -47,12 +47,12 @@ void buffer_release(struct pool *pool, struct buffer *buffer);
 /* Makes room for `size` more bytes after the content. False: no memory. */
 bool buffer_reserve(struct pool *pool, struct buffer *buffer, size_t size);
 
-/* An output adds to a buffer and remembers a failure, so that writers need not check each step. */
+/* An output appends to a buffer and remembers a failed allocation, so that writers need not check each append. */
 struct output {
 	struct pool *pool;
 	struct buffer *buffer;
 	bool failed; /* memory was short, and the buffer's content is incomplete */
-	uint32_t work; /* the writer's cost beyond its bytes, in the units of codec_input.work */
+	uint32_t work; /* the CPU cost of formatting, in addition to the cost of the bytes; same unit as codec_input.work */
 };
 
 /* Returns room for `size` more bytes, or NULL. The caller says with output_use how many of them it has filled. */

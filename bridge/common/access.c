@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Keeps the first mistake. */
+/* Stores the first error message in access->why, and ignores later messages. */
 static void note_mistake(void *arg, const char *line)
 {
 	struct access *access = arg;
@@ -21,7 +21,7 @@ static void note_missing(struct access *access, const char *config_path, const c
 	char folder[KEY_PATH_SIZE];
 	if (strchr(name, '/') != NULL || key_path(config_path, "private", folder) == NULL)
 		(void)snprintf(access->why, sizeof access->why, "there is no key in %.1000s", name);
-	else if (getenv("CREDENTIALS_DIRECTORY") != NULL) /* systemd copied the keys when the program started */
+	else if (getenv("CREDENTIALS_DIRECTORY") != NULL) /* under systemd, the program sees only copies made at its start */
 		(void)snprintf(access->why, sizeof access->why,
 			       "%.1000s/%s was missing when this program started. If the file exists now, restart the "
 			       "program. Otherwise run as root: raftctl key new %.*s",

@@ -13,14 +13,15 @@
 #include <stdbool.h>
 
 struct access {
-	const char *role;	/* of the private key: "client" or "operator" */
+	const char *role;	/* the role of the private key: "client" or "operator" */
 	struct transport_keys keys;	/* n_cluster_keys is 0 if a key is missing */
 	char why[KEY_WHY_SIZE]; /* says which key is missing and what to do; otherwise "" */
 };
 
-/* Reads the keys if the configuration has ports that use them. `names` lists files for key_read_private, and ends with NULL. The first
- * file whose key is in authorized_keys is used. If there is none, as on hosts without members, the last existing file is used, because
- * earlier files may be left from another cluster. Returns false if a needed key is missing. */
+/* Reads the keys if the configuration has ports that need them. Returns false if a needed key is missing.
+ *
+ * `names` is a NULL-terminated list of private key files. The first file whose key is in authorized_keys is used. On hosts without
+ * members no key is listed there. Then the last existing file is used, because earlier files may be left from another cluster. */
 bool access_read(struct access *ret, const char *config_path, const struct config *config, const char *const names[]);
 
 /* access_explain says why a member has refused the connection, and what to do. It returns `ret`. */

@@ -55,7 +55,8 @@ const char *line_result_text(int result)
 
 typedef uint8_t block __attribute__((vector_size(16)));
 
-/* Skips whole blocks of text that have no byte up to the space, no quote, no DEL and no byte above `highest`. Returns the new offset. */
+/* Skips 16 bytes at a time, and returns the new offset. Stops at a block that contains a control character, a space, a quote, DEL, or a
+ * byte above `highest`. */
 static inline size_t skip_plain_blocks(const uint8_t *text, size_t len, size_t at, uint8_t highest)
 {
 	for (; len - at >= sizeof(block); at += sizeof(block)) {
@@ -125,7 +126,7 @@ static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t 
 	return 4;
 }
 
-/* True when none of the eight bytes at p ends a quoted word or starts an escape. */
+/* Returns true if the eight bytes at p contain no quote and no backslash. */
 static inline bool eight_are_literal(const uint8_t *p)
 {
 	const uint64_t ones = UINT64_MAX / 255;
@@ -251,8 +252,8 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 
 /* Writing words --------------------------------------------------------------------------------------- */
 
-/* Length of the well-formed UTF-8 sequence of two bytes and more at data, 0 if there is none (Unicode 15, table 3-7).
- * The control characters U+0080 to U+009F count as none: a terminal obeys them. */
+/* Returns the length of the well-formed multi-byte UTF-8 sequence at `data`, or 0 if there is none (Unicode 15, table 3-7). The control
+ * characters U+0080 to U+009F also give 0, because a terminal would act on them. */
 static size_t utf8_sequence(const uint8_t *data, size_t size)
 {
 	uint8_t low = 0x80, high = 0xbf;
@@ -332,7 +333,7 @@ static size_t write_byte(uint8_t *buf, uint8_t byte)
 	return 4;
 }
 
-/* The bytes between the quotes. buf NULL: only counts. */
+/* Writes the bytes between the quotes, and returns their number. If `buf` is NULL, they are only counted. */
 static size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
 {
 	uint8_t scratch[4];

@@ -1,7 +1,6 @@
 /*
- * Converts between a cluster's membership and the configuration, for raft-bridge and raftctl.
- *
- * The functions are pure. They must not know connections, or what follows from a change.
+ * Converts between a cluster's membership and the configuration, for raft-bridge and raftctl. The functions are pure. They must not know
+ * about connections, or about the consequences of a membership change.
  */
 #ifndef RAFT_KV_BRIDGE_COMMON_MEMBERSHIP_H
 #define RAFT_KV_BRIDGE_COMMON_MEMBERSHIP_H
@@ -18,7 +17,8 @@ bool membership_from_answer(const struct kv_answer_body *answer, struct kv_membe
 /* Makes a membership of the configured members. Its log index is 0. */
 void membership_from_config(const struct config *config, struct kv_membership *ret);
 
-/* Replaces the members in the configuration. A known member keeps its data directory, and any endpoint that the membership lacks. */
+/* Replaces the members in the configuration. A member that was already configured keeps its data directory. It also keeps its configured
+ * endpoint where `membership` gives none. */
 void membership_to_config(const struct kv_membership *membership, struct config *config);
 
 #endif

@@ -31,7 +31,8 @@ static int open_wire(const struct wires *wires, struct wire *wire)
 	return wires->transport->ops->set_peer(wires->transport, wire->id, wire->endpoint);
 }
 
-/* Reopens a connection that is down if the configuration has turned its keys on or off, or if the last reopening failed. */
+/* Reopens a connection that is down, in two cases: the configuration has turned keys on or off for its port, or the last attempt to
+ * reopen it failed. */
 static void follow_config(const struct wires *wires, struct wire *wire)
 {
 	if (wire->id == 0 || wire->up ||

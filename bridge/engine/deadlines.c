@@ -26,7 +26,8 @@ static void insert(struct deadlines *deadlines, struct deadline *deadline)
 	if (tick <= deadlines->tick) {
 		deadline->slot = DEADLINES_SLOTS;
 	} else {
-		/* A deadline beyond one revolution of the wheel is looked at in each revolution. */
+		/* A deadline that is more than one revolution away shares its slot with earlier deadlines, and is rechecked in each
+		 * revolution. */
 		deadline->slot = tick % DEADLINES_SLOTS;
 		deadlines->used[deadline->slot / 64] |= UINT64_C(1) << deadline->slot % 64;
 		if (tick < deadlines->next)
@@ -90,7 +91,7 @@ struct deadline *deadlines_take(struct deadlines *deadlines, uint64_t now_ms)
 		return NULL;
 	}
 	if (now > deadlines->tick + DEADLINES_SLOTS)
-		deadlines->tick = now - DEADLINES_SLOTS; /* one revolution finds all deadlines that have passed */
+		deadlines->tick = now - DEADLINES_SLOTS; /* after a long pause, scanning each slot once finds all passed deadlines */
 	while (TAILQ_EMPTY(&deadlines->passed) && deadlines->tick < now && (distance = next_used(deadlines)) != 0 &&
 	       deadlines->tick + distance <= now) {
 		deadlines->tick += distance;

@@ -17,7 +17,7 @@
 struct deadline {
 	TAILQ_ENTRY(deadline) entry;
 	uint64_t ms;
-	uint16_t slot; /* DEADLINES_SLOTS means the list `passed` */
+	uint16_t slot; /* the index in `slots`, or DEADLINES_SLOTS if the deadline is in the list `passed` */
 	bool set;
 };
 TAILQ_HEAD(deadline_list, deadline);
@@ -26,7 +26,7 @@ struct deadlines {
 	struct deadline_list slots[DEADLINES_SLOTS];
 	struct deadline_list passed;	     /* to be handed out by deadlines_take */
 	uint64_t used[DEADLINES_SLOTS / 64]; /* a bit for each slot that may hold something */
-	uint64_t tick;			     /* time in units of DEADLINES_SLOT_MS; slots up to it have been emptied */
+	uint64_t tick;			     /* the time up to which slots have been emptied, in units of DEADLINES_SLOT_MS */
 	uint64_t next;			     /* nothing is due before this tick; UINT64_MAX: no deadline is set */
 };
 

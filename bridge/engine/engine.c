@@ -1,15 +1,16 @@
 /*
- * The streams and the turn of the engine. session.c takes a request from here to the members and back.
+ * The engine's turn and its streams. A stream is the queue of requests of one connection. session.c takes each request from here to the
+ * members and back.
  *
- * A read sees the writes before it on its connection, and none after it. Four rules do that:
+ * A read sees the earlier writes of its connection, and no later write. Four rules ensure that:
  *
- * 1. Requests are sent in the order in which they came, and none overtakes a request that waits.
- * 2. The answer to a read counts only if every request before it is answered.
- * 3. Otherwise, or if the owner has no room, the read and all reads after it are asked again.
+ * 1. Requests are sent in the order of their arrival, and none overtakes a request that waits.
+ * 2. The answer to a read is accepted only if all earlier requests are answered, and the connection has room for it.
+ * 3. If the answer is not accepted, that read and all later reads are sent again.
  * 4. A write waits until the earlier reads of its keys are answered.
  *
- * A member sends its answers in the order in which it executed the requests, so rule 2 puts the read after everything before it. A read that
- * follows a write asks the leader to wait for that write (KV_GET_ORDERED). The flag only saves a retry.
+ * A member sends its answers in the order in which it executed the requests. So rule 2 proves that the read was executed after all
+ * earlier requests. A read that follows a write asks the leader to wait for that write (KV_GET_ORDERED). That flag only saves a retry.
  */
 #include "bridge/engine/internal.h"
 
@@ -20,12 +21,15 @@
 #include <errno.h>
 
 #define REQUESTS_MAX 1024u		     /* unanswered requests of one stream */
-#define VALUES_EXPECTED (2u * 1024u * 1024u) /* limits a stream's reads in flight, times the size of recent values */
+/* A stream sends no further read while the answers to its reads in flight are expected to total this many bytes. */
+#define VALUES_EXPECTED (2u * 1024u * 1024u)
 #define READS_MIN 4u			     /* this many reads may be in flight, whatever size is expected */
-#define READS_AFTER_WRITES_MAX 200u	     /* reads in flight after a write, which may have made the values much larger */
-#define PACE_MS_MIN 2u			     /* the pause after a paced write is its own duration plus this time */
-#define PACE_MS_MAX 100u		     /* the next paced write goes after this time, even if the last is unanswered */
-#define MANY_KEYS 1u			     /* stands for the hash of one key; real hashes are larger */
+/* The limit for reads in flight after a write. The write may have made the values much larger than expected. */
+#define READS_AFTER_WRITES_MAX 200u
+#define PACE_MS_MIN 2u			     /* After a throttled write, the pause lasts as long as the write took, plus this time. */
+/* The next throttled write is sent after this time, even if the previous write is unanswered. */
+#define PACE_MS_MAX 100u
+#define MANY_KEYS 1u			     /* The key_hash of a request that may touch several keys. Real hashes are larger. */
 
 /* Requests -------------------------------------------------------------------------------------------- */
 
@@ -53,7 +57,7 @@ static void write_body(const struct request_call *call, const struct key_space *
 		kv_range_encode(bytes, key_space_range(space, call->range, &whole));
 }
 
-/* Whether the answer to a write has stored values. Numbers do not count. */
+/* Returns true if the call is a write whose answer contains values from the store, and not just numbers. */
 static bool returns_values(const struct request_call *call)
 {
 	if (call->kind != REQUEST_WRITE)
@@ -176,11 +180,11 @@ static bool keep(struct stream *stream, struct request *request, const uint8_t *
 
 /*
  * A write of 50 bytes can make every member rewrite a megabyte, or wait because a quota is nearly full. That delays all later writes of
- * the session, so the leader asks for the write's stream to be paced. The paced writes of all streams go one at a time. While other
- * streams are active, a pause follows each paced write.
+ * the session, so the leader asks the bridge to throttle ("pace") the stream that sent the write. The throttled writes of all streams
+ * are sent one at a time. While other streams are active, a pause follows each throttled write.
  */
 
-/* Pacing stops while there is no leader, because writes can time out only in the session. */
+/* Throttling stops while there is no leader, because a write that is held back in its stream cannot time out. */
 static bool is_pacing(const struct engine *engine)
 {
 	return members_leader(engine->members, engine->now_ms) != MEMBERS_NONE;
@@ -220,8 +224,8 @@ static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t s
 	request_release(options->pool, take_head(stream));
 }
 
-/* Marks `first`, which has just left the session, and the later reads to be sent again (rule 3). If `first` is a write, later writes are
- * included. */
+/* Marks `first` and the stream's later reads to be sent again. If `first` is a write, later writes are marked too. The caller has
+ * already taken `first` out of the session. */
 static void rewind_to(struct stream *stream, struct request *first)
 {
 	bool is_before_next = stream->next == NULL;
@@ -248,7 +252,8 @@ void stream_take_back(struct request *write)
 	enlist(stream, &stream->engine->resumed);
 }
 
-/* Returns true if the answer to this read counts (rule 2), and updates the estimates of value sizes. */
+/* Returns true if the answer to this read can be accepted: all earlier requests are answered, and the connection has room. Also updates
+ * the estimates of value sizes. */
 static bool takes_value(struct stream *stream, const struct request *request, uint32_t size)
 {
 	expect(&stream->estimate, size, 8);
@@ -395,13 +400,13 @@ static uint32_t hash_keys(const struct request *request)
 		uint32_t before = hash;
 		hash = hash_key(step.key, step.key_size);
 		if ((before != 0 && before != hash) ||
-		    step.operation >= KV_STEP_COPY) /* steps from COPY on touch further keys */
+		    step.operation >= KV_STEP_COPY) /* KV_STEP_COPY and all higher operations touch further keys */
 			return MANY_KEYS;
 	}
 	return hash != 0 ? hash : MANY_KEYS;
 }
 
-/* False only if each of the two requests concerns one key, and the keys differ. */
+/* Returns true unless the two requests each touch a single key, and these keys differ. */
 static bool requests_may_share_key(struct request *a, struct request *b)
 {
 	if (a->key_hash == 0)
@@ -411,7 +416,7 @@ static bool requests_may_share_key(struct request *a, struct request *b)
 	return a->key_hash == b->key_hash || a->key_hash == MANY_KEYS || b->key_hash == MANY_KEYS;
 }
 
-/* Returns true if the write must wait for an earlier read (rule 4). */
+/* Returns true if an earlier, unanswered read may touch a key of this write. The write must then wait, or the read could see it. */
 static bool follows_read_of_its_key(const struct stream *stream, struct request *write)
 {
 	unsigned left = stream->n_reads;
@@ -425,8 +430,8 @@ static bool follows_read_of_its_key(const struct stream *stream, struct request 
 	return false;
 }
 
-/* Returns true if enough reads are in flight, because values for which the owner has no room must be read again. Before the first
- * answer, all values count as large. */
+/* Returns true if the stream has enough reads in flight. Their number is limited because a value that does not fit the connection's
+ * output must be read again. Until the first answer arrives, all values are assumed to be large. */
 static bool expects_enough(const struct stream *stream, const struct request *read)
 {
 	uint64_t n = stream->n_reads_sent;
@@ -437,7 +442,7 @@ static bool expects_enough(const struct stream *stream, const struct request *re
 	return n >= READS_MIN && (stream->estimate == 0 || n * stream->estimate >= VALUES_EXPECTED);
 }
 
-/* Whether the answer to the read would probably come before those to earlier requests. */
+/* Returns true if this read, sent now, would probably be answered before earlier requests of its stream. */
 static bool would_be_early(const struct stream *stream, const struct request *read)
 {
 	if (read->kind == REQUEST_STALE)
@@ -456,7 +461,8 @@ static bool waits_for_earlier(const struct stream *stream, struct request *reque
 	return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
 }
 
-/* Returns true if the request may be sent now. A stream that must wait for the session or for its pace joins the matching list. */
+/* Returns true if the request may be sent now. If it must wait for room in the session, or because its stream is throttled, the stream
+ * is put on the engine's waiting list for that cause. */
 static bool may_send(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
@@ -506,7 +512,7 @@ static void send_request(struct stream *stream, struct request *request)
 		stream_fail(request, LINE_E_BUSY, CALL_NO_MEMORY_TEXT);
 }
 
-/* Sends the stream's requests in order, up to the first that must wait (rule 1). */
+/* Sends the stream's requests in order, and stops at the first request that must wait. */
 static void send_next(struct stream *stream)
 {
 	struct request *request;
@@ -597,7 +603,7 @@ void stream_give_up(struct stream *stream)
 		(void)watch_close(stream->engine->watches, stream->watch);
 	while (stream->head != NULL) {
 		struct request *request = take_head(stream);
-		if (request->in_session && is_read(request)) /* a write stays in the session */
+		if (request->in_session && is_read(request)) /* a submitted write is still completed by the session */
 			session_withdraw(stream->engine->session, request);
 		request_release(stream->engine->options.pool, request);
 	}
@@ -718,7 +724,7 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 	const struct engine_events *events = &engine->options.events;
 	struct kv_answer_body answer;
 	if (!kv_reply_decode(item->body, item->size, &answer))
-		return; /* a malformed reply counts as lost */
+		return; /* a malformed reply is ignored, as if it had never arrived */
 	answer.pace = (item->type & KV_REPLY_PACE) != 0;
 	switch (request_id_type(item->id)) {
 	case ID_MEMBERS:
@@ -744,7 +750,8 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 	struct kv_frame_reader replies;
 	struct kv_frame_item item;
 	engine->now_ms = now_ms;
-	/* Check the lease first: after a pause of the process, a client must hear of a lost key before any other answer. */
+	/* Check the lease before reading the frame. If the process was paused and the lease has expired, a client must learn that it has
+	 * lost its key before it gets any other answer. */
 	if (engine->holds != NULL && holds_due_ms(engine->holds) <= now_ms)
 		holds_turn(engine->holds, now_ms);
 	if (!members_read_frame(engine->members, member, frame, size, &replies, now_ms))
@@ -776,7 +783,7 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 	return engine->holds != NULL ? min_u64(due_ms, holds_due_ms(engine->holds)) : due_ms;
 }
 
-/* Single members, and numbers -------------------------------------------------------------------------- */
+/* Access to individual members, and statistics ---------------------------------------------------------- */
 
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms)
 {

@@ -1,5 +1,5 @@
 /*
- * The clients' half of raft-kv. The engine finds the leader, sends requests, repeats them safely, and hands out their answers in order.
+ * The client side of raft-kv. The engine finds the leader, sends requests, repeats them safely, and hands out their answers in order.
  *
  * It is pure: no I/O, no clock, no event loop, no journal. Its owner (raft-bridge, raftctl, the simulator) keeps the connections and runs
  * this loop:
@@ -8,7 +8,7 @@
  *     stream_submit                  for what clients ask
  *     engine_turn                    deadlines, repetition, sending; then sleep until engine_due_ms
  *
- * Times are milliseconds of one clock that never jumps, and that goes on while the machine sleeps: held keys rest on that.
+ * Times are milliseconds of one clock. It must never jump, and must keep running during suspend, or an expired lease would go unnoticed.
  * Members are numbered from 0, below RAFT_MEMBERS_MAX. What a callback gets is valid during the call.
  */
 #ifndef RAFT_KV_BRIDGE_ENGINE_ENGINE_H
@@ -49,7 +49,8 @@ struct engine_links {
 /* Each of these callbacks may be NULL. */
 struct engine_events {
 	void (*note)(void *arg, const struct engine_note *note);
-	/* The owner saves these two values, and passes them to the next engine of this host as `remembered` and `former_lease`. */
+	/* These two callbacks report the membership and the lease. The caller saves both, and passes them to the next engine on this
+	 * host as the options `remembered` and `former_lease`. */
 	void (*learned)(void *arg, const struct kv_membership *membership);
 	void (*leased)(void *arg, uint64_t lease);
 	/* The reply to engine_ask, or to an operator's question in a stream (base/call.h). */
@@ -57,15 +58,17 @@ struct engine_events {
 	void *arg;
 };
 
-/* What the owner of a stream is told. Only `ready` may call the engine, apart from functions that take a const pointer. */
+/* Callbacks to the owner of a stream. `ready` may call any function of the engine. The other callbacks may call only functions that take
+ * a const pointer. */
 struct stream_events {
-	/* The next answer. The answer to a watch ends the watch. */
+	/* Delivers the next answer. A watch request gets its answer when the watch ends. */
 	void (*answered)(void *owner, const struct answer *answer);
-	/* Reports a change to a watch. If `event` is NULL, all changes up to entry `at` have been reported. */
+	/* Reports a changed key to a watching client. If `event` is NULL, all changes up to log entry `at` have been reported. */
 	void (*changed)(void *owner, uint8_t form, const struct kv_event *event, uint64_t at);
-	/* A key that the stream held is lost. Its unanswered requests are given up after the call. */
+	/* Reports that the stream has lost a key that it held. After this call, the stream's unanswered requests are dropped. */
 	void (*lost)(void *owner, const struct line_problem *why);
-	/* Returns how many bytes of answers the owner accepts now. After 0, reads and watches wait for stream_resume. */
+	/* Returns how many bytes of answers the connection can take now. After a result of 0, reads and watches pause until
+	 * stream_resume is called. */
 	size_t (*room)(const void *owner);
 	/* Called when stream_takes may have become true. May be NULL. */
 	void (*ready)(void *owner);
@@ -77,7 +80,7 @@ struct engine_options {
 	struct stream_events streams;
 	struct pool *pool;			/* for all memory that grows with requests */
 	uint64_t cluster;			/* kv_cluster_id */
-	const struct kv_membership *configured; /* the members to ask first; their answers name the real members */
+	const struct kv_membership *configured; /* the members to ask first; the actual membership is learned from their answers */
 	const struct kv_membership *remembered; /* tried alternately with `configured`; may be NULL */
 	bool only_configured; /* for raftctl: use only `configured`, in its order, and look for the leader only on demand */
 	uint64_t former_lease;			/* 0: none */
@@ -89,11 +92,11 @@ struct engine_options {
 int engine_new(const struct engine_options *options, struct engine **ret_engine) __attribute__((warn_unused_result));
 struct engine *engine_free(struct engine *engine); /* free its streams first; accepts and returns NULL */
 void engine_configure(struct engine *engine, const struct kv_membership *configured);
-/* Prepares for the owner's exit: no new key is held and no watch begins. Held keys stay until their lease ends, so the next engine can
- * take them over. */
+/* Prepares for the exit of the process: no new hold or watch is begun. Keys that are already held stay in the store until their lease
+ * ends, so that the next engine can take them over. */
 void engine_stop(struct engine *engine, uint64_t now_ms);
 
-enum engine_link { ENGINE_LINK_UP, ENGINE_LINK_DOWN, ENGINE_LINK_REFUSED /* because of keys */ };
+enum engine_link { ENGINE_LINK_UP, ENGINE_LINK_DOWN, ENGINE_LINK_REFUSED /* the access keys were rejected */ };
 void engine_link(struct engine *engine, unsigned member, enum engine_link link, uint64_t now_ms);
 /* The frames of one connection must arrive in the order in which the member sent them. Frames may be lost. */
 void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame, size_t size, uint64_t now_ms);
@@ -103,18 +106,21 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms);
 /* Streams: the requests of one connection. engine.c has the rules of their order --------------------------- */
 
 struct stream *stream_new(struct engine *engine, void *owner); /* NULL: no memory */
-/* The session finishes the stream's submitted writes. Its other requests end, and its keys are released. Accepts and returns NULL. */
+/* Frees the stream and releases its held keys. Writes that were already submitted are still completed, and all other requests are
+ * dropped. Accepts and returns NULL. */
 struct stream *stream_free(struct stream *stream);
 
-/* Returns true if a request may be submitted. After false, `answered` or `ready` is called later, unless the owner has no room. */
+/* Returns true if a request may be submitted. After false, try again when `answered` or `ready` is called. Neither call is guaranteed
+ * while the callback `room` reports no room. */
 bool stream_takes(struct stream *stream);
 /* Copies the call, which must have passed key_space_allows. read_ms is its time of arrival. Returns false without memory; then no answer
  * follows. */
 bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space,
 		   uint64_t read_ms, uint64_t now_ms) __attribute__((warn_unused_result));
-/* Queues an answer that the owner made itself, a text or a problem, after the answers to earlier requests. Returns false without memory. */
+/* Queues a text or an error that the caller produced itself. It is delivered after the answers to earlier requests. Returns false
+ * without memory. */
 bool stream_add_answer(struct stream *stream, const struct answer *answer) __attribute__((warn_unused_result));
-void stream_resume(struct stream *stream); /* the owner may have room again */
+void stream_resume(struct stream *stream); /* call when the connection may have room for answers again */
 void stream_end_watch(struct stream *stream);
 
 bool stream_is_idle(const struct stream *stream);      /* every request was answered */
@@ -132,8 +138,8 @@ struct engine_member {
 	const char *endpoint;
 	uint64_t connection; /* counts the connections to this member */
 	bool up;
-	bool refused; /* the last connection failed because of keys */
-	bool silent; /* it owes an answer for longer than silence_ms */
+	bool refused; /* the last connection failed because the access keys were rejected */
+	bool silent; /* the engine has waited at least silence_ms for its answer */
 	bool leads;  /* the member itself has said that it leads */
 };
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms);
@@ -143,7 +149,7 @@ void engine_want_leader(struct engine *engine);		/* from now on the engine looks
  * sent. */
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
 		uint64_t now_ms);
-/* Asks the leader for a sign of life. Without requests, nothing else shows that it has become silent. */
+/* Asks the leader for a sign of life. While no requests are sent, this is the only way to notice that the leader has stopped answering. */
 void engine_probe(struct engine *engine, uint64_t now_ms);
 
 /* watch.h has watches that need no stream, and stats.h has the numbers for metrics. */

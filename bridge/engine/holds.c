@@ -4,8 +4,8 @@
  * the client.
  *
  * All held keys of a bridge are attached to one lease (kv/store/lease.h). The bridge renews it while a client holds or awaits a key.
- * Unless the bridge itself was paused, it tells its clients that their keys are lost before the lease can end. The writes of this file
- * have no deadline, so their outcome is always found out. A watch on each key reports when another request changes or removes the key.
+ * If renewals fail, clients are told that they have lost their keys before the lease can end, unless the bridge itself was paused.
+ * This module's writes have no deadline, so it always learns their outcome. A watch on each key reports changes by other requests.
  *
  * Clients of one bridge get a key in the order in which they asked. After a restart of the bridge, a client gets its key back if it asks
  * with the same value. For that, the new bridge remembers the previous lease and renews it once.
@@ -19,55 +19,56 @@
 #include "daemon/base/hash.h"
 #include "daemon/base/minmax.h"
 
-#define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* keys and values of all holds */
+#define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* the limit for the total size of the keys and values of all holds */
 #define HOLDS_LEASE_MS 10000u
-#define HOLDS_RENEW_MS 3000u /* from one renewal to the next */
-/* Keys count as lost this long after the last confirmed renewal was submitted. The remaining two seconds of the lease cover clock drift,
- * and an outage of the cluster, which always counts as one second. */
+#define HOLDS_RENEW_MS 3000u /* the interval between renewals of the lease */
+/* Clients lose their keys this long after the last confirmed renewal was submitted. The lease lasts two seconds longer. That margin
+ * allows for clock drift and for a cluster outage, which costs a lease one second however long it lasts. */
 #define HOLDS_LOST_MS 8000u
 #define HOLDS_FORMER_MAX 4u
 #define HOLDS_LEASE_WRITES_MAX 8u
 #define HOLDS_BUCKETS 4096u
 #define HOLDS_AGAIN_MS 5u   /* the pause after a write for which there was no room */
-#define HOLDS_MEND_MS 1000u /* from one attempt to open missing watches to the next */
+#define HOLDS_MEND_MS 1000u /* the interval between attempts to reopen the watches that are missing */
 
 enum holds_write_kind {
 	WRITE_OPEN,
 	WRITE_RENEW,
 	WRITE_END,
 	WRITE_TAKE,   /* puts a key that is not there */
-	WRITE_RETAKE, /* puts a key again that this host had, or that the client holds */
-	WRITE_DROP,   /* removes a key of the lease */
+	WRITE_RETAKE, /* overwrites a key that this host held earlier, or that the same client still holds */
+	WRITE_DROP,   /* deletes the key if it is still attached to the lease */
 	WRITE_LOOK,   /* changes nothing, and returns the key's present state */
 };
 
 /* A stream's request for a key. Once it is granted, this is the stream's hold on the key. */
 struct hold {
-	LIST_ENTRY(hold) owned; /* in its stream */
+	LIST_ENTRY(hold) owned; /* links the holds of one stream */
 	TAILQ_ENTRY(hold) waiting;
 	struct stream *owner;
 	struct held_key *key;
 	struct deadline deadline;
 	uint64_t token;	 /* once the key is held: its revision */
-	bool expired;	 /* the wait has timed out, so the next outcome is the answer */
-	bool only_looks; /* the stream releases a key that it does not hold, and is told who holds it */
+	bool expired;	 /* the wait has timed out: the client is answered as soon as the key's state is known */
+	bool only_looks; /* The stream tried to release a key that it does not hold. It is only told who holds the key. */
 	uint32_t value_size;
 	uint8_t value[];
 };
 
-/* A write of this file. Such writes take effect in the order of their submission, each at most once. */
+/* A write that this module submits. These writes take effect in the order of their submission, each at most once. */
 struct holds_write {
 	struct held_key *key; /* NULL: the write concerns a lease */
 	uint64_t lease;
 	uint64_t handed_ms;
-	uint64_t
-		began; /* the entry at which the key's watch began during this write; an older outcome may miss changes */
+	/* The log index at which the key's watch began, if that happened while this write was in flight. If the write has a
+	 * lower index, changes between the two may have been missed. */
+	uint64_t began;
 	uint8_t kind;
 	bool busy;
 };
 
 struct holds_outcome {
-	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN /* the write has taken effect, or never will */ } fate;
+	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN /* the write either has taken effect already or never will */ } fate;
 	uint64_t number; /* KV_LEASE: the lease, or 0 if it does not exist. KV_TRANSACTION: the index of the entry */
 	struct kv_result result;
 	struct line_problem problem;
@@ -76,23 +77,24 @@ struct holds_outcome {
 struct held_key {
 	TAILQ_ENTRY(held_key) bucket;
 	TAILQ_ENTRY(held_key) all;
-	TAILQ_ENTRY(held_key) dirty; /* if is_dirty */
+	TAILQ_ENTRY(held_key) dirty; /* linked while is_dirty is set */
 	struct holds *holds;
 	TAILQ_HEAD(, hold) waiting; /* in the order of their requests */
 	TAILQ_HEAD(, hold) lookers;
 	struct hold *holder;
 	struct hold *taker;    /* the waiting hold whose put is in flight; NULL: none, or its stream has left */
-	struct hold *releaser; /* waits for the outcome of a WRITE_DROP */
+	struct hold *releaser; /* the hold whose release waits for the outcome of a WRITE_DROP */
 	struct watch *watch;   /* NULL: the watch has ended, or could not be opened */
 	struct holds_write write;
-	uint64_t
-		retake; /* the revision at which this host had the key with the first waiting hold's value; 0: none */
-	uint64_t changed; /* the entry of the newest change by another request */
+	/* If not 0, this host left the key in the store at this revision, with the value that the first waiting hold asks for.
+	 * That hold may take the key over. */
+	uint64_t retake;
+	uint64_t changed; /* the log index of the newest change that another request made to the key */
 	uint64_t lease;	  /* the lease to which the key is attached; valid if `drop` is set */
 	bool gone;	  /* the change at `changed` removed the key */
 	bool foreign;	  /* the key belongs to another host or request, as far as is known */
-	bool drop;	  /* the key may be in the store, although no client holds it */
-	bool look;	  /* a change may have been missed: the holder's token must be compared with the store */
+	bool drop;	  /* the key must be deleted, because it may be in the store without a holder */
+	bool look;	  /* A change may have been missed, so the key's revision in the store must be compared with the holder's token. */
 	bool watch_begun;
 	bool is_dirty;
 	uint16_t size;
@@ -202,12 +204,12 @@ static void stop_waiting(struct holds *holds, struct hold *hold)
 	key->retake = 0; /* the next waiting hold may want another value */
 }
 
-/* Answers the hold or release at the head of the stream. Such a request stays at the head until it is answered or given up. */
+/* Answers the stream's first request, which takes or releases a key. Such a request stays first until it is answered or dropped. */
 static void answer_stream(const struct stream *stream, enum answer_kind kind, uint64_t number, const uint8_t *value,
 			  uint32_t value_size)
 {
 	if (!stream_awaits_key(stream))
-		return; /* the stream has lost another key, and its requests were given up */
+		return; /* the request was dropped when the stream lost another key */
 	stream->head->answer = (uint8_t)kind;
 	stream->head->number = number;
 	stream_take_answer(stream->head, value, value_size);
@@ -233,7 +235,7 @@ static void answer_problem(struct holds *holds, struct hold *hold, const struct 
 	answer(holds, hold, ANSWER_PROBLEM, 0, NULL, 0);
 }
 
-/* Answers the holds whose wait has timed out with the key's present value. */
+/* Sends the key's present value to each waiting client whose wait has timed out. */
 static void answer_expired(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value,
 			   uint32_t value_size)
 {
@@ -254,7 +256,8 @@ static void answer_lookers(struct holds *holds, struct held_key *key, uint64_t r
 		       value, value_size);
 }
 
-/* Takes the key from its holder. If `why` is NULL, the holder's stream has asked for the key again, and its new hold takes over. */
+/* Takes the key from its holder, and reports `why` to the client. `why` is NULL if the same client has asked for the key again: its new
+ * hold replaces the old hold, and nothing is reported. */
 static void end_hold(struct holds *holds, struct held_key *key, const struct line_problem *why)
 {
 	struct stream *stream = key->holder->owner;
@@ -279,10 +282,10 @@ static void judge(struct holds *holds, struct held_key *key)
 	if (key->holder == NULL || key->changed <= key->holder->token)
 		return;
 	end_hold(holds, key, key->gone ? &removed : &changed);
-	key->drop = !key->gone; /* a change of the value leaves the key attached to the lease */
+	key->drop = !key->gone; /* an overwritten key is still attached to the lease, so it must be deleted */
 }
 
-/* Takes every key from its holder. The waiting holds then need a new lease. */
+/* Takes all keys from their holders. Clients that wait for a key can get it once a new lease is open. */
 static void holds_lose_all(struct holds *holds, const struct line_problem *why)
 {
 	struct held_key *key;
@@ -295,7 +298,7 @@ static void holds_lose_all(struct holds *holds, const struct line_problem *why)
 	}
 }
 
-/* Answers all holds that wait. */
+/* Answers all waiting requests with this error. */
 static void holds_refuse_all(struct holds *holds, const struct line_problem *problem)
 {
 	struct held_key *key;
@@ -333,8 +336,8 @@ static bool submit(struct holds *holds, struct holds_write *write, const struct 
 	return write->busy;
 }
 
-/* Submits a write for a lease, or returns false if there is no room. Renewals go first, so that no key is lost when clients overload the
- * members. */
+/* Submits a write that opens, renews or ends a lease. Returns false if there is no room. Renewals overtake all waiting writes, so that
+ * clients do not lose their keys when the members are overloaded. */
 static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uint64_t lease, uint32_t lasts_ms,
 			    uint64_t now_ms)
 {
@@ -351,7 +354,7 @@ static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uin
 	return submit(holds, write, &call, lease != 0 && lasts_ms > 0);
 }
 
-/* Has the owner save the lease for the next bridge of this host. 0 means no lease. */
+/* Reports the lease to the program, which saves it for the next start of the bridge. 0 means no lease. */
 static void remember(const struct holds *holds, uint64_t lease)
 {
 	const struct engine_events *events = &holds->engine->options.events;
@@ -383,7 +386,8 @@ static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
 static void holds_lease_lose(struct holds *holds, const struct line_problem *why, uint64_t now_ms)
 {
 	raft_assert(holds->lease != 0);
-	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS, now_ms); /* clients need time to stop their work */
+	/* The lease stays a little longer, because the holders need time to stop their work before other clients get the keys. */
+	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS, now_ms);
 	holds_lose_all(holds, why);
 }
 
@@ -425,7 +429,7 @@ static void holds_lease_turn(struct holds *holds, uint64_t now_ms)
 static uint64_t holds_lease_due_ms(const struct holds *holds)
 {
 	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
-	if (holds->lease == 0) /* if a lease is needed, the session had no room for the write: retry soon */
+	if (holds->lease == 0) /* If a lease is needed but is not being opened, the session had no room for that write, so retry soon. */
 		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys)
 			       ? UINT64_MAX
 			       : holds->now_ms + HOLDS_AGAIN_MS;
@@ -479,7 +483,7 @@ static void hand_over(struct holds *holds, struct held_key *key, enum holds_writ
 		mark(holds, key);
 }
 
-/* Puts the key for the first waiting hold, if the key has this revision. */
+/* Writes the key with the value of the first waiting hold, on condition that the key's revision is `revision`. */
 static void put_key(struct holds *holds, struct held_key *key, uint64_t revision, uint64_t now_ms)
 {
 	struct hold *first = TAILQ_FIRST(&key->waiting);
@@ -504,7 +508,8 @@ static void drop_key(struct holds *holds, struct held_key *key, uint64_t now_ms)
 		  now_ms);
 }
 
-/* "Delete the key if it is absent" changes nothing, and returns the key in order with the other writes. */
+/* Reads the key with the step "delete it if it is absent", which changes nothing. A write is used instead of a read so that it is
+ * ordered with this module's other writes. */
 static void look_at_key(struct holds *holds, struct held_key *key, uint64_t now_ms)
 {
 	hand_over(holds, key, WRITE_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT},
@@ -553,12 +558,12 @@ static void take_key(struct holds *holds, struct held_key *key, uint64_t token)
 	deadlines_clear(&holds->deadlines, &taker->deadline);
 	taker->token = token;
 	key->holder = taker;
-	key->look = token < key->write.began; /* a watch that began after the put may have missed a change */
+	key->look = token < key->write.began; /* If the key's watch began after the put, a change between the two may have been missed. */
 	holds->stats.held++;
 	answer_stream(taker->owner, ANSWER_OK, token, NULL, 0);
 }
 
-/* Returns the first waiting hold that wants the value in `result`, or NULL. */
+/* Returns the first waiting hold that asks for the same value as `result` contains, or NULL. */
 static struct hold *find_value(const struct held_key *key, const struct kv_result *result)
 {
 	struct hold *hold;
@@ -576,7 +581,7 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 {
 	uint64_t lease = (uint64_t)result->number;
 	if (result->revision == 0)
-		return; /* the key that was to be put again is gone */
+		return; /* the key has been deleted, so there is nothing to take over */
 	bool ours = lease != 0 && lease == holds->lease;
 	if (ours || holds_lease_is_former(holds, lease)) {
 		struct hold *hold = find_value(key, result);
@@ -587,7 +592,7 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 			return;
 		}
 	}
-	if (ours) { /* the key is on this host's lease without a holder: its request was given up */
+	if (ours) { /* The key is attached to this host's lease, but the request that wrote it was abandoned. So delete the key. */
 		key->drop = true;
 		key->lease = lease;
 		return;
@@ -614,7 +619,8 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 	} else if (result->status == KV_STEP_OK && valid) {
 		take_key(holds, key, result->revision);
 	} else if (result->status == KV_STEP_OK && !holds->engine->stopping) {
-		if (key->holder != NULL) /* the holder asked for the key again, and then left */
+		/* A holder at this point asked for its key again, and that request ended before the put was answered. */
+		if (key->holder != NULL)
 			end_hold(holds, key, &unsure);
 		key->drop = true;
 	} else if (result->status == KV_STEP_NOT_FOUND) {
@@ -635,7 +641,7 @@ static void take_drop(struct holds *holds, struct held_key *key, const struct ho
 {
 	const struct kv_result *result = &outcome->result;
 	struct hold *hold = key->releaser;
-	key->drop = outcome->fate == HOLDS_UNKNOWN; /* an unknown outcome is settled by dropping the key again */
+	key->drop = outcome->fate == HOLDS_UNKNOWN; /* if the outcome is unknown, the delete is repeated */
 	if (hold == NULL)
 		return;
 	if (key->drop)
@@ -734,7 +740,8 @@ static bool add_hold(struct holds *holds, struct stream *stream, const struct re
 	hold->expired = request->expected == 0;
 	deadlines_set(&holds->deadlines, &hold->deadline,
 		      since_ms + (hold->expired ? holds->engine->options.timeout_ms : request->expected));
-	key->foreign = false; /* the client may be coming back for its own key, so the put is tried */
+	/* Try the put even if the key seemed to belong to another host, because the client may be reclaiming its own key. */
+	key->foreign = false;
 	mark(holds, key);
 	return true;
 }
@@ -762,7 +769,7 @@ bool holds_submit(struct holds *holds, struct request *request, uint64_t since_m
 	return true;
 }
 
-/* Ends the hold of a stream that leaves. A held key is deleted, unless the bridge is stopping. */
+/* Ends a hold whose connection is closing. A held key is deleted, unless the bridge is stopping. */
 static void leave_hold(struct holds *holds, struct hold *hold)
 {
 	struct held_key *key = hold->key;
@@ -791,12 +798,13 @@ static void on_change(void *arg, const struct kv_event *event)
 {
 	struct held_key *key = arg;
 	if (event->key_size != key->size || event->kind > KV_EVENT_EXPIRE || event->index < key->changed)
-		return; /* an equal index passes, because a transaction may change the key more than once */
+		return; /* An event with the same index is not skipped, because a transaction may change the key more than once. */
 	key->changed = event->index;
 	key->gone = event->kind != KV_EVENT_PUT;
 	if (key->gone)
 		key->foreign = false;
-	if (!key->write.busy) /* a write in flight may have made this change, so its outcome is awaited */
+	/* If a write of this module is in flight, it may have made the change. Then the check waits for that write's outcome. */
+	if (!key->write.busy)
 		judge(key->holds, key);
 	mark(key->holds, key);
 }
@@ -906,7 +914,7 @@ void holds_turn(struct holds *holds, uint64_t now_ms)
 	while ((deadline = deadlines_take(&holds->deadlines, now_ms)) != NULL)
 		expire_hold(holds, hold_of_deadline(deadline));
 	holds_lease_turn(holds, now_ms);
-	/* Keys whose write finds no room are left for the next turn. */
+	/* Work on a separate list, so that a key that is queued again, because the session is full, waits for the next turn. */
 	TAILQ_CONCAT(&dirty, &holds->dirty, dirty);
 	while ((key = TAILQ_FIRST(&dirty)) != NULL) {
 		TAILQ_REMOVE(&dirty, key, dirty);
@@ -957,7 +965,7 @@ void holds_stop(struct holds *holds, uint64_t now_ms)
 						     .text = "the bridge stops; the key is not held, ask the next one"};
 	holds_refuse_all(holds, &stopping);
 	if (holds->lease != 0)
-		holds->next_ms = now_ms; /* renew now, so that clients have a whole lease period to come back */
+		holds->next_ms = now_ms; /* renew now, so that clients have a whole lease period to reconnect after the restart */
 }
 
 struct holds_stats holds_get_stats(const struct holds *holds)

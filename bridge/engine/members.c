@@ -8,17 +8,19 @@
 #include <string.h>
 
 #define PACE_MS_MIN 5u
-#define PACE_MS_MAX 50u	       /* between two rounds of questions, when a request waits for a leader */
-#define PACE_IDLE_MS_MAX 1000u /* between two rounds of questions, when no request waits */
+#define PACE_MS_MAX 50u	       /* the longest interval between asking all members who leads, while a request waits */
+#define PACE_IDLE_MS_MAX 1000u /* the longest interval between asking all members who leads, while no request waits */
 #define MISSED_MS 3000u	       /* after this time without a leader, the journal says why */
-#define WITHOUT_DATA_MS 1000u  /* a member that lacks the data is asked again after this long */
+#define WITHOUT_DATA_MS 1000u  /* stale reads avoid a member for this long after it said that it has no data yet */
 #define ASK_MS 500u	       /* the shortest time between two questions for the membership */
-#define ASK_AGAIN_MS 5000u     /* the longest time between two questions for the membership, because joins are not announced */
+/* The longest interval between requests for the membership. It must be polled, because new members are not announced. */
+#define ASK_AGAIN_MS 5000u
 #define OTHERS_MS 2000u	       /* after this time without any answer, other endpoints are tried */
-#define UNANSWERED_MAX 3u      /* unanswered questions to one member, so that a stopped member's queue does not fill */
-#define UNANSWERED_MS 1000u    /* after this time, one question beyond UNANSWERED_MAX is sent */
-/* A claim of a lower term is believed after this time without any leader: the cluster may have been founded again. Until then the claim may
- * come from a leader that was paused and does not know that it was replaced. */
+/* The limit for unanswered "who leads?" requests to one member. It keeps a stopped member's queue from filling up. */
+#define UNANSWERED_MAX 3u
+#define UNANSWERED_MS 1000u    /* a member that has reached UNANSWERED_MAX is still asked once per this interval */
+/* A member that claims to lead in a lower term is believed only after this time without a leader, as the cluster may then have been
+ * founded again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
 #define LOWER_TERM_MS 1000u
 #define TEXT_MAX 4096u
 
@@ -27,11 +29,13 @@
 #define ID_MEMBERSHIP 1u
 
 struct leader_search {
-	int leader;    /* stays until it is denied, or a claim of a higher term replaces it; MEMBERS_NONE: not known */
-	uint64_t term; /* of the newest leader that was known */
-	uint64_t lost_ms;  /* when the last leader was denied */
-	uint64_t round_ms; /* when the last round of questions began */
-	uint64_t pace_ms;  /* from the last round to the next */
+	/* The leader's member number, or MEMBERS_NONE. It changes when that member says that it does not lead, when its connection ends,
+	 * or when another member claims a higher term. */
+	int leader;
+	uint64_t term; /* the term of the most recent known leader */
+	uint64_t lost_ms;  /* the time at which the bridge stopped regarding the last leader as leader */
+	uint64_t round_ms; /* the time at which all members were last asked who leads */
+	uint64_t pace_ms;  /* the interval from round_ms until all members are asked again */
 	struct {
 		uint64_t asked_ms;
 		unsigned unanswered;
@@ -39,20 +43,20 @@ struct leader_search {
 };
 
 struct member {
-	uint64_t id; /* 0: the number is free */
+	uint64_t id; /* 0: this array element is unused */
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	struct kv_frame frame;	  /* requests that were added and not sent yet */
-	uint64_t sent_ms;	  /* when the first frame after the member's last reply was sent; 0: it owes no reply */
-	uint64_t follows;	  /* the leader that the member named last; 0: none */
+	uint64_t sent_ms;	  /* The time since which the bridge has waited for a reply from this member; 0: no reply is outstanding. */
+	uint64_t follows;	  /* the id of the leader according to this member's last answer; 0: none */
 	uint64_t without_data_ms; /* when the member last said that it has not received the data; 0: never */
 	uint64_t connection;	  /* counts the connections to the member */
 	bool up;
-	bool refused; /* the last connection failed because of keys */
+	bool refused; /* the last connection failed because the access keys were rejected */
 };
 
 struct members {
 	const struct engine_options *options;
-	uint32_t lost; /* bits: connections that ended since members_take_lost */
+	uint32_t lost; /* a bit for each member whose connection has ended since members_take_lost */
 
 	/* Who leads */
 	struct leader_search search;
@@ -63,21 +67,22 @@ struct members {
 
 	/* Who belongs to the cluster */
 	struct kv_membership file;  /* from the configuration file: ids and endpoints for clients */
-	struct kv_membership known; /* the last membership that members reported, to this process or an earlier process */
-	struct kv_membership heard; /* waits for members_follow; valid if has_heard */
+	/* The membership that the cluster last reported. It may have been saved by an earlier run of the bridge. */
+	struct kv_membership known;
+	struct kv_membership heard; /* a received membership that members_follow has yet to apply; valid if has_heard */
 	bool has_heard;
 	int heard_from;
-	uint64_t index;	    /* the log index of the membership in use; 0: the configuration file is in use */
-	uint64_t asked_ms;  /* when the membership was asked for last */
+	uint64_t index;	    /* The log index of the membership in use; 0: any committed membership that is reported replaces it. */
+	uint64_t asked_ms;  /* the time of the last request for the membership */
 	bool wanted;	    /* the membership should be asked for soon */
-	bool partial;	    /* a connection could not be opened; it is retried with the next membership */
-	bool lacks_keys;    /* a member could not be connected to because this host has no keys */
+	bool partial;	    /* a connection could not be opened; it is retried when a membership is next received */
+	bool lacks_keys;    /* a connection failed because this host has no access keys */
 	bool uses_known;    /* the connections are to `known`, not to `file` */
 	bool file_is_new;   /* the configuration file has changed, and its members were not tried yet */
-	uint64_t news_ms;   /* when anything was last received, or other members were tried */
+	uint64_t news_ms;   /* the time of the last received frame, or of the last switch between `file` and `known` */
 	uint64_t founding;  /* see members_founding */
-	uint64_t confirmed; /* the last generation whose leader has reported the membership */
-	struct kv_membership confirmed_by; /* the membership that the leader of `confirmed` reported */
+	uint64_t confirmed; /* the value of `generation` when a leader last reported the membership */
+	struct kv_membership confirmed_by; /* the membership that a leader reported last */
 
 	unsigned n;
 	struct member members[RAFT_MEMBERS_MAX];
@@ -117,7 +122,7 @@ static uint64_t leader_search_due_ms(const struct leader_search *search)
 static bool leader_search_begin_round(struct leader_search *search, uint64_t pace_max_ms, uint64_t now_ms)
 {
 	if (search->pace_ms > pace_max_ms)
-		search->pace_ms = PACE_MS_MIN; /* a request has begun to wait for a leader */
+		search->pace_ms = PACE_MS_MIN; /* the limit has dropped, because a request now waits for a leader */
 	if (now_ms < leader_search_due_ms(search))
 		return false;
 	search->round_ms = now_ms;
@@ -146,7 +151,7 @@ static void leader_search_deny(struct leader_search *search, unsigned member, ui
 	search->pace_ms = PACE_MS_MIN;
 }
 
-/* The connection to the member has ended: it does not lead, and will not answer earlier questions. */
+/* Handles the end of the connection to a member. The member no longer counts as leader, and no answers are expected from it. */
 static void leader_search_forget(struct leader_search *search, unsigned member, uint64_t now_ms)
 {
 	search->members[member].asked_ms = 0;
@@ -272,7 +277,7 @@ void members_link(struct members *members, unsigned k, enum engine_link link, ui
 		member->connection++;
 		member->refused = false;
 		member->sent_ms = 0;
-		if (members->search.leader == MEMBERS_NONE) { /* the next round comes at once */
+		if (members->search.leader == MEMBERS_NONE) { /* without a leader, ask all members again at once */
 			members->search.round_ms = 0;
 			members->search.pace_ms = PACE_MS_MIN;
 		}
@@ -410,7 +415,7 @@ static void note_new_leader(struct members *members, uint64_t term_before)
 	const struct member *leader = &members->members[members->search.leader];
 	struct engine_note fields = {.term = members->search.term, .leader = leader->id, .peer = leader->id};
 	if (members->search.term < term_before)
-		members->index = 0;	 /* the index belongs to the log of a former cluster */
+		members->index = 0;	 /* a lower term means a new cluster, in whose log the old index means nothing */
 	if (!members->leaderless_logged) /* otherwise note_leader logs the new leader */
 		members_log(members, 6, "leader-found", &fields, "member %llu leads in term %llu",
 			    (unsigned long long)leader->id, (unsigned long long)members->search.term);
@@ -485,7 +490,7 @@ static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *l
 	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* cut when too long */
 }
 
-/* Returns true if other members follow a leader that this bridge is connected to, but that does not answer the bridge. */
+/* Returns true if the member that other members name as leader is connected to this bridge, but does not answer it. */
 static bool is_stuck_to_leader(const struct members *members, uint64_t now_ms)
 {
 	for (unsigned k = 0; k < members->n; k++) {
@@ -585,7 +590,8 @@ static int connect_to(struct members *members, const struct kv_membership *membe
 		int r = open_member(members, member);
 		if (r < 0)
 			result = r;
-		if (r < 0 && r != -ENOKEY && !members->partial) /* logged once; the owner reports missing keys */
+		/* Only the first failure is logged. Missing access keys are not logged here, because the program reports them itself. */
+		if (r < 0 && r != -ENOKEY && !members->partial)
 			members_log(members, 3, "member-unreachable", NULL,
 				    "cannot connect to member %llu at %s: %s; trying again",
 				    (unsigned long long)member->id, member->client, strerror(-r));
@@ -615,14 +621,15 @@ static void try_others(struct members *members, uint64_t now_ms)
 	members->news_ms = now_ms;
 	members->uses_known = !members->uses_known && !members->file_is_new;
 	members->file_is_new = false;
-	members->index = 0; /* follow any membership that these members report */
+	members->index = 0; /* accept the next reported membership, whatever its log index */
 	members->partial =
 		connect_to(members, members->uses_known ? &members->known : &members->file, true, now_ms) < 0;
 }
 
-/* What the members tell ---------------------------------------------------------------------------------- */
+/* The membership that the members report ----------------------------------------------------------------- */
 
-/* Returns true if the memberships share a member. In a cluster that was founded again, every member has a new incarnation. */
+/* Returns true if some member has the same id and incarnation in both memberships. A cluster that was founded again has no such member,
+ * because all its incarnations are new. */
 static bool is_same_cluster(const struct kv_membership *before, const struct kv_membership *now)
 {
 	for (uint32_t k = 0; k < now->count; k++) {
@@ -679,18 +686,19 @@ void members_follow(struct members *members, uint64_t now_ms)
 		members->options->events.learned(members->options->events.arg, heard);
 }
 
-/* members_follow acts on the membership later, because it may close the connection over which this frame came. */
+/* Only stores a received membership. members_follow applies it later, because that may close the connection whose frame is being read. */
 static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
 {
 	struct kv_membership heard = {0};
 	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &heard) ||
 	    heard.count == 0) {
 		if (members->search.leader == (int)k)
-			members->confirmed = members->generation; /* the leader's release does not know this question */
+			/* The leader's release is too old to report the membership, so do not wait for it. */
+			members->confirmed = members->generation;
 		return;
 	}
 	if (members->has_heard && members->heard_from == members->search.leader)
-		return; /* the leader's answer takes precedence */
+		return; /* do not overwrite a stored answer from the leader */
 	members->heard = heard;
 	members->heard_from = (int)k;
 	members->has_heard = true;
@@ -784,7 +792,8 @@ int members_new(const struct engine_options *options, struct members **ret_membe
 	leader_search_init(&members->search);
 	*ret_members = members;
 	int r = connect_to(members, &members->file, true, 0);
-	return r == -ENOKEY && !options->only_configured ? 0 : r; /* a reload may bring the keys */
+	/* missing access keys are not fatal for the bridge, because a reload may supply them */
+	return r == -ENOKEY && !options->only_configured ? 0 : r;
 }
 
 struct members *members_free(struct members *members)

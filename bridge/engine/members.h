@@ -18,18 +18,19 @@ struct members;
 
 /* The options must outlive the members. The caller frees *ret_members after a failure, too. */
 int members_new(const struct engine_options *options, struct members **ret_members) __attribute__((warn_unused_result));
-/* Takes the members of a reloaded configuration file. They are tried when no other member answers. */
+/* Takes the members from a reloaded configuration file. The bridge connects to them only when no present member answers. */
 void members_configure(struct members *members, const struct kv_membership *configured);
 struct members *members_free(struct members *members); /* NULL is fine; returns NULL */
 
-unsigned members_count(const struct members *members);		     /* numbers ever given out; some may be free */
+/* one more than the highest member number ever used; lower numbers may be unused */
+unsigned members_count(const struct members *members);
 uint64_t members_id(const struct members *members, unsigned member); /* 0: the number is free */
 struct engine_member members_describe(const struct members *members, unsigned member, uint64_t now_ms);
 bool members_is_up(const struct members *members, unsigned member);
-/* Returns true if the member has owed an answer for silence_ms. */
+/* Returns true if the bridge has waited at least silence_ms for an answer from the member. */
 bool members_is_silent(const struct members *members, unsigned member, uint64_t now_ms);
 void members_link(struct members *members, unsigned member, enum engine_link link, uint64_t now_ms);
-uint32_t members_take_lost(struct members *members); /* bits: the connections that have ended since the last call */
+uint32_t members_take_lost(struct members *members); /* a bit for each member whose connection has ended since the last call */
 
 /* The member that leads, is connected and is not silent, or MEMBERS_NONE. */
 int members_leader(const struct members *members, uint64_t now_ms);
@@ -38,15 +39,15 @@ uint64_t members_leader_id(const struct members *members);
 /* Returns a number that changes whenever a leader is found, even the same leader again. All unanswered requests must then be sent again. */
 uint64_t members_generation(const struct members *members);
 bool members_orders_reads(const struct members *members); /* true if the last known leader supports KV_GET_ORDERED */
-/* Returns false until a newly found leader has named the members. Until then the cluster may have been founded again, so requests that
- * rely on earlier requests must wait. */
+/* Returns false until a newly found leader has reported the membership. Only that report shows whether the cluster was founded again, so
+ * requests that depend on earlier requests must wait for it. */
 bool members_is_confirmed(const struct members *members);
 /* Returns a number that changes when the cluster turns out to have been founded again, restored or recovered. Its store then knows
  * nothing of earlier requests. */
 uint64_t members_founding(const struct members *members);
 /* Returns the endpoint of a leader that other members name, but that this host cannot reach. Returns NULL if there is no such leader. */
 const char *members_unreachable_leader(const struct members *members, uint64_t *ret_id);
-/* Returns true if no member is connected, and a member refuses this host's key or this host has no key. */
+/* Returns true if no member is connected and access keys are a cause: this host has none, or a member rejects them. */
 bool members_refuse(const struct members *members);
 /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
 int members_any(const struct members *members, uint64_t now_ms);
@@ -73,7 +74,7 @@ void members_reply(struct members *members, unsigned member, uint64_t id, const 
 		   uint64_t now_ms);
 /* Connects to the members that the answers have named, and disconnects from the rest. Call it at the start of a turn. */
 void members_follow(struct members *members, uint64_t now_ms);
-/* Asks for the leader and the membership when that is due. wanted: a request waits for a leader. */
+/* Asks who leads and who the members are, if those requests are due. `wanted` says that a client's request waits for a leader. */
 void members_tick(struct members *members, uint64_t now_ms, bool wanted);
 /* Returns when members_tick must be called next. */
 uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wanted);

@@ -1,8 +1,8 @@
 /*
- * One request of a client on its way through the bridge, and the numbers that requests to members carry.
+ * One request of a client on its way through the bridge, and the layout of the ids of requests to members.
  *
- * A request is in up to two places: in its stream until its answer is handed out, and in the session
- * until its fate is known. It is freed when it has left both.
+ * A request belongs to its stream until its answer is handed out, and to the session until its outcome is known. It is freed when it has
+ * left both.
  */
 #ifndef RAFT_KV_BRIDGE_ENGINE_REQUEST_H
 #define RAFT_KV_BRIDGE_ENGINE_REQUEST_H
@@ -30,41 +30,44 @@ struct request {
 		struct window_write write;
 		struct { /* of reads and status requests */
 			TAILQ_ENTRY(request) entry;
-			uint64_t id;		/* of the copy in flight; 0: no copy is in flight */
-			uint32_t expected_size; /* of the answer, judged by earlier answers */
-			uint16_t slot;		/* in the session's table */
-			uint8_t member;		/* the member that got the last copy */
+			uint64_t id;		/* the id with which the read was last sent; 0: the read is not in flight */
+			uint32_t expected_size; /* the size of the answer, estimated from earlier answers */
+			uint16_t slot;		/* the index in the session's table of reads */
+			uint8_t member;		/* the member to which the read was last sent */
 			uint8_t cause;		/* the last refusal, enum kv_answer */
-			uint32_t copies;	/* the copies that were sent, and are not known to be refused */
+			uint32_t copies;	/* how often the read was sent, minus the refusals received */
 		};
 	};
 	struct deadline deadline; /* set while the request is in the session and unanswered */
-	uint64_t since_ms;	  /* when the request arrived; once it is submitted, when its timeout started */
+	/* The time at which the request arrived. On submission, it becomes the time at which the timeout starts. */
+	uint64_t since_ms;
 	uint64_t expected;	  /* as in struct request_call */
 	uint64_t number;	  /* the revision in the answer */
-	uint64_t total;		  /* the keys that a repeating request has deleted so far */
+	uint64_t total;		  /* the number of keys that a request with `repeats` has deleted so far */
 	struct line_problem problem;
 	uint8_t *kept; /* the data of an answer that waits for earlier answers; from the pool */
 	uint32_t kept_size, kept_capacity;
-	uint32_t key_hash;   /* for rule 4 of engine.c; 0: not computed yet */
-	uint32_t asked_size; /* of the value, the steps or the range, in bytes[] after the key */
-	uint32_t value_size; /* the part of asked_size that is sent: 0 once the write is replaced by a no-op */
-	uint32_t notes_size; /* of the codec's notes, which end bytes[] */
-	uint32_t capacity;   /* of this object, for the pool */
+	uint32_t key_hash;   /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
+	uint32_t asked_size; /* the size of the value, steps or range, which follow the key in bytes[] */
+	uint32_t value_size; /* the size that is sent: asked_size, or 0 once the write is replaced by a no-op */
+	uint32_t notes_size; /* the size of the codec's notes, which come last in bytes[] */
+	uint32_t capacity;   /* the allocated size of this object, which pool_put needs */
 	uint32_t timeout_ms; /* this field and the next five are as in struct request_call */
 	uint8_t kind, operation, type, form;
 	bool repeats;
 	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
-	bool returns; /* the write's answer has stored values, which the members keep until it is acknowledged */
+	bool returns; /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
 	bool urgent;  /* the write goes before all writes that wait */
-	bool paced;   /* the write was sent under pacing: see engine.c */
+	bool paced;   /* the write was sent while its stream was throttled */
 	bool in_session;
 	bool over_quota;    /* the write was refused because of a quota, not because the store is full */
-	bool lacks_time;    /* the write was refused because the cluster's time is provisional */
+	/* The write was refused because its time to live needs the clocks of a majority, which the cluster does not have yet. */
+	bool lacks_time;
 	bool again;	    /* the stream asks for this read again */
 	bool follows_write; /* a write of its stream was unanswered when this request arrived */
-	bool aged;	    /* the timeout started before the request was submitted, because requests of its kind were failing */
+	/* The timeout started before the request was submitted, because other requests of the same kind were failing. */
+	bool aged;
 	uint8_t bytes[];
 };
 TAILQ_HEAD(request_list, request);
@@ -109,7 +112,7 @@ static inline void request_release(struct pool *pool, struct request *request)
 	pool_put(pool, request, request->capacity);
 }
 
-/* The top three bits of the id of a request to a member are its type. The comments describe the other bits. */
+/* A request to a member has a 64-bit id, whose top three bits are one of these types. The comments describe the other bits. */
 enum request_id_type {
 	ID_MEMBERS = 0,	 /* questions of members.c */
 	ID_REGISTER = 1, /* incarnation of the session */

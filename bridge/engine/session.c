@@ -13,44 +13,47 @@
 
 #define HOLD_MS_MIN 5u /* the first pause after a rejection that says "try again" */
 #define HOLD_MS_MAX 50u
-#define RESEND_MS_MIN 1000u /* after this time without progress, answers count as lost */
+#define RESEND_MS_MIN 1000u /* requests are sent again after this time without progress */
 #define RESEND_MS_MAX 8000u
-#define CAUSE_STORE_FULL KV_ANSWERS /* a KV_ANSWER_DISK_FULL that means a full store */
+#define CAUSE_STORE_FULL KV_ANSWERS /* an extra cause of failure: KV_ANSWER_DISK_FULL for a full store, not a full disk */
 
-#define READS_MAX 65536u			 /* waiting reads; the slot number has 16 bits in a read's id */
-#define READS_EXPECTED_MAX (64u * 1024u * 1024u) /* bytes of the answers to reads in flight; one more read may follow */
+#define READS_MAX 65536u			 /* the limit for unanswered reads, because a read's id has 16 bits for its slot */
+/* No further read is sent while the answers to the reads in flight are expected to total this many bytes. */
+#define READS_EXPECTED_MAX (64u * 1024u * 1024u)
 #define STATUS_WAIT_MS 500u
 #define STATUS_TEXT_MAX (RAFT_MEMBERS_MAX * 512u)
 
-/* How the recent requests of one kind have ended: writes, reads or stale reads. */
+/* Recent successes and failures. Writes, reads and stale reads each have one such record. */
 struct record {
 	uint64_t worked_ms; /* when a request last succeeded */
 	uint8_t refusal;    /* the last refusal since worked_ms, enum kv_answer; 0: none */
 	bool failed;	    /* a request has failed since worked_ms, under the present leader */
 };
 
-/* Finds a read by the id of its last copy. */
+/* Finds a read by the id with which it was last sent. */
 struct read_table {
 	struct request **slots;
 	uint16_t *free; /* the numbers of the n_free slots that are empty */
 	uint32_t capacity, n_free;
-	uint64_t counter; /* counts the copies that were sent */
+	uint64_t counter; /* counts every sending of a read, to make ids unique */
 };
 
 struct read_queue {
 	struct request_list all; /* the oldest first */
 	struct request *cursor;	 /* the first read that may have to be sent; NULL: none */
-	unsigned member;	 /* the member that got the last copy */
+	unsigned member;	 /* the member to which a read was last sent */
 	uint64_t n_in_flight;
-	uint64_t expected_bytes; /* of the answers to the reads in flight */
-	uint64_t progress_ms; /* when the oldest read was last answered, or when a read was sent with nothing in flight */
+	uint64_t expected_bytes; /* the estimated total size of the answers to the reads in flight */
+	/* The last time at which the oldest read was answered, or at which a read was sent while no other read was in flight. */
+	uint64_t progress_ms;
 	uint64_t hold_until_ms;
 	uint64_t pace_ms;   /* the pause after the next refusal */
 	uint64_t resend_ms; /* after this time without progress, all reads are sent again */
 	struct record record;
 };
 
-/* A round of `status` asks every member and waits up to STATUS_WAIT_MS. All status requests that arrive meanwhile share its answer. */
+/* The state of a `status` request, which asks every member and waits up to STATUS_WAIT_MS. Further status requests that arrive meanwhile
+ * get the same answer. */
 struct status {
 	struct request_list waiting; /* empty: no round is under way */
 	uint64_t round, deadline_ms;
@@ -61,7 +64,7 @@ struct status {
 enum session_loss {
 	SESSION_KNOWN,	 /* the members know the session, as far as this process can tell */
 	SESSION_EXPIRED, /* the members have forgotten the session */
-	SESSION_BROKEN,	 /* the members' record of the session contradicts this process */
+	SESSION_BROKEN,	 /* the members' state of the session does not match what this process has sent */
 	SESSION_FOREIGN, /* the cluster was founded again, restored or recovered */
 };
 
@@ -70,26 +73,29 @@ struct session {
 	struct members *members;
 	uint64_t generation_seen; /* members_generation of the leader to which the requests in flight went */
 	uint64_t founding;	  /* members_founding of the cluster to which the session belongs */
-	char unreachable[2][384]; /* texts of answers to reads and writes while the leader cannot be reached */
-	char denied[384];	  /* why a member has refused the key of this host, in its own words */
+	char unreachable[2][384]; /* error texts for "the leader cannot be reached": [0] for reads, [1] for writes */
+	char denied[384];	  /* the error text with a member's reason for refusing this host's access key */
 
-	uint64_t id;	      /* of the session in the store, 0: none */
+	uint64_t id;	      /* the session's id in the store; 0: not registered */
 	uint64_t incarnation; /* counts the sessions of this process; replies for an earlier session are ignored */
 	uint64_t nonce;
-	bool plain;		/* the members accept no nonce yet, so the session is registered without a nonce */
+	bool plain;		/* the members are too old for nonces, so the session is registered without a nonce */
 	uint64_t registered_ms; /* when the unanswered KV_REGISTER was sent; 0: none is in flight */
-	uint8_t lost;		/* enum session_loss. A lost session sends nothing until its last answer is in */
+	/* An enum session_loss. Unless it is SESSION_KNOWN, no writes are sent: the session waits for outstanding answers, and is then
+	 * replaced. */
+	uint8_t lost;
 
 	struct window window;
 	uint64_t write_progress_ms;
 	uint64_t write_hold_until_ms;
-	uint64_t yielding;	 /* the sequence number of a refused write that should let other streams pass; 0: none */
-	uint64_t muted_until_ms; /* until this time new writes publish nothing, because the cluster has refused a message */
+	uint64_t yielding;	 /* The sequence number of a refused write that the writes of other streams should overtake; 0: none. */
+	/* Until this time, the steps that publish messages are disabled in new writes, because the cluster has refused such a step. */
+	uint64_t muted_until_ms;
 	uint64_t write_pace_ms;
 	uint64_t write_resend_ms;
 	struct record write_record;
 	uint32_t n_returning;	 /* unanswered writes that return stored values */
-	uint32_t returned_bytes; /* the expected size of their answers; 0: no such answer came yet */
+	uint32_t returned_bytes; /* the expected size of the answer to such a write; 0: none was answered yet */
 	uint64_t send_again_ms;	 /* when to retry after a frame could not be sent; 0: no retry is due */
 
 	struct deadlines deadlines; /* one deadline for each unanswered request */
@@ -105,7 +111,7 @@ struct session {
 #define RETURNING_MIN 16u
 #define RETURNING_BYTES_EXPECTED (16u * 1024u * 1024u)
 
-/* The queues of reads. A read is sent again freely, and only the answer to its last copy counts ------- */
+/* The queues of reads. A read may be sent many times; only the answer to the last attempt is used ------- */
 
 static uint32_t reads_count(const struct read_table *table)
 {
@@ -151,7 +157,7 @@ static void land(struct read_queue *queue, struct request *request)
 	request->id = 0;
 }
 
-/* The read stays `in_session`, so that it is not freed while it is answered. */
+/* Removes the read from its queue and from the table. `in_session` stays set, so that the read is not freed while it is being answered. */
 static void remove_read(struct session *session, struct request *request)
 {
 	struct read_table *table = &session->table;
@@ -165,7 +171,7 @@ static void remove_read(struct session *session, struct request *request)
 	TAILQ_REMOVE(&queue->all, request, entry);
 }
 
-/* Marks the reads that went to this member to be sent again. MEMBERS_NONE marks all reads. */
+/* Marks all reads in flight to this member for resending. With MEMBERS_NONE, all reads are marked. */
 static void reads_restart(struct read_queue *queue, int member)
 {
 	queue->cursor = TAILQ_FIRST(&queue->all);
@@ -209,7 +215,7 @@ static void session_end(struct session *session, struct request *request)
 	request_release(session->engine->options.pool, request);
 }
 
-/* The streams must have been freed, which has withdrawn their reads. */
+/* Free the streams first, because that removes their reads from the session. */
 void session_free(struct session *session)
 {
 	struct window_write *write;
@@ -252,8 +258,8 @@ static uint64_t timeout_of(const struct session *session, const struct request *
 	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
 }
 
-/* Returns when a request's timeout starts: normally now, when it is submitted. While requests of its kind fail, the timeout starts at
- * its arrival, so that a whole pipeline fails at once. */
+/* Returns the time at which a request's timeout starts, which is normally now. While other requests of the same kind are failing, it is
+ * the request's time of arrival. A whole pipeline then fails at once, instead of one timeout after another. */
 static uint64_t begins_ms(const struct session *session, enum request_kind kind, const struct record *record,
 			  uint64_t read_ms, uint64_t now_ms)
 {
@@ -356,7 +362,7 @@ static void session_answer_problem(struct session *session, struct request *requ
 				   const char *text)
 {
 	if (request->answer != ANSWER_NONE)
-		return; /* the request got its answer at its deadline */
+		return; /* the request was already answered, for example when it timed out */
 	if (request->total > 0) {
 		error = LINE_E_UNKNOWN;
 		text = "some of the keys were deleted, and others not; send the request again";
@@ -452,15 +458,15 @@ static void make_nothing(struct request *request)
 	request->value_size = 0;
 }
 
-/* Replaces a refused write, of which an earlier copy may have been applied, by a no-op. If a copy was applied, the members answer the
- * no-op with that copy's result. */
+/* Replaces a refused write by a no-op, to find out whether an earlier attempt was applied. If so, the members answer the no-op with the
+ * result of that attempt. */
 static void session_probe_write(struct session *session, struct request *request)
 {
 	make_nothing(request);
 	window_shrink(&session->window, &request->write, KV_COMMAND_HEADER_SIZE);
 }
 
-/* Replaces a failed write by a no-op, because its sequence number must be used. */
+/* Replaces a failed write by a no-op, because the members accept no gap in the sequence numbers. */
 static void session_void(struct session *session, struct request *request)
 {
 	raft_assert(request->write.copies == 0);
@@ -473,8 +479,8 @@ static const char unknown_text[] = "no answer within request_timeout_ms; the wri
 
 /* Deadlines -------------------------------------------------------------------------------------------- */
 
-/* Returns the cause of a failure. A request that was never refused itself gets the leader's last refusal of its kind. If other requests
- * succeed meanwhile, the cause is "busy". */
+/* Records a failure and returns its cause. If the request itself was never refused, the cause is the leader's last refusal of a similar
+ * request. If there was none and similar requests succeed, the cause is "busy". */
 static uint8_t note_failure(const struct session *session, struct record *record, uint8_t cause, uint64_t now_ms)
 {
 	record->failed = true;
@@ -484,8 +490,8 @@ static uint8_t note_failure(const struct session *session, struct record *record
 	return record->refusal == 0 && others_work ? KV_ANSWER_BUSY : record->refusal;
 }
 
-/* Fails a write that has timed out or will not be accepted. The answer depends on whether a copy may have been applied. `cause` is an
- * enum kv_answer, CAUSE_STORE_FULL, or 0 if unknown. */
+/* Fails a write that has timed out or will not be accepted. The client gets "unknown" if an attempt may have been applied. `cause` is an
+ * enum kv_answer, CAUSE_STORE_FULL, or 0 if not known. */
 static void session_fail_write(struct session *session, struct request *request, uint8_t cause)
 {
 	switch (window_expire(&session->window, &request->write)) {
@@ -503,7 +509,8 @@ static void session_fail_write(struct session *session, struct request *request,
 	}
 }
 
-/* Extends the deadline of an `aged` request to a full timeout if requests of its kind succeed again. Returns true if it did. */
+/* A request is `aged` if its timeout started early because similar requests were failing. If they succeed again, this function gives the
+ * request a full timeout and returns true. */
 static bool has_more_time(struct session *session, struct request *request, const struct record *record,
 			  uint64_t answer_ms)
 {
@@ -515,7 +522,7 @@ static bool has_more_time(struct session *session, struct request *request, cons
 	return true;
 }
 
-/* Returns the earliest time for an answer to the next copy of a write. A write whose deadline is earlier is not sent again. */
+/* Returns the earliest time at which a resent write could be answered. A write with an earlier deadline is not resent. */
 static uint64_t session_next_answer_ms(const struct session *session, uint64_t now_ms)
 {
 	return now_ms < session->write_hold_until_ms ? session->write_hold_until_ms + session->write_pace_ms : now_ms;
@@ -668,14 +675,14 @@ static void session_hold_writes(struct session *session, uint64_t now_ms)
 	double_up(&session->write_pace_ms, HOLD_MS_MAX);
 }
 
-/* Lets other streams pass the yielding write. Once neither that write nor a later write can be in a log, the writes of paced streams
- * return to their streams. The remaining writes are then sent without a pause. */
+/* Lets the writes of other streams overtake the refused write `yielding`. This waits until neither that write nor a later write can be
+ * in any member's log. Then the writes of throttled streams go back to their streams, and the remaining writes are sent at once. */
 static void make_way(struct session *session, uint64_t now_ms)
 {
 	struct window *window = &session->window;
 	struct window_write *write, *kept = NULL;
 	if (now_ms >= session->write_hold_until_ms)
-		session->yielding = 0; /* the write is being sent again; its next refusal starts a new attempt */
+		session->yielding = 0; /* the write is resent now, so overtaking must wait for its next refusal */
 	if (session->yielding == 0)
 		return;
 	while ((write = window_give_back(window)) != NULL)
@@ -692,8 +699,8 @@ static void make_way(struct session *session, uint64_t now_ms)
 	}
 }
 
-/* Moves the writes to a new session, because the old session is lost or has no numbers left. Writes that may have been applied in the
- * old session are answered with "unknown". */
+/* Moves the writes to a new session, because the old session is no longer valid or has run out of sequence numbers. Writes that may have
+ * been applied in the old session are answered with "unknown". */
 static void leave_session(struct session *session, uint64_t now_ms)
 {
 	struct window_write *write;
@@ -750,15 +757,16 @@ static void follow_leader(struct session *session, uint64_t now_ms)
 	session->generation_seen = members_generation(session->members);
 	session->registered_ms = 0;
 	session->write_hold_until_ms = 0;
-	session->write_record.failed = session->reads.record.failed = false; /* this leader may do better */
+	/* failures under the old leader say nothing about the new leader */
+	session->write_record.failed = session->reads.record.failed = false;
 	session_restart_writes(session, now_ms);
 	restart_reads(&session->reads, now_ms);
 	if (session->lost != SESSION_KNOWN)
 		leave_session(session, now_ms);
 }
 
-/* When requests in flight make no progress, the leader is asked for a sign of life. Later they are sent again, because a member may drop
- * answers when its queues are full. */
+/* If the requests in flight make no progress, asks the leader for a sign of life. If that lasts longer, sends the requests again,
+ * because a member may drop answers when its queues are full. */
 static void check_progress(struct session *session, uint64_t now_ms)
 {
 	bool writes = session->window.n_in_flight > 0 || session->registered_ms != 0;
@@ -790,13 +798,14 @@ static void check_stale_progress(struct session *session, uint64_t now_ms)
 	while (oldest->id == 0)
 		oldest = TAILQ_NEXT(oldest, entry);
 	if (is_question(oldest))
-		return; /* questions are not resent on silence, because a page of a backup or a snapshot may take long */
+		/* An operator's question is not resent, because its answer (a page of a backup, a snapshot) may take a long time. */
+		return;
 	int other = members_any(session->members, now_ms);
 	if (!members_is_silent(session->members, oldest->member, now_ms))
 		members_poke(session->members, oldest->member, now_ms);
 	else if (other != MEMBERS_NONE && !members_is_silent(session->members, (unsigned)other, now_ms))
 		reads_restart(queue,
-			      oldest->member); /* if all members were silent, copies would only pile up in their queues */
+			      oldest->member); /* only to a member that answers: a silent member would just queue them */
 	if (now_ms >= queue->progress_ms + queue->resend_ms) {
 		double_up(&queue->resend_ms, RESEND_MS_MAX);
 		restart_reads(queue, now_ms);
@@ -805,7 +814,8 @@ static void check_stale_progress(struct session *session, uint64_t now_ms)
 
 /* Replies. The section "Writes" of bridge/README.md has the reasons ------------------------------------- */
 
-#define MUTED_MS 1000u /* each refusal delays all writes, so the next attempt to publish waits this long */
+/* After the cluster has refused a published message, none is sent for this long, because each refusal delays all writes. */
+#define MUTED_MS 1000u
 
 static const char refused_text[] = "the members refused the request as malformed; this is a bug in raft-kv, please "
 				   "report it";
@@ -817,7 +827,8 @@ static const char taken_before_text[] =
 	"a member refused the write, but an earlier leader may have taken it: read the key before "
 	"you write it again";
 
-/* A cluster refuses requests that some of its members do not know yet. */
+/* Answers a request that the members refused as invalid. For newer types of request, the error says that not all members know the type
+ * yet. */
 static void answer_refused(struct session *session, struct request *request)
 {
 	bool is_new =
@@ -828,7 +839,8 @@ static void answer_refused(struct session *session, struct request *request)
 
 /* Replies to writes ------------------------------------------------------------------------------------ */
 
-/* Answers a transaction. Returns true if the transaction repeats, and its next round was submitted instead. */
+/* Answers a transaction and returns false. If the transaction has `repeats` and more keys remain, submits it again instead and returns
+ * true. */
 static bool finish_transaction(struct session *session, struct request *request, const struct kv_answer_body *answer,
 			       uint64_t now_ms)
 {
@@ -857,7 +869,8 @@ static bool finish_transaction(struct session *session, struct request *request,
 static void finish_write(struct session *session, struct request *request, const struct kv_answer_body *answer,
 			 uint64_t now_ms)
 {
-	/* Only an answer to the oldest write counts as progress, because later answers do not show that it is not lost. */
+	/* Only an answer to the oldest write counts as progress, because that write may have been dropped even if later writes are
+	 * answered. */
 	if (request->write.sequence == window_acknowledged(&session->window)) {
 		session->write_progress_ms = now_ms;
 		session->write_resend_ms = RESEND_MS_MIN;
@@ -869,7 +882,8 @@ static void finish_write(struct session *session, struct request *request, const
 		if (finish_transaction(session, request, answer, now_ms))
 			return;
 	} else if (request->answer == ANSWER_NONE && request->operation == KV_NOTHING && answer->number == 0) {
-		session_answer_store_full(session, request); /* the no-op was applied, so no earlier copy was */
+		/* the no-op that replaced the write was applied, so the write itself never was */
+		session_answer_store_full(session, request);
 	} else if (request->answer == ANSWER_NONE) {
 		request->number = answer->number;
 		request->answer = answer->status == KV_OK	   ? ANSWER_OK
@@ -880,26 +894,28 @@ static void finish_write(struct session *session, struct request *request, const
 	session_end(session, request);
 }
 
-/* Notes that a copy of the write is in no log, or had no effect. Returns true if the writes must be sent again. */
+/* Notes that one attempt of the write was refused or had no effect. Returns true if all unanswered writes must be sent again. */
 static bool reject_write(struct session *session, struct request *request, uint64_t epoch, uint8_t cause)
 {
 	bool current = window_reject(&session->window, &request->write, epoch, cause);
 	session->write_record.refusal = cause;
-	/* The client was told "unknown", and no copy was applied. Void the write, so that it cannot take effect much later. */
+	/* The client was already told "unknown", and now every attempt has been refused. Replace the write by a no-op, so that it cannot
+	 * take effect much later. */
 	if (request->write.abandoned && !request->write.voided && request->write.copies == 0)
 		session_void(session, request);
 	return current;
 }
 
-/* Replaces a write that will never be accepted by a no-op. A transaction that publishes is first retried without its messages, which
- * clusters below KV_COMMAND_LEVEL_MESSAGE refuse. */
+/* Handles a write that will never be accepted: it is replaced by a no-op. A transaction that publishes messages is first retried without
+ * them, because clusters below KV_COMMAND_LEVEL_MESSAGE refuse messages. */
 static void refuse_write(struct session *session, struct request *request, uint64_t epoch, uint64_t now_ms)
 {
 	bool current = reject_write(session, request, epoch, KV_ANSWER_BAD_REQUEST);
 	if (request->write.copies > 0) {
 		session_answer_problem(session, request, LINE_E_UNKNOWN, taken_before_text);
 		request->write.abandoned = true;
-		session_probe_write(session, request); /* otherwise this write and all later writes would be refused for ever */
+		/* Send a no-op instead, or this write and all later writes would be refused for ever. */
+		session_probe_write(session, request);
 	} else if (request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
 		session->muted_until_ms = now_ms + MUTED_MS;
 	} else {
@@ -920,11 +936,12 @@ static void take_store_full(struct session *session, struct request *request, ui
 		session_probe_write(session, request);
 	else if (!write->voided)
 		session_fail_write(session, request, CAUSE_STORE_FULL);
-	if (current) /* no pause, because later writes may belong to another application */
+	if (current) /* resend without a pause, because later writes may come from an application that still has room */
 		session_restart_writes(session, now_ms);
 }
 
-/* Moves the write's deadline to now. The write then fails after the whole frame is read, which may refuse later writes too. */
+/* Makes the write fail by moving its deadline to now. Failing it directly would be too early, because the rest of the frame that is
+ * being read may refuse later writes too. */
 static void end_write_early(struct session *session, struct request *request, uint64_t now_ms)
 {
 	if (request->write.copies > 0 || !request->deadline.set)
@@ -933,11 +950,12 @@ static void end_write_early(struct session *session, struct request *request, ui
 	deadlines_set(&session->deadlines, &request->deadline, now_ms);
 }
 
-/* Fails a refused write early if a retry could not be answered before the deadline. Such a retry would turn a clear failure into
- * "unknown". */
+/* Fails a refused write early if a retry could not be answered before the deadline. The client would otherwise be told "unknown" instead
+ * of "nothing was written". */
 static void end_last_try(struct session *session, struct request *request, uint64_t now_ms)
 {
-	/* The leader first returns the values of earlier writes, so this write gets more time while those writes succeed. */
+	/* A write that returns values may be refused only because earlier such writes come first. Marking it `aged` extends its deadline
+	 * while those writes succeed. */
 	request->aged |= request->returns && request->write.copies == 0;
 	if (request->deadline.ms <= session_next_answer_ms(session, now_ms))
 		end_write_early(session, request, now_ms);
@@ -965,7 +983,8 @@ static void take_out_of_order(struct session *session, struct request *request, 
 		return;
 	}
 	if (expected < window_acknowledged(window) || expected > request->write.sequence) {
-		/* The members expect a sequence number that this process cannot have left open. */
+		/* The members expect a write that was already answered, or that comes after this write. So their state of the session is
+		 * wrong. */
 		members_log(session->members, 3, "session-broken", NULL,
 			    "session %llu: the members expect write %llu, but the first unanswered one is %llu; "
 			    "registering another session",
@@ -978,8 +997,8 @@ static void take_out_of_order(struct session *session, struct request *request, 
 	end_last_try(session, request, now_ms);
 }
 
-/* Handles a write that another client has acknowledged. This happens when a cluster was founded again, and another bridge got this
- * session's number. */
+/* Handles the answer that this write was already acknowledged, which only another bridge can have done. This happens when the cluster
+ * was founded again and that bridge got the same session id. */
 static void take_acknowledged(struct session *session, struct request *request, uint64_t epoch)
 {
 	if (session->lost == SESSION_KNOWN)
@@ -987,7 +1006,7 @@ static void take_acknowledged(struct session *session, struct request *request, 
 			session->members, 3, "session-broken", NULL,
 			"another client uses session %llu and has acknowledged write %llu; registering another session",
 			(unsigned long long)session->id, (unsigned long long)request->write.sequence);
-	(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* the session is lost, whatever the epoch */
+	(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* the result does not matter, because the session will be replaced */
 	session->lost = SESSION_BROKEN;
 }
 
@@ -1004,7 +1023,8 @@ static void take_applied(struct session *session, struct request *request, uint6
 		finish_write(session, request, answer, now_ms);
 		return;
 	case KV_NO_SESSION:
-		(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* the session is lost, whatever the epoch */
+		/* the result does not matter, because the session will be replaced */
+		(void)reject_write(session, request, epoch, KV_ANSWER_OK);
 		if (session->lost == SESSION_KNOWN)
 			session->lost = SESSION_EXPIRED;
 		return;
@@ -1039,7 +1059,8 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	if (((id >> 56) & 31) != (session->incarnation & 31) || write == NULL)
 		return; /* the write belongs to an earlier session, or is answered already */
 	struct request *request = request_of_write(write);
-	/* The id has only 12 bits of the epoch. That is enough, because all older epochs are treated alike. */
+	/* The id has only 12 bits of the epoch (the count of resends). That is enough, because it only matters whether the epoch is
+	 * current. */
 	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
 	if (answer->pace && request->stream != NULL) {
 		request->stream->paced = PACED_WRITES;
@@ -1048,7 +1069,8 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	}
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
-		/* Answers are ordered only within one member. Another member may have answered a read before this write was applied. */
+		/* Resend reads that went to another member. That member may have executed them before this write, and answers from
+		 * different members arrive in any order. */
 		if (session->reads.n_in_flight > 0 && member != session->reads.member)
 			reads_restart(&session->reads, MEMBERS_NONE);
 		take_applied(session, request, epoch, answer, now_ms);
@@ -1084,7 +1106,8 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	}
 }
 
-/* Fails all writes, because the access key of this host allows none. There is no session, so no write has a number. */
+/* Fails all writes, because this host's access key does not allow writing. The session could not be registered, so all writes are still
+ * in the waiting list. */
 static void take_denial(struct session *session, const struct kv_answer_body *answer)
 {
 	struct window_write *write;
@@ -1148,8 +1171,10 @@ static void finish_read(struct session *session, struct read_queue *queue, struc
 {
 	enum answer_kind kind = read_answer(request, answer);
 	if (kind == ANSWER_NONE)
-		return;				   /* a malformed answer counts as lost */
-	if (request == TAILQ_FIRST(&queue->all)) { /* answers to later reads are no progress: the oldest may be lost */
+		return;				   /* a malformed answer is ignored, and the read is sent again later */
+	/* Only an answer to the oldest read counts as progress, because that read may have been dropped even if later reads are
+	 * answered. */
+	if (request == TAILQ_FIRST(&queue->all)) {
 		queue->progress_ms = now_ms;
 		queue->resend_ms = RESEND_MS_MIN;
 	}
@@ -1249,7 +1274,7 @@ void session_reply(struct session *session, unsigned member, uint64_t id, const 
 
 #define SEND_AGAIN_MS 2u
 
-/* The requests in one frame, which are taken back when the frame cannot be sent. */
+/* The requests in one frame. They are marked as unsent again if the frame cannot be sent. */
 struct batch {
 	unsigned member;
 	struct read_queue *queue;
@@ -1350,7 +1375,7 @@ static void encode_read(const struct session *session, const struct request *req
 		flags = KV_GET_ORDERED;
 	if (request->type == KV_REQUEST_RANGE) {
 		memcpy(body, request->bytes, request->asked_size);
-		body[0] |= flags; /* it begins with its flags */
+		body[0] |= flags; /* the first byte of an encoded range holds its flags */
 	} else if (request->type == KV_REQUEST_READ) {
 		kv_read_encode(body, flags, request->bytes, request->asked_size);
 	} else if (request->type == KV_REQUEST_GET) {
@@ -1389,7 +1414,7 @@ static void add_reads(struct session *session, struct batch *batch, uint64_t now
 	}
 }
 
-/* Marks the reads of a frame that could not be sent as unsent. */
+/* Marks the batch's reads as unsent, because their frame could not be sent. */
 static void take_reads_back(const struct batch *batch)
 {
 	batch->queue->cursor = batch->first_read;
@@ -1443,7 +1468,8 @@ static void session_send(struct session *session, uint64_t now_ms)
 	if (now_ms < session->send_again_ms)
 		return;
 	session->send_again_ms = 0;
-	/* A leader that was found in this turn gets requests in the next turn, after follow_leader has reset those in flight. */
+	/* A leader that was found in this turn gets no requests until the next turn, because follow_leader must first mark the requests
+	 * in flight for resending. */
 	if (session->generation_seen == members_generation(session->members))
 		send_to(session, members_leader(session->members, now_ms), &session->reads, now_ms);
 	if (session->stale.cursor != NULL)

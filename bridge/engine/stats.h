@@ -11,22 +11,22 @@ struct session_counters {
 	uint64_t frames;		     /* sent to members */
 	uint64_t restarts;		     /* how often all unanswered writes were sent again */
 	uint64_t unknown, failed;	     /* requests answered with "unknown", and with other errors */
-	uint64_t sessions;		     /* registered */
+	uint64_t sessions;		     /* the number of sessions registered */
 };
 
 /* The lengths of the session's queues, and their limits. */
 struct session_queues {
 	uint64_t writes_waiting, writes_waiting_max; /* writes without a sequence number */
-	uint64_t writes_sent, writes_sent_max;	     /* numbered: sent, and not known to be applied */
+	uint64_t writes_sent, writes_sent_max;	     /* writes that were sent, and are not yet known to be applied */
 	uint64_t reads, reads_max;
-	uint64_t waiting_bytes, waiting_bytes_max; /* of the writes' commands */
+	uint64_t waiting_bytes, waiting_bytes_max; /* the encoded size of the waiting writes */
 	uint64_t sent_bytes, sent_bytes_max;
 };
 
 #define HOLDS_MAX 65536u /* held and awaited keys of all clients */
 
 struct holds_stats {
-	uint64_t held, waiting; /* clients */
+	uint64_t held, waiting; /* the numbers of clients that hold a key, and that wait for a key */
 	uint64_t lost;		/* keys lost since the start */
 	uint64_t renewed_ms;	/* when the last confirmed renewal was submitted; 0: there is no lease */
 };

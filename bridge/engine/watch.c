@@ -1,8 +1,9 @@
 /*
  * Watches. The sections are: the index of prefixes, subscribers, watches that are behind, the shared request, turns.
  *
- * The leader answers the shared request as soon as there is a change. Once a second, and when a watch was opened, the bridge sends a
- * request that a majority confirms instead. Only a confirmed answer proves that nothing else was changed.
+ * All watches that are up to date share one request, which the leader answers as soon as there is a change. Once a second, and after a
+ * watch was opened, the bridge instead asks for a "confirmation": an answer that the leader has checked with a majority. Only a
+ * confirmation proves that there were no further changes.
  */
 #include "bridge/engine/watch.h"
 
@@ -13,27 +14,31 @@
 #include "kv/protocol/watch.h"
 
 #define WATCH_CONFIRM_MS 1000u /* at this interval the leader confirms that there was no change */
-#define WATCH_AT_MS 5000u      /* at this interval a quiet subscriber is told its position */
+#define WATCH_AT_MS 5000u      /* at this interval a subscriber that gets no changes is told the current log index */
 #define WATCH_RETRY_MS 20u     /* the pause after a refusal */
-#define WATCH_ANSWER_MS 1000u  /* a request of a watch that is behind is sent again after this time */
-#define WATCH_READS_MAX 8u     /* requests in flight for watches that are behind */
+#define WATCH_ANSWER_MS 1000u  /* a watch that is catching up repeats its unanswered request after this time */
+#define WATCH_READS_MAX 8u     /* the limit for requests in flight of all watches that are catching up */
 #define WATCH_STREAM_SLOT 255u /* the slot number in the id of the shared request */
 #define RATE_MS 60000u
-#define TOLD_BYTES_MAX (64u * 1024u * 1024u) /* delivered to all subscribers from one answer; more would stall the bridge */
-#define REACH_PARTS 4u /* a subscriber is told its position before this fraction of the history has gone by */
+/* The most bytes that one answer may deliver to all subscribers together. More would stall the bridge. */
+#define TOLD_BYTES_MAX (64u * 1024u * 1024u)
+/* A subscriber is told the current log index whenever that has advanced by 1/REACH_PARTS of the leader's history of changes. */
+#define REACH_PARTS 4u
 
 enum watch_state {
-	WATCH_STARTING,	 /* the leader's next confirmed answer gives the watch its position */
-	WATCH_FOLLOWING, /* the watch gets its changes from the shared request */
+	WATCH_STARTING,	 /* the watch waits for an answer that a majority has confirmed, to learn where it starts */
+	WATCH_FOLLOWING, /* the watch is up to date, and gets changes from the one request that such watches share */
 	WATCH_BEHIND,	 /* the watch reads its changes from the members' logs */
-	WATCH_LISTING, /* the watch reads the present keys page by page, and between pages the changes of earlier keys */
+	/* The watch reads the existing keys page by page. Between pages, it reads the changes to the keys that it has already delivered. */
+	WATCH_LISTING,
 };
 
-/* The progress of a listing. The keys up to `last` were delivered as they were at entry `applied`. */
+/* The progress of a watch that begins by listing the existing keys. The keys up to `last` were delivered as of log entry `applied`. */
 struct watch_listing {
 	uint64_t applied;
-	uint64_t
-		until; /* changes of the keys up to `former` are being read, up to this entry; 0: the next page of keys is being read */
+	/* If not 0, the watch is reading the changes up to this log index, for the keys up to `former`. If 0, it is reading the
+	 * next page of keys. */
+	uint64_t until;
 	bool more;
 	bool begun;
 	size_t last_size, former_size;
@@ -42,21 +47,24 @@ struct watch_listing {
 
 struct watch {
 	TAILQ_ENTRY(watch) in_group;
-	TAILQ_ENTRY(watch) in_list;    /* in the list of its state, unless it has a request in flight or no room */
-	TAILQ_ENTRY(watch) in_touched; /* the watch got changes of a page, but not yet the end of that page */
+	/* Links the watch into the list for its state. It is unlinked while it has a request in flight, or its subscriber has no room. */
+	TAILQ_ENTRY(watch) in_list;
+	TAILQ_ENTRY(watch) in_touched; /* Linked while the watch has got changes, and has yet to be told the log index that they reach. */
 	struct watch_group *group;
 	const struct watch_events *events;
 	void *arg;
 	struct watch_listing *listing;
-	struct kv_watch_position position; /* FOLLOWING: changes up to here were delivered. BEHIND: reading continues here */
-	uint64_t serial; /* STARTING: the serial of the first confirmation requested after the watch was opened */
+	/* In WATCH_FOLLOWING, changes up to this position were delivered. In WATCH_BEHIND, reading continues at this position. */
+	struct kv_watch_position position;
+	/* In WATCH_STARTING, the number of the confirmation that the watch waits for: the first to be requested after it was opened. */
+	uint64_t serial;
 	uint64_t opened_ms;
-	uint64_t at_ms, at_index; /* when the watch was last told its position, and that position */
+	uint64_t at_ms, at_index; /* the time and the log index of the last call of events->at */
 	uint64_t refused_ms;	  /* when the first bit of `refused` was set */
-	uint32_t refused;	  /* bits: the members that cannot supply the changes after `position` */
-	uint32_t unknown;	  /* bits: the members that do not know the request */
+	uint32_t refused;	  /* a bit for each member that cannot supply the changes after `position` */
+	uint32_t unknown;	  /* a bit for each member that does not support watch requests */
 	uint8_t state;
-	uint8_t slot; /* the slot of its request in flight, plus 1; 0: none */
+	uint8_t slot; /* 1 + the index in watches->reads of its request in flight; 0: none */
 	bool is_listed, is_touched;
 	bool lists, has_after;
 };
@@ -64,7 +72,7 @@ TAILQ_HEAD(watch_queue, watch);
 
 /* All subscribers of one prefix. */
 struct watch_group {
-	struct watch_group *next; /* of the same bucket */
+	struct watch_group *next; /* the next group in the same hash bucket */
 	struct watch_queue watches;
 	size_t size;
 	uint8_t prefix[];
@@ -73,12 +81,12 @@ struct watch_group {
 struct watch_index {
 	struct watch_group **buckets; /* n_buckets: 0 or a power of two */
 	size_t n_buckets, n_groups;
-	uint32_t of_size[KV_KEY_SIZE_MAX + 1]; /* for each size of a prefix, the number of groups */
-	uint16_t sizes[KV_KEY_SIZE_MAX + 1];   /* the sizes that have groups, ascending */
+	uint32_t of_size[KV_KEY_SIZE_MAX + 1]; /* for each length, the number of watched prefixes of that length */
+	uint16_t sizes[KV_KEY_SIZE_MAX + 1];   /* the lengths of the watched prefixes, ascending */
 	unsigned n_sizes;
 };
 
-/* The leader is asked for a few prefixes that cover those of all subscribers. */
+/* The "cover" is the short list of prefixes for which the leader is asked. Every subscriber's prefix begins with one of them. */
 struct watch_cover {
 	uint8_t n;
 	uint16_t size[KV_WATCH_PREFIXES_MAX];
@@ -90,20 +98,21 @@ struct watch_stream {
 	bool known; /* `position` is valid */
 	struct kv_watch_position position;
 	struct watch_cover cover;
-	bool uncovered;	     /* a subscriber wants keys outside the cover */
-	size_t cover_groups; /* the number of groups when the cover was chosen */
-	uint64_t id;	     /* of the request in flight; 0: none */
-	uint64_t told_bytes; /* delivered to all subscribers from the last answer */
+	bool uncovered;	     /* a subscriber's prefix is not included in `cover`, which must be chosen again */
+	size_t cover_groups; /* the number of distinct watched prefixes when `cover` was chosen */
+	uint64_t id;	     /* the id of the request in flight; 0: none */
+	uint64_t told_bytes; /* the bytes delivered to all subscribers together from the last answer */
 	unsigned member;
 	uint64_t generation;
-	/* The generation of the last leader that refused KV_WATCH_MESSAGES. No log has messages while that member leads. */
+	/* The members_generation of the last leader that was too old for KV_WATCH_MESSAGES. Omitting the flag loses nothing, because no
+	 * messages are published while that member leads. */
 	uint64_t older_generation;
 	uint64_t sent_ms;
 	bool asks_messages;    /* the request in flight has KV_WATCH_MESSAGES */
-	bool waits;	       /* the request in flight is answered when there is a change */
-	bool poked;	       /* the leader was asked for a sign of life meanwhile */
-	uint64_t serial;       /* counts the confirmations that were asked for */
-	uint64_t confirmed_ms; /* when the last confirmation came */
+	bool waits;	       /* the leader delays its answer to the request in flight until there is a change */
+	bool poked;	       /* the leader was asked for a sign of life since the request was sent */
+	uint64_t serial;       /* counts the requests for an answer that a majority confirms */
+	uint64_t confirmed_ms; /* the time of the last answer that a majority confirmed */
 	uint64_t retry_ms;     /* no request is sent before this time */
 };
 
@@ -128,11 +137,11 @@ struct watches {
 	uint64_t counter;  /* counts the requests, for their ids */
 	uint64_t behind_retry_ms;
 	uint64_t rate_ms, rate_index; /* an earlier time and position, from which `rate` is computed */
-	uint64_t rate;		      /* entries in a thousand seconds */
+	uint64_t rate;		      /* the growth of the log, in entries per thousand seconds */
 	struct watches_stats stats;
 };
 
-/* The index finds the subscribers of a key by the sizes of their prefixes ----------------------------- */
+/* The index: a key's subscribers are found with one lookup for each prefix length in use ------------- */
 
 static struct watch_group **bucket_of(const struct watch_index *index, const uint8_t *prefix, size_t size)
 {
@@ -212,7 +221,7 @@ static void watch_index_remove(struct watch_index *index, struct watch *watch)
 	memory_free(group);
 }
 
-/* Adds the watch under this prefix, or moves it there. Returns false without memory, and changes nothing. */
+/* Adds the watch under this prefix, or moves it there. If memory is short, returns false and changes nothing. */
 static bool watch_index_add(struct watch_index *index, struct watch *watch, const uint8_t *prefix, size_t size)
 {
 	raft_assert(size <= KV_KEY_SIZE_MAX);
@@ -228,7 +237,7 @@ static bool watch_index_add(struct watch_index *index, struct watch *watch, cons
 	return true;
 }
 
-/* The cover -------------------------------------------------------------------------------------------- */
+/* Choosing the few prefixes for which the leader is asked ----------------------------------------------- */
 
 static bool watch_cover_has(const struct watch_cover *cover, const uint8_t *prefix, size_t size)
 {
@@ -238,7 +247,7 @@ static bool watch_cover_has(const struct watch_cover *cover, const uint8_t *pref
 	return false;
 }
 
-/* Makes a cover of all prefixes, each cut to `size_max` bytes. Returns false if too many prefixes remain. */
+/* Fills `cover` with all watched prefixes, each cut to `size_max` bytes. Returns false if too many distinct prefixes remain. */
 static bool cover_with(struct watch_cover *cover, const struct watch_index *index, size_t size_max)
 {
 	cover->n = 0;
@@ -260,7 +269,7 @@ static void watch_cover_choose(struct watch_cover *cover, const struct watch_ind
 	static const uint16_t sizes[] = {
 		KV_KEY_SIZE_MAX, 256, 128, 64, 48, 32, 24, 20, 16, 14, 12, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0};
 	for (unsigned k = 0; !cover_with(cover, index, sizes[k]); k++)
-		raft_assert(sizes[k] > 0); /* the empty prefix covers all */
+		raft_assert(sizes[k] > 0); /* size 0 cannot fail, because the empty prefix matches every key */
 }
 
 /* Subscribers ----------------------------------------------------------------------------------------- */
@@ -328,7 +337,8 @@ static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t
 static void watch_go_on(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	const struct watch_stream *stream = &watches->stream;
-	/* The shared request has every change in the cover from its position on. That position may lie inside an entry. */
+	/* A watch can join the shared request if that request includes its prefix and is not ahead of it. If the request's position lies
+	 * inside a log entry, the watch must have passed that whole entry. */
 	bool joins = stream->known && watch->position.skip == 0 &&
 		     watch->position.after >= stream->position.after + (stream->position.skip > 0) &&
 		     watch_cover_has(&stream->cover, watch->group->prefix, watch->group->size);
@@ -385,7 +395,8 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 		return NULL;
 	}
 	stream->uncovered |= !watch_cover_has(&stream->cover, wish->prefix, wish->prefix_size);
-	if (watches->stats.watches++ == 0) { /* this is the only watch, so no position of an earlier founding is left */
+	/* The first watch resets the shared state, which may date from before the cluster was founded again. */
+	if (watches->stats.watches++ == 0) {
 		watches->founding = members_founding(watches->members);
 		stream->known = false;
 		stream->id = 0;
@@ -393,7 +404,7 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 	if (wish->messages) {
 		raft_assert(watches->listener == NULL);
 		watches->listener = watch;
-		stream->id = 0; /* the request in flight asks for no messages */
+		stream->id = 0; /* replace the request in flight, because it does not ask for published messages */
 	}
 	watch_enlist(watches, watch, WATCH_STARTING);
 	return watch;
@@ -449,7 +460,7 @@ void watch_resume(struct watches *watches, struct watch *watch)
 		watch_enlist(watches, watch, (enum watch_state)watch->state);
 }
 
-/* Watches that are behind, or list the present keys, read a page at a time ---------------------------- */
+/* Watches that catch up or list the existing keys. Both read a page at a time ------------------------- */
 
 static const struct line_problem compacted = {.error = LINE_E_COMPACTED,
 					      .text = "changes after your position are gone from the log, or you read "
@@ -461,7 +472,7 @@ static bool may_ask(const struct watches *watches, const struct watch *watch, un
 	       members_is_up(watches->members, member) && !members_is_silent(watches->members, member, now_ms);
 }
 
-/* The leader is asked first. When its history begins too late, the other members are asked. */
+/* Chooses the member to read from: the leader first, and other members if the leader no longer has the changes that the watch needs. */
 static int choose_member(const struct watches *watches, const struct watch *watch, uint64_t now_ms)
 {
 	int leader = members_leader(watches->members, now_ms);
@@ -475,7 +486,8 @@ static int choose_member(const struct watches *watches, const struct watch *watc
 	return MEMBERS_NONE;
 }
 
-/* Ends the watch if all members have refused it, or the remaining members cannot be asked in time. Returns true if the watch has ended. */
+/* Ends a watch whose changes no member can supply: all members have refused it, or some have and the rest did not help within the
+ * timeout. Returns true if the watch has ended. */
 static bool give_up(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	bool all = true;
@@ -559,13 +571,15 @@ static void watch_behind_turn(struct watches *watches, uint64_t now_ms)
 {
 	check_reads(watches, now_ms);
 	if (!members_is_confirmed(watches->members))
-		return; /* a new leader may belong to another cluster, where the positions mean nothing */
+		/* Wait until the new leader has reported the membership, because in a cluster that was founded again the positions mean
+		 * nothing. */
+		return;
 	for (unsigned slot = 0; slot < WATCH_READS_MAX && now_ms >= watches->behind_retry_ms; slot++) {
 		struct watch *watch;
 		while (watches->reads[slot].watch == NULL && now_ms >= watches->behind_retry_ms &&
 		       (watch = TAILQ_FIRST(&watches->behind)) != NULL) {
 			if (!watch_has_room(watch)) {
-				watch_unlist(watches, watch); /* until watch_resume */
+				watch_unlist(watches, watch); /* watch_resume puts it back when the subscriber has room */
 				continue;
 			}
 			int member = choose_member(watches, watch, now_ms);
@@ -590,7 +604,8 @@ static uint64_t watch_behind_due_ms(const struct watches *watches)
 
 /* Answers for watches that are behind ----------------------------------------------------------------- */
 
-/* During a listing, changes are delivered only for the keys of earlier pages, and only up to the revision of the last page. */
+/* Returns true if the event is to be delivered. While keys are being listed, that applies only to keys of earlier pages, and only up to
+ * the revision of the last page. */
 static bool is_told(const struct watch *watch, const struct kv_event *event)
 {
 	const struct watch_listing *listing = watch->listing;
@@ -601,7 +616,7 @@ static bool is_told(const struct watch *watch, const struct kv_event *event)
 			    &(struct line_word){listing->former, listing->former_size}) <= 0;
 }
 
-/* Continues the listing after all delivered keys have been brought up to entry `until`. */
+/* Continues listing keys, now that the changes up to log entry `until` were delivered for all keys listed so far. */
 static void finish_changes(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	struct watch_listing *listing = watch->listing;
@@ -633,7 +648,7 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 	if (has_moved)
 		watch->refused = watch->unknown = 0;
 	else if (give_up(watches, watch, now_ms))
-		return; /* other members have refused the watch, and this member gets no new entries */
+		return; /* the watch has ended: other members refused it, and this member has no new entries */
 	while (kv_watch_event_decode(&page, &event))
 		if (is_told(watch, &event))
 			watch_tell(watches, watch, &event);
@@ -646,7 +661,7 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 		watch_enlist(watches, watch, WATCH_LISTING);
 	else
 		watch_go_on(watches, watch, now_ms);
-	/* The member lags behind the shared request, so it is asked again after a pause. */
+	/* The member had nothing new, because it lags behind the leader. Pause before asking it again. */
 	if (watch->state != WATCH_FOLLOWING && !has_moved)
 		watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
 }
@@ -673,7 +688,7 @@ static void take_keys(struct watches *watches, struct watch *watch, struct kv_ra
 	}
 	listing->more = page.more;
 	listing->until = applied;
-	/* The keys of earlier pages may have changed since the last page was read. */
+	/* If the store has advanced since the previous page, first read the changes to the keys that were already listed. */
 	if (first || listing->applied >= applied)
 		finish_changes(watches, watch, now_ms);
 	else
@@ -720,13 +735,13 @@ static void watch_behind_take(struct watches *watches, struct watch_read *read, 
 static void choose_cover(struct watches *watches)
 {
 	struct watch_stream *stream = &watches->stream;
-	/* When many subscribers have left, a narrower cover may be enough. */
+	/* Choose the prefixes again if a subscriber needs another prefix, or if so many have left that narrower prefixes may do. */
 	if (!stream->uncovered && watches->index.n_groups >= stream->cover_groups / 2)
 		return;
 	watch_cover_choose(&stream->cover, &watches->index);
 	stream->cover_groups = watches->index.n_groups;
 	stream->uncovered = false;
-	stream->id = 0; /* the request in flight asks for less */
+	stream->id = 0; /* replace the request in flight, because it has the old prefixes */
 }
 
 static void send_stream(struct watches *watches, unsigned member, bool waits, uint64_t now_ms)
@@ -773,7 +788,7 @@ static void watch_stream_turn(struct watches *watches, uint64_t now_ms)
 		       (newest != NULL && newest->serial > stream->serial);
 	if (confirm ? !asked : stream->id == 0)
 		send_stream(watches, (unsigned)leader, !confirm, now_ms);
-	/* The shared request may wait for long, so poke the leader. Otherwise it would count as silent. */
+	/* The leader may rightly delay its answer for a long time. Ask it for a sign of life, so that it is not taken for unresponsive. */
 	if (stream->id != 0 && !stream->poked && now_ms >= stream->sent_ms + members_silence_ms(watches->members) / 2) {
 		members_poke(watches->members, (unsigned)leader, now_ms);
 		stream->poked = true;
@@ -794,7 +809,7 @@ static uint64_t watch_stream_due_ms(const struct watches *watches)
 
 /* Answers to the shared request ----------------------------------------------------------------------- */
 
-/* Takes the watch off the shared request. It will read from the members' logs. */
+/* Stops serving the watch from the request that all up-to-date watches share. It will catch up from the members' logs. */
 static void leave_behind(struct watches *watches, struct watch *watch)
 {
 	if (watch->position.after <= watches->stream.position.after)
@@ -803,7 +818,8 @@ static void leave_behind(struct watches *watches, struct watch *watch)
 	watch->state = WATCH_BEHIND;
 }
 
-/* Returns true if the event exceeds TOLD_BYTES_MAX. Subscribers without has_room are exempt, because they buffer nothing. */
+/* Returns true if delivering the event would take the total for this answer above TOLD_BYTES_MAX. Subscribers without a has_room
+ * callback are exempt, because they buffer nothing. */
 static bool is_too_much(const struct watches *watches, const struct watch *watch, const struct kv_event *event)
 {
 	return watch->events->has_room != NULL &&
@@ -820,7 +836,7 @@ static void tell_follower(struct watches *watches, struct watch *watch, const st
 	}
 	if (!watch->is_touched && is_too_much(watches, watch, event)) {
 		leave_behind(watches, watch);
-		watch_enlist(watches, watch, WATCH_BEHIND); /* the watch has room, so it reads from the logs at once */
+		watch_enlist(watches, watch, WATCH_BEHIND); /* the subscriber has room, so start catching up at once */
 		return;
 	}
 	if (!watch->is_touched)
@@ -846,7 +862,8 @@ static void tell_event(struct watches *watches, const struct kv_event *event)
 	}
 }
 
-/* Reports the position to the watches that got changes. If the page ends inside an entry, this waits for a later page. */
+/* Tells the watches that got changes which log index they have reached. If the page ends inside a log entry, they are told after a later
+ * page. */
 static void tell_end(struct watches *watches, uint64_t now_ms)
 {
 	const struct kv_watch_position *position = &watches->stream.position;
@@ -858,7 +875,7 @@ static void tell_end(struct watches *watches, uint64_t now_ms)
 	}
 }
 
-/* Reports the position to quiet watches, after the leader has confirmed that there are no further changes. */
+/* Tells the current log index to watches that got no changes for a while. The leader must have confirmed that there are none. */
 static void tell_idle(struct watches *watches, uint64_t now_ms)
 {
 	uint64_t after = watches->stream.position.after;
@@ -869,10 +886,11 @@ static void tell_idle(struct watches *watches, uint64_t now_ms)
 		watch_tell_at(watches, watch, after > watch->position.after ? after : watch->position.after, now_ms);
 }
 
-/* Begins the watches that were opened before the confirmation was asked for. */
+/* Starts the waiting watches, except those that were opened after this confirmed answer was requested. */
 static void start_watches(struct watches *watches, uint64_t applied, uint64_t now_ms)
 {
-	/* The leader has confirmed `applied` after the watch was opened. So a larger position is not from this cluster. */
+	/* `applied` was the newest revision at some time after the watch was opened. So a client that asks for a larger position cannot
+	 * have got it from this cluster. */
 	static const struct line_problem ahead = {
 		.error = LINE_E_COMPACTED,
 		.text = "your position is larger than the revision of the store, as after the cluster was created "
@@ -892,7 +910,7 @@ static void start_watches(struct watches *watches, uint64_t applied, uint64_t no
 	}
 }
 
-/* Makes every watch read from the members' logs by itself, because the leader's history begins too late. */
+/* Makes every watch catch up from the members' logs by itself, because the leader no longer has the changes that come next. */
 static void lose_history(struct watches *watches)
 {
 	struct watch *watch;
@@ -968,11 +986,12 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 	case KV_ANSWER_UNKNOWN:
 		members_deny(watches->members, member, now_ms);
 		return;
-	case KV_ANSWER_BAD_REQUEST: /* the leader runs an older release; running watches continue under a later leader */
+	/* The leader's release is too old for this request. Running watches stay open, and continue under a later leader. */
+	case KV_ANSWER_BAD_REQUEST:
 	case KV_ANSWER_REFUSED:
 		if (stream->asks_messages) {
 			stream->older_generation = stream->generation;
-			stream->confirmed_ms = 0; /* a confirmation is asked for at once */
+			stream->confirmed_ms = 0; /* ask again at once, this time without messages */
 			return;
 		}
 		end_unknown(watches);
@@ -1009,8 +1028,8 @@ static void end_late(struct watches *watches, uint64_t now_ms)
 		watch_end(watches, watch, &late);
 }
 
-/* Ends the watches if the cluster was founded again, because their positions mean nothing in the new log. Watches without a position
- * stay. */
+/* Ends the watches if the cluster was founded again, because their log positions mean nothing in the new log. Watches that have no
+ * position yet are kept. */
 static void check_founding(struct watches *watches)
 {
 	static const struct line_problem replaced = {
@@ -1028,7 +1047,7 @@ static void check_founding(struct watches *watches)
 		for (; group != NULL; group = next_group) {
 			struct watch *next, *watch = TAILQ_FIRST(&group->watches);
 			next_group = group->next;
-			for (; watch != NULL; watch = next) { /* ending the last watch frees the group */
+			for (; watch != NULL; watch = next) { /* `next` is saved first, because ending the last watch frees the group */
 				next = TAILQ_NEXT(watch, in_group);
 				if (watch->state != WATCH_STARTING || watch->has_after)
 					watch_end(watches, watch, &replaced);
@@ -1061,9 +1080,9 @@ uint64_t watches_due_ms(const struct watches *watches, uint64_t now_ms)
 	uint64_t due = first != NULL ? first->opened_ms + watches->timeout_ms : UINT64_MAX;
 	uint64_t stream = watch_stream_due_ms(watches), behind = watch_behind_due_ms(watches);
 	if (members_leader(watches->members, now_ms) == MEMBERS_NONE)
-		stream = UINT64_MAX; /* the reply that names a leader causes a turn */
+		stream = UINT64_MAX; /* no timer is needed: the reply that names a leader wakes the engine */
 	if (!members_is_confirmed(watches->members))
-		stream = behind = UINT64_MAX; /* the reply with the membership causes a turn */
+		stream = behind = UINT64_MAX; /* no timer is needed: the reply with the membership wakes the engine */
 	return max_u64(min_u64(due, min_u64(stream, behind)), now_ms + 1);
 }
 

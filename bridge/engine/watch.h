@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define WATCHES_MAX 262144u /* subscribers */
+#define WATCHES_MAX 262144u /* the limit for open watches */
 
 struct members;
 struct watches;
@@ -51,8 +51,9 @@ struct watch_wish {
 struct watches *watches_new(struct members *members, uint64_t timeout_ms); /* NULL: no memory */
 struct watches *watches_free(struct watches *watches);			   /* NULL is fine; returns NULL */
 
-/* Without `after`, the watch begins at the entry that the first `at` reports, which the leader confirms after this call. Earlier changes
- * are not delivered, so a subscriber that needs them reads the keys after `at`. Returns NULL without memory, or with too many watches. */
+/* Opens a watch. Returns NULL without memory, or if there are too many watches. Without `has_after`, the watch begins at a log entry
+ * that the leader confirms after this call, and the first call of `at` reports that entry. Earlier changes are not delivered, so a
+ * subscriber that needs the keys' state reads them after that call. */
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms);
 /* Returns the entry up to which all changes were delivered, or 0 if the watch had not begun. `ended` is not called. */
 uint64_t watch_close(struct watches *watches, struct watch *watch);
@@ -71,11 +72,11 @@ bool watches_want_leader(const struct watches *watches);
 
 struct watches_stats {
 	uint64_t watches, watches_max;
-	uint64_t behind;    /* watches that read on from the members' logs */
+	uint64_t behind;    /* watches that are catching up from the members' logs */
 	uint64_t compacted; /* watches that ended because changes were missing, since the start */
 	uint64_t told;	    /* changes delivered to all watches since the start */
-	/* How far back the leader's history reached at its last answer: in entries, and in seconds at the last minute's rate. 0:
-	 * unknown. */
+	/* The length of the leader's history of changes, as of its last answer. The seconds are estimated from the last minute's write
+	 * rate. 0: unknown. */
 	uint64_t reach_entries, reach_seconds;
 };
 struct watches_stats watches_get_stats(const struct watches *watches);

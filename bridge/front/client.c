@@ -114,11 +114,11 @@ bool client_new(struct listener *listener, int fd)
 /* Memory ----------------------------------------------------------------------------------------------- */
 
 /*
- * All connections together have two limits. The first covers answers, messages, subscriptions and watched keys, and is checked whenever
- * they grow. The second covers all memory (base/memory.h), and is checked after each turn. At either limit, the largest connections are
- * closed.
+ * Two memory limits apply to all connections together. The first is for answers, messages, subscriptions and watched keys, and is
+ * checked whenever they grow. The second is for all memory (base/memory.h), and is checked after each turn. When either limit is
+ * exceeded, the connections that use most are closed.
  */
-#define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections are closed until their sum is below this */
+#define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections are closed until their total memory is below this size */
 
 static size_t size_of(const struct client *client)
 {
@@ -150,8 +150,8 @@ static void report_shed(uint64_t n, size_t limit, const char *what)
 			    (unsigned long long)n, limit / 1024 / 1024, what);
 }
 
-/* Each round ends the connections above a threshold, which then halves. So there are few rounds, however many connections there are, and
- * small connections end last. A connection that is being written to is left for later. */
+/* Closes the connections that use most memory. Each pass closes those above a threshold, and then halves the threshold. So few passes
+ * are needed for any number of connections, and small connections go last. A connection whose output a codec is adding to is skipped. */
 static void shed_largest(struct clients *clients)
 {
 	uint64_t before = clients->shed;
@@ -167,7 +167,8 @@ static void shed_largest(struct clients *clients)
 	report_shed(clients->shed - before, OUTPUT_BYTES_MAX, "unread answers, messages and subscriptions");
 }
 
-/* Counts the growth of the output from the capacity `before`. This may close connections, including this client's. */
+/* Adds the growth of the output buffer to the total; `before` is its previous capacity. This may close connections, including this
+ * client's. */
 static void client_count_growth(struct client *client, size_t before)
 {
 	struct clients *clients = client->clients;
@@ -181,7 +182,7 @@ static size_t all_of(const struct client *client)
 	return size_of(client) + client->in.capacity + stream_request_bytes(client->stream);
 }
 
-/* Closes the largest connections until all memory is below its limit. It works in rounds, as shed_largest does. */
+/* Closes the largest connections until the total memory is below its limit. Like shed_largest, it halves a threshold in each pass. */
 static void clients_limit_memory(struct clients *clients)
 {
 	const size_t target = MEMORY_MAX - MEMORY_MAX / 8;
@@ -217,7 +218,7 @@ static size_t get_room(const void *owner)
 	return client->out.len < max ? max - client->out.len : 0;
 }
 
-/* What the engine tells -------------------------------------------------------------------------------- */
+/* Callbacks from the engine ----------------------------------------------------------------------------- */
 
 /* Returns false if nothing may be written to this connection any more. */
 static bool begin_output(struct client *client, struct output *ret_output)
@@ -227,7 +228,7 @@ static bool begin_output(struct client *client, struct output *ret_output)
 	return client->writing;
 }
 
-/* Counts the work and memory of an output. `read` is the number of bytes that the codec read to produce it. */
+/* Accounts for the CPU work and the memory of what was just written. `read` is the number of bytes that the codec read to produce it. */
 static void end_output(struct client *client, const struct output *output, const struct buffer *before, size_t read)
 {
 	client->clients->work +=
@@ -240,7 +241,7 @@ static void end_output(struct client *client, const struct output *output, const
 		client_count_growth(client, before->capacity);
 }
 
-/* Writes an answer to the output. A local answer already has its bytes; the codec formats every other answer. */
+/* Writes an answer to the output. A text that the bridge made itself is copied unchanged; the codec formats every other answer. */
 static void emit(struct client *client, const struct answer *answer)
 {
 	struct output output;
@@ -259,7 +260,7 @@ static void on_answered(void *owner, const struct answer *answer)
 {
 	struct client *client = owner;
 	bool ends = answer->asked == REQUEST_WATCH && client->speaker.codec->ends_with_watch;
-	if (!ends || !client->clients->stopping) /* when the bridge stops, closing the connection is answer enough */
+	if (!ends || !client->clients->stopping) /* a stopping bridge just closes such a connection, without an answer */
 		emit(client, answer);
 	if (ends) {
 		client->quitting = true;
@@ -285,7 +286,8 @@ static void on_changed(void *owner, uint8_t form, const struct kv_event *event, 
 static void on_lost(void *owner, const struct line_problem *why)
 {
 	struct client *client = owner;
-	if (!client->quitting || !stream_is_idle(client->stream)) /* a client that has quit and got its last answer is told nothing */
+	/* A client that has quit and already got its last answer is not told that it has lost the key. */
+	if (!client->quitting || !stream_is_idle(client->stream))
 		emit(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
 	client->quitting = true;
 }
@@ -305,7 +307,7 @@ static void answer_local(struct client *client, struct answer answer)
 	if (!stream_add_answer(client->stream, &answer))
 		client_kill(client);
 	else if (!stream_is_idle(client->stream))
-		client_count_growth(client, client->out.capacity); /* the stream keeps the answer */
+		client_count_growth(client, client->out.capacity); /* the answer is queued in the stream, so check the memory limit */
 }
 
 static struct answer local_text(const void *data, size_t size)
@@ -350,7 +352,9 @@ static void client_write(struct client *client)
 		if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
 			break;
 		if (n < 0 && (errno == EPIPE || errno == ECONNRESET) && stream_is_paced(client->stream))
-			n = out->len; /* the client has left, and the writes that it has sent are still to be executed */
+			/* The client has left, so discard the output. The connection stays, because its throttled writes must still be
+			 * executed. */
+			n = out->len;
 		if (n <= 0) {
 			client_kill(client);
 			return;
@@ -396,7 +400,7 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
 		client_limit_silence(client);
 }
 
-/* Handles complete requests until the client is blocked or has used its share of the turn. Returns the number of bytes consumed. */
+/* Handles complete requests until the client is blocked or has used up its budget for this turn. Returns the number of bytes consumed. */
 static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_t now_ms)
 {
 	struct clients *clients = client->clients;
@@ -436,7 +440,8 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			break;
 		case CODEC_WAIT:
 			raft_assert(input.taken == 0);
-			/* an idle stream was waiting for its watch, which has just ended */
+			/* If the request waited only for a watch, that watch was ended above. The stream is then idle, and parsing
+			 * continues. */
 			client->waits = !stream_is_idle(client->stream);
 			break;
 		}
@@ -466,7 +471,7 @@ static bool reserve_input(struct client *client, size_t size)
 	struct clients *clients = client->clients;
 	size_t before = client->in.capacity > SHARED_REST_MAX ? client->in.capacity : 0;
 	bool grows = client->in.capacity - client->in.at - client->in.len < size;
-	/* An empty input buffer may exceed the limit, because it only keeps the rest of one read, at most SHARED_SIZE bytes. */
+	/* The limit does not apply to an empty buffer, because that only receives what is left of one read, at most SHARED_SIZE bytes. */
 	if (grows && client->in.len > 0 && clients->input_bytes >= INPUT_BYTES_MAX)
 		return false;
 	if (!buffer_reserve(clients->options.pool, &client->in, size))
@@ -483,14 +488,15 @@ static void keep_rest(struct client *client, const uint8_t *bytes, size_t len)
 	if (len == 0)
 		return;
 	if (!reserve_input(client, len)) {
-		client_kill(client); /* the rest may have complete requests, which must not be dropped silently */
+		/* close the connection, because the input may contain complete requests that must not vanish silently */
+		client_kill(client);
 		return;
 	}
 	memcpy(client->in.bytes, bytes, len);
 	client->in.len = (uint32_t)len;
 }
 
-/* Moves a little leftover input to a small buffer, because it may stay for a long time. */
+/* Moves leftover input from a large buffer to a small buffer, because the input may stay there for a long time. */
 static void shrink_input(struct client *client)
 {
 	struct buffer rest = {0};
@@ -514,7 +520,8 @@ static void consume_own(struct client *client, uint64_t now_ms)
 		shrink_input(client);
 }
 
-/* Returns the buffer for the next read, which begins with the unconsumed input. Little input is moved to the shared buffer. */
+/* Returns the buffer for the next read, with the unconsumed input at its start. If that input is short, it is copied to the shared
+ * buffer, and that buffer is returned. */
 static uint8_t *choose_buffer(struct client *client, size_t *ret_room)
 {
 	struct clients *clients = client->clients;
@@ -559,12 +566,14 @@ static void take_end(struct client *client, ssize_t n)
  * ever. So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
 static bool client_may_run_ahead(const struct client *client)
 {
-	size_t max = client->stuffed ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX; /* the lower limit makes reading resume in large pieces */
+	/* After the buffer has been full, reading resumes only below half of the limit, so that it is not read in tiny pieces. */
+	size_t max = client->stuffed ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
 	bool keeps = client->speaker.codec->writes_first && client->in.len < max;
 	return client->out.len > 0 && !client->eof && (keeps || client->quitting);
 }
 
-/* Gives more room for answers. Otherwise the bridge and a client that reads only after its last request would wait for each other. */
+/* Raises the client's limit for unread answers. Otherwise a client that reads only after sending its last request would deadlock with
+ * the bridge. */
 static void stuff(struct client *client)
 {
 	if (client->stuffed || !client->speaker.codec->writes_first)
@@ -573,8 +582,8 @@ static void stuff(struct client *client)
 	client_mark_ready(client);
 }
 
-/* Reads ahead for a blocked client. Returns false if reading must wait until the client takes answers, or other clients need less
- * memory. */
+/* Buffers more input of a client whose requests cannot be served now. Returns false if reading must wait, either for the client to read
+ * its answers or for memory to become free. */
 static bool run_ahead(struct client *client)
 {
 	struct clients *clients = client->clients;
@@ -643,11 +652,12 @@ void client_readable(struct client *client)
 	if (client->dead || client->eof)
 		return;
 	if (is_blocked(client)) {
-		/* Note when the input arrived, so that its requests can fail together with earlier requests: see begins_ms in session.c. */
+		/* Record when the input arrived. During an outage, timeouts start at that time, so that a whole pipeline fails at once. */
 		if (client->in.len == 0 && !client->late)
 			client->read_ms = clock_now_ms();
 		client->late = true;
-		/* The socket is unwatched only now, because most waits end before more input arrives. */
+		/* Stop polling for input only now, and not as soon as the client is blocked, because most waits end before more input
+		 * arrives. */
 		if (!run_ahead(client))
 			client_watch(client, client->watched & EV_WRITE);
 		return;
@@ -666,7 +676,7 @@ void client_readable(struct client *client)
 	size_t len = rest + (n > 0 ? (size_t)n : 0);
 	uint64_t now_ms = clock_now_ms();
 	if (!client->late)
-		client->read_ms = now_ms; /* no complete request was left from before */
+		client->read_ms = now_ms; /* this input did not wait in the socket, so it has arrived just now */
 	client->late = false;
 	if (bytes == clients->shared) {
 		size_t consumed = consume(client, bytes, len, now_ms);
@@ -677,7 +687,7 @@ void client_readable(struct client *client)
 	}
 	if (n <= 0)
 		take_end(client, n);
-	else if (client->partial) /* an unfinished request was searched for its end, and copied */
+	else if (client->partial) /* charge the work of scanning and copying an unfinished request */
 		clients->work += (uint32_t)n / (BYTES_PER_WORK / 2);
 }
 
@@ -687,7 +697,8 @@ static void finish_input(struct client *client)
 {
 	if (client->in.len == 0 || !client->partial || is_blocked(client))
 		return;
-	/* The input ends inside a request. That is no error when the bridge stops, because the bridge ended the input. */
+	/* The input ends inside a request. No error is sent while the bridge is stopping, because then the bridge itself cut the input
+	 * off. */
 	const char *text = client->speaker.codec->unfinished;
 	if (!client->clients->stopping && text != NULL)
 		refuse(client, 0, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
@@ -709,7 +720,8 @@ static void client_continue(struct client *client, uint64_t now_ms)
 		consume_own(client, now_ms);
 	if (client->eof)
 		finish_input(client);
-	/* A blocked client needs this call too: a watch or a hold may have begun, so its socket must be watched for closing. */
+	/* Call this even for a blocked client. It may have begun to watch or hold a key, and the bridge must then notice when it
+	 * disconnects. */
 	client_watch(client, is_blocked(client) || client->eof ? client->watched
 							       : (short)((client->watched & EV_WRITE) | EV_READ));
 	if (client_is_finished(client))
@@ -787,8 +799,8 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct client *client;
-	/* Connections that become ready meanwhile are left for the next turn, so that no connection can monopolise this loop. Waiting
-	 * connections get their own budget, because new input would otherwise always use it up. */
+	/* Connections that become ready during this loop wait for the next turn, so that none can monopolise it. The loop starts with a
+	 * fresh work budget, because new input would otherwise leave nothing for the connections that have waited. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	clients->work = 0;
 	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.turn_work) {

@@ -19,8 +19,9 @@ struct clients;
 struct config;
 struct sockets;
 
-/* A turn has this budget three times: for new requests, for answers, and for connections that have waited. A unit of work is about a thousand
- * instructions. A request costs 1, 1 more for each 256 bytes, and what its codec adds. An answer costs 1, and 1 more for each 128 bytes. */
+/* The work budget of one turn of the event loop. New requests, answers, and connections that had to wait each get this much. A unit of
+ * work is about a thousand instructions. A request costs 1 unit, plus 1 per 256 bytes, plus what its codec adds. An answer costs 1 unit,
+ * plus 1 per 128 bytes. */
 #define CLIENTS_TURN_WORK 16384u
 
 struct clients_options {
@@ -47,9 +48,10 @@ uint32_t clients_work(const struct clients *clients); /* grows with each request
 struct clients_stats {
 	uint64_t connections, connections_max;
 	uint64_t accepted;			 /* since the start */
-	uint64_t input_bytes, input_bytes_max;	 /* requests that are unfinished, or wait for the client to read */
+	/* memory of requests that are incomplete, or that wait until their client reads its answers */
+	uint64_t input_bytes, input_bytes_max;
 	uint64_t output_bytes, output_bytes_max; /* answers that were not read yet, subscriptions, watched keys */
-	uint64_t shed;				 /* connections closed because all together took too much memory */
+	uint64_t shed;				 /* connections that were closed because the total memory exceeded a limit */
 	struct resp_stats redis;
 };
 struct clients_stats clients_get_stats(const struct clients *clients);
@@ -65,8 +67,10 @@ void clients_flush(struct clients *clients);
 bool clients_pending(const struct clients *clients);
 
 /* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after
- * its answers. A connection whose codec has `ends_quietly` is served until it is idle, or until clients_hurry. It is closed when its
- * client has read the answers. */
+ * its answers.
+ *
+ * If a connection's codec has `ends_quietly`, new requests are still served until the connection is idle or clients_hurry is called. The
+ * connection is then closed once its client has read the answers. */
 void clients_stop(struct clients *clients);
 void clients_hurry(struct clients *clients);
 

@@ -1,4 +1,5 @@
-/* Ties the two codecs to the bridge: which one a connection speaks, what Redis's codec asks for, and the events for its subscribers. */
+/* Connects the two codecs to the bridge. This file chooses the codec of a connection, implements the callbacks of the Redis codec, and
+ * delivers events to Redis subscribers. */
 #include "bridge/front/internal.h"
 
 #include "daemon/config/config.h"
@@ -121,8 +122,8 @@ void codecs_stop(struct clients *clients)
 
 /* Events for subscribers ------------------------------------------------------------------------------ */
 
-/* While there is a subscription, one watch brings all published messages in the order of the log, and all changes of keys if a subscriber
- * wants these. The events wait in a backlog. Each turn hands some of them to the codec, which knows the subscribers. */
+/* While any client is subscribed, a single watch receives all published messages in log order. It also receives all changes of keys if a
+ * subscriber wants them. The events wait in a backlog, and each turn passes some of them to the codec, which knows the subscribers. */
 
 #define BACKLOG_MAX (1024u * 1024u) /* above this size the watch pauses, and later catches up from the members' logs */
 #define TURN_EFFORT 1000000u	    /* the budget of one turn for deliveries, roughly in nanoseconds */
@@ -130,7 +131,8 @@ void codecs_stop(struct clients *clients)
 #define CROWDED_WAIT_MS 2000u /* delivery waits at most this long for clients to read their output */
 #define OPEN_AGAIN_MS 1000u   /* the pause after members have refused the watch */
 
-/* The prefix of a watch that wants only messages. Hardly any key has it, and the codec drops unwanted changes. */
+/* A watch that wants only published messages still needs a prefix. Hardly any key begins with these bytes, and the codec drops the
+ * changes of keys that do. */
 static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
 
 static bool has_room(void *arg)
@@ -198,7 +200,8 @@ static void follow_wish(struct clients *clients, const struct resp_wish *wish, u
 	notify->has_keys = wish->keys;
 }
 
-/* A Redis client misses messages only while it is not connected. So a gap closes the connections of all subscribers. */
+/* Closes the connections of all subscribers after events were lost, because Redis clients expect to miss messages only while they are
+ * disconnected. */
 static void close_subscribers(struct clients *clients)
 {
 	struct client *client;
@@ -216,8 +219,8 @@ static bool is_crowded(const struct clients *clients)
 	return clients->output_bytes > CROWDED_BYTES;
 }
 
-/* Delays delivery for a while if much output is unread. Otherwise a burst for many subscribers would reach the output limit before they
- * can read. */
+/* Delays delivery for a while if much output is unread. Otherwise a burst of messages to many subscribers would reach the output limit
+ * before the subscribers can read. */
 static bool may_deliver(struct clients *clients, uint64_t now_ms)
 {
 	struct notify *notify = &clients->notify;

@@ -1,5 +1,5 @@
 /*
- * What the files of front/ share. Only socket.c and listen.c make system calls; the simulator runs the others.
+ * Declarations that the files of front/ share. Only socket.c and listen.c make system calls, so the simulator can run the other files.
  */
 #ifndef RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 #define RAFT_KV_BRIDGE_FRONT_INTERNAL_H
@@ -16,23 +16,30 @@
 #include <event2/event_struct.h>
 #include <sys/queue.h>
 
-#define CLIENT_OUTPUT_MAX (1024u * 1024u) /* unread answers of one connection; one more of any size may follow */
-#define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u) /* unread answers of a connection that is `stuffed` */
-#define SHARED_SIZE (64u * 1024u)		    /* of the read buffer that all connections share */
+/* The limit for the unread answers of one connection. The last answer may exceed it by any amount. */
+#define CLIENT_OUTPUT_MAX (1024u * 1024u)
+/* The higher limit for unread answers, for a client that sends a huge pipeline before it reads. */
+#define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u)
+#define SHARED_SIZE (64u * 1024u)		    /* the size of the read buffer that all connections share */
 #define SHARED_REST_MAX (16u * 1024u)		    /* leftover input up to this size is copied to the shared buffer before a read */
 #define INPUT_BYTES_MAX (256u * 1024u * 1024u)	    /* unfinished and waiting requests of all connections */
-#define INPUT_BYTES_AHEAD (INPUT_BYTES_MAX / 4 * 3) /* above this much input, requests of blocked clients are not read ahead */
-#define CLIENT_AHEAD_MAX (32u * 1024u * 1024u)	    /* requests read ahead for one Redis client that does not read yet */
-#define INPUT_KEPT_MAX (1024u * 1024u)		    /* a larger input buffer is replaced when little input is left in it */
+/* Above this total of buffered input, the bridge stops reading from clients whose requests cannot be served yet. */
+#define INPUT_BYTES_AHEAD (INPUT_BYTES_MAX / 4 * 3)
+/* The limit for the buffered requests of one Redis client that is not reading its answers yet. */
+#define CLIENT_AHEAD_MAX (32u * 1024u * 1024u)
+/* An input buffer above this size is replaced by a smaller buffer when it is nearly empty. */
+#define INPUT_KEPT_MAX (1024u * 1024u)
 #define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* unread answers and subscriptions of all connections */
-#define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)  /* above this much output, each connection may have only CLIENT_OUTPUT_MIN */
-#define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)	    /* unread messages of one connection, beyond its answers */
+/* Above this total of unread output, the limit for each connection drops to CLIENT_OUTPUT_MIN. */
+#define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)
+/* Published messages may exceed a connection's limit for unread answers by this much. */
+#define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)
 #define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* the limit for memory_used() */
 #define CLIENT_TURN_WORK 1024u /* after this much work for one connection, other connections are served */
 #define BYTES_PER_WORK 256u    /* bytes of a request that cost one unit of work */
 #define ANSWER_BYTES_PER_WORK 128u
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
-#define WATCH_GONE EV_ET /* watch a socket only for its closing, which ends its holds and its watch */
+#define WATCH_GONE EV_ET /* Polls a socket only for the client's disconnection, which releases the client's keys and ends its watch. */
 
 /* A listening socket. */
 struct listener {
@@ -40,7 +47,7 @@ struct listener {
 	struct clients *clients;
 	const struct socket_place *place;
 	uint32_t n; /* connections */
-	uint64_t requests; /* since the start, without those that the bridge answers itself */
+	uint64_t requests; /* requests since the start, not counting those that the bridge answers itself */
 };
 
 /* Keep this struct small, because there may be many thousands of idle connections. */
@@ -59,18 +66,21 @@ struct client {
 	bool is_dirty : 1;
 	bool eof : 1;	   /* nothing more is read */
 	bool quitting : 1; /* nothing more is served */
-	bool partial : 1;  /* `in` holds the beginning of a request, and no more */
+	bool partial : 1;  /* `in` contains only an incomplete request */
 	bool waits : 1;	   /* the next request is parsed only after all earlier requests are answered */
-	bool leaving : 1;  /* the bridge stops, and serves nothing more that the client sends */
-	bool closing : 1;  /* the bridge stops: all is answered, and the client is given time to read it */
+	bool leaving : 1;  /* the bridge is stopping, and accepts no further input from this client */
+	bool closing : 1;  /* the bridge is stopping, and waits for the client to read its last answers */
 	bool dead : 1;	   /* to be freed at the end of the turn */
-	bool late : 1;	   /* more input arrived while the connection was blocked, no later than read_ms */
+	bool late : 1;	   /* input arrived while the connection was blocked, so the next read leaves read_ms unchanged */
 	bool drained : 1;  /* unread answers had stopped the connection, and now there is room again */
-	bool stuffed : 1;  /* the client sends more than can be buffered and reads nothing, so it may have more unread answers */
+	/* The client sends more than can be buffered before it reads any answer, so its limit for unread answers is raised. */
+	bool stuffed : 1;
 	bool writing : 1;  /* a codec is adding to `out` right now */
 
 	struct buffer in;
-	uint64_t read_ms; /* when the complete requests in `in` were read, or could first have been served */
+	/* The time at which the complete requests in `in` were read. If they waited for the client to read its answers, it is the time
+	 * at which that wait ended. */
+	uint64_t read_ms;
 	struct buffer out;
 };
 TAILQ_HEAD(client_queue, client);
@@ -84,7 +94,8 @@ struct notify {
 	bool has_gap;	       /* events are missing */
 	uint64_t open_ms;      /* no watch is opened before this time */
 	struct buffer backlog; /* each event as struct kv_event, key and value */
-	uint64_t crowded_ms;   /* since when the clients have more than CROWDED_BYTES unread; 0: they have less */
+	/* The time since which the unread output of all clients has exceeded CROWDED_BYTES; 0: it does not exceed it. */
+	uint64_t crowded_ms;
 	bool waits;	       /* delivery waits until the clients have read some of their output */
 };
 
@@ -92,7 +103,7 @@ struct clients {
 	struct clients_options options;
 	struct listener *listeners; /* as many as there are sockets */
 	struct event accept_again;
-	struct event open_again; /* tries to listen at redis_listen */
+	struct event open_again; /* a timer that retries opening the address redis_listen */
 	struct event look_again; /* checks whether closing clients have read their answers, while the bridge stops */
 	struct client_queue all;
 	struct client_queue ready;
@@ -103,17 +114,18 @@ struct clients {
 	bool stopping;
 	uint32_t work; /* the part of options.turn_work that is spent */
 	size_t input_bytes;
-	bool holds_back; /* reading ahead was stopped for some clients: see clients_let_run_ahead */
+	bool holds_back; /* reading from some clients was paused because too much input is buffered */
 	size_t output_bytes;
-	bool scarce;	      /* in the last turn, there was little room for answers */
-	size_t leaving_bytes; /* memory of connections that were shed in this turn, which is freed at its end */
+	bool scarce;	      /* the unread output was at least OUTPUT_BYTES_SCARCE in the last turn */
+	/* The memory of connections that were closed in this turn to save memory. It is freed at the end of the turn. */
+	size_t leaving_bytes;
 	uint64_t shed;	      /* connections that were closed to save memory */
-	uint8_t *shared; /* SHARED_SIZE */
+	uint8_t *shared; /* the read buffer that all connections share, of SHARED_SIZE bytes */
 	struct codec first; /* the codec of connections that have not sent anything yet */
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
-	struct reports refused; /* the pairs of user and socket that the journal has named */
+	struct reports refused; /* the combinations of user and socket for which a refusal was recently logged */
 };
 
 /* listen.c */
@@ -123,14 +135,15 @@ void listeners_stop(struct clients *clients);
 void client_limit_silence(const struct client *client);
 
 /* socket.c */
-bool client_socket_watch(struct client *client, short what); /* as client_watch, or WATCH_GONE. False: no memory */
+/* `what` is EV_READ and EV_WRITE in any combination, or WATCH_GONE. Returns false without memory. */
+bool client_socket_watch(struct client *client, short what);
 /* These two work like recv and send, and never block. */
 ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size);
 ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size);
 /* Formats a TCP address as Redis does. Leaves the text unchanged for other sockets. */
 void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
 void client_socket_close(struct client *client);
-void client_socket_leave(struct client *client); /* while the bridge stops: ends the connection if it is ready to end */
+void client_socket_leave(struct client *client); /* ends the connection as soon as it may; called while the bridge is stopping */
 /* Discards unread input before a close. Otherwise the client gets a connection reset, and nc then drops the answers that it has not read
  * yet. */
 void client_drop_input(struct clients *clients, int fd);
@@ -140,7 +153,7 @@ void client_report_refused(struct clients *clients, int fd, const char *name, co
 
 /* codecs.c */
 bool codecs_start(struct clients *clients); /* False: no memory */
-void codecs_stop(struct clients *clients);  /* Also after codecs_start has failed */
+void codecs_stop(struct clients *clients);  /* may also be called after codecs_start has failed */
 void client_notify_turn(struct clients *clients, uint64_t now_ms); /* in each turn, after the requests */
 bool client_notify_pending(const struct clients *clients);	   /* the next turn has events to deliver */
 void client_notify_stop(struct clients *clients);
@@ -149,9 +162,10 @@ void client_notify_stop(struct clients *clients);
 bool client_new(struct listener *listener, int fd); /* False: no memory; fd is not closed */
 void client_mark_ready(struct client *client);
 void client_mark_dirty(struct client *client);
-/* `what` has EV_READ and EV_WRITE. With neither flag, a connection that holds or watches keys is still watched for its closing. */
+/* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys
+ * is still polled for disconnection. */
 void client_watch(struct client *client, short what);
-/* Marks a client whose connection is broken, or for whose answers memory is short. It is freed at the end of the turn. */
+/* Marks the client to be freed at the end of the turn, because its connection is broken or memory for its answers is short. */
 void client_kill(struct client *client);
 bool client_is_finished(const struct client *client);
 void client_readable(struct client *client);
@@ -163,8 +177,8 @@ static inline bool client_is_remote(const struct client *client) /* true for TCP
 	return client->clients->listeners[client->listener].place->redis;
 }
 
-/* Returns true if the end of input means that the client has left. TCP cannot tell a close from a half-close. So, as in Redis, a client
- * that waits for a key or for changes counts as gone. */
+/* Returns true if the end of input must be taken to mean that the client has left. As in Redis, that applies to a TCP client that waits
+ * for a key or for changes, because TCP cannot tell a close from a half-close. */
 static inline bool client_leaves_at_end(const struct client *client)
 {
 	return client_is_remote(client) && (stream_watches(client->stream) || stream_awaits_key(client->stream));

@@ -17,15 +17,17 @@
 #include <unistd.h>
 
 #define PASSWORD_FILE "redis.password"
-#define NO_PASSWORD "#no-file" /* what raft-bridge.service hands over when there is no file */
+#define NO_PASSWORD "#no-file" /* the credential that raft-bridge.service passes when there is no password file */
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define MAIN_UNIT "raft-bridge.socket"
 #define ACCEPTS_PER_TURN 64u
 #define PROBE_AFTER_S 15 /* TCP keepalive: the idle time before the first probe */
 #define PROBE_AGAIN_S 5
 #define PROBES 3
-#define OPEN_PAUSE_S 1	       /* until the next try to listen at redis_listen */
-#define ACCEPT_PAUSE_US 100000 /* the pause when descriptors or memory are short, because a listening socket stays readable */
+#define OPEN_PAUSE_S 1	       /* the interval between attempts to open the address redis_listen */
+/* Accepting pauses this long when descriptors or memory are short. The listening socket stays readable, so the loop would otherwise
+ * spin. */
+#define ACCEPT_PAUSE_US 100000
 
 /* The password of redis_listen ------------------------------------------------------------------------ */
 
@@ -41,7 +43,8 @@ static bool find_file(const char *config_path, char path[KEY_PATH_SIZE], bool *r
 	return *ret_guarded || key_path(config_path, "private/" PASSWORD_FILE, path) != NULL;
 }
 
-/* Reads the password from the first line of its file. An empty line is an error, because the operator would not expect an open port. */
+/* Reads the password from the first line of its file. An empty line is an error, because an operator who created the file does not
+ * expect the port to be open without a password. */
 static int read_password(const char *config_path, char password[REDIS_PASSWORD_MAX + 1])
 {
 	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 2];
@@ -59,7 +62,7 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -1 : read(fd, text, sizeof text - 1);
 	int error = errno;
 	if (fd >= 0)
-		(void)close(fd); /* nothing was written */
+		(void)close(fd); /* the file was only read, so an error does not matter */
 	if (size < 0) {
 		service_log_lasting(3, "redis-password", NULL, "cannot read %s: %s", path, strerror(error));
 		return -error;
@@ -181,7 +184,7 @@ static int listen_at(const char *path, mode_t mode)
 	return r;
 }
 
-/* Places ------------------------------------------------------------------------------------------------ */
+/* Setting up each listening socket ---------------------------------------------------------------------- */
 
 static struct socket_place *add_place(struct sockets *sockets, const struct config *config, int fd, const char *path)
 {
@@ -213,7 +216,8 @@ static const struct config_socket *find_socket(const struct config *config, cons
 	return NULL;
 }
 
-/* Returns true only if the socket was surely meant to reach all keys. A socket whose section was removed or renamed must not get them. */
+/* Returns true only if the socket is certainly the main socket, which reaches all keys. An application's socket must not gain that
+ * access when its section in raft.conf is removed or renamed. */
 static bool is_main(const struct config *config, const char *name, unsigned n_passed)
 {
 	size_t size = strlen(name);
@@ -273,7 +277,8 @@ static void open_redis(struct sockets *sockets, const struct config *config, con
 	add_place(sockets, config, fd, NULL)->redis = true;
 }
 
-/* Tries again to open redis_listen, the last socket, whose port another program may have had. Returns true on success. */
+/* Tries again to open redis_listen, because another program may have freed its port. That socket is the last in `places`. Returns true
+ * on success. */
 static bool sockets_open_again(struct sockets *sockets)
 {
 	struct socket_place *place = &sockets->places[sockets->n - 1];
@@ -478,7 +483,8 @@ bool listeners_start(struct clients *clients)
 	return true;
 }
 
-/* A socket unit with several ListenStream= has several listeners for one section. */
+/* Listeners with the same name are added up, because a socket unit with several ListenStream= lines gives one application several
+ * listeners. */
 void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
 {

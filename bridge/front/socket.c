@@ -13,8 +13,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define DROPPED_PIECES_MAX 64u /* reads that discard input before a close; a Unix socket holds far less */
-#define LOOK_AGAIN_US 10000    /* the interval of polling whether closing clients have read their answers */
+#define DROPPED_PIECES_MAX 64u /* The most reads that discard input before a close. A Unix socket buffers far less than these reads take. */
+#define LOOK_AGAIN_US 10000    /* the interval between checks whether closing clients have read their answers */
 #define REMOTE_READING_MS 500u /* the time that a TCP client gets to read an answer when the bridge stops */
 
 uint64_t clock_now_ms(void)
@@ -44,7 +44,7 @@ static void on_client(evutil_socket_t fd, short what, void *arg)
 		return;
 	}
 	if (client->watched == WATCH_GONE) {
-		/* A half-closed connection stays, because its client still reads. */
+		/* A client that has closed only its sending side can still read, so its connection normally stays open. */
 		struct pollfd closed = {.fd = fd, .events = client_leaves_at_end(client) ? POLLRDHUP : 0};
 		if (poll(&closed, 1, 0) > 0)
 			client_kill(client);
@@ -141,13 +141,13 @@ static bool has_read_all(const struct client *client)
 	int unread = 0;
 	if (!client_is_remote(client))
 		return ioctl(client->fd, TIOCOUTQ, &unread) < 0 || unread == 0;
-	/* TCP tells what the other host has received, not what the client has read. */
+	/* TCP does not show whether the client has read the data, so assume that it has after a fixed time. */
 	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 ||
 	       info.tcpi_last_data_sent >= REMOTE_READING_MS;
 }
 
-/* Shuts only the output down, so that the client's writes succeed until it has read all answers. After a failed write, some libraries
- * drop unread answers and send those requests again. */
+/* Shuts down only the output, so that the client's writes still succeed until it has read all answers. That matters because some
+ * libraries react to a failed write by dropping unread answers and sending those requests again. */
 static void begin_close(struct client *client)
 {
 	client->leaving = client->closing = true;
@@ -170,8 +170,8 @@ static void on_look_again(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
-/* With `ends_quietly`, a connection is closed only while it is idle. Such clients resend a whole pipeline if the connection ends inside
- * it. */
+/* If the codec has `ends_quietly`, the connection is closed only while it is idle, because its client would resend a whole pipeline that
+ * was cut off. */
 void client_socket_leave(struct client *client)
 {
 	int unread = 0;
@@ -182,7 +182,7 @@ void client_socket_leave(struct client *client)
 			end_input(client);
 	} else if (client->leaving) {
 		if (!client->quitting && client_is_finished(client))
-			begin_close(client); /* after clients_hurry */
+			begin_close(client); /* clients_hurry has stopped the input, and all requests are answered */
 	} else if (!client_is_finished(client) && stream_is_idle(client->stream) && client->in.len == 0 &&
 		   client->out.len == 0 && ioctl(client->fd, FIONREAD, &unread) == 0 && unread == 0) {
 		begin_close(client);
@@ -204,7 +204,7 @@ void clients_stop(struct clients *clients)
 	raft_assert(!clients->stopping);
 	listeners_stop(clients);
 	clients->stopping = true;
-	/* If this fails, clients_hurry closes the connections. */
+	/* If the timer cannot be started, clients_hurry closes the connections later. */
 	if (event_assign(&clients->look_again, clients->options.base, -1, EV_PERSIST, on_look_again, clients) == 0)
 		(void)event_add(&clients->look_again, &interval);
 	engine_stop(clients->options.engine, clock_now_ms());
@@ -223,7 +223,7 @@ void clients_hurry(struct clients *clients)
 	TAILQ_FOREACH(client, &clients->all, all)
 	{
 		if (client->closing)
-			client_kill(client); /* it does not read */
+			client_kill(client); /* the client has not read its last answers in time */
 		else if (!client->leaving && !client->dead)
 			stop_reading(client);
 	}

@@ -12,12 +12,12 @@
 #include <stdint.h>
 
 #define REDIS_PASSWORD_MAX 512u
-#define SOCKETS_MAX 128u /* a unit may have several ListenStream= */
+#define SOCKETS_MAX 128u /* the limit for listening sockets; one socket unit may pass several */
 
 struct socket_place {
 	int fd; /* a non-blocking listening socket; negative while redis_listen cannot be opened */
 	struct key_space space;
-	uint32_t connections_max; /* of this socket; its connections also count for the bridge's limit */
+	uint32_t connections_max; /* the limit for this socket; the bridge's overall limit applies as well */
 	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
 	bool redis;		  /* only Redis's protocol is spoken here, over TCP */
 	bool may_flush;		  /* FLUSHALL and FLUSHDB are allowed */

@@ -9,14 +9,14 @@
 #include <string.h>
 
 #define TYPOGRAPHIC_MAX                                                                                                \
-	4096u /* bytes of a line that are searched for typographic marks; lines typed by hand are short */
+	4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
 
 _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 &&
 		       KV_STEPS_MAX == 4096 && KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 &&
 		       KV_RETURNED_SIZE_MAX >= 1048576,
 	       "the texts in this file name the limits");
 
-/* How the results of steps, or a page of a range, are written. */
+/* The output formats for the results of a transaction and for a page of a range. */
 enum form {
 	FORM_STEPS, /* a line for each get, then OK or MISMATCH */
 	FORM_WRITE, /* OK REVISION, or NOT_FOUND */
@@ -35,7 +35,7 @@ struct parser {
 	struct line_protocol *protocol;
 	uint8_t *text;
 	size_t len, at;
-	const char *usage; /* of the command or step that is being read */
+	const char *usage; /* the usage text of the command or step that is being parsed */
 	struct codec_input *input;
 	struct request_call *call;
 	bool failed;
@@ -64,7 +64,8 @@ static struct line_word next(struct parser *parser)
 	if (r != LINE_OK)
 		object(parser, line_result_text(r));
 	else if (word.data != NULL && parser->text[parser->at - 1] == '"')
-		parser->input->work += (uint32_t)(parser->text + parser->at - word.data) / 256; /* for its escapes */
+		/* Charge extra work for a quoted word, because its escapes had to be decoded. */
+		parser->input->work += (uint32_t)(parser->text + parser->at - word.data) / 256;
 	return word;
 }
 
@@ -105,8 +106,8 @@ static const struct line_word *read_arguments(struct parser *parser, struct line
 	return parser->failed ? NULL : &words[found - n];
 }
 
-/* Returns the first word after the options, and skips "--". Without "--", a leading minus sign is the error `unknown_option`, if that is
- * set. */
+/* Returns the first word after the options, and skips "--". Without "--", a word that begins with a minus sign is refused with the text
+ * `unknown_option`, unless that is NULL. */
 static struct line_word after_options(struct parser *parser, struct line_word word, const char *unknown_option)
 {
 	if (line_word_is(&word, "--"))
@@ -483,7 +484,7 @@ static void parse_quit(struct parser *parser)
 
 /* Lines ------------------------------------------------------------------------------------------------ */
 
-/* Recognises "set a b", and "SET a b" on a connection that began with a line. */
+/* Returns true if `name` is a Redis command, in upper or lower case. The error message then explains how to use Redis's protocol. */
 static bool is_redis_command(const struct line_protocol *protocol, const struct line_word *name)
 {
 	uint8_t capitals[16];
@@ -524,8 +525,8 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 		       : "the first word is not a command (all are in lower case); try 'help'");
 }
 
-/* Returns true if the line has quotes or blanks from a word processor or a web page. The parser takes them for letters, so the error
- * gets a hint. */
+/* Returns true if the line has curly quotes or non-breaking spaces, as pasted from a word processor or a web page. The parser treats
+ * them as letters, so the error message gets a hint. */
 static bool is_typographic(const uint8_t *text, size_t len)
 {
 	for (size_t k = 1; k < len && k < TYPOGRAPHIC_MAX; k++) {
@@ -665,7 +666,7 @@ static void put_page(const struct speaker *speaker, struct output *output, const
 		put_number(output, "OK ", answer->number, '\n');
 }
 
-/* Writes "ERR partial step 65, 66: …" for the steps that the store left out, although it executed the others. */
+/* Writes "ERR partial step 65, 66: …", which lists the steps of a transaction that the store skipped while it executed the other steps. */
 static void put_left_out(struct output *output, struct kv_steps steps, struct kv_results results, unsigned n_left_out)
 {
 	const char *text = "ERR partial step ";

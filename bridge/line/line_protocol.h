@@ -4,10 +4,11 @@
 
 #include "bridge/base/codec.h"
 
-/* All connections that speak lines share one of these. */
+/* The state that all connections of the line protocol share. */
 struct line_protocol {
 	struct codec codec;
-	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial); /* for a hint; may be NULL */
+	/* Recognises Redis commands, so that an error message can give a hint. May be NULL. */
+	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial);
 
 	/* The last parsed call points into these fields. */
 	struct kv_step *steps;
