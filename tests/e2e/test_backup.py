@@ -612,6 +612,7 @@ def test_recover_makes_a_cluster_of_one(env):
         old = cluster.wait_voters([1, 2, 3])[survivor]
         data = cluster.data(survivor)
         cluster.members[survivor].kill()
+        cluster.wait_leader()
         refused(cluster.raftctl("recover", "--data", data, "--yes"), "is running and has data of cluster e2e. The cluster has a leader")
         for k in cluster.ids:
             if k != survivor:

@@ -50,9 +50,13 @@ class Counter(Process):
         self.asked = 0
 
     def start(self, wait=False):
-        with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=log, stderr=subprocess.DEVNULL)
+        with open(self.log_path, "ab") as log, open(f"{self.log_path}.events", "ab") as events:
+            self.process = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=log, stderr=events)
         self.answered_before = len(self.lines())
+
+    def knows_three_voters(self):
+        with open(f"{self.log_path}.events", "rb") as events:
+            return b"voters: 3" in events.read()
 
     def lines(self):
         with open(self.log_path, encoding="ascii") as log:
@@ -102,6 +106,8 @@ def run_counters(directory, program, raftctl=None):
     try:
         for counter in counters:
             counter.start()
+        # The founder is the only voter at first. If it were killed then, the others could elect no leader.
+        wait_for(lambda: all(counter.knows_three_voters() for counter in counters), 20, "three voters")
         assert ask_leader(counters, "40").endswith(" 40")
         assert ask_leader(counters, "2").endswith(" 42")
         leader = next(counter for counter in counters if counter.ask("") == "total 42")
