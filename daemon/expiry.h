@@ -20,8 +20,8 @@
 #include <stdint.h>
 
 struct expiry {
-	unsigned under_way; /* commands that were proposed and are not yet applied or dropped */
-	unsigned more;	    /* number of commands that may be in flight in addition to the first; it grows while no client is writing */
+	unsigned under_way; /* the number of expiry commands that were proposed and are not yet applied or dropped */
+	unsigned more;	    /* how many expiry commands may be in flight besides the first; the number grows while no client writes */
 	uint64_t again_ms;  /* the earliest time to retry a refused proposal */
 };
 
@@ -29,19 +29,19 @@ struct expiry {
 #define EXPIRY_UNDER_WAY_MAX 8u
 #define EXPIRY_COMMAND_SIZE KV_COMMAND_HEADER_SIZE
 
-/* Returns the cluster's time at which the next command is due, or EXPIRY_NEVER if this member has nothing to propose. */
+/* Returns the cluster's time at which the next expiry command is due, or EXPIRY_NEVER if this member has nothing to propose. */
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store);
-/* Returns the milliseconds by which the leader should advance the cluster's time automatically, or 0. It does so only while no key has a
- * deadline, because then it does not matter whether time really passed or the date was wrong. Deadlines set by writes in flight move by
- * the same amount. */
+/* Returns the milliseconds by which the leader should advance the cluster's time automatically, or 0. The leader advances the time only
+ * while no key has a deadline, because only then is it harmless to mistake a wrong date for elapsed time. Deadlines set by writes in
+ * flight move by the same amount. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store);
 /* Encodes a command that moves all deadlines by move_ms. If move_ms is 0, the command removes expired keys instead. */
 void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE]);
-/* Records a proposal. `result` is 0, or the reason why the proposal was refused. */
+/* Records that an expiry command was proposed. `result` is 0, or the reason why the proposal was refused. */
 void expiry_proposed(struct expiry *expiry, int result, uint64_t time_ms);
-/* Records that a command was applied or dropped. `clients_wait` is true if writes of clients follow it in the log. */
+/* Records that an expiry command was applied or dropped. `clients_wait` is true if writes of clients follow that command in the log. */
 void expiry_finished(struct expiry *expiry, bool clients_wait);
 
 #endif

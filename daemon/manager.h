@@ -11,7 +11,7 @@
 /* The state of raftd while it retries a failed start. A start is retried if an address, a host name, a port, the data directory or disk
  * space is unavailable. raftd retries by itself, because systemd gives up after several failed starts in a row. */
 struct wait {
-	uint64_t since_us;   /* time at which the first failed attempt began; 0: none has failed */
+	uint64_t since_us;   /* time at which the first failed start attempt began; 0: no attempt has failed */
 	uint64_t attempt_us; /* time at which the last attempt began */
 	bool released;	     /* systemd was told not to wait for this start any longer */
 	char reason[512];
@@ -23,7 +23,7 @@ bool wait_may_help(int result);
 void wait_note(struct wait *wait, const char *event, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Sleeps until the next start attempt is due. Returns false if SIGTERM or SIGINT arrived, and the process must exit. */
 bool wait_for_next_attempt(struct wait *wait);
-/* Call it when the start has succeeded. Logs how long the start had to wait. */
+/* Logs how long the start had to wait. Call this function after the start has succeeded. */
 void wait_end(struct wait *wait);
 
 /* Reports progress to systemd while the log is read at startup. */
@@ -38,7 +38,7 @@ struct manager {
 		uint64_t leader, term, commit, missing, duplicate, former;
 		uint64_t at_us; /* time at which the status line was sent; 0: never */
 	} told;
-	uint64_t leaderless_since_us; /* 0: there is a leader */
+	uint64_t leaderless_since_us; /* time since which this member has known no leader; 0: there is a leader */
 	bool leaderless_logged;
 	bool watchdog_withheld;
 };

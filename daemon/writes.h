@@ -20,15 +20,18 @@ struct writes {
 	struct admission admission;
 	struct applications applications;
 	struct expiry expiry;
-	struct pending_queue proposals; /* struct proposal, in the order of their tickets */
-	uint16_t looks, unseen; /* counters that select the transactions whose reply size is estimated */
+	struct pending_queue proposals; /* a queue of struct proposal, in the order of their tickets */
+	/* To save time, the reply size is estimated only for some transactions. `looks` is the number of coming transactions that are
+	 * all estimated, and `unseen` counts the transactions skipped since the last estimate. */
+	uint16_t looks, unseen;
 	uint64_t first_ticket;
 	uint64_t outcomes[KV_ANSWERS], refused_growth;
 	struct timing timing;
 	struct writes_frame {
-		uint64_t now_us; /* 0: the current frame has had no write yet */
+		uint64_t now_us; /* the time of the current frame's first write; 0: the frame has had no write yet */
 		struct admission_limit store_limit;
-		/* a write of a session was refused; to keep their order, the frame's later writes with a session are refused too */
+		/* A write with a session was refused. The frame's later writes with a session are then refused too, to keep the writes
+		 * in order. */
 		bool out_of_order;
 		/* the error with which the replicator refused a write; the frame's remaining writes get the same error */
 		int refusal;

@@ -20,14 +20,15 @@
 
 #include <errno.h>
 
-#define REQUESTS_MAX 1024u		     /* unanswered requests of one stream */
-/* A stream sends no further read while the answers to its reads in flight are expected to total this many bytes. */
+#define REQUESTS_MAX 1024u		     /* the limit on the unanswered requests of one stream */
+/* A stream stops sending reads while the expected size of its outstanding answers reaches this many bytes. */
 #define VALUES_EXPECTED (2u * 1024u * 1024u)
-#define READS_MIN 4u			     /* this many reads may be in flight, whatever size is expected */
+/* A stream may always have this many reads in flight, however large the expected values are. */
+#define READS_MIN 4u
 /* The limit for reads in flight after a write. The write may have made the values much larger than expected. */
 #define READS_AFTER_WRITES_MAX 200u
 #define PACE_MS_MIN 2u			     /* After a throttled write, the pause lasts as long as the write took, plus this time. */
-/* The next throttled write is sent after this time, even if the previous write is unanswered. */
+/* the longest time that a throttled write waits for the answer to the previous throttled write */
 #define PACE_MS_MAX 100u
 #define MANY_KEYS 1u			     /* The key_hash of a request that may touch several keys. Real hashes are larger. */
 
@@ -126,7 +127,7 @@ static void enlist(struct stream *stream, struct stream_list *list)
 
 /* The queue -------------------------------------------------------------------------------------------- */
 
-/* change: 1 for a request that is added, -1 for one that is answered. */
+/* Updates the stream's counts of unanswered requests. `change` is 1 if the request was added, and -1 if the request was answered. */
 static void count_unanswered(struct stream *stream, const struct request *request, int change)
 {
 	if (request->kind == REQUEST_WRITE)
@@ -184,7 +185,8 @@ static bool keep(struct stream *stream, struct request *request, const uint8_t *
  * are sent one at a time. While other streams are active, a pause follows each throttled write.
  */
 
-/* Throttling stops while there is no leader, because a write that is held back in its stream cannot time out. */
+/* Returns true if writes are throttled now. Throttling stops while there is no leader, because a write that is held back in its stream
+ * cannot time out. */
 static bool is_pacing(const struct engine *engine)
 {
 	return members_leader(engine->members, engine->now_ms) != MEMBERS_NONE;
@@ -400,7 +402,7 @@ static uint32_t hash_keys(const struct request *request)
 		uint32_t before = hash;
 		hash = hash_key(step.key, step.key_size);
 		if ((before != 0 && before != hash) ||
-		    step.operation >= KV_STEP_COPY) /* KV_STEP_COPY and all higher operations touch further keys */
+		    step.operation >= KV_STEP_COPY) /* Operations from KV_STEP_COPY upwards touch other keys besides step.key. */
 			return MANY_KEYS;
 	}
 	return hash != 0 ? hash : MANY_KEYS;
@@ -603,7 +605,8 @@ void stream_give_up(struct stream *stream)
 		(void)watch_close(stream->engine->watches, stream->watch);
 	while (stream->head != NULL) {
 		struct request *request = take_head(stream);
-		if (request->in_session && is_read(request)) /* a submitted write is still completed by the session */
+		/* Only reads are withdrawn, because the session still completes a submitted write. */
+		if (request->in_session && is_read(request))
 			session_withdraw(stream->engine->session, request);
 		request_release(stream->engine->options.pool, request);
 	}

@@ -56,7 +56,7 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	if (fd < 0 && errno == ENOENT)
 		return 0;
-	/* errors name the original file, not the credential */
+	/* Error messages should name the password file in private/, and not systemd's copy of that file (the credential). */
 	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL)
 		path[0] = '\0';
 	ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -1 : read(fd, text, sizeof text - 1);

@@ -10,7 +10,7 @@ struct line_protocol {
 	/* Recognises Redis commands, so that an error message can give a hint. May be NULL. */
 	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial);
 
-	/* The last parsed call points into these fields. */
+	/* The most recently parsed request points into the remaining fields of this struct. */
 	struct kv_step *steps;
 	size_t steps_capacity;
 	struct kv_range range;

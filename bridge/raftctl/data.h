@@ -34,9 +34,9 @@ struct ctl_new_data {
 	uint64_t id;
 	uint64_t index;	     /* The state includes all entries up to this index, which is never 0. */
 	uint64_t entry_term; /* The entry at `index` has this term. */
-	uint64_t term;	     /* This is the highest known term. The member starts with a higher term. */
-	uint64_t time_ms;    /* No entry in the state has a later time. */
-	unsigned level;	     /* 0: the lowest feature level */
+	uint64_t term;	     /* the highest known term; the member starts with a higher term */
+	uint64_t time_ms;    /* an upper bound for the times of all log entries that the state includes */
+	unsigned level;	     /* the feature level of the new data directory; 0: the lowest level */
 	/* True: the other members in raft.conf join with empty directories. False: the member is alone. */
 	bool others_join;
 };

@@ -15,8 +15,8 @@ struct key_views {
 	unsigned n;
 	uint64_t ids[RAFT_MEMBERS_MAX];
 	struct key_view views[RAFT_MEMBERS_MAX];
-	/* If the caller sets this flag, the wait ends when the first member sends a list from its log. That member must have followed a
-	 * leader since its start. */
+	/* If set, raftctl stops waiting for answers as soon as one member sends a list of keys from its Raft log. Only a member that has
+	 * followed a leader since its start counts. */
 	bool stop_at_first_log_list;
 	bool refused; /* No member is connected, and at least one member refuses this host's keys. */
 };
@@ -28,8 +28,9 @@ struct key_list {
 	/* authorized_keys contains member keys, so this host has a member. On other hosts, the file has only cluster keys. */
 	bool is_member_host;
 	struct key_views members;
-	bool in_log;		    /* A member has answered with a list from the log. */
-	const struct keyring *ring; /* The list in effect is the newest list from the log, or else `file`. */
+	bool in_log;		    /* A member has answered with a list of keys from the Raft log. */
+	/* the list of keys in effect: the newest list from the Raft log, or else the list from authorized_keys */
+	const struct keyring *ring;
 	bool has_key_option;	    /* The command line has --key. */
 	char key_path[KEY_PATH_SIZE + 40];
 };
@@ -54,14 +55,14 @@ bool key_list_may_change(struct key_list *list, const struct key_change *change)
 /* If the list is in the log, changes it there and waits for the members. Otherwise changes authorized_keys. Pointers into list->ring are
  * invalid afterwards. */
 int key_list_change(struct key_list *list, const struct key_change *change) __attribute__((warn_unused_result));
-/* Puts the list from this member's authorized_keys into the log. */
+/* Puts the list of keys from the authorized_keys of member `id` into the Raft log. */
 int key_list_adopt(struct key_list *list, uint64_t id) __attribute__((warn_unused_result));
 /* Ignores the members' lists from now on, and uses this host's authorized_keys. */
 void key_list_use_file(struct key_list *list);
 
-/* Copies the list from the log to authorized_keys, unless the file has a newer version. ret_changed may be NULL. */
+/* Copies the list of keys from the Raft log to authorized_keys, unless authorized_keys has a newer version. ret_changed may be NULL. */
 int key_list_save(struct key_list *list, bool *ret_changed) __attribute__((warn_unused_result));
-/* Opens the list and saves it to authorized_keys. Does nothing if the cluster has no access keys. */
+/* Fetches the cluster's list of keys and saves the list to authorized_keys. Does nothing if the cluster has no access keys. */
 int key_list_refresh(struct ctl *ctl) __attribute__((warn_unused_result));
 
 enum key_lists {

@@ -11,11 +11,11 @@
 
 /* Selects the keys to remove. */
 struct choice {
-	const char *word; /* The word is a public key, a name or a host. NULL: `member` selects the keys. */
+	const char *word; /* the public key, key name or host that the operator gave; NULL: the keys are selected by member id */
 	bool is_key;
 	struct key key;
 	uint64_t member;
-	/* The member's host, whose operator keys are removed as well. Empty if that host has other members. */
+	/* the host of the selected member, whose operator keys are removed too; empty if other members run on that host */
 	char host[KEY_COMMENT_MAX + 1];
 };
 
@@ -68,7 +68,8 @@ static bool is_last(const struct keyring *ring, const struct choice *choice, con
 	return true;
 }
 
-/* Refuses to remove the last cluster key, or the last key of a member. The second check is left to the leader if the list is in the log. */
+/* Refuses to remove the last cluster key, or the last key of a member. If the list of keys is in the Raft log, the leader checks for a
+ * member's last key instead. */
 static int check_line(const struct key_list *list, const struct choice *choice, const struct key_line *line)
 {
 	const struct ctl *ctl = list->ctl;
@@ -161,7 +162,7 @@ int key_remove(struct key_list *list)
 	if (code != CTL_OK)
 		return code;
 	if (!list->is_member_host && choice.is_key && keyring_find(list->file, &choice.key) != NULL)
-		key_list_use_file(list); /* The operator wants this host to stop trusting a cluster key. */
+		key_list_use_file(list); /* On a host without a member, remove the cluster key only from this host's authorized_keys. */
 	if (choice.word == NULL)
 		find_host(list->ring, &choice);
 	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);

@@ -21,7 +21,7 @@
 
 struct value {
 	int argument_index;
-	uint8_t *data; /* The buffer comes from malloc. NULL: no value was read. */
+	uint8_t *data; /* the value's bytes, allocated with malloc; NULL: no value was read */
 	uint32_t size;
 };
 
@@ -33,12 +33,14 @@ struct client {
 	struct line_protocol protocol;
 	struct speaker speaker;
 	const char *command;
-	struct value value;		   /* If it was read, this value replaces its command-line argument in the request. */
+	/* the value read from the command line or standard input, if any; the request uses it in place of the argument */
+	struct value value;
 	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
-	size_t last_key_size;		   /* 0: the scan starts at the beginning */
-	struct connection connection;	   /* Its buffer is used to build requests, even those that do not go to the bridge. */
+	size_t last_key_size;		   /* the size of the last key that a scan has printed; 0: the scan starts at the beginning */
+	/* the connection to the bridge; requests that go directly to the members are also built in its buffer */
+	struct connection connection;
 	struct ctl_items items;
-	int exit_code; /* ask and read_next set this when they return NULL. */
+	int exit_code; /* the exit status after ask() or read_next() has returned NULL */
 };
 
 /* Checking arguments and printing results ------------------------------------------------------------- */
@@ -151,7 +153,7 @@ static int print_value(const struct ctl *ctl, struct ctl_items *items, const str
 {
 	if (ctl->options.json)
 		ctl_items_print(items, item);
-	/* The value is quoted, as in the output of scan. */
+	/* A value with control characters is printed quoted, so that the value cannot control the terminal. */
 	else if (isatty(STDOUT_FILENO) == 1 && controls_terminal(item->value, item->value_size))
 		ctl_print_word(stdout, item->value, item->value_size);
 	else
@@ -190,7 +192,7 @@ static int print_ttl(const struct ctl *ctl, uint64_t revision, const uint64_t *l
 	} else if (left_ms == NULL) {
 		puts("never");
 	} else {
-		printf("%llums\n", (unsigned long long)*left_ms); /* `expire` accepts this format. */
+		printf("%llums\n", (unsigned long long)*left_ms); /* `raftctl expire` accepts a duration in this format. */
 	}
 	return CTL_OK;
 }
@@ -441,7 +443,7 @@ static int print_single(struct client *client, char *text)
 	if (is_count)
 		return print_count(ctl, number);
 	if (is_ttl)
-		/* A TTL that begins with 'n' is "never". */
+		/* The answer's third word is either the TTL as a number or the word "never". */
 		return print_ttl(ctl, revision, line.words[2].data[0] == 'n' ? NULL : &number);
 	return print_revision(ctl, revision);
 }
@@ -531,7 +533,8 @@ static int print_end(struct client *client, char *text, const char *keys, size_t
 		json_begin_object(&items->json, NULL);
 		json_bool(&items->json, "done", done);
 	}
-	/* The bridge's "ERR partial" line contains no revision. */
+	/* A partly executed transaction has no revision if the bridge answered, because the bridge's "ERR partial" line lacks the
+	 * revision. */
 	if (items->as_json && !refused && (done || client->links != NULL))
 		json_u64(&items->json, "revision", revision);
 	if (items->as_json && !refused) {

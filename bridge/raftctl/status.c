@@ -61,7 +61,7 @@ static void print_level(const struct survey *survey, const struct kv_member_stat
 	printf("\n");
 }
 
-/* Callers use this to visit every set bit, so that they also show checks and alarms that only newer members know. */
+/* Returns the lowest set bit. Callers visit every set bit, so that they also show checks and alarms that only newer members know. */
 static uint64_t lowest_bit(uint64_t bits)
 {
 	return bits & -bits;

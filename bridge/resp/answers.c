@@ -17,8 +17,8 @@
 /* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
 static void put_problem(const struct answer *answer, struct resp_writer *writer, const char *code, const char *text)
 {
-	/* The incr script of django-redis always gets LOADING. After any other error the library would fall back to GET and SET, which
-	 * loses concurrent increments. */
+	/* Every error for the incr script of django-redis gets the code LOADING. After any other code, django-redis would fall back to
+	 * GET and SET, which loses concurrent increments. */
 	if ((answer->form & (uint8_t)~RESP_FORM_3) == FORM_COUNTER)
 		code = "LOADING";
 	resp_put_error(writer, "%s %s", code, text);
@@ -92,7 +92,7 @@ bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct k
 	case KV_STEP_OK:
 	case KV_STEP_NOT_FOUND:
 	case KV_STEP_MISMATCH:
-	case KV_STEP_LIMIT: /* already handled by write_left_out() */
+	case KV_STEP_LIMIT: /* write_left_out() has already reported steps that were skipped because of a size limit. */
 		return false;
 	case KV_STEP_NO_NUMBER:
 		resp_put_error(writer, form == FORM_DECIMAL ? "ERR value is not a valid float"
@@ -234,7 +234,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 		resp_put_integer(writer, resp_time_of(FORM_PTTL, result, time_ms));
 		break;
 	default:
-		raft_assert(false); /* these forms are written by other functions */
+		raft_assert(false); /* Callers must not pass any other form, because other functions write those replies. */
 	}
 }
 
@@ -349,7 +349,7 @@ static void write_failed_check(const struct speaker *speaker, uint8_t form, cons
 		resp_put_integer(writer, 0);
 }
 
-/* Writes the reply to a command whose checks passed. `answer` must contain nothing of other commands. */
+/* Writes the reply to one command whose check steps passed. `answer` must hold only that command's data, not that of a whole EXEC. */
 static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results,
 			  struct resp_writer *writer)
 {
@@ -416,7 +416,7 @@ static void write_exec(struct speaker *speaker, const struct answer *answer, str
 	struct resp_note note;
 	uint32_t n;
 	while (kv_steps_next(&rest, &step) && step.operation == KV_STEP_CHECK)
-		steps = rest; /* skip the checks, which have no results when they pass */
+		steps = rest; /* Skip the leading check steps, because a check that passes has no result. */
 	memcpy(&n, notes, sizeof n);
 	resp_put_array(writer, n);
 	for (notes += sizeof n; notes < end; notes += sizeof note + note.size) {
@@ -436,7 +436,7 @@ static void write_transaction(struct speaker *speaker, const struct answer *answ
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_results results;
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
-	raft_assert(valid); /* the session has validated the answer */
+	raft_assert(valid); /* Decoding cannot fail, because the session has already validated the answer. */
 	if (answer->kind == ANSWER_CHECK_FAILED) {
 		struct kv_result result = {0};
 		(void)kv_results_next(&results, &result);
@@ -470,7 +470,7 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 	if (form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) {
 		struct resp_client *client = speaker->state;
 		client->subscribing = false;
-		/* The notes hold the channel names. They are empty if the bridge itself refused the request. */
+		/* The answer's notes hold the channel names. There are no notes if the bridge itself refused the request. */
 		if (answer->notes_size > 0) {
 			resp_begin_subscriptions(speaker->codec->arg, client, answer, &writer);
 			return;
@@ -498,7 +498,7 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 			resp_write_raft_pair(&writer, true, answer->number, NULL, 0);
 		else if (form == FORM_COUNT)
 			resp_put_integer(&writer, 1);
-		/* RAFT.WATCH gets no OK here, because clients would take it for the next command's reply. */
+		/* RAFT.WATCH gets no OK here, because a client would mistake the OK for the reply to its next command. */
 		else if (form != FORM_RAFT_WATCH)
 			resp_put_simple(&writer, "OK");
 		break;

@@ -13,14 +13,16 @@
 #include <sys/queue.h>
 
 #define RESP_VERSION "7.2.4"		   /* the Redis version reported to clients */
-#define RESP_TIMEOUT_MS 1500u		   /* Requests time out before client libraries would resend them. */
-#define RESP_KEPT_BUFFER_MAX (64u * 1024u) /* larger buffers are freed after the request */
+/* A Redis request times out after this time, which is shorter than the time after which client libraries resend a request. */
+#define RESP_TIMEOUT_MS 1500u
+/* A buffer with more capacity than this limit is freed after the request, instead of being reused. */
+#define RESP_KEPT_BUFFER_MAX (64u * 1024u)
 #define RESP_NO_DATABASE                                                                                               \
 	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
 #define RESP_SHORT_WORDS_MAX 1000u
 #define RESP_EFFORT_MAX 50000000u /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */
 #define RESP_CHANNEL_SIZE_MAX 4096u
-#define RESP_NAME_MAX 64u /* size limit for CLIENT SETNAME and SETINFO */
+#define RESP_NAME_MAX 64u /* the size limit of a name given to CLIENT SETNAME or CLIENT SETINFO */
 
 /* The format of a command's reply. RESP_FORM_3 is ORed in if the connection used RESP3 when the request arrived. */
 enum resp_form {
@@ -38,10 +40,10 @@ enum resp_form {
 	FORM_TIME,	  /* expiry as Unix time in seconds */
 	FORM_PTIME,	  /* expiry as Unix time in milliseconds */
 	FORM_TYPE,
-	FORM_GETEX_REFUSED,    /* "invalid expire time" if the key exists, else null */
-	FORM_GETEX_NO_TIME,    /* "not an integer" if the key exists, else null */
-	FORM_EXTEND_NO_TIME,   /* "not an integer" if the lock token matches, else 0 */
-	FORM_EXTEND_REFUSED,   /* "invalid expire time" if the lock token matches, else 0 */
+	FORM_GETEX_REFUSED,    /* GETEX with an out-of-range time: replies "invalid expire time" if the key exists, else null */
+	FORM_GETEX_NO_TIME,    /* GETEX with a non-numeric time: replies "not an integer" if the key exists, else null */
+	FORM_EXTEND_NO_TIME,   /* lock extension with a non-numeric time: replies "not an integer" if the token matches, else 0 */
+	FORM_EXTEND_REFUSED,   /* lock extension with an out-of-range time: replies "invalid expire time" if the token matches, else 0 */
 	FORM_PART,	       /* a substring; empty if the key is missing */
 	FORM_DECIMAL,	       /* the result of INCRBYFLOAT */
 	FORM_RENAME,	       /* +OK, or an error if the key is missing */
@@ -49,31 +51,31 @@ enum resp_form {
 	FORM_COUNTER,	       /* django-redis incr: the new count, or null if the key is missing */
 	FORM_TRUE,	       /* a Lua boolean: 1 or null */
 	FORM_VALUE_PTTL,       /* [value or null, time to live in milliseconds] */
-	FORM_ARGUMENT_REFUSED, /* "invalid argument" error if the script's condition holds, else null */
+	FORM_ARGUMENT_REFUSED, /* a script with a bad number: replies with an error if the script's condition holds, else null */
 	FORM_FLAG_OR_MISSING,  /* 1 on success, 0 on a mismatch, -1 if the key is missing */
 	FORM_OK_OR_ZERO,
 	FORM_SIGN,	   /* 1 on success, -1 if the condition failed */
-	FORM_OWN_TAKEN,	   /* aioredlock: +OK, or an error if the token differs */
-	FORM_OWN_RELEASED, /* aioredlock: 1, +OK if the key is missing, or an error */
-	FORM_OWN_TTL,	   /* aioredlock: time to live in seconds, or an error */
+	FORM_OWN_TAKEN,	   /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
+	FORM_OWN_RELEASED, /* aioredlock's unlock script: replies 1, +OK for a missing key, or an error for another client's lock */
+	FORM_OWN_TTL,	   /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
 	FORM_LIMITER,	   /* a rate limiter's reply; see script_counters.c */
 	FORM_CLEARED,	   /* the number of keys that a prefix delete removed */
-	FORM_HELD,	   /* +OK, or an error if the lock was lost */
+	FORM_HELD,	   /* RAFT.HELD replies +OK, or an error if the lock was lost. */
 	FORM_SHORTEST_TTL, /* the keys' lowest PTTL, or null if a check failed */
 	FORM_DIGEST,	   /* the value's hash in hex */
-	FORM_PRESENT,	   /* 0 if the key exists, else null */
+	FORM_PRESENT,	   /* The reply is 0 if the key exists, else null. */
 	FORM_FREQUENCY,	   /* OBJECT FREQ: an error if the key exists, else null */
 	FORM_MEMORY,	   /* the size for MEMORY USAGE */
-	FORM_NOTED,	   /* an int64_t saved with resp_add_note(), or null if a check failed */
+	FORM_NOTED,	   /* The reply is the int64_t that the command saved with resp_add_note(), or null if a check failed. */
 	FORM_RAFT_GET,	   /* [revision, value], or null */
-	FORM_RAFT_CAS,	   /* [1 or 0 for success, revision] */
+	FORM_RAFT_CAS,	   /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
 	FORM_RAFT_TXN,
 	FORM_RAFT_SCAN,
 	FORM_HOLD,
 	FORM_RAFT_WATCH,
-	FORM_EXEC, /* an array; a struct resp_note describes each element */
+	FORM_EXEC, /* EXEC replies with an array that holds the reply of each queued command. */
 	FORM_WATCH,
-	FORM_SUBSCRIBE, /* the channel names are saved with resp_add_note() */
+	FORM_SUBSCRIBE, /* A request of this form keeps its channel names, saved with resp_add_note(), for the reply. */
 	FORM_PSUBSCRIBE,
 	FORM_SCAN,
 	FORM_KEYS,
@@ -91,7 +93,7 @@ enum resp_flag {
 	RESP_READ = 2,
 	RESP_FAST = 4,
 	RESP_NO_AUTH = 8,     /* allowed before AUTH */
-	RESP_NOT_QUEUED = 16, /* runs at once inside MULTI */
+	RESP_NOT_QUEUED = 16, /* Inside MULTI, the command runs at once instead of being queued. */
 	RESP_NO_MULTI = 32,   /* not allowed inside MULTI */
 	RESP_LISTENING = 64,  /* allowed on a RESP2 connection with subscriptions */
 	RESP_CONTAINER = 128, /* has subcommands */
@@ -102,7 +104,7 @@ enum resp_flag {
 
 struct resp_call;
 struct resp_command {
-	const char *name; /* lowercase; "client|id" is CLIENT ID */
+	const char *name; /* the command's name in lowercase; a subcommand such as CLIENT ID is written "client|id" */
 	void (*run)(struct resp_call *call);
 	int8_t arity; /* number of words, including the name; -2 means at least two */
 	uint16_t flags;
@@ -111,14 +113,14 @@ struct resp_command {
 extern const struct resp_command resp_commands[];
 bool resp_has_arity(const struct resp_command *command, uint32_t n);
 const struct resp_command *resp_command_find(const struct line_word *name,
-					     const struct line_word *part); /* the subcommand, or NULL */
+					     const struct line_word *part); /* `part` is the subcommand's name, or NULL. */
 
 /* Connections -------------------------------------------------------------------------------------------- */
 
 /* The state of a key at the time of WATCH. */
 struct resp_watched {
 	struct resp_watched *next;
-	uint64_t revision, deadline; /* 0: the key did not exist, or had no deadline */
+	uint64_t revision, deadline; /* The revision is 0 if the key did not exist. The deadline is 0 if the key had no deadline. */
 	uint16_t key_size;
 	uint8_t key[];
 };
@@ -129,10 +131,10 @@ struct resp_client {
 	struct resp_subscriptions subscriptions;
 	uint32_t n_subscriptions; /* counts both channels and patterns */
 	uint32_t n_patterns;
-	uint32_t kept_size; /* bytes used by subscriptions and watched keys */
+	uint32_t kept_size; /* the bytes that this client's subscriptions and watched keys occupy */
 	struct speaker *speaker;
 	struct resp_reader reader;
-	uint8_t cut[24]; /* an incomplete "$length" line of a discarded request */
+	uint8_t cut[24]; /* While an oversized request is discarded, holds a "$length" line that has arrived only in part. */
 	uint8_t cut_size;
 	uint64_t id;
 	uint64_t since_us;
@@ -190,11 +192,12 @@ struct resp {
 	TAILQ_HEAD(, resp_client) clients;
 	TAILQ_HEAD(, resp_client) monitors;
 	struct resp_topics topics;
-	uint64_t first_after;		  /* log index at which the first subscription began */
+	uint64_t first_after;		  /* the log index at which the bridge's first subscription began */
 	uint8_t renamed[KV_KEY_SIZE_MAX]; /* the new name of the key that is being renamed */
-	uint16_t renamed_size;		  /* 0: no rename in progress */
+	uint16_t renamed_size;		  /* the size of the new name of the key that is being renamed; 0: no rename is in progress */
 	struct buffer message;		  /* holds a push message while it is sent */
-	struct resp_client *answered;	  /* The client whose reply is being written, or NULL. Its push messages go into `answer`. */
+	/* the client whose reply is being written, or NULL; push messages for that client are added to the reply */
+	struct resp_client *answered;
 	struct output *answer;
 	uint64_t last_id;
 	uint64_t n_commands; /* commands executed since CONFIG RESETSTAT */
@@ -202,20 +205,21 @@ struct resp {
 	uint64_t n_misses;   /* keyspace_misses of INFO */
 	struct resp_stats stats;
 	size_t queued_bytes; /* total size of all MULTI queues */
-	size_t kept_bytes;   /* sum of all clients' kept_size */
+	size_t kept_bytes;   /* the bytes that the subscriptions and watched keys of all clients occupy */
 	uint64_t effort;     /* estimated nanoseconds spent on the current request */
 	struct resp_cursor cursors[RESP_CURSORS];
 	uint64_t last_cursor;
 	struct resp_script scripts[RESP_SCRIPTS];
-	uint32_t n_scripts; /* number of scripts cached so far; modulo RESP_SCRIPTS, it is the next slot */
+	uint32_t n_scripts; /* the number of scripts cached so far; the next script goes into slot n_scripts % RESP_SCRIPTS */
 
-	struct buffer spent_queue; /* the last EXEC's queue; freed at the next request */
+	struct buffer spent_queue; /* the commands that the last EXEC ran; freed when the next request is read */
 	struct resp_watched *spent_watched;
 
-	/* The remaining fields belong to the request that is being read. */
+	/* The fields from here to the end of the struct describe the request that is being read. */
 	struct resp_words words;
 	struct resp_words queued; /* during EXEC, the words of the current queued command */
-	struct buffer line;	  /* copy of an inline request that may be parsed again */
+	/* a copy of the current inline request, because parsing modifies the original and a deferred command is parsed again */
+	struct buffer line;
 	struct buffer reply;	  /* a reply that the bridge gives without asking the cluster */
 	struct buffer notes;
 	struct resp_scratch *scratch;
@@ -242,22 +246,22 @@ struct resp_call {
 	uint32_t n;
 	bool in_exec;
 
-	struct resp_writer reply; /* uses the RESP version in effect when the request arrived */
-	const char *problem;	  /* if set, this error replaces the reply and the steps */
+	struct resp_writer reply; /* writes the reply in the RESP version that the client used when the request arrived */
+	const char *problem;	  /* If not NULL, the client gets this error text as its reply, and the command's steps do not run. */
 	uint8_t form;
 	bool has_range;
-	uint8_t holds;	  /* KV_PUT: take a lock (RAFT.HOLD); KV_DELETE: release it */
-	uint64_t wait_ms; /* how long to wait if another client holds the lock */
+	uint8_t holds;	  /* KV_PUT if the command takes a lock (RAFT.HOLD), KV_DELETE if the command releases a lock */
+	uint64_t wait_ms; /* how long RAFT.HOLD waits if another client holds the lock */
 	bool asks_status; /* the reply needs the store's statistics */
 	bool watches;	  /* stream changes of the key range (RAFT.WATCH) */
 	bool lists;	  /* RAFT.WATCH LIST: send the existing keys first */
-	bool has_after;	  /* RAFT.WATCH AFTER: start after revision `after` */
+	bool has_after;	  /* RAFT.WATCH has the option AFTER, which names the revision after which the watch starts. */
 	uint64_t after;
 	bool repeats;
 	bool stale; /* any member may answer, not only the leader */
 	bool fresh; /* the leader must answer, even after READONLY */
 	bool last;  /* close the connection after the reply */
-	bool waits; /* run the command again when earlier requests are answered */
+	bool waits; /* The command is deferred, and runs again when the client's earlier requests are answered. */
 };
 
 /* Adds a step on `key` to the command's transaction. The pointer is valid until the next step is added. */
@@ -265,18 +269,19 @@ struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operati
 /* Like resp_step(), but for a key prefix, which may be empty. */
 struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
 				 const struct line_word *prefix);
-void resp_check_key(struct resp_call *call, const struct line_word *key); /* sets call->problem if empty or too long */
+void resp_check_key(struct resp_call *call, const struct line_word *key); /* Sets call->problem if the key is empty or too long. */
 void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value);
 /* Allocates memory that lives until the next request is read. On failure, sets call->problem and returns NULL. */
 uint8_t *resp_scratch(struct resp_call *call, size_t size);
-void resp_add_note(struct resp_call *call, const void *bytes, size_t size); /* saves data for writing the reply */
+/* Saves bytes that are needed later to write the command's reply. */
+void resp_add_note(struct resp_call *call, const void *bytes, size_t size);
 /* Records that the command took about `effort` nanoseconds. A costly command yields to other connections, and a costly transaction is
  * refused. */
 void resp_spend(struct resp_call *call, uint64_t effort);
 /* Makes the command read all keys that begin with the prefix. */
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size);
 
-bool resp_is(const struct line_word *word, const char *text); /* ignores case; `text` is lowercase */
+bool resp_is(const struct line_word *word, const char *text); /* Compares `word` with the lowercase `text`, ignoring case. */
 /* Parses an integer argument. On failure, writes the error reply and returns false. */
 bool resp_integer(struct resp_call *call, const struct line_word *word, int64_t *ret_number);
 void resp_syntax_error(struct resp_call *call);
@@ -300,7 +305,7 @@ struct resp_note {
 	uint8_t form;
 	uint16_t n_steps;
 	uint16_t n_checks; /* number of leading steps that are conditions for the command's other steps */
-	uint32_t size;	   /* size of the data after this struct: what the command saved, or its finished reply */
+	uint32_t size;	   /* the number of bytes that follow this struct; they hold the command's saved data or its finished reply */
 };
 
 /* Adds `size` bytes, which may be negative, to the memory that is accounted to the connection. */
@@ -310,7 +315,7 @@ static inline void resp_keep(struct resp *resp, struct resp_client *client, int6
 	resp->kept_bytes = (size_t)((int64_t)resp->kept_bytes + size);
 }
 
-void resp_empty(struct resp *resp, struct buffer *buffer); /* also frees the buffer if it is large */
+void resp_empty(struct resp *resp, struct buffer *buffer); /* Empties the buffer, and frees its memory if the buffer is large. */
 /* Sends the push message in resp->message to the client. `output` is the writer that filled that buffer. */
 void resp_push(struct resp *resp, struct resp_client *client, const struct output *output);
 
@@ -319,8 +324,8 @@ void resp_show(const struct resp_call *call);
 void resp_forget_monitor(struct resp *resp, struct resp_client *client);
 
 /* subscriptions.c */
-/* Defers the command and returns true while earlier requests are unanswered. In RESP2, a push message could otherwise be mistaken for
- * their reply. */
+/* If earlier requests of the client are unanswered, defers the command and returns true. The command must wait because a RESP2 client
+ * could mistake a push message for the reply to an earlier request. */
 bool resp_waits_for_replies(struct resp_call *call);
 void resp_forget_subscriptions(struct resp *resp, struct resp_client *client);
 /* Adds the subscriptions of an answered SUBSCRIBE or PSUBSCRIBE, and writes the confirmations. */
@@ -328,15 +333,17 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 			      struct resp_writer *writer);
 
 /* messages.c */
-extern const struct line_word resp_message_key; /* a dummy key for steps that need some key */
+/* a dummy key for transaction steps that touch no key, because every step must name a key */
+extern const struct line_word resp_message_key;
 void resp_add_message(struct resp_call *call, const struct line_word *channel,
 		      const struct line_word *text); /* adds a PUBLISH step */
-/* Delivers the "muted" messages of a finished transaction to this bridge's subscribers. A message is muted if the cluster is too old to
- * publish it. */
+/* Delivers a finished transaction's "muted" messages to this bridge's subscribers. A PUBLISH message is muted if the cluster's version
+ * is too old to replicate messages. */
 void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer);
 
 /* raft.c */
-void resp_add_held_check(struct resp_call *call, const struct line_word *words); /* `words` is a RAFT.HELD command */
+/* Adds a step that checks the lock named in the RAFT.HELD command `words`. */
+void resp_add_held_check(struct resp_call *call, const struct line_word *words);
 void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
 			  struct resp_writer *writer);
 void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
@@ -353,7 +360,7 @@ void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revisi
 			  uint32_t size);
 
 /* glob.c */
-/* Returns false if the pattern has more than 64 single-byte tokens between two stars. */
+/* Compiles a glob pattern. Returns false if the part between two stars matches more than 64 bytes. */
 bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, bool any_case);
 bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size);
 /* Returns true if the pattern has the form "prefix*", and copies the prefix to `buf`. */
@@ -380,7 +387,7 @@ void resp_free_cursors(struct resp *resp);
 /* server.c */
 /* Statistics of the store for INFO. A socket with a key prefix gets only the number of its own keys. */
 struct resp_store {
-	bool has_keys, has_memory; /* false: these numbers are unknown */
+	bool has_keys, has_memory; /* whether the number of keys is known, and whether the memory use is known */
 	uint64_t keys, deadline_keys, bytes, bytes_max;
 };
 /* Writes the reply to INFO or CONFIG GET, depending on answer->form. */

@@ -116,7 +116,7 @@ static int read_line(struct resp_reader *reader, uint8_t *bytes, size_t len, str
 	*ret_taken = (size_t)(newline - bytes) + 1;
 	reader->at = 0;
 	*ret_problem = (struct resp_problem){.text = quotes_text};
-	/* A zero byte ends the line, too, as in Redis. */
+	/* As in Redis, an inline request is cut off at its first zero byte. */
 	return split_line(bytes, strnlen((const char *)bytes, *ret_taken - 1), words) ? RESP_REQUEST : RESP_BROKEN;
 }
 

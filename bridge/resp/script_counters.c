@@ -13,16 +13,16 @@
 /* How a script detects that a new rate-limit window starts. */
 enum start {
 	START_NEVER,
-	START_WITHOUT_DEADLINE, /* the counter has no TTL */
-	START_AND_RESET,	/* the counter has no TTL, and is then reset to 0 */
-	START_AT_AMOUNT,	/* the new count equals the amount just added */
+	START_WITHOUT_DEADLINE, /* A new window starts if the counter has no TTL. */
+	START_AND_RESET,	/* A new window starts if the counter has no TTL, and the counter is then reset to 0. */
+	START_AT_AMOUNT,	/* A new window starts if the new count equals the amount just added. */
 };
 
 enum reply {
 	REPLY_COUNT,	 /* the count, or "NEX" if the key is missing */
 	REPLY_COUNT_TTL, /* [count, TTL] */
-	REPLY_BAN,	 /* [count, TTL, whether the count exceeds limit + ban] */
-	REPLY_BLOCK,	 /* [count, TTL, whether KEYS[2] exists, its TTL] */
+	REPLY_BAN,	 /* The reply is [count, TTL, banned]. A client is banned if its count exceeds limit + ban. */
+	REPLY_BLOCK,	 /* The reply is [count, TTL, whether the blocking key KEYS[2] exists, the blocking key's TTL]. */
 };
 
 /* Describes each script. The fields from `window` on are positions in ARGV, starting at 1. 0 means that the script lacks that argument. */
@@ -30,13 +30,13 @@ static const struct counter {
 	uint8_t start, reply;
 	bool in_seconds;
 	uint8_t window;
-	uint8_t amount;	 /* the increment; 1 if the script lacks it */
+	uint8_t amount;	 /* the ARGV position of the increment; a script without that argument adds 1 */
 	uint8_t renews;	 /* if this argument is "1", every hit restarts the window */
-	uint8_t limit;	 /* the next four fields apply only while the counter exceeds this limit */
+	uint8_t limit;	 /* the ARGV position of the rate limit; `extends`, `doubles`, `ban` and `block` apply only above that limit */
 	uint8_t extends; /* if this argument is "true", every hit restarts the window */
 	uint8_t doubles; /* if this argument is "true", every hit doubles the window */
-	uint8_t ban;	 /* hits over the limit before a ban; -1: never ban */
-	uint8_t block;	 /* TTL of the blocking key, KEYS[2] */
+	uint8_t ban;	 /* the ARGV position of the number of excess hits allowed before a ban; the argument -1 means never ban */
+	uint8_t block;	 /* the ARGV position of the TTL for the blocking key, KEYS[2] */
 } counters[] = {
 	[SCRIPT_DECREMENT_PRESENT] = {.start = START_NEVER, .reply = REPLY_COUNT, .amount = 1},
 	[SCRIPT_LIMITS_INCREMENT] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1},
@@ -76,7 +76,7 @@ static const struct counter {
 /* Data that is saved with the request for writing its reply. */
 struct counter_note {
 	int64_t reply;	      /* enum reply */
-	int64_t banned_above; /* used for REPLY_BAN only */
+	int64_t banned_above; /* A client is reported as banned if its count exceeds this number. Only REPLY_BAN uses the field. */
 };
 
 /* Arguments ------------------------------------------------------------------------------------------------ */
@@ -162,8 +162,8 @@ static void set_above(struct kv_step *step, int64_t limit)
 	step->revision = (uint64_t)limit;
 }
 
-/* Deletes the counter unless its window is still running. The step sets the deadline 0 ms later, and for a key without a deadline that
- * means now. */
+/* Deletes the counter if it has no deadline, which means that no window is running. The step adds 0 ms to the deadline: an existing
+ * deadline stays unchanged, and a key without a deadline expires at once. */
 static void remove_unless_running(struct resp_call *call, const struct line_word *key)
 {
 	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;

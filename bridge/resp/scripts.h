@@ -7,41 +7,42 @@
 enum script {
 	SCRIPT_NONE,
 	SCRIPT_TAKE,		   /* SET key token NX PX time */
-	SCRIPT_TAKE_ALL,	   /* SET NX PX on all keys or none; returns the count */
-	SCRIPT_TAKE_AGAIN,	   /* SET PX on all keys if each is missing or starts with the token */
+	SCRIPT_TAKE_ALL,	   /* runs SET NX PX on all keys, or on none if any key exists; returns the number of keys set */
+	SCRIPT_TAKE_AGAIN,	   /* runs SET PX on all keys if each key is missing or has a value that starts with the lock token */
 	SCRIPT_EXTEND,		   /* PEXPIRE if the value equals the token */
 	SCRIPT_EXTEND_SECONDS,	   /* EXPIRE if the value equals the token */
 	SCRIPT_EXTEND_BY,	   /* adds to the TTL if the value equals the token */
 	SCRIPT_EXTEND_OR_TAKE,	   /* SET PX if the key is missing or equals the token */
-	SCRIPT_EXTEND_EACH,	   /* PEXPIRE on each key that equals the token; returns the count */
-	SCRIPT_RENEW_ALL,	   /* SET PX on all keys if all equal the token; returns the count */
+	SCRIPT_EXTEND_EACH,	   /* runs PEXPIRE on each key whose value is the lock token; returns the number of those keys */
+	SCRIPT_RENEW_ALL,	   /* runs SET PX on all keys if every value is the lock token; returns the number of keys set */
 	SCRIPT_RELEASE,		   /* DEL if the value equals the token */
 	SCRIPT_RELEASE_OR_MISSING, /* like SCRIPT_RELEASE, but returns -1 for a missing key */
-	SCRIPT_RELEASE_EACH,	   /* DEL on each key that equals the token; returns the count */
-	SCRIPT_RELEASE_ALL,	   /* DEL on all keys if all equal the token; returns OK or null */
-	SCRIPT_SHORTEST_TTL,	   /* the lowest PTTL, if all keys equal the token */
+	SCRIPT_RELEASE_EACH,	   /* runs DEL on each key whose value is the lock token; returns the number of those keys */
+	SCRIPT_RELEASE_ALL,	   /* runs DEL on all keys if every value is the lock token; returns OK or null */
+	SCRIPT_SHORTEST_TTL,	   /* returns the lowest PTTL of the keys if every value is the lock token */
 	SCRIPT_TAKE_SECONDS,	   /* SETEX if the key is missing */
-	SCRIPT_TAKE_OR_EXTEND,	   /* SET PX if the key equals the token, or is missing and ARGV[3] is "yes" */
+	SCRIPT_TAKE_OR_EXTEND,	   /* runs SET PX if the value is the lock token, or if the key is missing and ARGV[3] is "yes" */
 	SCRIPT_SHOW,		   /* GET and PTTL */
 	SCRIPT_COUNT,		   /* INCRBY */
 	SCRIPT_COUNT_PRESENT,	   /* INCRBY if the key exists */
-	/* The scripts of @sesamecare-oss/redlock take a database number before the token. The number is ignored, because the scripts use
-	 * the current database if they cannot select that one. */
+	/* The scripts of @sesamecare-oss/redlock take a database number before the lock token. The bridge ignores that number, because
+	 * the original scripts also stay in the current database if SELECT fails. */
 	SCRIPT_SELECT_TAKE_ALL,
 	SCRIPT_SELECT_RENEW_ALL,
 	SCRIPT_SELECT_RELEASE_EACH,
-	/* Symfony's scripts take a timestamp before the token. In Redis its locks are sorted sets, but here they are strings. */
+	/* Symfony's lock scripts take a timestamp before the lock token. Symfony's locks are sorted sets in Redis, but strings in
+	 * raft-kv. */
 	SCRIPT_SYMFONY_TIME, /* probes whether scripts may call TIME */
 	SCRIPT_SYMFONY_TAKE,
 	SCRIPT_SYMFONY_EXTEND,
 	SCRIPT_SYMFONY_TEST,
-	/* The next three scripts return a Lua boolean. */
+	/* The scripts whose names end in _TRUE return a Lua boolean. */
 	SCRIPT_TAKE_TRUE,
 	SCRIPT_EXTEND_TRUE,
 	SCRIPT_RELEASE_TRUE,
-	SCRIPT_RELEASE_AND_PUBLISH, /* also publishes the key's name on channel ARGV[2] */
-	SCRIPT_WARLOCK_TOUCH,	    /* takes TTL and token from KEYS; returns OK or 0 */
-	SCRIPT_REDLOCK_NET_EXTEND,  /* like SCRIPT_EXTEND_OR_TAKE, but returns 1 or -1 */
+	SCRIPT_RELEASE_AND_PUBLISH, /* releases the lock, and publishes the key's name on channel ARGV[2] */
+	SCRIPT_WARLOCK_TOUCH,	    /* renews a lock; the TTL is KEYS[2] and the lock token is KEYS[3]; returns OK or 0 */
+	SCRIPT_REDLOCK_NET_EXTEND,  /* takes or extends a lock; returns 1, or -1 if another client holds the lock */
 	/* aioredlock's scripts return an error if another client holds the lock. */
 	SCRIPT_AIO_TAKE,
 	SCRIPT_AIO_RELEASE,
@@ -66,9 +67,8 @@ enum script {
 	SCRIPT_NEST_COUNT,
 	SCRIPT_NEST_BLOCK,
 
-	/* The next two scripts delete all keys that match a pattern. */
-	SCRIPT_CLEAR_KEY,    /* the pattern is KEYS[1] */
-	SCRIPT_CLEAR_QUOTED, /* the pattern is a literal in the script's text */
+	SCRIPT_CLEAR_KEY,    /* deletes all keys that match the pattern in KEYS[1] */
+	SCRIPT_CLEAR_QUOTED, /* deletes all keys that match a pattern quoted in the script's text */
 };
 #define SCRIPT_FIRST_COUNTER SCRIPT_DECREMENT_PRESENT
 

@@ -12,10 +12,11 @@ struct key_guard {
 	unsigned roles;
 	pthread_mutex_t mutex; /* Only the thread that owns the guard writes `ring`, so that thread may read it without the mutex. */
 	struct keyring *ring;
-	uint64_t *used_s; /* time of last use for each line of `ring`; both threads write it atomically */
+	/* when each key of `ring` was last used; ZeroMQ's thread and the owner's thread both write the times atomically */
+	uint64_t *used_s;
 	bool any_refused;
 	struct key_refused refused;
-	struct reports reports; /* recently reported keys, in base64 */
+	struct reports reports; /* the refused keys that were logged recently, in base64 */
 };
 
 struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
@@ -28,7 +29,7 @@ struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
 		return NULL;
 	}
 	guard->roles = roles;
-	(void)pthread_mutex_init(&guard->mutex, NULL); /* This cannot fail with glibc. */
+	(void)pthread_mutex_init(&guard->mutex, NULL); /* pthread_mutex_init() cannot fail with glibc. */
 	return key_guard_set(guard, ring) ? guard : key_guard_free(guard);
 }
 

@@ -11,7 +11,7 @@
 
 /* `slots` is a hash table with open addressing, at most half full. A slot holds an index into `lines` plus 1, or 0 if empty. */
 struct keyring {
-	struct key_line *lines; /* The capacity is n_slots / 2. */
+	struct key_line *lines; /* has room for n_slots / 2 lines */
 	size_t n_lines;
 	uint32_t *slots;
 	size_t n_slots; /* a power of two */

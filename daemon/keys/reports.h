@@ -23,10 +23,10 @@ struct reports {
 	} list[REPORTS_MAX]; /* oldest first */
 };
 
-/* Forgets the subjects that were reported at least REPORT_AGAIN_US ago. */
+/* Forgets the refused keys and addresses that were logged at least REPORT_AGAIN_US ago. */
 void reports_expire(struct reports *reports, uint64_t now_us);
 bool reports_has(const struct reports *reports, const char *subject);
-/* Returns true if the caller should log the subject, or false if the limit of REPORTS_MAX is reached. */
+/* Records a refused key or address. Returns true if the caller should log it, or false if REPORTS_MAX subjects are already recorded. */
 bool reports_add(struct reports *reports, const char *subject, uint64_t now_us);
 
 #endif

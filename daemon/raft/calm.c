@@ -47,8 +47,8 @@ void raft_wait_longer(struct raft *core)
 				     raft_random_below(core, spread_us(options) / 4 + 1);
 }
 
-/* Returns how long the leader may delay its next heartbeat to this peer beyond the usual interval. 0 means that the heartbeat being sent
- * is not marked as calm. */
+/* Returns how long the leader may delay its next heartbeat to this peer beyond the usual interval. If the result is 0, the current
+ * heartbeat announces no such delay (it is not "calm"). */
 uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer)
 {
 	uint64_t own_us = raft_patience_us(core);
@@ -56,14 +56,14 @@ uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer)
 	raft_assert(core->role == RAFT_LEADER);
 	if (core->options.lease || core->transfer.target != RAFT_NO_MEMBER || core->reads.n > core->reads.n_done)
 		return 0;
-	/* A distant peer gets ordinary heartbeats. Calm appends leave less randomness in the election timeouts, so members with long
-	 * round trips would split their votes. */
+	/* A distant peer gets heartbeats at the usual interval. A longer ("calm") interval leaves less randomness in the election
+	 * timeouts, so members with long round trips would split their votes. */
 	if (peer->trip_us > spread_us(&core->options) / 16)
 		return 0;
 	if (peer->kind != RAFT_PEER_MEMBER || peer->probing || peer->snapshot || peer->match != core->log.last_index)
 		return 0;
-	/* The peer must have answered the previous heartbeat round. If it has not, it may have been downgraded to a version that drops
-	 * calm appends, so it gets an ordinary heartbeat. */
+	/* A peer that has not answered the previous heartbeat round gets an ordinary heartbeat, because the peer may have been
+	 * downgraded to a version that drops "calm" appends. */
 	if (peer->round + 1 < core->reads.round)
 		return 0;
 	return peer->patience_us < own_us ? peer->patience_us : own_us;

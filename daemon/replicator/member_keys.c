@@ -40,8 +40,8 @@ static int read_files(const struct member_keys *keys, struct keyring **ret_ring,
 	return REPLICATOR_E_CONFIG;
 }
 
-/* Refuses the start if a private key exists, but neither authorized_keys nor keyed_ports in raft.conf. The file was then probably lost,
- * and the ports would be open to everybody. */
+/* Refuses the start if the private cluster key exists, but authorized_keys is missing and raft.conf does not set keyed_ports. In that
+ * case authorized_keys was probably lost, and the ports would be open to everybody. */
 static int check_not_lost(const char *config_path, const struct config *config, char *message)
 {
 	struct key key;
@@ -87,7 +87,7 @@ int member_keys_new(const char *config_path, const struct config *config, uint64
 	if (r == 0)
 		*ret = keys;
 	else
-		(void)member_keys_free(keys); /* the result is always NULL */
+		(void)member_keys_free(keys); /* member_keys_free() always returns NULL. */
 	return r;
 }
 
@@ -206,7 +206,7 @@ int member_keys_from_texts(const struct replicator_keys *texts, const struct con
 	if (r == 0)
 		*ret = keys;
 	else
-		(void)member_keys_free(keys); /* the result is always NULL */
+		(void)member_keys_free(keys); /* member_keys_free() always returns NULL. */
 	return r;
 }
 

@@ -6,9 +6,9 @@
 
 struct transport_keys;
 
-/* Makes a key pair. 0, or -ENOTSUP: this libzmq was built without CURVE. */
+/* Makes a key pair. Returns 0, or -ENOTSUP if libzmq was built without CURVE. */
 int curve_new(struct key *ret_private, struct key *ret_public) __attribute__((warn_unused_result));
-/* Computes the public key of a private key. 0 or -ENOTSUP. */
+/* Computes the public key of a private key. Returns 0, or -ENOTSUP if libzmq was built without CURVE. */
 int curve_public(const struct key *private_key, struct key *ret_public) __attribute__((warn_unused_result));
 
 /* Takes the cluster's public keys from `ring`, and reads this process's private key from the file own_name, such as "bridge.key". If

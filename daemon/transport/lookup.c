@@ -23,12 +23,12 @@
 struct lookup {
 	char name[ENDPOINT_TEXT_SIZE]; /* the endpoint as given, with its host name */
 	int fd;
-	pthread_mutex_t mutex; /* guards the fields below */
+	pthread_mutex_t mutex; /* guards all later fields of this struct */
 	pthread_cond_t changed;
 	bool freed;
 	bool connected;
-	uint64_t round_ms;	   /* how long the next round takes */
-	uint64_t due_ms;	   /* when the name is to be looked up */
+	uint64_t round_ms;	   /* how long the next address is tried before the host name is looked up again */
+	uint64_t due_ms;	   /* when the host name is looked up next */
 	uint64_t failing_since_ms; /* time since which lookups have failed; 0: the name has addresses */
 	bool unknown_told;
 	enum lookup_news news;
@@ -41,7 +41,8 @@ static void tell(struct lookup *lookup, enum lookup_news news)
 
 	lookup->news = news;
 	ssize_t n = write(lookup->fd, &one, sizeof(one));
-	raft_assert(n == (ssize_t)sizeof(one)); /* the counter is read long before it could overflow */
+	/* The write cannot fail, because the eventfd is read long before its counter could overflow. */
+	raft_assert(n == (ssize_t)sizeof(one));
 }
 
 static void note_failure(struct lookup *lookup, uint64_t now)
@@ -90,7 +91,7 @@ static void look_up(struct lookup *lookup)
 
 static void destroy(struct lookup *lookup)
 {
-	(void)pthread_cond_destroy(&lookup->changed); /* no thread waits for the condition any more */
+	(void)pthread_cond_destroy(&lookup->changed); /* This call cannot fail, because no thread waits for the condition any more. */
 	(void)pthread_mutex_destroy(&lookup->mutex);
 	(void)close(lookup->fd); /* closing an eventfd cannot lose data */
 	free(lookup);
@@ -133,7 +134,7 @@ int lookup_new(const char *endpoint, struct lookup **ret)
 		free(lookup);
 		return r;
 	}
-	(void)pthread_mutex_init(&lookup->mutex, NULL); /* these five calls cannot fail with glibc */
+	(void)pthread_mutex_init(&lookup->mutex, NULL); /* With glibc, initializing a mutex or a condition variable cannot fail. */
 	(void)pthread_condattr_init(&attr);
 	(void)pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	(void)pthread_cond_init(&lookup->changed, &attr);
@@ -183,7 +184,7 @@ void lookup_set_connected(struct lookup *lookup, bool connected)
 	(void)pthread_mutex_lock(&lookup->mutex);
 	lookup->connected = connected;
 	lookup->news = LOOKUP_NONE;
-	lookup->address[0] = '\0'; /* so that the next address is reported even if it is unchanged */
+	lookup->address[0] = '\0'; /* Forget the current address, so that the next lookup reports even an unchanged address. */
 	lookup->failing_since_ms = 0;
 	lookup->round_ms = ROUND_MS_MIN;
 	lookup->due_ms = clock_ms(CLOCK_MONOTONIC) + ROUND_MS_MIN;

@@ -40,7 +40,7 @@ struct kv_snapshot_stream *kv_snapshot_stream_new(const struct kv_snapshot *snap
 		free(stream);
 		return NULL;
 	}
-	(void)XXH3_64bits_reset(stream->checksum); /* can fail only for a NULL pointer */
+	(void)XXH3_64bits_reset(stream->checksum); /* XXH3_64bits_reset() fails only for a NULL pointer. */
 	stream->snapshot = snapshot;
 	stream->next = KV_SNAPSHOT_HEADER;
 	stream->session = 0;
@@ -263,7 +263,7 @@ static void write_next(struct kv_snapshot_stream *stream)
 		write_record(stream);
 		return;
 	case KV_SNAPSHOT_END:
-	case KV_SNAPSHOT_RECORD_BYTES: /* only the loader uses this state */
+	case KV_SNAPSHOT_RECORD_BYTES: /* This state occurs only while a snapshot is loaded, never while one is written. */
 	case KV_SNAPSHOT_NOTHING:
 		break;
 	}

@@ -36,7 +36,7 @@ struct kv_store {
 };
 
 struct kv_snapshot {
-	struct kv_node *root; /* the snapshot owns one reference; NULL for an empty store */
+	struct kv_node *root; /* the root of the key tree, to which the snapshot owns one reference; NULL for an empty store */
 	uint64_t applied;
 	uint64_t hash; /* hash of the whole state, including sessions and leases */
 	uint64_t keys;

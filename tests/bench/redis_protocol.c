@@ -68,7 +68,7 @@ static int take_line(struct connection *connection)
 	redis->line[redis->line_size] = '\0';
 	redis->outcome = OUTCOME_ERROR;
 	if (connection->outstanding == 0)
-		return -EPROTO; /* no request is outstanding */
+		return -EPROTO; /* A reply arrived although no request is outstanding. */
 	if (redis->line[0] == '+' && !slot->get)
 		redis->outcome = OUTCOME_DONE;
 	if (redis->line[0] != '$' || !slot->get)

@@ -55,7 +55,7 @@ bool lin_transaction_fits(const struct lin_transaction *transaction, const struc
 	switch (answer->outcome) {
 	case LIN_OK:
 		if (transaction->writes && answer->revision == 0)
-			return false; /* no write can have revision 0 */
+			return false; /* The answer is invalid, because no write can have revision 0. */
 		if (first->range != NULL && first->kind == LIN_RULE_UNREAD)
 			return !answer->more || answer->n_items > 0;
 		return answer->n_items == n_gets;

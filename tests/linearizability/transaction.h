@@ -26,7 +26,7 @@ struct lin_name {
 };
 
 struct lin_range {
-	struct lin_bytes from, end; /* owned; an empty `end` means that the range has no upper bound */
+	struct lin_bytes from, end; /* the range's bounds, whose bytes this struct owns; an empty `end` means no upper bound */
 	uint32_t first, after;	    /* the range as key ids, with `after` exclusive; set by lin_plan_new() */
 };
 
@@ -35,7 +35,7 @@ struct lin_rule {
 	/* A put and the reads that saw it share this number; 0: none. lin_plan_new() finds those reads by the put's revision, or by its
 	 * value if that is unique. */
 	uint32_t version;
-	uint32_t only_version; /* the put's version number, set only if no other put writes this value to this key */
+	uint32_t only_version; /* For a put whose value no other put writes to the same key, holds the put's version number. */
 	struct lin_name *name;
 	struct lin_range *range; /* owned */
 	uint64_t value;		 /* hash of the value */
@@ -57,7 +57,7 @@ struct lin_transaction {
 	/* The following fields are used by lin_plan_new() and by the search. */
 	uint32_t index;		/* index in lin_plan.known or lin_plan.unknown */
 	uint64_t place;		/* a write's revision, taken from its answer or from a read that saw the write */
-	size_t turn;		/* index in lin_plan.told, for a read that reported a revision */
+	size_t turn;		/* For a read that reported a revision, holds the read's index in lin_plan.told. */
 	uint64_t keys, changes; /* bit sets of the keys that the transaction uses, and that it may change */
 	XXH128_hash_t mark;	/* hash of the transaction; a set of transactions is identified by the sum of these hashes */
 };

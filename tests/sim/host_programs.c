@@ -143,7 +143,7 @@ static void take_write(struct sim *sim, struct host_program *program, const stru
 {
 	const struct host_value *value = &sim->hosts->values[op->value];
 	if (op->kind == PUBLISH && value->index == 0)
-		return; /* at an old feature level, messages bypass the log and reach only this host */
+		return; /* At an old feature level, a published message has no log index to check, because it reaches only this host. */
 	if (value->index == 0 || (begins(text, "OK ") && strtoull(text + 3, NULL, 10) != value->index))
 		sim_fail(sim, "value %u is answered with %.20s, and took effect at %" PRIu64, op->value, text,
 			 value->index);
@@ -185,7 +185,7 @@ static void take_news(struct sim *sim, struct host_program *program, const char 
 	uint32_t number = find_value(sim, &text);
 	uint64_t index = hosts->values[number].index;
 	if (program->redis && index == 0)
-		return; /* at an old feature level, messages bypass the log and cannot be checked */
+		return; /* At an old feature level, a published message cannot be checked, because it bypasses the log. */
 	if (number != due && (program->told_exactly || index > program->told))
 		sim_fail(sim, "a program is told value %u, and after entry %" PRIu64 " comes value %u", number,
 			 program->told, due);
@@ -324,7 +324,8 @@ static void ask_some(struct host *host, unsigned number)
 static void ask_much(struct host *host, unsigned number)
 {
 	unsigned key = (unsigned)host_below(host, HOST_KEYS);
-	if (host_below(host, 2) == 0) /* suspend minor faults, which would otherwise nearly always hit this long pipeline */
+	/* In half of the cases, suspend minor faults, because a fault would nearly always interrupt so long a pipeline. */
+	if (host_below(host, 2) == 0)
 		host->steady_us = host->sim->now_us + 1000000;
 	ask(host, number, PUT, key, LARGE);
 	for (unsigned k = 0; k < 250; k++)

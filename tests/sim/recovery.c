@@ -16,7 +16,7 @@
 #include <string.h>
 
 #define STREAM UINT64_C(0x7265636f76657279)
-#define EVERY 4u /* only one in EVERY runs tests a recovery, because that adds a tenth to the run time */
+#define EVERY 4u /* One in this many simulation runs tests a recovery, because a recovery adds a tenth to the run time. */
 #define STEP_US 5000u
 #define TURNS_MAX 10u
 #define PATIENCE_US 60000000u

@@ -12,7 +12,7 @@ struct kv_model_item {
 	uint8_t key[KV_MODEL_KEY_SIZE_MAX];
 	uint16_t key_size;
 	uint16_t value_size;
-	uint64_t revision; /* also the seed of the value's bytes */
+	uint64_t revision; /* the key's revision, from which the value's bytes are also generated */
 };
 
 struct kv_model {
@@ -27,10 +27,10 @@ size_t kv_model_find(const struct kv_model *model, const uint8_t *key, size_t ke
 void kv_model_put(struct kv_model *model, const uint8_t *key, size_t key_size, size_t value_size, uint64_t revision);
 void kv_model_fill(uint8_t *value, size_t size, uint64_t revision); /* generates the value for a revision */
 
-/* Asserts that the snapshot has the model's items. kv_model_compare_from() checks only 100 items, starting at a key. */
+/* Asserts that the snapshot has the model's items. The variant kv_model_compare_from() checks only 100 items, starting at a given key. */
 void kv_model_compare(const struct kv_snapshot *snapshot, const struct kv_model *model);
 bool kv_model_equals(const struct kv_snapshot *snapshot,
-		     const struct kv_model *model); /* does not assert, so other threads may call it */
+		     const struct kv_model *model); /* kv_model_equals() does not assert, so any thread may call it. */
 void kv_model_compare_from(const struct kv_snapshot *snapshot, const struct kv_model *model, const uint8_t *key,
 			   size_t key_size, bool after);
 

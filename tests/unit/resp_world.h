@@ -18,7 +18,7 @@ struct resp_world {
 	struct buffer in;
 	struct buffer out;	 /* replies */
 	struct speaker *asker;	 /* the connection that sends requests; default: `speaker` */
-	struct buffer *replies;	 /* receives the asker's replies; default: `out` */
+	struct buffer *replies;	 /* receives the replies to the requests that the test sends; default: `out` */
 	unsigned n_waits;	 /* counts requests that had to wait because the connection was busy */
 	bool ended;		 /* the codec has asked to close the connection */
 	enum line_error problem; /* the error that every request gets while `fails` is set */
@@ -31,6 +31,6 @@ void resp_world_fini(struct resp_world *world);
 /* Passes bytes to the codec as if a single read() had returned them. */
 void resp_world_feed(struct resp_world *world, const void *bytes, size_t size);
 
-#define RESP_WORLD_TIME_MS UINT64_C(1000000000000) /* the fixed clock of store and codec */
+#define RESP_WORLD_TIME_MS UINT64_C(1000000000000) /* the constant time that the test's store and codec see */
 
 #endif

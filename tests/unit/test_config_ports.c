@@ -188,7 +188,7 @@ static void test_a_reload_notices_a_new_file_of_keys(void **state)
 	config_compare(&before, &fixture->config, count, &n);
 	assert_int_equal(n, 1);
 	before = fixture->config;
-	expect_valid(fixture, "keyed_ports = all"); /* equals the default, so it is no change */
+	expect_valid(fixture, "keyed_ports = all"); /* "all" is the default, so config_compare() must count no further change. */
 	config_compare(&before, &fixture->config, count, &n);
 	assert_int_equal(n, 1);
 }

@@ -242,7 +242,7 @@ static void malformed_bytes_are_refused(void **state)
 	assert_false(kv_range_decode(body, KV_RANGE_HEADER_SIZE - 1, &decoded));
 	assert_false(kv_range_decode(body, KV_RANGE_HEADER_SIZE, &decoded)); /* the start key is missing */
 	assert_false(kv_range_decode(body, sizeof body, &decoded));
-	for (unsigned k = 0; k < 3; k++) { /* corrupt flags, reserved byte, start key size */
+	for (unsigned k = 0; k < 3; k++) { /* Corrupt in turn the flags, the reserved byte and the size of the start key. */
 		uint8_t before = body[k];
 		body[k] = 0xf0;
 		assert_false(kv_range_decode(body, size, &decoded));

@@ -62,7 +62,7 @@ static void test_after_an_entry_a_heartbeat_comes_as_usual(void **state)
 	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
 	assert_true(c.now_us <= sent_us + RC_HEARTBEAT_US);
 	assert_true(rc_take(&c, 1, 2, RAFT_MESSAGE_APPEND, &append));
-	assert_false(append.append.calm); /* not idle, because the entry is still unacknowledged */
+	assert_false(append.append.calm); /* The heartbeat must not announce an idle period, because the entry is still unacknowledged. */
 }
 
 static void test_leases_are_renewed_as_usual(void **state)
@@ -123,7 +123,7 @@ static void test_an_election_waits_for_a_late_heartbeat_and_not_longer_than_befo
 				RC_TIMEOUT_MAX_US);
 		rc_fini(&c);
 	}
-	begin((struct rc_options){.n_nodes = 3, .seed = 5}); /* the teardown needs a cluster to free */
+	begin((struct rc_options){.n_nodes = 3, .seed = 5}); /* Create a cluster only because the test's teardown frees one. */
 }
 
 /* Isolates the leader of an idle cluster. Returns the number of terms until a new leader is elected. */
@@ -155,7 +155,7 @@ static void test_members_far_apart_agree_on_a_leader_in_few_terms(void **state)
 		n_terms += (unsigned)terms_needed(seed, 20 * RC_MS);
 		rc_fini(&c);
 	}
-	begin((struct rc_options){.n_nodes = 3, .seed = 6}); /* the teardown needs a cluster to free */
+	begin((struct rc_options){.n_nodes = 3, .seed = 6}); /* Create a cluster only because the test's teardown frees one. */
 	assert_in_range(n_terms, 100, 150);
 }
 

@@ -247,7 +247,8 @@ static void a_snapshot_says_which_commands_are_applied(void **state)
 	}
 }
 
-/* A snapshot records the applied commands of at most 64 submitting processes. */
+/* A snapshot records the applied commands of at most 64 submitting processes. A process that the snapshot has forgotten must report its
+ * command's outcome as unknown, and must not send the command again. */
 static void a_snapshot_that_has_forgotten_the_run_repeats_nothing(void **state)
 {
 	(void)state;
@@ -439,7 +440,7 @@ static void comparing_every_entry_names_the_first_difference(void **state)
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
 		assert_int_equal(replica_compare_every_entry(cluster_node(cluster, id)->replica), 0);
-	for (unsigned k = 0; k < 1100; k++) { /* enough entries to wrap the buffer of hashes */
+	for (unsigned k = 0; k < 1100; k++) { /* Propose enough entries to wrap the ring buffer of state hashes. */
 		assert_int_equal(cluster_propose(cluster, 1, 64, 1), 0);
 		cluster_run_ms(cluster, 2);
 	}

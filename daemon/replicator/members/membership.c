@@ -13,7 +13,7 @@
 
 #define HELLO_US 200000u	     /* interval between hellos while no configuration records this member's data directory */
 #define LEADERLESS_HELLO_US 1000000u /* the interval of hellos from a member without a leader */
-#define TELL_US 1000000u	     /* the shortest interval at which a peer is told that it is no member */
+#define TELL_US 1000000u	     /* the minimum time between two "not a member" messages to the same peer */
 
 /* Changes --------------------------------------------------------------------------------------------- */
 
@@ -23,7 +23,7 @@ static int result_from_change(int r)
 	case RAFT_OK:
 		return REPLICATOR_OK;
 	case RAFT_E_NOT_LEADER:
-	case RAFT_E_BUSY: /* during a leadership transfer the client should ask the next leader */
+	case RAFT_E_BUSY: /* A leadership transfer is under way, so the client should ask the next leader. */
 		return REPLICATOR_E_NOT_LEADER;
 	case RAFT_E_NOT_READY:
 		return REPLICATOR_E_NOT_READY;
@@ -101,7 +101,7 @@ static int change_config(struct raft_config *config, const struct replicator_cha
 	case REPLICATOR_PROMOTE:
 		if (member.role == RAFT_MEMBER_VOTER)
 			return REPLICATOR_E_MEMBERSHIP;
-		member.role = RAFT_MEMBER_JOINING; /* the leader makes it a voter when it has caught up */
+		member.role = RAFT_MEMBER_JOINING; /* The leader makes a joining member a voter when that member has caught up. */
 		break;
 	case REPLICATOR_ADD:
 	case REPLICATOR_MOVE:
@@ -157,7 +157,7 @@ static int take_incarnation(struct replica *replica, const struct wire_message *
 	if (before != 0 && member.role == RAFT_MEMBER_VOTER)
 		member.role = RAFT_MEMBER_JOINING;
 	bool set = raft_config_set(&config, &member);
-	raft_assert(set); /* replacing a member needs no free slot */
+	raft_assert(set); /* raft_config_set() cannot fail, because replacing a member needs no free slot. */
 	int r = replica_propose_config(replica, &config, NULL);
 	if (r == 0 && before != 0)
 		replica_log_about(replica, (struct replica_about){.peer = wire->from}, 4, "incarnation-changed",
@@ -166,7 +166,7 @@ static int take_incarnation(struct replica *replica, const struct wire_message *
 	return r < 0 ? r : 0;
 }
 
-/* Begins a new round of appends. Only an answer to that round shows that the directory is in use now. */
+/* Begins a new round of appends. Only an answer to that round proves that the peer now uses the data directory `incarnation`. */
 static void expect_answer(struct replica *replica, struct replica_peer *peer, uint64_t incarnation)
 {
 	peer->returned = (struct replica_returned){.incarnation = incarnation,
@@ -180,7 +180,8 @@ static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, ui
 	return peer->returned.incarnation == incarnation && peer->returned.term == term;
 }
 
-/* Replies from earlier terms are ignored, because the sender's directory may have been replaced again since. */
+/* Returns true if the append reply answers the round that probes the sender's data directory. Replies from earlier terms do not count,
+ * because that directory may have been replaced again since. */
 static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
 {
 	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term &&
@@ -195,8 +196,8 @@ int replica_probe_directory(struct replica *replica, const struct replica_frame 
 
 	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
 		return 0;
-	/* Send a hello so that the member answers with one. If an earlier data directory was restored there, the member may follow this
-	 * leader and send no hellos by itself. */
+	/* Send a hello so that the peer answers with its own hello. A peer whose earlier data directory was restored may follow this
+	 * leader, and would then send no hello unasked. */
 	replica_greet(replica, peer);
 	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
 	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
@@ -221,7 +222,8 @@ void replica_tell_outsider(struct replica *replica, const struct replica_frame *
 	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->told_us, TELL_US))
 		return;
 	if (frame->wire.identity != 0)
-		/* The sender's frame had a cluster identity, so it can read one in the reply, even if it sent no hello. */
+		/* The reply may carry the cluster identity even if the sender sent no hello, because the sender's own frame had an
+		 * identity. */
 		wire.identity = replica->identity;
 	wire.term = replica_leader_directory(replica);
 	wire.not_a_member.config_index = config_index;
@@ -286,7 +288,7 @@ int replica_on_hello(struct replica *replica, const struct replica_frame *frame)
 	/* Connect at once, because the transport retries only rarely after a peer was down for long. */
 	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
 		replica->transport->ops->connect_now(replica->transport, wire->from);
-	replica_greet(replica, peer); /* the reply tells an outdated program the cluster's level */
+	replica_greet(replica, peer); /* The answering hello tells a peer with an outdated version the cluster's feature level. */
 	bool works_together = replica_note_level(replica, frame);
 	bool is_outsider = frame->sender == SENDER_LISTED || frame->sender == SENDER_STRANGER;
 	if (is_outsider && replica->status.config_index != 0 && !replica->status.config_pending)
@@ -310,9 +312,9 @@ static void follow_config(struct replica *replica)
 		return;
 	replica->followed_config_index = replica->status.config_index;
 	replica_connect_members(replica, replica_config(replica), ENDPOINT_LOG);
-	replica->membership->hello_us = 0; /* hellos are needed if the new configuration lacks this member */
+	replica->membership->hello_us = 0; /* Check at once whether to send hellos, because the new configuration may lack this member. */
 	if (replica->level_look_us == UINT64_MAX)
-		replica->level_look_us = replica->now_us; /* the leader may have to ask a new member for its levels */
+		replica->level_look_us = replica->now_us; /* Check feature levels now, because the leader may have to ask a new member. */
 }
 
 void replica_membership_start(struct replica *replica)
@@ -323,7 +325,8 @@ void replica_membership_start(struct replica *replica)
 	replica->connections->settled_us = replica->now_us;
 	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
 	follow_config(replica);
-	/* The only member of a cluster can always lead, so it puts its file's endpoints into the log at once. */
+	/* The only member of a cluster treats the endpoints in its log as outdated. Because that member can always lead, it replaces
+	 * them at once with the endpoints from its configuration file. */
 	replica->connections->doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
 }
 
