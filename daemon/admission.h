@@ -25,17 +25,18 @@ struct admission_limit {
 	const uint8_t *prefix;
 	size_t prefix_size;
 	struct kv_amount used;
-	struct kv_amount max; /* ADMISSION_UNLIMITED: this amount has no limit */
-	uint64_t used_slots;  /* kv_store_slots; needed only for a limit on memory */
+	struct kv_amount max; /* the limits; a field that is ADMISSION_UNLIMITED sets no limit */
+	uint64_t used_slots;  /* the result of kv_store_slots(); needed only if `max` limits memory */
 	bool sessions_full;   /* the replies stored for retried requests take ADMISSION_KEPT_MAX bytes or more */
 	bool full;	      /* refuse every write that enlarges the data, even if it fits */
-	/* while used.bytes is below this value, an increment that lengthens a number is accepted even above `max` */
+	/* While used.bytes is below this value, an increment that adds digits to a stored number is accepted, even if it exceeds the
+	 * limit. */
 	uint64_t counters_below;
 };
 #define ADMISSION_UNLIMITED UINT64_MAX
 
-/* Memory limit for the replies and transaction results that are stored for retried requests (kv_store_kept_memory). The results take at
- * most KV_KEPT_RESULTS_SIZE_MAX of it. */
+/* Memory limit for the replies and transaction results that are stored for retried requests (kv_store_kept_memory). The transaction
+ * results alone are limited to KV_KEPT_RESULTS_SIZE_MAX. */
 #define ADMISSION_KEPT_MAX ((uint64_t)128 * 1024 * 1024)
 
 #define ADMISSION_WAITED_SLOTS 64U
@@ -47,13 +48,13 @@ struct admission {
 	uint64_t term;	    /* the term in which this member leads; 0: it does not lead */
 	/* index of the last log entry that this leader may have inherited from earlier terms; 0 once that entry is applied */
 	uint64_t inherited;
-	/* The sums of the older and of the newer reservations. When the log is applied up to index older_until, `older` is released and
-	 * `newer` takes its place. */
+	/* The memory reserved for accepted writes, summed in two generations. Once the log is applied up to index older_until, `older`
+	 * is released and `newer` takes its place. */
 	struct kv_growth older, newer;
 	uint64_t older_until;
 	uint64_t waited[ADMISSION_WAITED_SLOTS]; /* hashes of requests that were told to wait */
 	uint64_t priority_session;
-	uint64_t priority_until_us; /* 0: no session has priority */
+	uint64_t priority_until_us; /* the time at which the priority of priority_session ends; 0 if no session has priority */
 };
 
 /* Releases the reservations of applied writes. Call it only when no accepted write is still waiting to be proposed. `term` is 0 if this
@@ -62,7 +63,7 @@ void admission_update(struct admission *admission, uint64_t term, uint64_t last_
 
 enum admission_verdict {
 	ADMISSION_ACCEPT = 0,
-	ADMISSION_WAIT = 1, /* the client sends the write again */
+	ADMISSION_WAIT = 1, /* the write is refused for now, and the client must send it again */
 	ADMISSION_FULL = 2,
 };
 /* Decides on a write, and reserves memory for it if it is accepted. Only a leader may call this. */

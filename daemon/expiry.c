@@ -7,7 +7,7 @@
 /* Delay before a proposal is retried after a full queue or disk has refused it. */
 #define RETRY_MS 20u
 
-/* Returns the earliest time for a retry, or 0 if the cluster's time was set back since the refusal. */
+/* Returns the earliest time at which a refused proposal may be retried. Returns 0 if the cluster's time was set back since the refusal. */
 static uint64_t retry_ms(const struct expiry *expiry, const struct replicator_status *status)
 {
 	return status->time_ms != 0 && expiry->again_ms > status->time_ms + KV_TIME_TOLERANCE_MS ? 0 : expiry->again_ms;
@@ -21,7 +21,7 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 	if (status->role != RAFT_LEADER || status->level < kv_command_level(&command) ||
 	    expiry->under_way > expiry->more)
 		return EXPIRY_NEVER;
-	/* Skip the keys that the commands in flight will remove. */
+	/* Skip the keys that will be removed by KV_EXPIRE commands that are already proposed. */
 	uint64_t due_ms = kv_store_next_deadline(store, expiry->under_way * KV_REMOVED_KEYS_MAX);
 	uint64_t lease_ms = expiry->under_way == 0 ? kv_store_lease_due(store) : EXPIRY_NEVER;
 	if (lease_ms < due_ms)

@@ -28,15 +28,15 @@ struct speaker {
 	bool skipping;	  /* the codec discards input until the unfinished request ends */
 	bool busy;	  /* some requests of the connection are unanswered */
 	bool guarded;	  /* the client must give the password first, if a password is set */
-	bool may_flush;	  /* one command may delete all keys of the space */
+	bool may_flush;	  /* the client may delete all keys of its key space with one command, such as FLUSHDB */
 };
 
 enum codec_verdict {
 	CODEC_MORE = 0,	    /* the request is not complete */
 	CODEC_EMPTY = 1,    /* the request asks for nothing and gets no answer */
-	CODEC_CALL = 2,	    /* `call` goes to the engine */
-	CODEC_ANSWERED = 3, /* the codec has put its own reply into `answer` */
-	CODEC_PROBLEM = 4,  /* the request is refused with `problem` */
+	CODEC_CALL = 2,	    /* the request was parsed into codec_input.call, which the engine must execute */
+	CODEC_ANSWERED = 3, /* the codec has answered the request itself, in codec_input.answer */
+	CODEC_PROBLEM = 4,  /* the request is refused, and codec_input.problem holds the error */
 	CODEC_WAIT = 5,	    /* the request must wait for earlier answers; no bytes were consumed */
 };
 
@@ -45,7 +45,7 @@ struct codec_input {
 	size_t taken; /* the number of bytes consumed, which may include part of an incomplete request */
 	/* The CPU cost of the request, in addition to the cost that is charged for its size. A unit is about a thousand instructions. */
 	uint32_t work;
-	bool last;    /* this is the last request: the connection is closed after its answer */
+	bool last;    /* the connection is closed after the answer to this request */
 	struct request_call call;
 	struct line_problem problem;
 	const void *answer;
@@ -54,7 +54,8 @@ struct codec_input {
 
 struct codec {
 	void *arg; /* state that all connections of this codec share */
-	/* Parses the first request, and may modify the bytes. The caller sets `taken`, `work` and `last` to 0 first. */
+	/* Parses the first request in `bytes`, and may modify the bytes. The caller must first zero `taken`, `work` and `last` in
+	 * *ret_input. */
 	int (*read)(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input);
 	/* Makes the codec discard the rest of an unfinished request that was already answered. `bytes` is the part received so far. */
 	void (*skip)(struct speaker *speaker, uint8_t *bytes, size_t len);
@@ -69,7 +70,7 @@ struct codec {
 	bool writes_first;    /* clients may write a whole pipeline before they read an answer */
 	bool ends_quietly;    /* a stopping bridge closes the connection only when no request is unanswered or partly read */
 	bool ends_with_watch; /* When a watch ends, its connection is closed. The watch's final ANSWER_OK produces no output. */
-	const char *unfinished; /* the error for a request that is cut off by the end of the input; may be NULL */
+	const char *unfinished; /* the error message for a request that is still incomplete when the input ends; may be NULL */
 };
 
 #endif

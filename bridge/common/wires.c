@@ -6,7 +6,7 @@
 #include <string.h>
 
 struct wire {
-	uint64_t id; /* 0: the engine wants no connection */
+	uint64_t id; /* the connection's id; 0 if the engine wants no connection to this member */
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	bool up;
 	bool keyed;

@@ -23,7 +23,7 @@ struct wires *wires_free(struct wires *wires); /* free the engine first; accepts
 struct engine_links wires_links(struct wires *wires);
 /* Applies a changed configuration or changed keys. Established connections stay as they are. */
 void wires_configure(struct wires *wires);
-/* Applies changed keys only. It may be called from a callback of the engine. */
+/* Applies changed access keys, but no other changes of the configuration. A callback of the engine may call this function. */
 void wires_set_keys(struct wires *wires);
 
 /* Call wires_receive when the descriptor is readable or wires_pending is true. Check wires_pending after the engine's turn, before

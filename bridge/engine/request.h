@@ -24,48 +24,52 @@ struct key_space;
 
 struct request {
 	struct request *next;	 /* in its stream */
-	struct stream *stream;	 /* NULL: the connection is gone, or needs no answer any more */
-	struct holds_write *own; /* set for the writes of holds.c, which have no stream and no deadline */
+	/* the request queue of the client's connection; NULL if the connection is gone or no longer needs the answer */
+	struct stream *stream;
+	/* Set only for a write that the bridge itself makes for held keys. Such a write has no stream and no deadline. */
+	struct holds_write *own;
 	union {
 		struct window_write write;
-		struct { /* of reads and status requests */
+		struct { /* fields that only reads and status requests use */
 			TAILQ_ENTRY(request) entry;
 			uint64_t id;		/* the id with which the read was last sent; 0: the read is not in flight */
 			uint32_t expected_size; /* the size of the answer, estimated from earlier answers */
 			uint16_t slot;		/* the index in the session's table of reads */
 			uint8_t member;		/* the member to which the read was last sent */
-			uint8_t cause;		/* the last refusal, enum kv_answer */
-			uint32_t copies;	/* how often the read was sent, minus the refusals received */
+			uint8_t cause;		/* the reason why a member last refused the read (enum kv_answer) */
+			uint32_t copies;	/* the number of times the read was sent, minus the number of refusals */
 		};
 	};
-	struct deadline deadline; /* set while the request is in the session and unanswered */
+	struct deadline deadline; /* the request's timeout; set from the submission to the session until the answer */
 	/* The time at which the request arrived. On submission, it becomes the time at which the timeout starts. */
 	uint64_t since_ms;
-	uint64_t expected;	  /* as in struct request_call */
+	uint64_t expected;	  /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
 	uint64_t number;	  /* the revision in the answer */
-	uint64_t total;		  /* the number of keys that a request with `repeats` has deleted so far */
+	uint64_t total;		  /* the number of keys that a delete by prefix has removed so far */
 	struct line_problem problem;
-	uint8_t *kept; /* the data of an answer that waits for earlier answers; from the pool */
+	uint8_t *kept; /* a copy of the answer's data, kept until all earlier requests are answered; allocated from the pool */
 	uint32_t kept_size, kept_capacity;
 	uint32_t key_hash;   /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
 	uint32_t asked_size; /* the size of the value, steps or range, which follow the key in bytes[] */
-	uint32_t value_size; /* the size that is sent: asked_size, or 0 once the write is replaced by a no-op */
-	uint32_t notes_size; /* the size of the codec's notes, which come last in bytes[] */
+	uint32_t value_size; /* the number of bytes sent after the key: asked_size, or 0 once the write is replaced by a no-op */
+	uint32_t notes_size; /* the size of the codec's private data, which is stored at the end of bytes[] */
 	uint32_t capacity;   /* the allocated size of this object, which pool_put needs */
-	uint32_t timeout_ms; /* this field and the next five are as in struct request_call */
+	/* The fields from timeout_ms to `repeats` are copies of the fields with the same names in struct request_call. */
+	uint32_t timeout_ms;
 	uint8_t kind, operation, type, form;
 	bool repeats;
 	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
 	bool returns; /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
-	bool urgent;  /* the write goes before all writes that wait */
-	bool paced;   /* the write was sent while its stream was throttled */
+	bool urgent;  /* the write is sent ahead of all queued writes */
+	bool paced;   /* the write was sent while its connection's writes were throttled */
 	bool in_session;
 	bool over_quota;    /* the write was refused because of a quota, not because the store is full */
-	/* The write was refused because its time to live needs the clocks of a majority, which the cluster does not have yet. */
+	/* The write was refused because it has a time to live, and the cluster has not yet confirmed its time with the clocks of a
+	 * majority. */
 	bool lacks_time;
-	bool again;	    /* the stream asks for this read again */
-	bool follows_write; /* a write of its stream was unanswered when this request arrived */
+	bool again;	    /* the read was withdrawn, and must be sent again */
+	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
 	/* The timeout started before the request was submitted, because other requests of the same kind were failing. */
 	bool aged;
 	uint8_t bytes[];
@@ -81,11 +85,11 @@ static inline struct request *request_of_deadline(struct deadline *deadline)
 	return (struct request *)(void *)((uint8_t *)deadline - offsetof(struct request, deadline));
 }
 
-/* Copies the call with all its data, and adds the prefix to its keys. The call must have passed key_space_allows. Returns NULL without
- * memory. */
+/* Creates a request from a copy of the call and its data, and adds the key space's prefix to the keys. The call must have passed
+ * key_space_allows. Returns NULL if out of memory. */
 struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space);
 
-/* The request's answer, for its connection's codec. */
+/* Builds the answer to the request, in the form that the connection's codec takes. */
 static inline struct answer request_answer(const struct request *request, const void *data, uint32_t size)
 {
 	const uint8_t *body = request->bytes + request->key_size;
@@ -112,14 +116,14 @@ static inline void request_release(struct pool *pool, struct request *request)
 	pool_put(pool, request, request->capacity);
 }
 
-/* A request to a member has a 64-bit id, whose top three bits are one of these types. The comments describe the other bits. */
+/* A request to a member has a 64-bit id, whose top three bits are one of these types. The other bits depend on the type. */
 enum request_id_type {
 	ID_MEMBERS = 0,	 /* questions of members.c */
-	ID_REGISTER = 1, /* incarnation of the session */
-	ID_WRITE = 2,	 /* incarnation of the session (5 bits), epoch (12), sequence (44) */
-	ID_READ = 3,	 /* counter (45 bits), slot (16) */
-	ID_STATUS = 4,	 /* number of the round */
-	ID_WATCH = 5,	 /* counter, slot (8): watch.h */
+	ID_REGISTER = 1, /* the low bits of the id hold the session's incarnation */
+	ID_WRITE = 2,	 /* the id holds the session's incarnation (5 bits), an epoch (12 bits) and a sequence number (44 bits) */
+	ID_READ = 3,	 /* the id holds a counter (45 bits) and the read's slot (16 bits) */
+	ID_STATUS = 4,	 /* the low bits of the id count the rounds of status requests */
+	ID_WATCH = 5,	 /* the id holds a counter and the watch's slot (8 bits); see watch.h */
 	ID_OWNER = 7,	 /* engine_ask */
 };
 #define ID_TYPE_SHIFT 61u

@@ -22,14 +22,16 @@
 #define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u)
 #define SHARED_SIZE (64u * 1024u)		    /* the size of the read buffer that all connections share */
 #define SHARED_REST_MAX (16u * 1024u)		    /* leftover input up to this size is copied to the shared buffer before a read */
-#define INPUT_BYTES_MAX (256u * 1024u * 1024u)	    /* unfinished and waiting requests of all connections */
+/* The memory limit for the incomplete and the waiting requests of all connections together. */
+#define INPUT_BYTES_MAX (256u * 1024u * 1024u)
 /* Above this total of buffered input, the bridge stops reading from clients whose requests cannot be served yet. */
 #define INPUT_BYTES_AHEAD (INPUT_BYTES_MAX / 4 * 3)
 /* The limit for the buffered requests of one Redis client that is not reading its answers yet. */
 #define CLIENT_AHEAD_MAX (32u * 1024u * 1024u)
 /* An input buffer above this size is replaced by a smaller buffer when it is nearly empty. */
 #define INPUT_KEPT_MAX (1024u * 1024u)
-#define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)	    /* unread answers and subscriptions of all connections */
+/* The memory limit for the unread answers and the subscriptions of all connections together. */
+#define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)
 /* Above this total of unread output, the limit for each connection drops to CLIENT_OUTPUT_MIN. */
 #define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)
 /* Published messages may exceed a connection's limit for unread answers by this much. */
@@ -39,7 +41,9 @@
 #define BYTES_PER_WORK 256u    /* bytes of a request that cost one unit of work */
 #define ANSWER_BYTES_PER_WORK 128u
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
-#define WATCH_GONE EV_ET /* Polls a socket only for the client's disconnection, which releases the client's keys and ends its watch. */
+/* An event mask that polls a socket only for the client's disconnection. A disconnection releases the keys that the client holds, and
+ * ends its watch. */
+#define WATCH_GONE EV_ET
 
 /* A listening socket. */
 struct listener {
@@ -53,29 +57,30 @@ struct listener {
 /* Keep this struct small, because there may be many thousands of idle connections. */
 struct client {
 	TAILQ_ENTRY(client) all;
-	TAILQ_ENTRY(client) ready;   /* linked while is_ready is set */
-	STAILQ_ENTRY(client) dirty;  /* linked while is_dirty is set */
+	TAILQ_ENTRY(client) ready;   /* entry in the queue clients->ready, while is_ready is set */
+	STAILQ_ENTRY(client) dirty;  /* entry in the queue clients->dirty, while is_dirty is set */
 	struct clients *clients;
 	struct stream *stream;
 	struct speaker speaker;
 	struct event event;
 	int fd;
-	short watched; /* EV_READ, EV_WRITE; or WATCH_GONE */
-	uint8_t listener; /* the index in clients->listeners */
+	short watched; /* the events for which the socket is polled: a mask of EV_READ and EV_WRITE, or WATCH_GONE */
+	uint8_t listener; /* the index in clients->listeners of the socket that accepted this connection */
 	bool is_ready : 1;
 	bool is_dirty : 1;
-	bool eof : 1;	   /* nothing more is read */
-	bool quitting : 1; /* nothing more is served */
-	bool partial : 1;  /* `in` contains only an incomplete request */
+	bool eof : 1;	   /* the bridge reads no more input from this connection */
+	bool quitting : 1; /* the bridge serves no more requests of this connection */
+	bool partial : 1;  /* the input buffer contains only an incomplete request */
 	bool waits : 1;	   /* the next request is parsed only after all earlier requests are answered */
 	bool leaving : 1;  /* the bridge is stopping, and accepts no further input from this client */
 	bool closing : 1;  /* the bridge is stopping, and waits for the client to read its last answers */
-	bool dead : 1;	   /* to be freed at the end of the turn */
-	bool late : 1;	   /* input arrived while the connection was blocked, so the next read leaves read_ms unchanged */
-	bool drained : 1;  /* unread answers had stopped the connection, and now there is room again */
+	bool dead : 1;	   /* the client will be freed at the end of this turn of the event loop */
+	/* Input arrived while the connection was blocked. read_ms holds that arrival time, so the next read must not overwrite read_ms. */
+	bool late : 1;
+	bool drained : 1;  /* the connection was blocked by too many unread answers, and the client has now read enough of them */
 	/* The client sends more than can be buffered before it reads any answer, so its limit for unread answers is raised. */
 	bool stuffed : 1;
-	bool writing : 1;  /* a codec is adding to `out` right now */
+	bool writing : 1;  /* a codec is appending to the output buffer right now */
 
 	struct buffer in;
 	/* The time at which the complete requests in `in` were read. If they waited for the client to read its answers, it is the time
@@ -85,15 +90,15 @@ struct client {
 };
 TAILQ_HEAD(client_queue, client);
 
-/* The events for Redis's subscribers. */
+/* The state for delivering published messages and changes of keys to subscribed Redis clients. */
 struct notify {
-	struct watch *watch;   /* NULL: nobody subscribes, or the watch has ended */
-	uint64_t after;	       /* the entry after which the watch begins; RESP_AFTER_NOW: the leader chooses */
-	bool has_keys;	       /* the watch brings changes of keys */
-	bool has_begun;	       /* the watch has reported an event or a position */
+	struct watch *watch;   /* the watch that fetches the events; NULL if no client subscribes, or if the watch has ended */
+	uint64_t after;	       /* the log index after which the watch begins; RESP_AFTER_NOW lets the leader choose */
+	bool has_keys;	       /* the watch reports changes of keys, and not only published messages */
+	bool has_begun;	       /* the watch has reported an event or a log index */
 	bool has_gap;	       /* events are missing */
 	uint64_t open_ms;      /* no watch is opened before this time */
-	struct buffer backlog; /* each event as struct kv_event, key and value */
+	struct buffer backlog; /* the undelivered events; each is a struct kv_event followed by its key and value */
 	/* The time since which the unread output of all clients has exceeded CROWDED_BYTES; 0: it does not exceed it. */
 	uint64_t crowded_ms;
 	bool waits;	       /* delivery waits until the clients have read some of their output */
@@ -101,10 +106,10 @@ struct notify {
 
 struct clients {
 	struct clients_options options;
-	struct listener *listeners; /* as many as there are sockets */
+	struct listener *listeners; /* an array with one element for each listening socket */
 	struct event accept_again;
 	struct event open_again; /* a timer that retries opening the address redis_listen */
-	struct event look_again; /* checks whether closing clients have read their answers, while the bridge stops */
+	struct event look_again; /* A timer that runs while the bridge stops. It checks whether the clients have read their last answers. */
 	struct client_queue all;
 	struct client_queue ready;
 	STAILQ_HEAD(, client) dirty;
@@ -112,14 +117,14 @@ struct clients {
 	uint64_t accepted;
 	uint64_t started_ms;
 	bool stopping;
-	uint32_t work; /* the part of options.turn_work that is spent */
+	uint32_t work; /* the units of work spent in this turn of the event loop; options.turn_work is the limit */
 	size_t input_bytes;
 	bool holds_back; /* reading from some clients was paused because too much input is buffered */
 	size_t output_bytes;
 	bool scarce;	      /* the unread output was at least OUTPUT_BYTES_SCARCE in the last turn */
 	/* The memory of connections that were closed in this turn to save memory. It is freed at the end of the turn. */
 	size_t leaving_bytes;
-	uint64_t shed;	      /* connections that were closed to save memory */
+	uint64_t shed;	      /* the number of connections that were closed to save memory */
 	uint8_t *shared; /* the read buffer that all connections share, of SHARED_SIZE bytes */
 	struct codec first; /* the codec of connections that have not sent anything yet */
 	struct line_protocol line;
@@ -135,31 +140,36 @@ void listeners_stop(struct clients *clients);
 void client_limit_silence(const struct client *client);
 
 /* socket.c */
-/* `what` is EV_READ and EV_WRITE in any combination, or WATCH_GONE. Returns false without memory. */
+/* Sets the events for which the client's socket is polled. `what` is a mask of EV_READ and EV_WRITE, or WATCH_GONE. Returns false if out
+ * of memory. */
 bool client_socket_watch(struct client *client, short what);
-/* These two work like recv and send, and never block. */
+/* client_socket_receive and client_socket_send work like recv and send, and never block. */
 ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size);
 ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size);
 /* Formats a TCP address as Redis does. Leaves the text unchanged for other sockets. */
 void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
 void client_socket_close(struct client *client);
-void client_socket_leave(struct client *client); /* ends the connection as soon as it may; called while the bridge is stopping */
+/* Ends the client's connection as soon as its protocol allows. Called while the bridge is stopping. */
+void client_socket_leave(struct client *client);
 /* Discards unread input before a close. Otherwise the client gets a connection reset, and nc then drops the answers that it has not read
  * yet. */
 void client_drop_input(struct clients *clients, int fd);
-/* Logs the user and process whose request on a Unix socket was refused, each user once in ten minutes. `name` is the socket's section,
- * or "". */
+/* Logs the user and the process whose request on a Unix socket was refused. Each user is logged at most once in ten minutes. `name` is
+ * the name of the socket's section in raft.conf, or "". */
 void client_report_refused(struct clients *clients, int fd, const char *name, const char *why);
 
 /* codecs.c */
 bool codecs_start(struct clients *clients); /* False: no memory */
 void codecs_stop(struct clients *clients);  /* may also be called after codecs_start has failed */
-void client_notify_turn(struct clients *clients, uint64_t now_ms); /* in each turn, after the requests */
-bool client_notify_pending(const struct clients *clients);	   /* the next turn has events to deliver */
+/* Delivers events to subscribed Redis clients. Call it in each turn of the event loop, after the requests are served. */
+void client_notify_turn(struct clients *clients, uint64_t now_ms);
+/* Returns true if the next turn of the event loop has events to deliver to subscribers. */
+bool client_notify_pending(const struct clients *clients);
 void client_notify_stop(struct clients *clients);
 
 /* client.c */
-bool client_new(struct listener *listener, int fd); /* False: no memory; fd is not closed */
+/* Creates a client for an accepted connection. Returns false if out of memory, and then leaves `fd` open. */
+bool client_new(struct listener *listener, int fd);
 void client_mark_ready(struct client *client);
 void client_mark_dirty(struct client *client);
 /* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys

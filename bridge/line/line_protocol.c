@@ -18,8 +18,8 @@ _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_S
 
 /* The output formats for the results of a transaction and for a page of a range. */
 enum form {
-	FORM_STEPS, /* a line for each get, then OK or MISMATCH */
-	FORM_WRITE, /* OK REVISION, or NOT_FOUND */
+	FORM_STEPS, /* the answer has a line for each `get` step, and then OK or MISMATCH */
+	FORM_WRITE, /* the answer is "OK REVISION" or "NOT_FOUND" */
 	FORM_TTL,
 	FORM_DELETED, /* COUNT AT N */
 	FORM_PAGE,
@@ -117,7 +117,7 @@ static struct line_word after_options(struct parser *parser, struct line_word wo
 	return word;
 }
 
-/* Prefixes and the bounds of ranges may be empty. */
+/* Checks the length of a prefix or of a range's bound, and returns the word. Unlike a key, the word may be empty. */
 static struct line_word as_bound(struct parser *parser, struct line_word word)
 {
 	if (word.size > KV_KEY_SIZE_MAX)
@@ -535,7 +535,7 @@ static bool is_typographic(const uint8_t *text, size_t len)
 		bool is_punctuation = k >= 2 && text[k - 2] == 0xe2 && text[k - 1] == 0x80;
 		if (is_punctuation ? (text[k] >= 0x9c && text[k] <= 0x9e) || text[k] == 0xaf
 				   : text[k - 1] == 0xc2 && text[k] == 0xa0)
-			return true; /* U+201C to U+201E, U+202F; U+00A0 */
+			return true; /* a curly quote (U+201C to U+201E) or a non-breaking space (U+202F, U+00A0) */
 	}
 	return false;
 }
@@ -587,7 +587,7 @@ static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 
 static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
 {
-	(void)bytes; /* these bytes contain no newline */
+	(void)bytes; /* the bytes received so far contain no newline, so they need no scan */
 	(void)len;
 	speaker->skipping = true;
 	speaker->scanned = 0;
@@ -600,7 +600,7 @@ static inline void put_text(struct output *output, const char *text)
 	output_add(output, text, strlen(text));
 }
 
-/* Writes the text, the number, and one byte after it: "OK 17\n". */
+/* Writes `text`, `number` and the character `after`, for example "OK 17\n". */
 static inline void put_number(struct output *output, const char *text, uint64_t number, char after)
 {
 	size_t size = strlen(text);
@@ -613,7 +613,7 @@ static inline void put_number(struct output *output, const char *text, uint64_t 
 	output_use(output, size);
 }
 
-/* Writes the word, in quotes if it needs them, and one byte after it. */
+/* Writes a word, quoted if necessary, and then the character `after`. */
 static void put_word(struct output *output, const uint8_t *data, size_t size, char after)
 {
 	bool plain = line_is_plain(data, size);
@@ -652,7 +652,7 @@ static void put_page(const struct speaker *speaker, struct output *output, const
 	struct kv_range_page page;
 	struct kv_item item = {0};
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page), more = page.more;
-	raft_assert(valid); /* the session has checked the page */
+	raft_assert(valid); /* the engine's session has already validated this page */
 	if (answer->form == FORM_COUNT) {
 		put_count(output, answer->number, page.count);
 		return;
@@ -683,7 +683,7 @@ static void put_left_out(struct output *output, struct kv_steps steps, struct kv
 			 "new, and returns at most 1 MiB; use several transactions\n");
 }
 
-/* Writes a line for each get of a txn, and the last line. */
+/* Writes the answer to a `txn`: one line for each `get` step, and then a final line with the outcome. */
 static void put_steps(const struct speaker *speaker, struct output *output, const struct answer *answer,
 		      const struct kv_results all_results)
 {
@@ -717,7 +717,7 @@ static void put_results(const struct speaker *speaker, struct output *output, co
 	struct kv_results results;
 	struct kv_result result = {0};
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
-	raft_assert(valid); /* the session has checked the results */
+	raft_assert(valid); /* the engine's session has already validated these results */
 	if (answer->kind == ANSWER_RESULTS && answer->form == FORM_STEPS) {
 		put_steps(speaker, output, answer, results);
 		return;

@@ -38,11 +38,12 @@ struct backup {
 	const struct ctl *ctl;
 	FILE *file;
 	XXH3_state_t *hash;
-	struct kv_backup_header header; /* header.applied identifies the state that the member keeps for this backup. */
+	struct kv_backup_header header; /* header.applied identifies the snapshot of the store that the member keeps for this backup. */
 	uint64_t offset;
 };
 
-/* Fetches the next piece and writes it to the file. Sets *ret_state_dropped if the member no longer keeps the state. */
+/* Fetches the next piece of the backup and writes it to the file. Sets *ret_state_dropped if the member has dropped the snapshot that is
+ * being copied. */
 static int take_piece(struct backup *backup, bool *ret_state_dropped)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
@@ -144,7 +145,7 @@ static int choose_member(struct ctl *ctl)
 	return code;
 }
 
-/* Writes a complete backup into the empty file. */
+/* Fetches a complete backup from a member and writes it to `file`, which must be empty. */
 static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_header)
 {
 	struct ctl_links links;
@@ -356,7 +357,7 @@ static void remove_if_old(int directory, const char *name)
 {
 	struct stat info;
 	if (fstatat(directory, name, &info, 0) == 0 && info.st_mtime < time(NULL) - PARTIAL_AGE_MAX_S)
-		(void)unlinkat(directory, name, 0); /* If this fails, the next backup tries again. */
+		(void)unlinkat(directory, name, 0); /* If the deletion fails, the next backup run tries again. */
 }
 
 static bool read_header(int directory, const char *name, struct kv_backup_header *ret_header)
@@ -366,11 +367,11 @@ static bool read_header(int directory, const char *name, struct kv_backup_header
 	if (fd < 0)
 		return false;
 	ssize_t size = read(fd, buf, sizeof buf);
-	(void)close(fd); /* Nothing was written, so errors do not matter. */
+	(void)close(fd); /* The file was only read, so an error of close() does not matter. */
 	return size > 0 && kv_backup_header_decode(buf, (size_t)size, ret_header) == KV_BACKUP_OK;
 }
 
-/* Returns false if memory is short. */
+/* Adds the backup file `name` to `old` if it belongs to the cluster with this identity. Returns false if out of memory. */
 static bool add_old_backup(struct old_backups *old, int directory, const char *name, uint64_t identity)
 {
 	struct old_backup backup;
@@ -438,7 +439,7 @@ static int backups_prune(const char *new_path, const char *cluster, uint64_t ide
 			 "another cluster with this name. Delete them when you do not need them",
 			 old.n_without_identity, directory);
 	free(old.items);
-	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
+	(void)closedir(dir);
 	return code;
 }
 
@@ -457,7 +458,7 @@ static time_t newest_date(const char *cluster, time_t now)
 		    fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && info.st_mtime > newest &&
 		    info.st_mtime <= now + CLOCK_AHEAD_MAX_S)
 			newest = info.st_mtime;
-	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
+	(void)closedir(dir);
 	return newest;
 }
 

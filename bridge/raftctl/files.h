@@ -13,7 +13,7 @@
 
 struct new_file {
 	const char *path;
-	mode_t mode;  /* The umask does not apply. */
+	mode_t mode;  /* The new file gets exactly these permissions, whatever the umask. */
 	bool replace; /* If this is false, an existing file is an error. */
 	/* This optional callback validates the temporary file. The file gets its final name only if the callback returns CTL_OK. */
 	int (*check)(void *arg, const char *path);

@@ -83,7 +83,7 @@ static void write_member(FILE *file, const struct layout *layout, unsigned membe
 		close, PEER_PORT + shift, open, host, close, CLIENT_PORT + shift);
 }
 
-/* Writes the sample configuration with the name and the members of the layout. */
+/* Writes the sample raft.conf, with the cluster name and the members taken from `layout`. */
 static void write_layout(FILE *file, const struct layout *layout)
 {
 	const char *name = strstr(sample, sample_name);
@@ -99,7 +99,7 @@ static void write_layout(FILE *file, const struct layout *layout)
 	fputs(end, file);
 }
 
-/* Rejects a file that raftd would refuse. */
+/* Rejects a configuration file that raftd would refuse. */
 static int check_config(void *arg, const char *path)
 {
 	struct config *config = arg;

@@ -75,8 +75,8 @@ static bool has_operator_key(const struct key_list *list)
 	return has;
 }
 
-/* Prints the steps for a host without an operator key. Each member must then be reloaded with its own key, which exists only on that
- * member's host. */
+/* Prints the steps that distribute authorized_keys from a host without an operator key. Each reload must then be requested with the
+ * member's own key, which exists only on that member's host. */
 static unsigned print_spread_by_host(const struct places *places, const char *config_path, unsigned step)
 {
 	char folder[KEY_PATH_SIZE];
@@ -129,8 +129,8 @@ unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)
 
 /* key add --------------------------------------------------------------------------------------------- */
 
-/* If the operator gave a public key as the name or the host of the new key, replaces it by the name or host that the list has for that
- * key. Commands from a host without a member use this form, because such a host may be unable to read the names in the list. */
+/* The operator may give an existing public key in place of the new key's name or host. This function replaces that public key by its
+ * name or host from the list of keys. A host without a member needs this form, because it may be unable to read the names in the list. */
 static int resolve_names(const struct key_list *list, struct key_line *line)
 {
 	char *texts[] = {line->host, line->comment};
@@ -167,7 +167,9 @@ static int key_add(struct key_list *list)
 	if (!key_parse(word, strlen(word), &line.key) || key_equal(&line.key, &(struct key){0}))
 		return ctl_fail(CTL_USAGE, "'%s' is no public key. 'raftctl key show' prints those of a host", word);
 	if (line.role == KEY_CLUSTER && !list->is_member_host)
-		key_list_use_file(list); /* The operator wants this host to trust another cluster key. */
+		/* On a host without a member, a new cluster key goes only into the local authorized_keys, so that this host trusts the
+		 * key. */
+		key_list_use_file(list);
 	code = key_parse_names(ctl, at, &line);
 	if (code == CTL_OK)
 		code = key_list_check(list);

@@ -96,7 +96,7 @@ static bool views_differ(const struct key_views *members)
 	return false;
 }
 
-/* Returns true if the leader is about to put the list into the log. A change of authorized_keys would then be lost. */
+/* Returns true if the leader is about to put the list of access keys into the log. An edit of authorized_keys would then be lost. */
 static bool is_about_to_enter_log(const struct key_list *list)
 {
 	bool any = false;
@@ -172,8 +172,9 @@ static bool key_may_change(const struct key_list *list, const struct key_change 
 	       (line->role == KEY_MEMBER && config_find_member(&list->ctl->config, line->member) != NULL);
 }
 
-/* If the present private key may not make the change, tries the keys of this host's members, because members may also change the list.
- * So an operator on a member's host can never be locked out. */
+/* Returns true if raftctl has a private key that may make this change to the list of access keys. If the current key may not, raftctl
+ * tries the keys of this host's members, because members may also change the list. So an operator on a member's host can never be locked
+ * out. */
 bool key_list_may_change(struct key_list *list, const struct key_change *change)
 {
 	const struct config *config = &list->ctl->config;
@@ -298,12 +299,13 @@ int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64
 		struct key_stamp saved = keyring_stamp(file), stamp = keyring_stamp(ring);
 		struct key cluster;
 		bool found = false;
-		/* After 'raftctl init --keys --force', the log lacks this host's new cluster key. authorized_keys is then newer than the
-		 * log, and is kept. */
+		/* Keep authorized_keys if the list in the log lacks this host's cluster key. That happens after 'raftctl init --keys
+		 * --force', when the file is newer than the log. */
 		code = keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found);
 		bool is_older = (saved.identity == stamp.identity && saved.version > stamp.version) ||
 				(found && !keyring_has(ring, &cluster, KEY_CLUSTER, 0));
-		/* The copy gets no version, because the last change in the log may never have been committed. */
+		/* The list is saved to authorized_keys without a version, because its last change in the log may never have been
+		 * committed. */
 		keyring_set_stamp(ring, (struct key_stamp){0});
 		if (code == CTL_OK && !is_older && keyring_digest(ring) != keyring_digest(file))
 			code = keyfiles_save(path, ring, true, &changed);
@@ -532,8 +534,8 @@ static bool take_nothing(void *arg, unsigned link, const struct kv_answer_body *
 	return false;
 }
 
-/* Members before version 0.5 do not show their list. So raftctl connects with the member's key to see whether they accept it. This host's
- * authorized_keys shows whether the key belongs to this member. */
+/* Checks that members before version 0.5 accept the access key of member `id`. They do not send their list of keys, so raftctl tests the
+ * key by connecting with it. Also checks that this host's authorized_keys lists the key for member `id`. */
 static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *file,
 			      const struct transport_keys *keys, char why[KEY_WHY_SIZE])
 {

@@ -40,7 +40,7 @@ struct lock {
 	uint64_t confirmed_ms; /* The last read that found the key was sent at this time. */
 	uint64_t last_read_sent_ms;
 	bool read_in_flight;
-	bool token_ended; /* The bridge has restarted, and the job was told to end. */
+	bool token_ended; /* The job was told to end, because a restart of the bridge ends the validity of the lock's token. */
 	struct job job;
 	int signal_fd;
 	char own_value[VALUE_SIZE];
@@ -135,7 +135,8 @@ static bool shows_token(const struct lock *lock, const char *answer)
 	return begins(answer, "VALUE ") && strtoull(answer + 6, NULL, 10) == lock->token;
 }
 
-/* Reads the key before the job starts. The answer to `hold` may be outdated, because the bridge or raftctl may have been paused. */
+/* Checks that raftctl still holds the key before the job starts. The answer to `hold` may be outdated, because the bridge or raftctl may
+ * have been paused. */
 static int confirm_first(struct lock *lock)
 {
 	char *answer = NULL;
@@ -153,7 +154,8 @@ static void send_read(struct lock *lock)
 	lock->read_in_flight = true;
 	lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
 	if (connection_begin(&lock->connection, "get") && connection_add(&lock->connection, lock->key))
-		(void)connection_send(&lock->connection); /* The next read notices a closed connection. */
+		/* A failed send is ignored, because reading the answer detects a closed connection. */
+		(void)connection_send(&lock->connection);
 }
 
 /* Takes the key again after the bridge has ended or restarted. That is possible because the key expires only some seconds after the
@@ -187,9 +189,10 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 static void release(struct lock *lock)
 {
 	char *line;
-	connection_limit(&lock->connection, lock->ctl->options.timeout_ms); /* The bridge may hang. */
+	/* Limit the wait for the answer, because the bridge may hang. */
+	connection_limit(&lock->connection, lock->ctl->options.timeout_ms);
 	if (ask(lock, "release --", NULL, &line) && lock->read_in_flight)
-		/* The first answer belonged to the read that was in flight. */
+		/* The first answer belonged to an earlier `get`, so the answer to `release` is still to be read. */
 		(void)connection_read(&lock->connection, &line);
 }
 

@@ -250,8 +250,8 @@ static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *clie
 	return answered;
 }
 
-/* Warns and returns true if a different member answers at the new address. Comparing texts cannot find this, because an address can have
- * several spellings. */
+/* Warns and returns true if a different member answers at the new address. Comparing the addresses as text would miss this conflict,
+ * because an address can have several spellings. */
 static bool report_other(const struct kv_change *change, uint64_t answered)
 {
 	if (answered == 0 || answered == change->id)

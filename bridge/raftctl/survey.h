@@ -12,8 +12,8 @@
 #include "kv/protocol/replication.h"
 
 struct ctl_replication {
-	struct kv_replication table; /* The table is empty if the leader did not send it. */
-	bool leader_is_old;	     /* A leader before version 0.5 cannot send the table. */
+	struct kv_replication table; /* The leader's table of followers. It is empty if the leader did not send it. */
+	bool leader_is_old;	     /* The leader is older than version 0.5, so it cannot send its table of followers. */
 	uint64_t asked_us;
 };
 

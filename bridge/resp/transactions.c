@@ -11,10 +11,12 @@
 
 #include <string.h>
 
-#define QUEUE_SIZE_MAX (2u * 1024u * 1024u)    /* Limit for one connection's MULTI queue. The transaction itself may have at most 1 MiB. */
-#define QUEUES_SIZE_MAX (256u * 1024u * 1024u) /* total for all connections */
+/* Size limit for one connection's MULTI queue. The encoded transaction has a lower limit of its own, 1 MiB. */
+#define QUEUE_SIZE_MAX (2u * 1024u * 1024u)
+#define QUEUES_SIZE_MAX (256u * 1024u * 1024u) /* Size limit for the MULTI queues of all connections together. */
 #define WATCHED_MAX 1000u
-#define REPLIES_SIZE_MAX (4u * 1024u * 1024u) /* Limit for the replies within one EXEC that the bridge computes itself. */
+/* Size limit for the replies that the bridge computes itself, summed over the commands of one EXEC. */
+#define REPLIES_SIZE_MAX (4u * 1024u * 1024u)
 
 /* Commands that wait for EXEC ------------------------------------------------------------------------------ */
 
@@ -131,8 +133,8 @@ static void add_checks(struct resp_call *call)
 	}
 }
 
-/* Inside EXEC, a command's failed check must not abort the other commands. So its checks become conditional reads, and each of its steps
- * runs only if the previous step succeeded. */
+/* Turns a command's checks into conditional reads, and makes each of its steps run only if the previous step succeeded. This is needed
+ * inside EXEC, where a failed check must not abort the other commands. */
 static uint16_t chain_checks(struct kv_step *steps, size_t n)
 {
 	uint16_t n_checks = 0;

@@ -20,7 +20,8 @@ struct reading {
 	struct keyring *ring;
 	unsigned line;
 	struct key_line noted; /* host and time from the last "#:added" line, which describes the key in the next line */
-	/* first characters of the key that "#:added" describes; they reveal if a user has deleted that key's line */
+	/* The first characters of the key, as quoted in the last "#:added" line. They differ from the next key if a user has deleted the
+	 * quoted key's line. */
 	struct key_span noted_prefix;
 };
 
@@ -216,7 +217,7 @@ int keyring_read(const char *path, struct keyring **ret, void (*report)(void *ar
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	ssize_t len = fd < 0 ? -errno : key_read_file(fd, KEYRING_FILE_SIZE_MAX, &bytes);
 	if (fd >= 0) {
-		(void)fstat(fd, &file); /* On failure the modification time stays unknown. */
+		(void)fstat(fd, &file); /* If fstat fails, the file's modification time stays unknown. */
 		(void)close(fd);
 	}
 	if (len < 0)

@@ -6,7 +6,8 @@
 #include <stdio.h>
 
 #define REPEATED_US 500000u
-#define CLAIM_KEPT_US 5000000u /* replica_is_repeated forgets a claim that is not repeated within this time */
+/* A peer's suspicious message is believed only if the peer repeats it. A message that is not repeated within this time is forgotten. */
+#define CLAIM_KEPT_US 5000000u
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 
@@ -120,8 +121,9 @@ bool replica_knows_level(const struct replica *replica, uint64_t id)
 
 	if (peer != NULL && peer->level != 0)
 		return peer->level >= replica->level;
-	/* The peer has sent no hello, so rely on the configuration. A voter, or a member whose data directory is recorded there, has
-	 * confirmed the feature level when the level rose or when the member joined. */
+	/* The peer has sent no hello, so its feature level is inferred from the configuration. Every voter has confirmed the cluster's
+	 * level, either when the level rose or when the voter joined. So has every member whose data directory the configuration
+	 * records. */
 	const struct raft_config_member *member = replica_find_member(replica, id);
 	return replica->level == RAFT_LEVEL_MIN ||
 	       (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
@@ -149,7 +151,7 @@ void replica_send_wire(struct replica *replica, const struct wire_message *wire)
 	raft_assert(size > 0);
 	uint8_t *frame = replica->transport->ops->prepare(replica->transport, size);
 	if (frame == NULL)
-		return; /* without memory the frame is lost; the transport counts that */
+		return; /* the frame is dropped for lack of memory, and the transport counts the loss */
 	wire_encode(wire, frame);
 	/* Best effort; the transport counts failures. */
 	(void)replica->transport->ops->send(replica->transport, wire->to);

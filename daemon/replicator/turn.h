@@ -8,9 +8,11 @@
 
 struct replica_door {
 	uint64_t n_received, received_bytes;
-	uint64_t n_bad;		       /* frames that no correct member sends */
-	uint64_t n_stale;	       /* frames that were dropped because of their sender */
-	struct replica_claim far_term; /* a leader's very high term, heard by a blank member */
+	uint64_t n_bad;		       /* the number of received frames that no correct member would send */
+	uint64_t n_stale;	       /* the number of frames that were dropped because their sender is not entitled to send them */
+	/* Tracks a leader that sends a very high term to this member while it has no data. The term is accepted only if the leader
+	 * repeats it. */
+	struct replica_claim far_term;
 	uint64_t far_term_logged_us;
 	struct replica_claim contradiction; /* tracks a leader of this cluster that contradicts committed entries */
 };
@@ -42,7 +44,7 @@ void replica_note_connection(struct replica *replica, uint64_t from, const struc
 /* The state of one follower, as the leader sees it. */
 struct replicator_follower replica_see_follower(const struct replica *replica, const struct raft_progress *progress,
 						uint64_t now_us);
-/* A leader's longest round trip to another member; 0 on other members. */
+/* On the leader, returns the longest round-trip time to any other member. Returns 0 on other members. */
 uint64_t replica_farthest_us(const struct raft_status *status);
 /* True if the leader gets no answers from this member. */
 bool replica_is_unheard(const struct replica *replica);

@@ -16,7 +16,8 @@
 #include <unistd.h>
 
 #define MARGIN ((uint64_t)8 * 1024 * 1024) /* New files must leave this much space free for copy-on-write overwrites. */
-#define EXTENTS 16u			   /* Only this many extents are examined. A file of a few MiB seldom has more. */
+/* The check for shared blocks examines only this many extents of a file. A reserve file has a few MiB, and seldom more extents. */
+#define EXTENTS 16u
 
 static void name_of(unsigned number, char ret_name[DISK_NAME_MAX + 1])
 {
@@ -80,6 +81,6 @@ void disk_posix_renew_reserve(struct posix_disk *disk, struct lane *lane)
 		unsigned n_reserves;
 		name_of(k, job.name);
 		if (is_shared(disk, job.name, &job.size) && disk_posix_execute(disk, lane, &job, &n_reserves) < 0)
-			return; /* The disk is full, so the next call must recreate this reserve file. */
+			return; /* The disk is too full to rewrite this reserve file. The next call tries again. */
 	}
 }

@@ -29,7 +29,7 @@
 #define WHOLE_FRAMES_MAX 2u
 /* An upper bound for the size of a handshake. A connection that has sent less is never closed for sending too much. */
 #define HANDSHAKE_BYTES 2048u
-/* The interval at which bytes are counted while there are more than WHOLE_FRAMES_MAX strangers. */
+/* The interval at which received bytes are summed up, while more than WHOLE_FRAMES_MAX connections have not completed their first frame. */
 #define COUNT_MS 2
 /* A connection of this age has either completed its handshake or been closed by libzmq. */
 #define AGE_MAX_MS (ZMQ_HANDSHAKE_MS + 1000)
@@ -46,9 +46,11 @@ struct stranger {
 
 /* State for one descriptor. Descriptors that are equal modulo DESCRIPTOR_SLOTS share a slot. */
 struct slot {
-	uint64_t connection;		    /* the connection of the last frame; used only by the thread that owns the socket */
-	atomic_uint_least64_t heard_cookie; /* the cookie of the last socket here that has sent a frame */
-	uint64_t last_end;		    /* n_ended just after this slot's last connection ended; used only by the monitor thread */
+	/* the connection whose frame last arrived on this descriptor; used only by the thread that owns the ROUTER socket */
+	uint64_t connection;
+	atomic_uint_least64_t heard_cookie; /* the kernel's id of the last socket in this slot on which a frame arrived */
+	/* the value of strangers->n_ended just after this slot's last connection ended; used only by the monitor thread */
+	uint64_t last_end;
 };
 
 struct hang_up {
@@ -60,7 +62,9 @@ struct strangers {
 	struct strangers_options options;
 	void *router, *monitor;
 	int monitor_fd;
-	int owner_fd, thread_fd; /* a socket pair: the monitor thread sends reports, and receives struct hang_up */
+	/* A socket pair between the ROUTER's owner and the monitor thread. The monitor thread sends reports, and receives requests to
+	 * close a connection. */
+	int owner_fd, thread_fd;
 	pthread_t thread;
 	bool started;
 
@@ -142,7 +146,8 @@ static rlim_t descriptor_limit(void)
 	return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : RLIM_INFINITY;
 }
 
-/* A quarter of the descriptors that the process may open stay free for files and members. */
+/* Returns true if the descriptor's number is too high for a new connection. A quarter of the process's descriptors is reserved for files
+ * and for connections to members. */
 static bool is_too_high(const struct strangers *strangers, int fd)
 {
 	unsigned max = strangers->options.descriptors_max;
@@ -197,8 +202,8 @@ static bool reserve(struct strangers *strangers)
 	return true;
 }
 
-/* Handles all waiting monitor events. Afterwards every cookie in the list belongs to a connection of the listening socket, because
- * libzmq reports a disconnect before it closes the descriptor. Returns false if memory is short, and events may then be left. */
+/* Handles all waiting monitor events. Afterwards strangers->list holds only sockets that the listening socket accepted, because libzmq
+ * reports a disconnect before it closes the descriptor. Returns false if out of memory; some events may then remain unhandled. */
 static bool take_events(struct strangers *strangers)
 {
 	uint32_t value = 0;
@@ -218,14 +223,14 @@ static bool take_events(struct strangers *strangers)
 
 /* Closing -------------------------------------------------------------------------------------------------- */
 
-/* Ends the connection, and leaves the descriptor for libzmq to close. After a shutdown libzmq would still read all that has arrived, so a
- * TCP connection with much unread data is reset. */
+/* Ends the connection, and leaves the descriptor for libzmq to close. A TCP connection with much unread data is reset, because libzmq
+ * would still read all that data after a mere shutdown(). */
 static void hang_up(int fd)
 {
 	static const struct sockaddr nowhere = {.sa_family = AF_UNSPEC};
 	int unread = 0;
 
-	(void)ioctl(fd, FIONREAD, &unread); /* stays 0 if the connection has ended */
+	(void)ioctl(fd, FIONREAD, &unread); /* `unread` stays 0 if the connection has ended */
 	if (unread <= (int)HANDSHAKE_BYTES || connect(fd, &nowhere, sizeof(nowhere)) < 0)
 		(void)shutdown(fd, SHUT_RDWR);
 }
@@ -235,7 +240,9 @@ static void hang_up(int fd)
 static void close_connection(int original, uint64_t cookie)
 {
 	if (cookie == 0 || cookie_of(original) != cookie)
-		return; /* the descriptor may be a file by now, and closing a duplicate would release the file's locks */
+		/* Do not duplicate the descriptor. It may refer to a file by now, and closing a duplicate would release the file's
+		 * locks. */
+		return;
 	int copy = fcntl(original, F_DUPFD_CLOEXEC, 0);
 	int fd = copy >= 0 ? copy : original; /* use the original if no descriptor is free for a duplicate */
 
@@ -268,7 +275,8 @@ static bool serve_owner(struct strangers *strangers)
 	if (n != (ssize_t)sizeof(asked))
 		return n != 0;
 	int fd = (int)asked.fd;
-	/* Read the cookie first. The events taken afterwards then show whether the descriptor had been reused. */
+	/* Read the socket's unique id before handling the monitor events. The events then reveal if the descriptor was already reused
+	 * for another socket. */
 	uint64_t cookie = cookie_of(fd);
 	if (take_events(strangers) && slot_of(strangers, fd)->last_end <= asked.n_drained)
 		close_connection(fd, cookie);
@@ -292,7 +300,8 @@ static void limit_number(struct strangers *strangers)
 	}
 }
 
-/* Returns 0 for a Unix socket. It needs no limit, because its file permissions control who can connect. */
+/* Returns the number of bytes received on a TCP connection. Returns 0 for a Unix socket, which needs no limit because its file
+ * permissions control who can connect. */
 static uint64_t bytes_received(int fd)
 {
 	struct tcp_info info = {0};
@@ -301,8 +310,9 @@ static uint64_t bytes_received(int fd)
 	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_bytes_received : 0;
 }
 
-/* If the strangers together have sent too much, marks for closing all that have sent more than a handshake. Closing only the largest
- * would leave libzmq busy reading the others, and slow to accept connections. */
+/* Limits the bytes sent by connections that have not completed their first frame. If their total is too high, each connection that has
+ * sent more than a handshake is marked for closing. Closing only the largest sender would leave libzmq busy reading the others, and slow
+ * to accept connections. */
 static void limit_bytes(struct strangers *strangers)
 {
 	uint64_t sum = 0;
@@ -342,7 +352,7 @@ static void *run(void *arg)
 		if (!events_left)
 			close_marked(strangers);
 		int wait_ms = strangers->n > WHOLE_FRAMES_MAX || events_left ? COUNT_MS : -1;
-		(void)poll(fds, 2, wait_ms); /* after an error the loop looks again */
+		(void)poll(fds, 2, wait_ms); /* a failed poll only causes another iteration of the loop */
 	}
 	return NULL;
 }
@@ -387,9 +397,9 @@ void strangers_stop(struct strangers *strangers)
 		raft_assert(r == 0);
 	}
 	if (strangers->monitor != NULL)
-		(void)zmq_close(strangers->monitor); /* fails only for something that is not a socket */
+		(void)zmq_close(strangers->monitor); /* zmq_close fails only for an invalid socket */
 	if (strangers->owner_fd >= 0) {
-		(void)close(strangers->owner_fd); /* reports that nobody took are lost */
+		(void)close(strangers->owner_fd); /* unread reports of the monitor thread are discarded */
 		(void)close(strangers->thread_fd);
 	}
 	free(strangers->list);
@@ -415,7 +425,8 @@ void strangers_hang_up(struct strangers *strangers, int fd, uint64_t n_drained)
 {
 	const struct hang_up asked = {fd, n_drained};
 
-	/* If the queue is full, the request is lost. It is repeated when the connection sends its next frame. */
+	/* If the socket pair's buffer is full, this request to close the connection is lost. The next frame from that connection causes
+	 * a new request. */
 	(void)send(strangers->owner_fd, &asked, sizeof(asked), MSG_NOSIGNAL);
 }
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #define CAPACITY_MIN 16u
-/* Separate seeds keep these hashes distinct from the hashes of records and sessions with identical bytes. */
+/* The hashes of leases have their own seeds, so that they differ from the hashes of records and sessions with identical bytes. */
 #define HASH_SEED 2u
 #define TIME_HASH_SEED 3u
 

@@ -36,7 +36,8 @@ enum {
 	KV_SNAPSHOT_RESULTS_OFFSET_SIZE = 8,
 	KV_SNAPSHOT_RESULTS_OFFSET_BYTES = 12,
 
-	/* The header of the lease table, which precedes the keys from version 4 on. */
+	/* The KV_SNAPSHOT_LEASES_ constants describe the header of the lease table. From format version 4 on, that table precedes the
+	 * keys. */
 	KV_SNAPSHOT_LEASES_OFFSET_NOW = 0,
 	KV_SNAPSHOT_LEASES_OFFSET_TIME = 8,
 	KV_SNAPSHOT_LEASES_OFFSET_COUNT = 16,

@@ -19,10 +19,12 @@
 
 _Static_assert(KV_REVISION_MAX < KV_TREE_BUILD_KEYS_MAX, "so many keys as there can be revisions can be built");
 
-/* Estimates of the memory that a loaded key needs in addition to its record. They assume tree nodes that are three quarters full. */
+/* The next three constants estimate the memory that a loaded key needs in addition to its record. They assume tree nodes that are three
+ * quarters full. */
 #define SLOTS_PER_SEPARATOR (KV_NODE_SLOTS * 3 / 4)
 #define SLOT_MEMORY (sizeof(struct kv_node) / SLOTS_PER_SEPARATOR + 3)
-#define INDEX_MEMORY (48 + 2 * sizeof(struct kv_due)) /* an index record without its key, plus the space to sort it */
+/* the memory for one record of the deadline or lease index, without the key, plus the space to sort the record */
+#define INDEX_MEMORY (48 + 2 * sizeof(struct kv_due))
 
 struct kv_store_loader {
 	struct kv_store *store;
@@ -163,7 +165,7 @@ static bool is_session_possible(const struct kv_session_image *session, uint64_t
 {
 	if (session->id == 0 || session->used < session->id || session->used > applied)
 		return false;
-	/* Each applied request needs its own log entry after the entry that opened the session. */
+	/* A session cannot have more requests than there are log entries between its opening and its last use. */
 	if (session->last > session->used - session->id)
 		return false;
 	if (session->acknowledged == 0 || session->acknowledged > session->last + 1)

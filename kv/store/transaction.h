@@ -38,7 +38,7 @@ enum kv_step_operation {
 	KV_STEP_COPY = 12,	 /* copies value and deadline from the key named in the argument to this key */
 	KV_STEP_MOVE = 13,	 /* like KV_STEP_COPY, but also removes the source key */
 	KV_STEP_CLEAR = 14, /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
-	/* The next two operations need feature level KV_COMMAND_LEVEL_MESSAGE, as do KV_IF_ABOVE and KV_STEP_THEN. */
+	/* KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN need feature level KV_COMMAND_LEVEL_MESSAGE. */
 	KV_STEP_PUBLISH = 15, /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
 	/* Counts the keys that have this key as prefix, and returns the count in result.number. With KV_STEP_VALUE it instead lists
 	 * those that sort after the argument, each as a u16 size and the bytes. The list is limited to `first` keys and
@@ -78,7 +78,8 @@ enum kv_deadline {
 
 /* Flags of a step. */
 #define KV_STEP_VALUE 1u /* return the key's value; PUT, DELETE and EXPIRE return the value from before the step */
-/* Conditions for EXPIRE, like NX, XX, GT and LT in Redis. A missing deadline counts as later than any other. */
+/* The four KV_STEP_IF_ flags are conditions for EXPIRE, like NX, XX, GT and LT in Redis. A missing deadline counts as later than any
+ * other. */
 #define KV_STEP_IF_NO_DEADLINE 2u
 #define KV_STEP_IF_DEADLINE 4u
 #define KV_STEP_IF_LATER 8u
@@ -129,8 +130,9 @@ bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_ke
 /* Returns true if any of the validated steps can write or publish. Otherwise the transaction is a read, and needs no log entry. */
 bool kv_steps_write(const uint8_t *bytes, size_t size);
 
-/* Older members refuse KV_STEP_PUBLISH. kv_steps_mute() therefore replaces it with this operation and condition, which change nothing.
- * The message becomes the step's `wanted` value, so the encoded size stays the same. */
+/* kv_steps_mute() replaces a KV_STEP_PUBLISH with this operation and condition, because older members refuse KV_STEP_PUBLISH. The
+ * replacement changes nothing in the store. The published message becomes the step's `wanted` value, so that the encoded size stays the
+ * same. */
 #define KV_MUTED_OPERATION KV_STEP_SIZE
 #define KV_MUTED_CONDITION KV_IF_DIFFERENT
 /* Rewrites each KV_STEP_PUBLISH in the validated steps as a no-op, in place. Returns false if there is no such step. */

@@ -154,7 +154,7 @@ def test_steps_that_a_user_gets_no_answer_for(env):
             assert user.run("put", key, "-", data=b"v" * 600_000).returncode == 0
         words = ["txn", "--json", "get", "big/1", "get", "big/2", "put", "k", "x"]
         expected, result = operator(cluster, *words), user.run(*words)
-        # Remove this field, because the bridge does not report it.
+        # Remove the "revision" field from the operator's output, because the bridge does not report that field.
         shown = re.sub(rb'"revision":\d+,"keys"', b'"keys"', expected.stdout, count=1)
         assert (result.returncode, result.stdout, result.stderr) == (expected.returncode, shown, expected.stderr), (result.stderr, expected.stderr)
 

@@ -13,7 +13,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct resp_world world;
-	size_t piece = size > 0 ? data[0] + 1u : 1; /* The first byte sets the size of the pieces. */
+	/* The first byte sets the size of the pieces in which the remaining input is fed to the codec. */
+	size_t piece = size > 0 ? data[0] + 1u : 1;
 	resp_world_init(&world, &key_space_all);
 	for (size_t at = 1; at < size && !world.ended; at += piece) {
 		world.speaker.busy = piece % 2 == 0;

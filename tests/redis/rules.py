@@ -84,7 +84,8 @@ RULES = {
     b"WAIT": ("WAIT", same_kind),
     b"EVAL": ("scripts", same_double),
 }
-ENDING = {"INCRBYFLOAT"}  # These differences end a sequence, because the servers hold different data afterwards.
+# A difference with one of these names ends the command sequence, because the two servers hold different data afterwards.
+ENDING = {"INCRBYFLOAT"}
 SUBCOMMAND_RULES = {
     (b"PUBSUB", b"CHANNELS"): ("order", any_order),
     (b"CLIENT", b"ID"): ("identity", same_kind),
@@ -121,7 +122,7 @@ STATED = {
 }
 
 
-# These differences also occur between two Redis servers.
+# The names of the differences that also occur between two real Redis servers.
 INNATE = {"clock", "order", "random", "identity"}
 
 

@@ -251,7 +251,7 @@ void histories_spoil(struct history_op *ops, size_t n)
 	struct history_op *a = &ops[histories_random(n)];
 	const struct history_op *b = &ops[histories_random(n)];
 	switch (histories_random(6)) {
-	case 0: /* make `a` read the value that `b` read */
+	case 0: /* make operation `a` read the value that operation `b` read */
 		if (a->n_seen > 0 && b->n_seen > 0 && !a->more) {
 			unsigned key = a->seen[0].key;
 			a->seen[0] = b->seen[histories_random(b->n_seen)];
@@ -261,7 +261,7 @@ void histories_spoil(struct history_op *ops, size_t n)
 					(struct history_seen){.key = key, .value = 1, .revision = LIN_REVISION_NONE};
 		}
 		break;
-	case 1: /* change the value that `a` wrote */
+	case 1: /* change the value that operation `a` wrote */
 		a->steps[a->n_steps - 1].value = b->steps[b->n_steps - 1].value + (b->steps[b->n_steps - 1].value == 0);
 		break;
 	case 2: /* drop a key from a scan, or change a count */
@@ -270,7 +270,7 @@ void histories_spoil(struct history_op *ops, size_t n)
 		if (a->steps[0].kind == LIN_STEP_COUNT)
 			a->number = a->number > 0 ? a->number - 1 : 1;
 		break;
-	case 3: /* give `a` the revision of `b` */
+	case 3: /* give operation `a` the revision of operation `b` */
 		if (a->outcome == LIN_OK && b->outcome == LIN_OK && a->revision != 0 && b->revision != 0)
 			a->revision = b->revision;
 		break;

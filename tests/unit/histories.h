@@ -27,7 +27,7 @@ struct history_step {
 
 struct history_seen {
 	unsigned key;
-	uint64_t value, revision; /* 0: there is no such key */
+	uint64_t value, revision; /* both are 0 if the key does not exist */
 };
 
 struct history_op {
@@ -51,7 +51,7 @@ struct history_shape {
 	unsigned ttl; /* percent of puts with a deadline */
 };
 
-/* Everything that is random follows from the seed. */
+/* Seeds the generator from which all random choices in the histories are drawn. */
 void histories_seed(uint64_t seed);
 uint64_t histories_random(uint64_t bound);
 
@@ -60,7 +60,7 @@ uint64_t histories_random(uint64_t bound);
  * lost may take effect at any later time, or never.
  */
 void histories_draw(struct history_op *ops, size_t n, const struct history_shape *shape);
-void histories_spoil(struct history_op *ops, size_t n); /* a random change that may break linearizability */
+void histories_spoil(struct history_op *ops, size_t n); /* Makes a random change to the history, which may break linearizability. */
 void histories_conceal(struct history_op *op);		/* removes the revisions from the answer */
 bool histories_writes(const struct history_op *op);
 

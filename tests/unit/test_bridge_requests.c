@@ -183,8 +183,8 @@ static void old_members_are_named_as_the_reason(void **state)
 	close(fd);
 }
 
-/* A new leader refuses the retry, because it has not yet applied the entry that raised the feature level. The outcome is unknown,
- * because the old leader may have logged the first attempt. */
+/* A transaction is retried at a new leader, which refuses it because that leader has not yet applied the rise of the feature level. The
+ * bridge must report an unknown outcome, because the old leader may have logged the first attempt. */
 static void a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown(void **state)
 {
 	struct fixture *f = *state;

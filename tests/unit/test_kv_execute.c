@@ -253,7 +253,7 @@ static void keys_with_a_prefix_are_removed_in_steps(void **state)
 	struct kv_result result = bench_next(&bench);
 	assert_true(result.number == 700 && result.more);
 	result = bench_next(&bench);
-	assert_true(result.number == 300 && result.more); /* an entry removes at most 1000 keys */
+	assert_true(result.number == 300 && result.more); /* one log entry removes at most 1000 keys, and the first step has removed 700 */
 	assert_string_equal(get(&bench, "p0999"), "");
 	assert_string_equal(get(&bench, "p1000"), "x");
 	result = run(&bench, STEP(KV_STEP_CLEAR, "p", .first = KV_REMOVED_KEYS_MAX));

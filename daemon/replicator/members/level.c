@@ -8,7 +8,8 @@
 
 #include <stdio.h>
 
-#define LOOK_US 1000000u /* while the level can rise, followers report their levels at this interval */
+/* While the cluster's feature level can still rise, followers report the level that they support at this interval. */
+#define LOOK_US 1000000u
 #define LOG_US 10000000u
 
 /* The journal ----------------------------------------------------------------------------------------- */
@@ -35,7 +36,7 @@ void replica_set_level_limit(struct replica *replica, unsigned level)
 	if (replica->options.level_limit == level)
 		return;
 	replica->options.level_limit = level;
-	replica->level_look_us = replica->now_us; /* tells the leader the new limit at once */
+	replica->level_look_us = replica->now_us; /* makes this member report its new feature level limit to the leader at once */
 	if (replica->levels->logged != 0)
 		report_limit(replica, replica->levels->logged);
 }
@@ -45,7 +46,7 @@ static void report_level(struct replica *replica)
 	if (replica->status.config_pending || replica->status.config_index == 0 ||
 	    replica->levels->logged == replica->level)
 		return;
-	/* A rise of the level is logged as a notice, and the level found at the start only for debugging. */
+	/* A rise of the feature level is logged as a notice. The level found at startup is logged as a debug message. */
 	replica_log(replica, replica->levels->logged != 0 ? 5 : 7, "feature-level",
 		    "the cluster is at feature level %u; this program supports levels %u to %u", replica->level,
 		    RAFT_LEVEL_MIN, replica->options.level_max);
@@ -121,10 +122,11 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 	if (hello->peer != NULL)
 		hello->peer->level = wire->hello.version_max;
 	if (wire->hello.version_min > replica_agreed_level(replica) && is_believed(replica, hello)) {
-		replica->heard_level = wire->hello.version_min; /* the level has already risen past feature_level_max */
+		/* The cluster's feature level is already above this member's feature_level_max, so this member accepts the higher level. */
+		replica->heard_level = wire->hello.version_min;
 		replica_send_hello(replica, wire->from);
 	}
-	replica->level_look_us = replica->now_us; /* this hello may allow the level to rise */
+	replica->level_look_us = replica->now_us; /* check at once whether this hello allows the feature level to rise */
 	if (wire->hello.version_max >= replica->level)
 		return true;
 	if (replica_is_due(replica, &replica->levels->too_old_logged_us, LOG_US))
@@ -169,7 +171,7 @@ static int raise_level(struct replica *replica)
 		replica_log(replica, 5, "raises-feature-level",
 			    "all %u members support feature level %u: raising the cluster to it", raised.n_members,
 			    raised.level);
-	return r < 0 ? r : 0; /* a refused proposal is retried at the next check */
+	return r < 0 ? r : 0; /* if the proposal to raise the level was refused, the next periodic check repeats it */
 }
 
 /* Returns true if some member seems too old for the log. A leader asks such members again, because their hello may be stale. */
