@@ -205,7 +205,7 @@ static void answer_view(const struct access *access, struct client *client, uint
 				.can_use_log = access->member->status.level >= RAFT_LEVEL_KEYS,
 				.is_current = keys->confirmed && !access->member->status.former,
 				.list = keys->list,
-				/* borrows the reply buffer, which is large enough because this array is smaller than the reply */
+				/* The array used_s borrows the reply buffer. The array fits, because it is smaller than the reply. */
 				.used_s = (uint64_t *)clients_page()};
 	for (size_t k = 0; k < keyring_size(keys->list); k++)
 		view.used_s[k] = key_guard_last_use_s(access->keys->guard, &keyring_at(keys->list, k)->key);
@@ -237,7 +237,8 @@ void access_answer_keys(const struct access *access, struct client *client, cons
 		answer_view(access, client, item->id);
 }
 
-/* Returns true for the key of a member that is not in the cluster. Such a key may not change the list of keys. */
+/* Returns true if the access key belongs to a member that is not in the cluster. A client with such a key may not change the list of
+ * keys. */
 static bool is_outside(const struct access *access, const struct key_line *line)
 {
 	struct replicator_membership membership;
@@ -297,7 +298,7 @@ static uint32_t callers_of(const struct access *access, const struct key_line *l
 	case KEY_CLUSTER:
 		break;
 	}
-	return 0; /* the guard never accepts a client that uses the cluster's key */
+	return 0; /* not reached, because a client that uses the cluster's key is rejected when it connects */
 }
 
 bool access_identify(struct access *access, const struct transport_event *event)
@@ -352,7 +353,7 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_CHANGE:
 	case KV_REQUEST_CHANGE_KEYS:
 		if (access->member->status.role != RAFT_LEADER)
-			return true; /* safe to allow, because a follower only replies with the leader's id */
+			return true; /* the request is safe to allow, because a follower only replies with the leader's id */
 		break;
 	default:
 		break;

@@ -12,15 +12,16 @@
 #include "daemon/config/config.h"
 #include "kv/protocol/applications.h"
 
-#define APPLICATIONS_BRIDGES_MAX 128U /* with more bridges, the oldest report is dropped */
+#define APPLICATIONS_BRIDGES_MAX 128U /* The most bridges whose usage reports are kept. With more bridges, the oldest report is dropped. */
 
 struct quota {
 	char name[CONFIG_NAME_MAX + 1];
 	char prefix[CONFIG_PREFIX_MAX + 1];
 	struct admission_limit limit;
 	struct admission admission;
-	uint64_t counted_at; /* 1 + the store's applied index at the time limit.used was computed; 0: never computed */
-	uint64_t crowded_us; /* time at which a write last had to wait for room in this quota; identifies that write's frame */
+	uint64_t counted_at; /* The store's applied index when limit.used was last computed, plus 1. 0: limit.used was never computed. */
+	/* The time at which a write last had to wait for room in this quota. The time also identifies the frame that carried the write. */
+	uint64_t crowded_us;
 	uint64_t refused;    /* writes refused since the quota was set */
 };
 
@@ -46,8 +47,8 @@ void applications_fini(struct applications *applications);
 
 /* Calls admission_update for each quota. */
 void applications_update(struct applications *applications, uint64_t term, uint64_t last_index, uint64_t applied);
-/* Checks a write against each quota with admission_judge. Set `waits` if the write must wait anyway; it then reserves nothing. `now_us`
- * must be the same for all writes of a frame, because it identifies the frame.
+/* Checks a write against each quota with admission_judge. The caller sets `waits` if the write must wait anyway; the write then reserves
+ * no room. `now_us` must be the same for all writes of a frame, because that time identifies the frame.
  *
  * With ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set only if a write of
  * this frame waits for room in a quota, and names that quota's application. */

@@ -18,7 +18,9 @@ static void note_mark(struct machine *machine, uint64_t index)
 	machine->mark_passed = mark;
 	kv_store_stats(machine->member->store, &stats);
 	if (stats.applied >= mark)
-		return; /* the hash at this index is unknown, because the store was loaded from a snapshot that already includes it */
+		/* The state hash at index `mark` is unknown, because the store was loaded from a snapshot that already includes that
+		 * entry. */
+		return;
 	machine->mark_index = mark;
 	machine->mark_hash = kv_store_hash(machine->member->store);
 }
@@ -77,7 +79,8 @@ static void log_event(void *arg, const struct replicator_event *event)
 					.peer = event->peer};
 	(void)arg;
 	if (strcmp(event->name, "slow-turn") == 0)
-		/* this warning is meant for other users of the replicator; raftd limits the work per turn of its event loop itself */
+		/* raftd drops the "slow-turn" warning, because raftd itself limits the work per turn of its event loop. The warning is
+		 * meant for other users of the replicator. */
 		return;
 	if (event->lasts)
 		service_log_lasting(event->level, event->name, &fields, "%s", event->text);
@@ -174,7 +177,7 @@ static int restore_end(void *arg, bool success)
 		kv_store_discard(machine->member->store, &limit->garbage);
 		machine->member->store = store;
 		machine->member->effort_before = kv_store_effort(store);
-		/* forget the recorded hash, because the snapshot may be past later indexes at which hashes are recorded */
+		/* Forget the recorded state hash, because the snapshot may have skipped a later index at which a newer hash was due. */
 		machine->mark_index = machine->mark_passed = 0;
 	}
 	return r;

@@ -18,11 +18,11 @@ struct key_space {
 	size_t prefix_size;
 	bool may_write;
 	const char *name;   /* the name of the socket's section in raft.conf; "" for the main socket */
-	char too_long[160]; /* the error text for a key that is too long with the prefix */
+	char too_long[160]; /* the error text for a key that becomes too long when the prefix is added */
 };
 extern const struct key_space key_space_all;
 
-/* Both strings must live as long as the space. The prefix has at most KV_KEY_SIZE_MAX - 1 bytes. */
+/* `name` and `prefix` must live as long as `space`. The prefix has at most KV_KEY_SIZE_MAX - 1 bytes. */
 void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size,
 		    bool may_write);
 
@@ -38,7 +38,7 @@ bool key_space_is_same(const struct key_space *a, const struct key_space *b);
 bool key_space_allows(const struct key_space *space, const struct request_call *call, struct line_problem *ret_problem)
 	__attribute__((warn_unused_result));
 
-/* Adds the prefix to a key. Returns the size; buf has KV_KEY_SIZE_MAX bytes. */
+/* Writes the space's prefix and then `key` to `buf`, which must hold KV_KEY_SIZE_MAX bytes. Returns the size of the prefixed key. */
 size_t key_space_add(const struct key_space *space, const uint8_t *key, size_t size, uint8_t *buf);
 
 /* Strips the prefix from a key of an answer. */
@@ -56,7 +56,8 @@ struct key_space_whole {
 	};
 	uint8_t keys[2][KV_KEY_SIZE_MAX];
 };
-/* These two add the prefix to the keys, and return a copy in *whole. Without a prefix they return their argument. */
+/* key_space_step and key_space_range return a copy of the step or range, stored in *whole, whose keys have the space's prefix. If the
+ * space has no prefix, they return the original. */
 const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step,
 				     struct key_space_whole *whole);
 const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range,

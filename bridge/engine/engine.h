@@ -31,17 +31,18 @@ struct engine_note {
 	int level; /* as in syslog */
 	const char *event;
 	const char *text;
-	bool lasting;		     /* the condition recurs, so the journal should limit repetitions */
-	uint64_t term, leader, peer; /* 0: the line has no such field */
+	bool lasting;		     /* The line reports a recurring condition, so the journal should limit repetitions of the line. */
+	uint64_t term, leader, peer; /* Optional fields of the journal line. A field that is 0 is left out. */
 };
 
-/* Neither these functions nor those of engine_events may call the engine. */
+/* Callbacks through which the engine uses its connections to members. These callbacks and those of engine_events must not call the
+ * engine. */
 struct engine_links {
 	/* Keeps a connection to this member; the owner reports its state with engine_link. Returns 0 or a negative errno. -ENOKEY means
 	 * that this host has no keys. */
 	int (*connect)(void *arg, unsigned member, uint64_t id, const char *endpoint);
 	void (*disconnect)(void *arg, unsigned member);
-	/* Returns 0, or a negative errno if nothing was sent. */
+	/* Sends a frame to the member. Returns 0, or a negative errno if nothing was sent. */
 	int (*send)(void *arg, unsigned member, const uint8_t *frame, size_t size);
 	void *arg;
 };
@@ -49,8 +50,8 @@ struct engine_links {
 /* Each of these callbacks may be NULL. */
 struct engine_events {
 	void (*note)(void *arg, const struct engine_note *note);
-	/* These two callbacks report the membership and the lease. The caller saves both, and passes them to the next engine on this
-	 * host as the options `remembered` and `former_lease`. */
+	/* `learned` reports the cluster's membership, and `leased` reports the engine's lease. The engine's owner saves both, and passes
+	 * them to the next engine on this host as the options `remembered` and `former_lease`. */
 	void (*learned)(void *arg, const struct kv_membership *membership);
 	void (*leased)(void *arg, uint64_t lease);
 	/* The reply to engine_ask, or to an operator's question in a stream (base/call.h). */
@@ -78,11 +79,14 @@ struct engine_options {
 	struct engine_links links;
 	struct engine_events events;
 	struct stream_events streams;
-	struct pool *pool;			/* for all memory that grows with requests */
+	struct pool *pool;			/* The engine takes from this pool all memory that grows with requests. */
 	uint64_t cluster;			/* kv_cluster_id */
 	const struct kv_membership *configured; /* the members to ask first; the actual membership is learned from their answers */
-	const struct kv_membership *remembered; /* tried alternately with `configured`; may be NULL */
-	bool only_configured; /* for raftctl: use only `configured`, in its order, and look for the leader only on demand */
+	/* The members that an earlier engine learned, or NULL. The engine tries these and the configured members alternately. */
+	const struct kv_membership *remembered;
+	/* If set, the engine uses only the configured members, in their order, and looks for the leader only on demand. raftctl sets
+	 * this option. */
+	bool only_configured;
 	uint64_t former_lease;			/* 0: none */
 	uint64_t nonce;				/* random */
 	uint32_t timeout_ms;			/* the default timeout of a request */
@@ -90,7 +94,7 @@ struct engine_options {
 };
 
 int engine_new(const struct engine_options *options, struct engine **ret_engine) __attribute__((warn_unused_result));
-struct engine *engine_free(struct engine *engine); /* free its streams first; accepts and returns NULL */
+struct engine *engine_free(struct engine *engine); /* Frees the engine, whose streams must already be freed. Accepts and returns NULL. */
 void engine_configure(struct engine *engine, const struct kv_membership *configured);
 /* Prepares for the exit of the process: no new hold or watch is begun. Keys that are already held stay in the store until their lease
  * ends, so that the next engine can take them over. */
@@ -113,8 +117,8 @@ struct stream *stream_free(struct stream *stream);
 /* Returns true if a request may be submitted. After false, try again when `answered` or `ready` is called. Neither call is guaranteed
  * while the callback `room` reports no room. */
 bool stream_takes(struct stream *stream);
-/* Copies the call, which must have passed key_space_allows. read_ms is its time of arrival. Returns false without memory; then no answer
- * follows. */
+/* Submits a copy of `call`, which must have passed key_space_allows. read_ms is the time at which the call arrived. Returns false if
+ * memory is short; the call then gets no answer. */
 bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space,
 		   uint64_t read_ms, uint64_t now_ms) __attribute__((warn_unused_result));
 /* Queues a text or an error that the caller produced itself. It is delivered after the answers to earlier requests. Returns false
@@ -124,26 +128,29 @@ void stream_resume(struct stream *stream); /* call when the connection may have 
 void stream_end_watch(struct stream *stream);
 
 bool stream_is_idle(const struct stream *stream);      /* every request was answered */
-bool stream_watches(const struct stream *stream);      /* its first request is a watch that has begun */
-bool stream_holds(const struct stream *stream);	       /* it holds a key, or waits for one */
-bool stream_awaits_key(const struct stream *stream);   /* its first request takes or releases a key */
-bool stream_is_paced(const struct stream *stream);     /* its writes go one at a time, because they delay other streams */
-size_t stream_request_bytes(const struct stream *stream); /* the memory of its requests; walks the whole queue */
-size_t stream_kept_bytes(const struct stream *stream); /* the memory of answers that wait for earlier answers */
+bool stream_watches(const struct stream *stream);      /* True if the stream's first request is a watch that has begun. */
+bool stream_holds(const struct stream *stream);	       /* True if the stream holds a key, or waits to hold a key. */
+bool stream_awaits_key(const struct stream *stream);   /* True if the stream's first request takes or releases a held key. */
+/* True if the stream's writes are sent one at a time, because they delay other streams. */
+bool stream_is_paced(const struct stream *stream);
+/* Returns the memory that the stream's requests use. The function walks the stream's whole queue. */
+size_t stream_request_bytes(const struct stream *stream);
+/* Returns the memory of the stream's answers that cannot be delivered until earlier requests are answered. */
+size_t stream_kept_bytes(const struct stream *stream);
 
 /* Single members --------------------------------------------------------------------------------------- */
 
 struct engine_member {
-	uint64_t id; /* 0: no member has this number */
+	uint64_t id; /* the member's id; 0: this slot of the engine's member table is unused */
 	const char *endpoint;
-	uint64_t connection; /* counts the connections to this member */
+	uint64_t connection; /* This counter increases with each new connection to the member. */
 	bool up;
 	bool refused; /* the last connection failed because the access keys were rejected */
-	bool silent; /* the engine has waited at least silence_ms for its answer */
+	bool silent; /* the engine has waited at least silence_ms for an answer from this member */
 	bool leads;  /* the member itself has said that it leads */
 };
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms);
-uint64_t engine_leader_id(const struct engine *engine); /* 0: none is known */
+uint64_t engine_leader_id(const struct engine *engine); /* returns 0 if no leader is known */
 void engine_want_leader(struct engine *engine);		/* from now on the engine looks for a leader, also without requests */
 /* Sends one request at once, and does not repeat it. `id` must be below 2^61, and is passed to `replied`. Returns false if nothing was
  * sent. */
@@ -152,7 +159,7 @@ bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t typ
 /* Asks the leader for a sign of life. While no requests are sent, this is the only way to notice that the leader has stopped answering. */
 void engine_probe(struct engine *engine, uint64_t now_ms);
 
-/* watch.h has watches that need no stream, and stats.h has the numbers for metrics. */
+/* Returns the engine's watches, for use with the functions of watch.h, which need no stream. The engine's metrics are in stats.h. */
 struct watches *engine_watches(const struct engine *engine);
 
 #endif

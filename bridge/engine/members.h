@@ -16,15 +16,16 @@
 
 struct members;
 
-/* The options must outlive the members. The caller frees *ret_members after a failure, too. */
+/* `options` must outlive *ret_members. The caller must free *ret_members even after a failure. */
 int members_new(const struct engine_options *options, struct members **ret_members) __attribute__((warn_unused_result));
-/* Takes the members from a reloaded configuration file. The bridge connects to them only when no present member answers. */
+/* Stores the member list of a reloaded configuration file. The bridge connects to the listed members only when none of its current
+ * members answers. */
 void members_configure(struct members *members, const struct kv_membership *configured);
 struct members *members_free(struct members *members); /* NULL is fine; returns NULL */
 
-/* one more than the highest member number ever used; lower numbers may be unused */
+/* Returns one more than the highest member number that was ever used. Lower numbers may be unused. */
 unsigned members_count(const struct members *members);
-uint64_t members_id(const struct members *members, unsigned member); /* 0: the number is free */
+uint64_t members_id(const struct members *members, unsigned member); /* returns 0 if no member has the number `member` */
 struct engine_member members_describe(const struct members *members, unsigned member, uint64_t now_ms);
 bool members_is_up(const struct members *members, unsigned member);
 /* Returns true if the bridge has waited at least silence_ms for an answer from the member. */
@@ -34,7 +35,7 @@ uint32_t members_take_lost(struct members *members); /* a bit for each member wh
 
 /* The member that leads, is connected and is not silent, or MEMBERS_NONE. */
 int members_leader(const struct members *members, uint64_t now_ms);
-/* The id of the leader last known, 0: none. */
+/* Returns the id of the last known leader, or 0 if there is none. */
 uint64_t members_leader_id(const struct members *members);
 /* Returns a number that changes whenever a leader is found, even the same leader again. All unanswered requests must then be sent again. */
 uint64_t members_generation(const struct members *members);
@@ -62,14 +63,14 @@ void members_poke(struct members *members, unsigned member, uint64_t now_ms);
 uint8_t *members_add(struct members *members, unsigned member, uint64_t id, uint8_t type, uint32_t size);
 /* Sends the added requests, if any. After a negative errno nothing was sent, and the requests are dropped. */
 int members_send(struct members *members, unsigned member, uint64_t now_ms) __attribute__((warn_unused_result));
-/* Adds one request and sends it. False: it was not sent. */
+/* Adds one request to the member's next frame, and sends that frame. Returns false if the request was not sent. */
 bool members_ask(struct members *members, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
 		 uint32_t size, uint64_t now_ms);
 
 /* Opens a frame of replies. Logs and returns false if the frame is damaged or from another cluster. */
 bool members_read_frame(struct members *members, unsigned member, const uint8_t *frame, size_t size,
 			struct kv_frame_reader *ret_replies, uint64_t now_ms);
-/* Takes an answer whose id has the type ID_MEMBERS. */
+/* Handles a member's answer to a request that this module sent itself. The ids of such requests have the type ID_MEMBERS. */
 void members_reply(struct members *members, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms);
 /* Connects to the members that the answers have named, and disconnects from the rest. Call it at the start of a turn. */
@@ -79,7 +80,7 @@ void members_tick(struct members *members, uint64_t now_ms, bool wanted);
 /* Returns when members_tick must be called next. */
 uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wanted);
 
-/* Returns the time within which a healthy member answers something. */
+/* Returns the longest time that a healthy member takes to send some answer. */
 uint64_t members_silence_ms(const struct members *members);
 
 /* Sends a line to the owner's journal. `about` has further fields of the line, or is NULL. */

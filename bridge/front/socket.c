@@ -13,7 +13,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define DROPPED_PIECES_MAX 64u /* The most reads that discard input before a close. A Unix socket buffers far less than these reads take. */
+/* The most reads with which the bridge discards a client's input before closing the connection. These reads take far more bytes than a
+ * Unix socket buffers. */
+#define DROPPED_PIECES_MAX 64u
 #define LOOK_AGAIN_US 10000    /* the interval between checks whether closing clients have read their answers */
 #define REMOTE_READING_MS 500u /* the time that a TCP client gets to read an answer when the bridge stops */
 
@@ -79,7 +81,7 @@ ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t s
 
 void client_drop_input(struct clients *clients, int fd)
 {
-	if (shutdown(fd, SHUT_RD) < 0) /* stops further input, except on TCP */
+	if (shutdown(fd, SHUT_RD) < 0) /* After this call the client cannot send more, unless the socket is TCP. */
 		return;
 	for (unsigned k = 0; k < DROPPED_PIECES_MAX && recv(fd, clients->shared, SHARED_SIZE, MSG_DONTWAIT) > 0; k++)
 		;
@@ -170,8 +172,8 @@ static void on_look_again(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
-/* If the codec has `ends_quietly`, the connection is closed only while it is idle, because its client would resend a whole pipeline that
- * was cut off. */
+/* Begins to end a client's connection. If the client's protocol sets `ends_quietly`, the connection is closed only while it is idle,
+ * because such a client would resend a whole pipeline that was cut off. */
 void client_socket_leave(struct client *client)
 {
 	int unread = 0;
@@ -182,7 +184,7 @@ void client_socket_leave(struct client *client)
 			end_input(client);
 	} else if (client->leaving) {
 		if (!client->quitting && client_is_finished(client))
-			begin_close(client); /* clients_hurry has stopped the input, and all requests are answered */
+			begin_close(client); /* the bridge has stopped reading from this client, and has answered all its requests */
 	} else if (!client_is_finished(client) && stream_is_idle(client->stream) && client->in.len == 0 &&
 		   client->out.len == 0 && ioctl(client->fd, FIONREAD, &unread) == 0 && unread == 0) {
 		begin_close(client);

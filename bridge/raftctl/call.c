@@ -82,7 +82,7 @@ int ctl_call_keys(struct ctl_call *call, const struct request_call *request,
 
 struct outcome {
 	bool replied;
-	bool in_doubt;	 /* An unanswered attempt may have been executed. */
+	bool in_doubt;	 /* An attempt to send the request got no answer, so the request may have been executed. */
 	uint8_t refusal; /* The last refusal, as an enum kv_answer. 0: there was no refusal. */
 };
 

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Each host has its own set of these keys. Only the cluster key is shared between hosts. */
+/* The access keys of one host. Hosts share only the cluster key, which is not in this struct. */
 struct host_keys {
 	char name[KEY_COMMENT_MAX + 1]; /* authorized_keys shows this name beside the host's keys. */
 	char folder[FILES_PATH_MAX];	/* The host's files are written to this folder. */

@@ -95,7 +95,7 @@ void keyfiles_remove_members(const char *folder)
 {
 	char path[FILES_PATH_MAX];
 	if (snprintf(path, sizeof path, "%sprivate", folder) >= (int)sizeof path)
-		return; /* Writing a key to the folder reports this error later. */
+		return; /* The overlong path is reported later, when a key is written to the folder. */
 	DIR *directory = opendir(path);
 	const struct dirent *entry = directory != NULL ? readdir(directory) : NULL;
 	for (; entry != NULL; entry = readdir(directory))
@@ -220,9 +220,9 @@ int keyfiles_write_authorized(const char *path, const char *text, size_t len, bo
 
 /* Describes a change to the lines of authorized_keys. */
 struct edit {
-	unsigned first_removed, last_removed; /* Line numbers start at 1. 0: no line is removed. */
-	unsigned after; /* The new line follows the line with this number. 0: it is appended to the file. */
-	const struct key_line *added; /* NULL: no line is added */
+	unsigned first_removed, last_removed; /* The range of lines to remove, counted from 1. 0: no line is removed. */
+	unsigned after; /* The added line is inserted after the line with this number. 0: the added line goes to the end of the file. */
+	const struct key_line *added; /* the line to add, or NULL */
 };
 
 /* Writes the text with the edit applied. The caller checks the file for write errors. */

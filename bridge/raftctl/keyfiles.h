@@ -62,7 +62,7 @@ bool keyfiles_has_members(const struct keyring *ring);
 int keyfiles_write_authorized(const char *path, const char *text, size_t len, bool replace)
 	__attribute__((warn_unused_result));
 
-/* Inserts the line after the last line with the same role. */
+/* Inserts `line` into the authorized_keys file at `path`, after the last line with the same role. */
 int keyfiles_add_line(const char *path, const struct keyring *ring, const struct key_line *line)
 	__attribute__((warn_unused_result));
 /* Removes a line that was read from this file, together with its "#:added" note. */

@@ -15,7 +15,8 @@
 #include <stdint.h>
 
 #define CTL_NO_LEADER (-1)
-#define CTL_CALL_ID UINT64_MAX /* Request id for the questions of call.c. Their answers cause no CTL_NEWS_ANSWER. */
+/* The request id for all questions that call.c asks. ctl_links_wait does not report their answers as CTL_NEWS_ANSWER. */
+#define CTL_CALL_ID UINT64_MAX
 
 struct answer;
 
@@ -23,8 +24,8 @@ struct ctl_link {
 	const struct config_member *member;
 	bool up;
 	bool refused;			/* The last attempt to connect failed because of access keys. */
-	enum transport_refusal refusal; /* This field is valid if `refused` is set. */
-	uint64_t asked_id;		/* 0: no question is in flight */
+	enum transport_refusal refusal; /* Why the member refused the connection. This field is valid only if `refused` is set. */
+	uint64_t asked_id;		/* the id of the question in flight to this member; 0: none */
 
 	/* The remaining fields are private to links.c. */
 	uint64_t connection;	      /* The engine changes this number when it reconnects. */
@@ -41,7 +42,7 @@ struct ctl_links {
 	const struct access *access;
 	uint64_t next_id;
 	uint64_t connect_us; /* A member that is not connected after this time counts as unreachable. */
-	/* `leader` is an index into `links`, or CTL_NO_LEADER. engine_want_leader starts the search. */
+	/* The leader's index in `links`, or CTL_NO_LEADER. Call engine_want_leader to start the search for the leader. */
 	int leader;
 	unsigned replier; /* Index of the link that received the latest answer. */
 	unsigned n;

@@ -16,7 +16,7 @@
 #include <string.h>
 
 #define CHANNEL_AT sizeof(uint16_t) /* offset of the channel name in a message */
-/* Index of a message that is not in the log. It is so high that no subscription skips the message as old. */
+/* The log index for a published message that is not in the log. The index is so high that no subscription skips the message as old. */
 #define NOT_LOGGED UINT64_MAX
 
 static const char keyspace_text[] = "__keyspace@0__:";
@@ -30,13 +30,13 @@ struct delivery {
 	struct resp *resp;
 	const struct resp_audience *audience;
 	uint64_t index;		      /* log index of the event */
-	const struct key_space *only; /* if set, deliver only to subscribers on this socket */
-	bool is_change;		      /* deliver to RESP_FROM_CHANGES topics only */
+	const struct key_space *only; /* If not NULL, only subscribers on the bridge's socket with this key space get the message. */
+	bool is_change;		      /* The message describes a changed key, and goes only to topics of the kind RESP_FROM_CHANGES. */
 	bool only_counts;	      /* count the receivers, but send nothing */
 	struct line_word channel;
-	struct line_word heading, text; /* concatenated to form the message */
+	struct line_word heading, text; /* subscribers get `heading` followed by `text` */
 	int64_t n_reached;
-	uint64_t effort; /* estimated cost in nanoseconds */
+	uint64_t effort; /* the estimated cost of this delivery, in nanoseconds */
 };
 
 static void send(const struct delivery *delivery, struct resp_client *client, const struct resp_topic *topic)
@@ -207,7 +207,7 @@ static void tell_change(struct delivery *delivery, struct line_word key, const s
 	struct delivery change = *delivery;
 	char heading[32];
 	if (event->kind > KV_EVENT_EXPIRE)
-		return; /* only the deadline changed */
+		return; /* the event changed only the key's deadline, so no message is sent */
 	int size = snprintf(heading, sizeof heading, "%s %llu%s", kinds[event->kind], (unsigned long long)event->index,
 			    event->kind == KV_EVENT_PUT ? " " : "");
 	change.is_change = true;

@@ -13,7 +13,8 @@ struct key_view {
 	uint64_t file_time_s;		    /* modification time of the authorized_keys file that the member has read */
 	bool can_use_log;		    /* The cluster's feature level allows storing the key list in the log. */
 	bool is_current;		    /* The member has followed a leader since it started. */
-	struct keyring *list;		    /* the list that the member enforces; version 0 means that it comes from authorized_keys */
+	/* The list of access keys that the member enforces. A list of version 0 comes from authorized_keys. */
+	struct keyring *list;
 	uint64_t *used_s; /* for each key in `list`, the time of its last use at this member; 0: not used since the member started */
 };
 

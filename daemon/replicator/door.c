@@ -28,8 +28,8 @@ static const enum purpose purposes[] = {
 enum verdict {
 	TAKE,	/* the frame goes to the function that handles its type */
 	DROP,	/* the frame is counted and otherwise ignored */
-	PROBE,	/* the frame counts only as a sign that a member has a new directory */
-	REFUSE, /* the frame counts only as evidence of another cluster, and its sender gets "not a member" */
+	PROBE,	/* The frame's message is not handled. The frame is only taken as a sign that its sender has a new data directory. */
+	REFUSE, /* The frame is only taken as evidence of another cluster, and its sender gets the reply "not a member". */
 };
 
 /* clang-format off */
@@ -77,8 +77,8 @@ static void name_sender(const struct replica *replica, struct replica_frame *fra
 		frame->sender = SENDER_SUCCESSOR;
 	else if (generation == own && wire->identity != replica->identity)
 		frame->sender = SENDER_OTHER_FOUNDING;
-	/* An older identity does not make a configured member an outsider. After a restore, a member keeps its old identity until it
-	 * installs a snapshot. */
+	/* A configured member stays a member even if its frame has an older cluster identity, because after a restore a member keeps the
+	 * old identity until it installs a snapshot. */
 	else if (generation < own && frame->sender != SENDER_MEMBER)
 		frame->sender = SENDER_FORMER;
 }
@@ -273,7 +273,7 @@ static int take(struct replica *replica, struct replica_frame *frame)
 		break;
 	case WIRE_SUBMIT:
 	case WIRE_READ_REQUEST:
-		(void)replica_serve_submission(replica, wire); /* the sender retries a refused request */
+		(void)replica_serve_submission(replica, wire); /* the result is ignored, because the sender retries a refused request */
 		break;
 	case WIRE_SUBMIT_REFUSAL:
 		replica_on_submit_refusal(replica, wire);
@@ -343,7 +343,7 @@ static int take_news(struct replica *replica, const struct transport_event *news
 		break;
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)
-			peer->level = 0; /* the peer may restart with another version */
+			peer->level = 0; /* forget the peer's feature level, because the peer may restart with another version */
 		replica_log_about(replica, about, 6, "peer-down", "the connection to member %llu closed", id);
 		return replica_tell_core(replica, &down);
 	case TRANSPORT_PEER_UNKNOWN_HOST:

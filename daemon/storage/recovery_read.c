@@ -18,9 +18,10 @@
 #include <string.h>
 
 #define WINDOW_BYTES ((size_t)256 * 1024)
-#define PROBES 8u	     /* to test whether the disk still works, this many offsets per file and this many other files are read */
+/* To test whether the disk still works, recovery reads this many offsets per file, and this many other files. */
+#define PROBES 8u
 #define TRIES 3u	     /* A page counts as damaged after this many failed reads. */
-#define UNREADABLE_BYTE 0xee /* No valid header begins with this byte. */
+#define UNREADABLE_BYTE 0xee /* Unreadable pages are filled with this byte, because no valid header begins with it. */
 
 static bool can_read(struct disk *disk, const char *name, uint64_t offset)
 {

@@ -19,13 +19,15 @@ struct strangers;
 struct zmq_context;
 
 enum stranger_end {
-	STRANGER_OTHER_MECHANISM, /* only one of the two ends uses keys */
-	STRANGER_OTHER_CLUSTER,	  /* the stranger expects another cluster key */
-	STRANGER_LARGE,		  /* it sent more than a handshake, while all strangers together exceeded the byte limit */
-	STRANGER_CROWD,		  /* there were too many strangers, and this was the oldest */
+	STRANGER_OTHER_MECHANISM, /* only one end of the connection uses access keys */
+	STRANGER_OTHER_CLUSTER,	  /* the connecting peer expects another cluster key */
+	/* The connection sent more bytes than a handshake needs, while all connections without a first frame together exceeded their
+	 * byte limit. */
+	STRANGER_LARGE,
+	STRANGER_CROWD,		  /* Too many connections had not sent a frame yet, and this connection was the oldest of them. */
 };
 
-/* Why a stranger was closed. daemon/keys/reports.h limits how often an address is reported. */
+/* Says why a connection was closed before its first frame. daemon/keys/reports.h limits how often an address is reported. */
 struct stranger_report {
 	enum stranger_end why;
 	char address[KEY_ADDRESS_SIZE];
@@ -33,13 +35,13 @@ struct stranger_report {
 
 struct strangers_options {
 	uint64_t frame_size_max;  /* the listening socket's limit for the size of a frame */
-	unsigned descriptors_max; /* connections with this descriptor or a higher one are refused; 0: no limit */
+	unsigned descriptors_max; /* A connection is refused if its file descriptor is at least this number. 0: no limit. */
 };
 
 /* Starts the thread that watches `router`, a libzmq socket that is not bound yet. Returns 0 or a negative errno. */
 int strangers_start(struct zmq_context *context, void *router, const struct strangers_options *options,
 		    struct strangers **ret) __attribute__((warn_unused_result));
-/* Ends the thread. Call it before the socket is closed. NULL is fine. */
+/* Ends the thread that watches the listening socket. Call this function before that socket is closed. Accepts NULL. */
 void strangers_stop(struct strangers *strangers);
 
 /* Records that a connection has sent a frame, and so is no longer a stranger. `connection` must not be 0. */
@@ -47,14 +49,15 @@ void strangers_note_frame(struct strangers *strangers, uint64_t connection, int 
 
 /* The number of accepted connections that have ended. */
 uint64_t strangers_count_ended(const struct strangers *strangers);
-/* Asks the thread to close the connection on which a frame arrived. n_drained is what strangers_count_ended returned before the last
- * receive that found no frame.
+/* Asks the watching thread to close the connection on which a frame arrived. n_drained is what strangers_count_ended returned before the
+ * last receive that found no frame.
  *
- * Nothing is closed if a connection with this descriptor has ended since then. The frame may be from that connection, and the descriptor
- * may now belong to another socket. */
+ * Nothing is closed if a connection with descriptor `fd` has ended since that receive, because the frame may be from the ended
+ * connection, and `fd` may now belong to another socket. */
 void strangers_hang_up(struct strangers *strangers, int fd, uint64_t n_drained);
 
-int strangers_report_fd(const struct strangers *strangers); /* readable while a report waits */
+/* Returns a file descriptor that is readable while strangers_take_report has a report to return. */
+int strangers_report_fd(const struct strangers *strangers);
 bool strangers_take_report(struct strangers *strangers, struct stranger_report *ret);
 uint64_t strangers_count_refused(const struct strangers *strangers); /* counts connections refused because of descriptors_max */
 

@@ -19,14 +19,14 @@
 #define BLOCK_SIZE_MIN ((size_t)16 * 1024)
 #define NOT_IN_LOG UINT32_MAX
 #define KEPT_APART (UINT32_MAX - 1)
-/* larger values are allocated separately, so that they can be freed while the rest of the change history is kept */
+/* Values above this size are allocated separately, so that they can be freed while the rest of the change history is kept. */
 #define NOTED_VALUE_SIZE_MAX 64u
 #define TIMED 0x80u /* bit in noted_event.kind: the put also set a deadline */
 
 struct kv_notes_block {
 	struct kv_notes_block *older, *newer;
 	uint64_t last_index; /* log index of the block's last note */
-	size_t last_at;	     /* offset of the last note in `bytes` */
+	size_t last_at;	     /* the offset in `bytes` of the block's last note, which holds the changes of one log entry */
 	size_t size, capacity;
 	uint8_t bytes[];
 };
@@ -152,7 +152,9 @@ static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
 	to->last_at = 0;
 	to->last_index = from->last_index;
 	from->size = from->last_at;
-	from->last_index--; /* may be too high for the note that is now last, which is harmless because readers need only an upper bound */
+	/* The result may exceed the log index of the last note that stays in `from`. That is harmless, because readers need only an
+	 * upper bound. */
+	from->last_index--;
 }
 
 /* Appends `size` bytes to the note for entry `index`, and creates that note if needed. Returns the new bytes, or NULL if out of memory. */
@@ -268,8 +270,8 @@ uint64_t kv_changes_begin(const struct kv_store *store)
 uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index)
 {
 	const struct kv_changes *changes = &store->changes;
-	/* A restore or a recovery leaves a large gap in the log indexes. A position inside the gap must not be advanced, because it may
-	 * refer to entries that were lost. */
+	/* A restore or a recovery leaves a large gap in the log indexes. A watcher's position inside that gap must not be advanced,
+	 * because the position may refer to entries that were lost. */
 	bool has_gap = changes->loaded_until - changes->loaded >= RAFT_RECOVERY_GAP;
 
 	if (index < changes->loaded || index >= changes->loaded_until || (has_gap && index > changes->loaded))

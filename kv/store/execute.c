@@ -25,7 +25,7 @@ struct run {
 	uint64_t time_ms;		      /* the current time, taken from the log entry */
 	uint64_t returned;		      /* value bytes returned so far, limited by KV_RETURNED_SIZE_MAX */
 	uint64_t touched;		      /* value bytes read, written or removed so far, limited by KV_TOUCHED_SIZE_MAX */
-	uint64_t removed_keys, removed_bytes; /* totals of all CLEAR steps so far */
+	uint64_t removed_keys, removed_bytes; /* the keys and bytes that the transaction's CLEAR steps have removed so far */
 	bool mismatched;		      /* the previous step ended with KV_STEP_MISMATCH */
 };
 

@@ -11,7 +11,7 @@ struct removal {
 	uint64_t bytes;
 };
 
-/* Removes the keys in order until a limit is reached. Returns the number of keys removed. */
+/* Removes `keys` in order, until the KV_EXPIRE command reaches its limit of keys or bytes. Returns the number of keys removed. */
 static unsigned remove_keys(struct removal *removal, const struct kv_due_key *keys, unsigned n)
 {
 	struct kv_store *store = removal->store;

@@ -23,10 +23,10 @@
  * before it splits again. So the cost of a new node is divided among that many keys. */
 #define GROWTH_PER_SLOT ((LEAF_MEMORY + INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
 #define TREES 3U
-#define INNER_LEVELS_MAX 8U /* enough for 64 billion keys */
+#define INNER_LEVELS_MAX 8U /* a tree with this many levels of inner nodes holds 64 billion keys */
 
 struct estimate {
-	const struct kv_store *store; /* NULL: treat every written key as new */
+	const struct kv_store *store; /* the store in which written keys are looked up; NULL: every written key counts as new */
 	/* The store in which the source keys of COPY and MOVE are looked up if `store` is NULL. Only source keys that begin with
 	 * `prefix` are looked up. */
 	const struct kv_store *sources;
@@ -156,7 +156,8 @@ static bool add_longer_name(struct estimate *estimate, const struct kv_step *ste
 	return true;
 }
 
-/* Adds one step to the estimate. Returns true if the step needs more space, in the sense of kv_growth.enlarges. */
+/* Adds one step of a transaction to the estimate. Returns true if the step adds a key, a deadline or a lease, or makes a key or value
+ * longer. */
 static bool add_step(struct estimate *estimate, const struct kv_step *step, const struct kv_record *record,
 		     uint64_t size)
 {
@@ -252,8 +253,8 @@ uint64_t kv_store_slots(const struct kv_store *store)
 	return store->keys + store->deadlines.count + store->leases.keys.count;
 }
 
-/* A node that is more than three quarters full can split before GROWTH_PER_SLOT has been charged for enough keys to cover the new node.
- * So this counts one split for each node that can be so full, and a new root for each tree. */
+/* Each new key is charged GROWTH_PER_SLOT bytes toward a new tree node. A node that is more than three quarters full can split before
+ * these charges cover the new node. So this function counts one split for each node that can be so full, and a new root for each tree. */
 uint64_t kv_split_memory(uint64_t used_slots, uint64_t new_slots)
 {
 	uint64_t full_leaves = used_slots / (KV_NODE_SLOTS - KV_NODE_SLOTS_MIN);

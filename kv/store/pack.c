@@ -62,7 +62,7 @@ static void move_nodes(struct moves *moves, struct kv_tree *tree, struct kv_path
 	}
 }
 
-/* Moves the next batch of records. Returns false at the end of the tree. */
+/* Reallocates the tree's next batch of records, to compact the heap. Returns false at the end of the tree. */
 static bool move_some(struct moves *moves, struct kv_tree *tree, struct kv_pack *pack)
 {
 	struct kv_path path;

@@ -22,7 +22,7 @@ RATIO_MAX = 2.0
 EXPIRY_SECONDS = 120
 LAG_MAX = 10000  # a member that joins under load counts as caught up when it lags by at most this number of entries
 BATCH = 1000  # requests per pipeline
-LARGE_WRITES = 100  # writes of a 1 MB value per pipeline
+LARGE_WRITES = 100  # requests per pipeline that each modify a 1 MB value
 SLOWER = 4  # assumed maximum slowdown of writing keys with a TTL, compared with the initial filling of the store
 
 

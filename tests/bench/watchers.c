@@ -236,7 +236,7 @@ static int run(struct watching *watching, struct bench_result *result)
 		int64_t ns = run_round(watching);
 		if (ns < 0)
 			return -1;
-		if (warm < WARMUP_ROUNDS) { /* not measured, because some watches may not be registered yet */
+		if (warm < WARMUP_ROUNDS) { /* warm-up rounds are not measured, because some watches may not be registered yet */
 			warm += ns > 0;
 			begin = bench_now_ns();
 			continue;

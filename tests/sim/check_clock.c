@@ -12,7 +12,7 @@
 #include <inttypes.h>
 
 #define LEAPS_MS 600000u /* upper bound for leaps of a monotonic clock between two entries */
-#define AWAY_MS 5000u	 /* tolerance for timestamps that aged while their frame was in flight */
+#define AWAY_MS 5000u	 /* tolerance for the time that a timestamp spends in flight between members */
 #define READ_MS 60000u	 /* tolerance for a slow event loop iteration, which reads the clock only at its start */
 
 static unsigned level_of(const struct sim_checks *checks, uint32_t config)
@@ -239,7 +239,7 @@ static void check_late_heartbeat(struct sim *sim, unsigned number, const struct 
 static void know(struct sim *sim, unsigned number, uint64_t time_ms)
 {
 	struct sim_member *member = &sim->members[number];
-	bool paused = member->stopped_us != 0; /* a paused member continues from the time before the pause */
+	bool paused = member->stopped_us != 0; /* a paused member resumes with the cluster time that it had before the pause */
 	if (time_ms != member->time.ms && !paused)
 		member->time.us = sim->now_us;
 	member->time.ms = time_ms;

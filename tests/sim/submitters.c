@@ -21,7 +21,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TICKETS ((uint64_t)0xff << 56) /* ticket prefix for submitted requests; no simulated client has the id 0xff */
+/* The top byte of the tickets of submitted requests. It cannot clash with a simulated client's tickets, because no client has the id
+ * 0xff. */
+#define TICKETS ((uint64_t)0xff << 56)
 #define COMMANDS_MAX 4u		       /* maximum number of commands per replica_submit() call */
 #define SIZE_MAX_BYTES 300u
 #define OPEN_MAX 80u /* maximum number of unanswered commands per process; their total size stays below SIM_PROPOSAL_MAX */
@@ -31,7 +33,7 @@ static const uint8_t magic[4] = {0xff, 'S', 'U', 'B'};
 struct request {
 	unsigned member, life;
 	bool is_read, is_answered, is_refused;
-	uint64_t submitted_us; /* measured on the clock of the member that took the request */
+	uint64_t submitted_us; /* the time of submission, on the clock of the member that took the request */
 	uint64_t installed;    /* number of snapshots that the member had installed at submission */
 	uint64_t index; /* For a command, the log index at which it was applied, or 0. For a read, the commit index at submission. */
 };

@@ -133,7 +133,7 @@ static int host_remove(void **state)
 /* Requests ------------------------------------------------------------------------------------------------- */
 
 struct caller {
-	struct zmq_socket *socket; /* owned by struct host */
+	struct zmq_socket *socket; /* struct host owns and closes this socket */
 	struct kv_frame frame;
 };
 
@@ -380,7 +380,7 @@ static size_t resident(pid_t pid)
 	FILE *file = fopen(path, "r");
 	assert_non_null(file);
 	assert_int_equal(fscanf(file, "%zu %zu", &pages, &in_memory), 2);
-	(void)fclose(file); /* the file was only read */
+	(void)fclose(file); /* errors do not matter, because the file was only read */
 	return in_memory * (size_t)sysconf(_SC_PAGESIZE);
 }
 
@@ -401,7 +401,7 @@ static bool is_logged(const struct host *host, struct caller *client, const char
 	FILE *file = fopen(host->log, "r");
 	assert_non_null(file);
 	text[fread(text, 1, sizeof text - 1, file)] = '\0';
-	(void)fclose(file); /* the file was only read */
+	(void)fclose(file); /* errors do not matter, because the file was only read */
 	return strstr(text, line) != NULL;
 }
 

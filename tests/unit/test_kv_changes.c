@@ -18,9 +18,9 @@
 struct copy {
 	struct copied {
 		bool exists;
-		bool touched; /* had an event since the last comparison */
+		bool touched; /* the key has had an event since the copy was last compared with the store */
 		uint64_t revision;
-		uint64_t deadline; /* taken from the store at the last comparison */
+		uint64_t deadline; /* the key's deadline in the store when the copy was last compared with the store */
 		uint8_t value[2048];
 		uint32_t size;
 	} keys[KEYS];

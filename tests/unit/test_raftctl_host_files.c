@@ -95,12 +95,13 @@ static void test_the_key_of_a_former_cluster_is_put_aside(void **state)
 	assert_int_equal(add_member_host(&f), CTL_FAILED); /* this host has no cluster key to hand out */
 
 	copy(f.old_key, f.cluster_key);
-	assert_int_equal(write_new(&f, false), CTL_FAILED); /* refused, because it would overwrite cluster.key.old */
+	assert_int_equal(write_new(&f, false), CTL_FAILED); /* write_new must fail, because it would overwrite cluster.key.old */
 	assert_int_equal(access(f.cluster_key, F_OK), 0);
 	teardown(&f);
 }
 
-/* An older raftctl may have left the former cluster's key in place. */
+/* raftctl must not give a former cluster's key to a new member's host, even if an older raftctl has left that key in
+ * private/cluster.key. */
 static void test_a_new_member_never_gets_the_key_of_a_former_cluster(void **state)
 {
 	struct fixture f;

@@ -182,7 +182,7 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 		message->clock_answer.wall_ms = near(rogue, status.time_ms);
 		message->clock_answer.time_ms = near(rogue, status.time_ms);
 		break;
-	case WIRE_KEYS: /* never drawn: these members have no access keys */
+	case WIRE_KEYS: /* this type is never generated, because the test's members have no access keys */
 	case WIRE_ENDPOINT:
 		(void)snprintf(message->endpoint.peer, sizeof message->endpoint.peer, "%s:%u",
 			       below(rogue, 2) == 0 ? "test" : "moved", ROGUE);
@@ -301,7 +301,7 @@ static void test_a_member_in_wrong_hands_crashes_nobody(void **state)
 	for (uint64_t seed = seed_first; seed < seed_first + seed_count; seed++)
 		run(seed);
 	if (seed_count == RUNS)
-		assert_in_range(n_well, RUNS / 4, RUNS - 1); /* some runs must do harm, but not all */
+		assert_in_range(n_well, RUNS / 4, RUNS - 1); /* the rogue member must harm the cluster in some runs, but not in all */
 }
 
 int main(int argc, char **argv)

@@ -6,23 +6,26 @@
 
 /* step.c ---------------------------------------------------------------------------------------------- */
 
-/* Schedules the snapshots that replace damaged, already applied entries. Both fields are 0 without damage. */
+/* This struct schedules the snapshots that replace damaged log entries which are already applied. Both fields are 0 if no entry is
+ * damaged. */
 struct replica_damage {
-	uint64_t at;	/* a damaged entry; a snapshot that includes it is due at once, because followers may need the entry */
-	uint64_t until; /* a second snapshot is due when this entry is applied */
+	/* The index of a damaged log entry. A snapshot that includes this entry is due at once, because followers may need the entry. */
+	uint64_t at;
+	/* The last log index when the damage was found. A second snapshot is due once the entry at this index is applied. */
+	uint64_t until;
 };
 
 struct replica_writes {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	/* the core is not yet told of a newer durable write, because the disk lacks room for the write that would follow */
+	/* True if a newly durable write is not reported to the Raft core yet, because the disk lacks room for the core's next write. */
 	bool is_held;
-	bool is_stall_reported; /* the core knows that the disk does not answer */
+	bool is_stall_reported; /* the Raft core has been told that the disk does not answer */
 };
 
 struct replica_trace {
 	uint64_t n_elections;
 	uint64_t n_leader_changes;
-	unsigned own_role; /* enum replicator_member_role, as last reported */
+	unsigned own_role; /* this member's role (enum replicator_member_role), as last reported */
 	bool leaderless_logged;
 };
 
@@ -52,7 +55,7 @@ struct replica_requests {
 	uint64_t n_proposed;
 	uint64_t n_leased_reads;
 	uint64_t n_applied_in_turn; /* entries applied in the current or last call of replica_process */
-	uint64_t apply_retry_us;    /* after a read failed for lack of memory, applying resumes at this time */
+	uint64_t apply_retry_us;    /* If reading a log entry fails for lack of memory, the member resumes applying entries at this time. */
 	struct replicator_member told_leader; /* the leader last reported to leader_changed; id 0: none */
 };
 
@@ -80,15 +83,16 @@ void replica_tell_leader_news(struct replica *replica);
 
 #define REPLICA_SUBMITTED_READS_MAX 65536u
 
-/* Commands and reads that were submitted on this member. Each n_* field counts elements from the front of its queue. */
+/* The commands and reads that were submitted on this member. The fields n_exposed, n_sent, n_asked and n_confirmed count requests from
+ * the front of their queue. */
 struct replica_submitted {
 	uint64_t run;
 	uint64_t timeout_us; /* 0: none */
 	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
-	uint64_t refusals;   /* the leader's count of refusals to this member, as stated in its newest refusal */
+	uint64_t refusals;   /* How often the leader has refused this member's commands, according to the leader's newest refusal. */
 
 	struct pending_queue commands;
-	uint64_t first_command; /* the number of the oldest command */
+	uint64_t first_command; /* the sequence number of the oldest queued command */
 	uint64_t bytes;		/* the total size of the queued commands */
 	size_t n_exposed;	/* commands that were sent in this term and not refused, and so may be in the log */
 	size_t n_sent;		/* the number of commands sent since the last retry began, including refused ones */
@@ -97,34 +101,38 @@ struct replica_submitted {
 	unsigned n_retries; /* retries since a command was last applied */
 
 	struct pending_queue reads;
-	uint64_t first_read; /* the number of the oldest read */
+	uint64_t first_read; /* the sequence number of the oldest queued read */
 	size_t n_asked;
 	size_t n_confirmed;
 	uint64_t reads_retry_us;
 
-	struct snapshot_runs applied_runs; /* the newest applied command of each run; a snapshot replaces this table */
+	/* The newest applied command of each run (one lifetime of a member's process). Installing a snapshot replaces this table. */
+	struct snapshot_runs applied_runs;
 };
 
-/* A run is the lifetime of one member's process. The table has one more slot than there can be members, so only runs that have ended are
- * evicted. */
+/* The number of runs that the leader tracks. A run is one lifetime of a member's process. The limit exceeds the number of members by
+ * one, so that only runs that have ended are evicted. */
 #define REPLICA_RUNS_MAX (RAFT_MEMBERS_MAX + 1u)
 
 /* The leader's state for one run (one lifetime of a member's process) that submits commands. */
 struct replica_run {
 	uint64_t run, member;
-	uint64_t next;	     /* commands with lower numbers are not appended any more */
-	uint64_t last_index; /* the index of the run's newest command; 0: the slot is free */
-	uint64_t told_index; /* the member needs no notice of commits up to this index */
+	uint64_t next;	     /* The leader no longer appends this run's commands whose sequence number is below `next`. */
+	uint64_t last_index; /* the log index of the newest command from this process; 0: the slot is free */
+	uint64_t told_index; /* The submitting member needs no notice of commits up to this log index. */
 };
 
 struct replica_submitters {
-	uint64_t term; /* the term to which `runs` and `refusals` belong */
+	uint64_t term; /* the Raft term in which the arrays `runs` and `refusals` were filled */
 	struct replica_run runs[REPLICA_RUNS_MAX];
-	uint64_t refusals[REPLICA_RUNS_MAX]; /* indexed by member id modulo the size; reset only with the term */
-	struct pending_queue askers; /* the requesting member of each submitted read in replica_requests.reads, in the same order */
+	/* How often the leader has refused each member's commands in this term. The index is the member id modulo REPLICA_RUNS_MAX. */
+	uint64_t refusals[REPLICA_RUNS_MAX];
+	/* A queue of struct asker. It names the member behind each submitted read in replica_requests.reads, in the same order. */
+	struct pending_queue askers;
 	bool some_wait;		     /* some member waits for a new commit index */
 	uint32_t n_readers;
-	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may not know yet that the entry for which their read waits is committed */
+	/* The ids of members whose reads were confirmed, but who may not know yet that the read index is committed. */
+	uint64_t readers[RAFT_MEMBERS_MAX];
 };
 
 static inline bool replica_has_submitted(const struct replica *replica)
@@ -160,19 +168,20 @@ int replica_tell_submitters(struct replica *replica) __attribute__((warn_unused_
 /* Client counts that the embedding program reports through replica_set_clients. */
 struct replica_reach {
 	unsigned n_served; /* clients that use this leader */
-	unsigned n_lost;   /* clients that cannot reach the leader and keep asking this follower for it */
+	unsigned n_lost;   /* the number of clients that cannot reach the leader, and keep asking this follower who leads */
 	uint64_t counted_us;
 	uint64_t look_us; /* time of the leader's next check whether a follower could serve more clients */
 };
 
 struct replica_room {
-	uint64_t tick_held_us; /* ticks are delayed until then, because the disk has no room for their writes */
+	/* The Raft core's ticks are delayed until this time, because the disk has no room for the writes that a tick may cause. */
+	uint64_t tick_held_us;
 	bool full;	       /* the last journal line about disk space said that the disk is full */
 	bool refused_entries;  /* the full disk has refused entries; smaller entries may still fit */
 	uint64_t tried;	       /* the last voter to which leadership was offered */
-	uint64_t again_us;     /* no further voter is tried before then */
+	uint64_t again_us;     /* The leader does not offer its leadership to another voter before this time. */
 
-	/* Tracks a proposal that was refused because of the disk's backlog, until the disk makes progress. */
+	/* True from when a proposal is refused because of the disk's backlog until the disk makes progress. */
 	bool refused;
 	uint64_t refused_us;
 	uint64_t written_bytes; /* bytes written to the log when the proposal was refused */
@@ -184,36 +193,42 @@ int replica_tend_reach(struct replica *replica) __attribute__((warn_unused_resul
 bool replica_has_room(struct replica *replica, const struct raft_event *event);
 uint64_t replica_tick_deadline_us(const struct replica *replica);
 int replica_tick(struct replica *replica) __attribute__((warn_unused_result));
-/* Hands over leadership if the disk is full or stuck. log_waits_in_vain is true if new entries wait for a stalled snapshot. */
+/* Hands over leadership if the disk is full or stuck. log_waits_in_vain is true if the log is too large for new entries, and the
+ * snapshot that would shorten the log has stalled. */
 int replica_tend_room(struct replica *replica, bool log_waits_in_vain) __attribute__((warn_unused_result));
 /* Records that the core refused a proposal as "busy", and starts watching the disk for progress. */
 void replica_note_refusal(struct replica *replica);
 
 /* compare.c ------------------------------------------------------------------------------------------- */
 
-#define REPLICA_CHECKPOINTS 64u /* state hashes kept, enough for several heartbeats under the heaviest load */
+/* The number of state hashes that a member keeps. They cover several heartbeat intervals under the heaviest load. */
+#define REPLICA_CHECKPOINTS 64u
 struct replica_divergence {
-	struct replica_checkpoint ring[REPLICA_CHECKPOINTS]; /* indexed by checkpoint number, modulo the size */
+	/* The most recent state hashes. The index is the checkpoint's number modulo REPLICA_CHECKPOINTS. */
+	struct replica_checkpoint ring[REPLICA_CHECKPOINTS];
 	uint64_t newest;
 
-	/* The leader has asked for the state hash after this entry, which is not applied here yet. */
+	/* The log index for which the leader has requested the state hash, while this member has not applied that entry yet. */
 	uint64_t wanted; /* 0: none */
 	uint64_t wanted_by, wanted_term;
 
-	/* The leader's current or last round of comparing states. */
+	/* True while the leader is comparing the members' state hashes. The asked* fields describe the current or last comparison. */
 	bool open;
 	uint64_t asked, asked_hash, asked_us, asked_term;
 	uint64_t again_us;
 	uint64_t reported; /* the last entry for which differing state hashes were logged */
 };
 
-void replica_note_checkpoint(struct replica *replica); /* call this after each applied entry */
+/* Records the state hash if the applied index is a checkpoint. Call this after each applied entry. */
+void replica_note_checkpoint(struct replica *replica);
 /* This function and replica_tend_divergence set replica->failed if this member's state has diverged. */
 void replica_on_checkpoint(struct replica *replica, const struct wire_message *wire);
 void replica_tend_divergence(struct replica *replica);
-/* The next two functions are called only if replica->every_entry is set. */
-void replica_note_hash(struct replica *replica);   /* call this after each applied entry */
-void replica_send_hashes(struct replica *replica); /* call this at the end of a turn */
+/* Records the state hash. Call this after each applied entry, but only if replica->every_entry is set. */
+void replica_note_hash(struct replica *replica);
+/* Sends the recorded state hashes to the other members. Call this at the end of each turn of the event loop, but only if
+ * replica->every_entry is set. */
+void replica_send_hashes(struct replica *replica);
 /* Sets replica->failed if the received hashes differ from this member's hashes. */
 void replica_on_hashes(struct replica *replica, const struct wire_message *wire);
 
@@ -222,37 +237,41 @@ void replica_on_hashes(struct replica *replica, const struct wire_message *wire)
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
 
 enum replica_time_state {
-	REPLICA_TIME_UNKNOWN,	  /* the time of the last entry is used, and a leader refuses commands */
-	REPLICA_TIME_PROVISIONAL, /* the time advances from the last entry's time until a majority has answered the clock poll */
+	/* The member uses the last log entry's time as the cluster's time. A leader in this state refuses commands. */
+	REPLICA_TIME_UNKNOWN,
+	/* The cluster's time runs on from the last log entry's time, until a majority of the members have reported their clocks. */
+	REPLICA_TIME_PROVISIONAL,
 	REPLICA_TIME_KNOWN,
 };
 
 struct replica_clock {
 	uint64_t last_ms;   /* the time of the newest log entry */
-	bool shared;	    /* the feature level is at least RAFT_LEVEL_CLOCK */
+	bool shared;	    /* The members share one clock, because the feature level is at least RAFT_LEVEL_CLOCK. */
 	uint64_t set_index; /* index of the entry that enabled the shared clock, kept to detect its truncation; 0: none */
 
 	enum replica_time_state state;
 	struct replica_running_time time;
-	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
+	int64_t slew_ms; /* the correction to the cluster's time that the leader still has to apply gradually */
 	uint64_t n_steps;
 
 	bool has_led;	     /* this member has led since it last heard another leader's time */
-	uint64_t tell_index; /* a leader's appends carry the time once this entry is committed */
-	uint64_t heard_term; /* the term of the newest append whose time was taken; 0: none */
+	uint64_t tell_index; /* The leader sends the cluster's time in its appends only after the entry at this index is committed. */
+	uint64_t heard_term; /* the term of the newest append from which this member took the cluster's time; 0: none */
 	uint64_t heard_round, heard_ms;
 };
 
 struct replica_poll {
-	uint64_t term;	      /* the term in which this leader polls clocks; 0: not polling */
-	uint64_t began_us;    /* when polling began in the current term */
-	uint64_t asked_us;    /* when the last questions were sent; 0: never */
-	uint64_t due_us;      /* when the next questions are due */
-	uint64_t majority_us; /* when the readings first formed a majority; 0: no majority */
+	uint64_t term;	      /* the term in which this leader asks the members for their clocks; 0: it is not asking */
+	uint64_t began_us;    /* when the leader began to poll the members' clocks in the current term */
+	uint64_t asked_us;    /* when the leader last asked the members for their clocks; 0: never */
+	uint64_t due_us;      /* when the leader next asks the members for their clocks */
+	/* Since this time the leader has had clock readings from a majority of the members. 0: it has too few readings. */
+	uint64_t majority_us;
 	bool has_news;	      /* a clock reading has arrived since the last evaluation */
 
-	/* The result of the leader's poll. A follower copies it from the leader's last question. */
-	struct replica_running_time majority; /* at_us 0: too few clocks were heard */
+	/* The time that the leader found by polling the members' clocks. A follower copies this time from the leader's last clock
+	 * question. majority.at_us is 0 if too few members reported their clocks. */
+	struct replica_running_time majority;
 	bool is_provisional;
 };
 
@@ -261,9 +280,9 @@ static inline uint64_t replica_running_ms(const struct replica *replica, struct 
 	return time.ms + (replica->now_us - time.at_us) / 1000u;
 }
 
-/* Updates the clock for entries that were appended, or read at the start. */
+/* Updates the cluster's clock for log entries that were just appended, or that were read from disk at startup. */
 void replica_clock_entries(struct replica *replica, uint64_t first_index, const struct raft_entry *entries, uint32_t n);
-/* Updates the clock before entries from this index on are replaced. */
+/* Updates the cluster's clock before the log entries from index `from` on are replaced. */
 void replica_clock_truncate(struct replica *replica, uint64_t from);
 /* Resets the clock to the time and feature level of a loaded snapshot. */
 void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned level);
@@ -273,9 +292,10 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 uint64_t replica_clock_now_ms(const struct replica *replica);
 /* True while a leader does not know the time, and so cannot accept commands. */
 bool replica_clock_is_waiting(const struct replica *replica);
-/* The time that a leader puts into an append with this commit index, or 0 for none. */
+/* Returns the cluster's time for the leader to send in an append with this commit index. Returns 0 if the append must carry no time. */
 uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit);
-/* The time that a leader gives to a no-op or configuration entry at `index`. Only the entry's type and data are read. */
+/* Returns the timestamp that the leader gives to a no-op or configuration entry at `index`. The function reads only the type and the
+ * data of `entry`. */
 uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry);
 /* Moves the leader's clock after it has appended an entry that steps the time by step_ms. */
 void replica_clock_step(struct replica *replica, int64_t step_ms);
@@ -283,8 +303,8 @@ void replica_tend_poll(struct replica *replica);
 uint64_t replica_poll_deadline_us(const struct replica *replica);
 void replica_on_clock_question(struct replica *replica, const struct wire_message *wire);
 void replica_on_clock_answer(struct replica *replica, const struct wire_message *wire);
-/* The wall clocks of a majority give a range of times. Stores the time in that range that is nearest to the cluster's time. Returns
- * false if too few members have reported their clocks recently. */
+/* Stores the time that is nearest to the cluster's time, within the range that the wall clocks of a majority show. Returns false if too
+ * few members have reported their clocks recently. */
 bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_ms);
 /* True if this member may write a configuration of `level` now. A level that starts the cluster's clock must wait until a majority has
  * reported its wall clocks. If the result is false, those clocks are being polled and the caller retries. */

@@ -20,7 +20,7 @@
 
 #define TIMEOUT_US 5000000u
 #define COMMAND_OVERHEAD 64u /* bytes added to each command's size when the queue limit is checked */
-#define WINDOW_BATCHES 4u    /* batches in flight to the leader; a retry sends all of them again */
+#define WINDOW_BATCHES 4u    /* The most batches of commands in flight to the leader. A retry sends all these batches again. */
 #define RETRY_DOUBLINGS 3u
 
 /* The most read requests that wait for confirmation. The leader ignores further requests, and their senders retry. */
@@ -36,7 +36,7 @@ struct command {
 struct read {
 	uint64_t ticket;
 	uint64_t submitted_us;
-	uint64_t index; /* a confirmed read is answered when this entry is applied */
+	uint64_t index; /* Once the leader has confirmed the read, it is answered when the log entry at this index is applied. */
 };
 
 /* A member that waits for the confirmation of its reads. */
@@ -46,8 +46,8 @@ struct asker {
 
 /* The first RAFT_ENTRY_TAG_SIZE bytes of a submitted entry. */
 struct submit_tag {
-	uint64_t run;	 /* a random id for one start of one member */
-	uint64_t number; /* numbers the run's commands from 1 */
+	uint64_t run;	 /* a random id for one lifetime of the submitting member's process */
+	uint64_t number; /* the command's sequence number within the submitting process, starting at 1 */
 };
 
 static struct submit_tag submit_tag_read(const struct raft_entry *entry)
@@ -191,7 +191,7 @@ static uint64_t retry_time_us(const struct replica *replica, unsigned n_retries)
 	return replica->now_us + (replica->options.raft.election_timeout_min_us << doublings);
 }
 
-/* Returns the position of `run` in the table, or runs->n if it is missing. */
+/* Returns the position of the id `run` in runs->at, or runs->n if that id is missing. */
 static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
 {
 	uint32_t k = 0;
@@ -200,7 +200,8 @@ static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
 	return k;
 }
 
-/* Moves the command's run to the front of the table. If the table is full, a new run evicts the last entry. */
+/* Records an applied command, and moves the submitting process's slot to the front of `runs`. If `runs` is full, a new process evicts
+ * the last slot. */
 static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint64_t index)
 {
 	uint32_t k = find_run(runs, tag.run);
@@ -224,8 +225,8 @@ uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, 
 	return pop_command(submitted);
 }
 
-/* The snapshot records the newest command number of this process. Exactly the pending commands up to that number are in the snapshot,
- * because a leader appends a process's commands in order. */
+/* An installed snapshot records the number of this process's newest applied command. The snapshot contains exactly the pending commands
+ * up to that number, because a leader appends a process's commands in order. */
 void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -239,8 +240,8 @@ void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 		drop_command(replica);
 }
 
-/* Handles the leader's refusal of commands. The leader will also refuse all frames that are still in flight, because they carry an
- * outdated count of refusals. */
+/* Handles the leader's refusal of commands. Each frame of commands carries the number of refusals that its sender has seen. The leader
+ * will also refuse the frames that are still in flight, because their number is now outdated. */
 void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -314,7 +315,8 @@ void replica_answer_submitted(struct replica *replica)
 		replica->work_left = true;
 }
 
-/* A reply confirms every read that was submitted before the request was sent, even if the leader has changed. */
+/* The leader's reply confirms every read that was submitted before this member sent the read request. This holds even if the leader has
+ * changed since. */
 void replica_on_read_reply(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -369,7 +371,8 @@ static bool is_refused(struct replica *replica, const struct wire_message *wire)
 	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
 }
 
-/* Refuses this frame, and all later frames with the same refusal count. Returns `why`. */
+/* Refuses a frame of commands, and returns `why`. The sender's later frames are refused too, until they show that the sender has seen
+ * this refusal. */
 static int refuse(struct replica *replica, const struct wire_message *wire, uint64_t next, int why)
 {
 	if (wire->from == wire->to)
@@ -401,8 +404,9 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
-	/* An unknown sender may have been evicted from the table, and its commands may already be in the log. They would precede
-	 * slot->last_index, so wait until the sender has applied that entry and has seen them. */
+	/* An unknown sender may have been evicted from submitters->runs, so its commands may already be in the log, before
+	 * slot->last_index. The leader appends nothing until the sender has applied the log up to that index, because only then has the
+	 * sender seen any such commands. */
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
@@ -472,7 +476,7 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 	struct asker asker = *(struct asker *)pending_at(&replica->submitters->askers, 0);
 	pending_pop(&replica->submitters->askers);
 	if (read->failed)
-		return; /* the member retries a failed read */
+		return; /* no reply is needed, because the asking member retries an unconfirmed read */
 	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REPLY, asker.member);
 	wire.read.run = asker.run;
 	wire.read.number = asker.number;
@@ -525,7 +529,8 @@ static uint64_t find_leader(const struct replica *replica)
 	return replica->status.leader;
 }
 
-/* Returns 0 if the leader may have received the frame. A positive result means that this member leads and has refused it. */
+/* Sends a request to the leader, or serves it directly if this member leads. Returns 0 if the leader may have received the request, and
+ * a positive value if this member leads and has refused the request. */
 static int deliver(struct replica *replica, const struct wire_message *wire)
 {
 	if (wire->to == wire->from)
