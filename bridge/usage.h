@@ -9,15 +9,15 @@
 #include "bridge/front/client.h"
 #include "kv/protocol/applications.h"
 
-#define USAGE_QUESTION_ID 0U /* the id of a report, for engine_ask */
+#define USAGE_QUESTION_ID 0U /* the request id with which usage reports are passed to engine_ask */
 
-/* The state of the reports, which must be zero at first. */
+/* The state of the bridge's usage reports to the members. Zero-initialise it. */
 struct usage {
 	uint64_t due_ms;
 	uint64_t counted_ms;
 	uint64_t requests[KV_APPLICATIONS_MAX];	  /* each application's number of requests at the time counted_ms */
-	/* A member whose release does not know these reports gets none until this time. It is then tried again, as it may have been
-	 * upgraded. */
+	/* A member whose release does not support usage reports gets no report until this time. The bridge then tries again, because the
+	 * member may have been upgraded. */
 	uint64_t skip_until_ms[RAFT_MEMBERS_MAX];
 };
 

@@ -14,12 +14,13 @@
 struct access {
 	const struct member *member;
 	struct clients *clients;
-	struct member_keys *keys; /* NULL: no port uses keys */
-	bool keys_are_current;	  /* false: the cluster may have removed keys while this member was offline */
-	/* The next three fields describe the sender of the current frame. */
-	uint32_t caller;		    /* bits of enum kv_caller */
-	const struct key_line *caller_line; /* NULL: the endpoint uses no keys */
-	const char *caller_address;
+	struct member_keys *keys; /* this member's access keys; NULL if none of its ports uses keys */
+	/* False while this member's list of access keys may be outdated: the cluster may have removed keys while the member was offline. */
+	bool keys_are_current;
+	uint32_t caller; /* the roles of the current frame's sender, as bits of enum kv_caller */
+	/* the authorized_keys line of the current frame's sender; NULL if the frame came through an endpoint without keys */
+	const struct key_line *caller_line;
+	const char *caller_address; /* the address of the current frame's sender */
 	/* If this member listens only on loopback, these hold the endpoint's host name and its loopback address. Otherwise they are
 	 * empty. */
 	char loopback_host[ENDPOINT_TEXT_SIZE], loopback_address[ENDPOINT_TEXT_SIZE];

@@ -168,15 +168,15 @@ static void log_fullness(struct limit *limit)
 
 /* The heap --------------------------------------------------------------------------------------------- */
 
-/* glibc extends the heap by 132 KiB at a time, in pages of 4 KiB. Loading a million keys thus caused 2,500 system calls and 80,000 page
- * faults, which took a third of the time. So a heap larger than LARGE grows by 16 MiB and uses huge pages. A small heap does not,
- * because huge pages would double an idle member's memory. */
+/* A heap larger than LARGE grows in steps of 16 MiB and uses huge pages. With glibc's default steps of 132 KiB and pages of 4 KiB,
+ * loading a million keys caused 2,500 system calls and 80,000 page faults, which took a third of the time. A small heap keeps the
+ * defaults, because huge pages would double an idle member's memory. */
 #define LARGE (8 * MIB) /* the heap of a member without data stays far below this size */
 #define STEP (16 * MIB)
 #define HUGE_PAGE (2 * MIB)
 #define KEPT (4 * MIB)
-/* Size from which malloc uses mmap, so that a freed buffer returns to the kernel. Frames and values are smaller than this. It is set
- * explicitly, because glibc stops adapting this threshold once any other malloc limit is set. */
+/* malloc uses mmap for blocks of at least this size, so that a large buffer returns to the kernel when it is freed. Frames and values
+ * are smaller. The threshold is set explicitly, because glibc stops adapting it once any other malloc limit is set. */
 #define MAPPED_MIN (2 * MIB)
 
 void limit_prepare_heap(void)
@@ -200,13 +200,13 @@ void limit_follow_heap(void)
 		heap_begin = end;
 	if (end - heap_begin < LARGE)
 		return;
-	if (large_until == 0) { /* mallopt fails only for values out of range */
+	if (large_until == 0) { /* The results of mallopt are ignored, because it fails only for values out of range. */
 		(void)mallopt(M_TOP_PAD, (int)STEP);
 		(void)mallopt(M_TRIM_THRESHOLD, (int)(2 * STEP));
 		large_until = heap_begin;
 	}
 	if (end < large_until)
-		large_until = end; /* the heap has shrunk, so future growth starts here */
+		large_until = end; /* the heap has shrunk, so huge pages must be requested again when it grows past its new end */
 	uintptr_t from = (large_until + HUGE_PAGE - 1) / HUGE_PAGE * HUGE_PAGE;
 	if (from < end)
 		(void)madvise((void *)from, end - from,
@@ -214,14 +214,14 @@ void limit_follow_heap(void)
 	large_until = end;
 }
 
-/* Returns free pages to the kernel, a few mebibytes per call, because a single malloc_trim would block for too long on a large heap. It
- * allocates large blocks from the free space and discards their pages, until malloc would have to grow the heap. The result is false
- * when finished. */
+/* Returns a few mebibytes of free heap pages to the kernel per call, because a single malloc_trim would block for too long on a large
+ * heap. This function allocates large blocks from the free space and discards their pages. It returns false when it is finished, which
+ * is when malloc would have to grow the heap. */
 static bool release_some(struct limit *limit)
 {
 	size_t page = (size_t)sysconf(_SC_PAGESIZE);
 	for (unsigned k = 0; k < RELEASED_AT_ONCE; k++) {
-		void **block = malloc(RELEASED_SIZE); /* not counted in the clients' account */
+		void **block = malloc(RELEASED_SIZE); /* plain malloc, so that the block does not count as memory used for clients */
 		if (block == NULL || (uintptr_t)sbrk(0) > heap_end || (uintptr_t)block > heap_end) {
 			free(block);
 			free_released(limit);
@@ -264,7 +264,7 @@ static bool tend_heap(struct limit *limit)
 		return false;
 	if (limit->heap_work == HEAP_PACKS) {
 		if (!kv_store_pack(store, &limit->pack)) {
-			(void)unused_bytes(limit, &taken); /* only `taken` is needed here */
+			(void)unused_bytes(limit, &taken); /* called only to measure the resident memory into `taken` */
 			limit->heap_work = taken > limit->store_max / 4 * 5 ? HEAP_RELEASES : HEAP_IDLE;
 			limit->look_at_effort = 0;
 		}

@@ -10,7 +10,7 @@
 
 struct monitor {
 	struct health *health;
-	struct metrics_endpoint *endpoint; /* NULL: the endpoint is not open */
+	struct metrics_endpoint *endpoint; /* the metrics endpoint; NULL while it is not open */
 	struct event *retry;		   /* timer for the next attempt to open the endpoint */
 };
 

@@ -68,7 +68,7 @@ static unsigned class_of(size_t size)
 {
 	if (size <= POOL_SIZE_MIN)
 		return 0;
-	unsigned bits = 64 - (unsigned)__builtin_clzll(size - 1); /* size <= 1 << bits */
+	unsigned bits = 64 - (unsigned)__builtin_clzll(size - 1); /* 2^bits is `size` rounded up to a power of two */
 	return bits - 7 < POOL_CLASSES ? bits - 7 : POOL_CLASSES;
 }
 

@@ -21,7 +21,8 @@ static void note_missing(struct access *access, const char *config_path, const c
 	char folder[KEY_PATH_SIZE];
 	if (strchr(name, '/') != NULL || key_path(config_path, "private", folder) == NULL)
 		(void)snprintf(access->why, sizeof access->why, "there is no key in %.1000s", name);
-	else if (getenv("CREDENTIALS_DIRECTORY") != NULL) /* under systemd, the program sees only copies made at its start */
+	/* Under systemd, the program sees only the copies of key files that systemd made when it started the program. */
+	else if (getenv("CREDENTIALS_DIRECTORY") != NULL)
 		(void)snprintf(access->why, sizeof access->why,
 			       "%.1000s/%s was missing when this program started. If the file exists now, restart the "
 			       "program. Otherwise run as root: raftctl key new %.*s",
@@ -78,7 +79,7 @@ bool access_read(struct access *ret, const char *config_path, const struct confi
 	const char *name = find_name(config_path, ring, names, ret);
 	if (name != NULL && curve_load(config_path, ring, name, false, &ret->keys, ret->why) == 0)
 		ret->role = strcmp(name, "bridge.key") == 0 ? "client" : "operator";
-	(void)keyring_free(ring); /* the result is always NULL */
+	(void)keyring_free(ring);
 	return ret->keys.n_cluster_keys > 0;
 }
 

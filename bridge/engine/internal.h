@@ -21,17 +21,17 @@ struct stream {
 	struct stream_list *list;    /* the engine's list in which the stream waits; NULL: none */
 	TAILQ_ENTRY(stream) entry;
 	LIST_HEAD(, hold) holds;
-	struct watch *watch; /* the running watch of the request `head`, or NULL */
+	struct watch *watch; /* the watch that the stream's oldest request has opened, or NULL */
 	size_t kept_bytes;
 	uint64_t room_since_ms; /* The time at which the connection last regained room for answers. No request's timeout starts earlier. */
-	uint32_t estimate;	/* the expected size of a value; 0: no value was read yet */
+	uint32_t estimate;	/* the expected size of the next value that this stream reads; 0: it has read no value yet */
 	uint16_t n_requests;
 	uint16_t n_writes, n_reads, n_stale; /* numbers of unanswered requests; n_reads includes the stale reads */
 	uint16_t n_reads_sent;
 	uint8_t paced;	  /* this many of the stream's next writes are throttled */
-	bool rewound;	  /* `next` must be sent again, but only after all earlier requests are answered */
-	bool exclusive;	  /* Later requests must wait, because a REQUEST_HOLD or a write with `repeats` is unanswered. */
-	bool lacked_room; /* `next` was held back because the connection had no room for its answer */
+	bool rewound;	  /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
+	bool exclusive;	  /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
+	bool lacked_room; /* The stream's next request was held back, because the connection had no room for the answer. */
 };
 
 struct engine {
@@ -39,20 +39,20 @@ struct engine {
 	struct members *members;
 	struct session *session;
 	struct watches *watches;
-	struct holds *holds; /* NULL: nobody has held a key yet */
+	struct holds *holds; /* the keys that clients hold as locks; NULL until a client first asks to hold a key */
 	uint64_t now_ms;     /* the time passed in the latest call of the engine */
 	bool stopping;
 	bool wants_leader;
 
-	struct stream_list resumed;   /* streams that got an answer, so that their next request may be free to go */
+	struct stream_list resumed;   /* streams that got an answer, and may now be able to send their next request */
 	struct stream_list starved;   /* streams that wait for room in the session */
 	/* Streams whose next write returns stored values, and must wait because too many such writes are in flight. */
 	struct stream_list returning;
 	struct stream_list paced;     /* streams whose next write is held back by throttling */
 	uint64_t pace_ms;	      /* no throttled write is sent before this time */
-	uint64_t unpaced_ms;	      /* the last time at which an unthrottled stream sent a request */
+	uint64_t unpaced_ms;	      /* the last time at which a stream without write throttling sent a request */
 	size_t kept_bytes;
-	uint32_t estimate; /* the expected size of a value, over all streams */
+	uint32_t estimate; /* the expected size of a value that is read, estimated from the reads of all streams */
 };
 
 /* Updates an estimate of value sizes. The estimate rises at once and falls slowly. It never falls to 0, because 0 means "not known". */
@@ -69,19 +69,20 @@ void stream_take_answer(struct request *request, const uint8_t *data, uint32_t s
 /* Moves a write from the session back to its stream, together with all later requests of that stream. The write must not have a sequence
  * number yet. */
 void stream_take_back(struct request *write);
-void stream_give_up(struct stream *stream); /* ends all its requests without an answer */
+void stream_give_up(struct stream *stream); /* ends all requests of the stream without answering them */
 
 /* session.c ------------------------------------------------------------------------------------------- */
 
 struct session *session_new(struct engine *engine); /* NULL: no memory */
 void session_free(struct session *session);	    /* NULL is fine */
 bool session_has_room(const struct session *session);
-bool session_has_room_for_values(const struct session *session); /* for a write that returns stored values */
+/* Returns true if the session can take another write whose answer contains stored values. */
+bool session_has_room_for_values(const struct session *session);
 /* Takes a write, a read or a status request that arrived at read_ms. Its answer goes to stream_take_answer or holds_written. Returns
  * false without memory. */
 bool session_submit(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 	__attribute__((warn_unused_result));
-/* Returns when the timeout would start for a write that arrived at read_ms and is submitted now. */
+/* Returns the time from which a write's timeout would count, if the write arrived at read_ms and were submitted now. */
 uint64_t session_write_begins_ms(const struct session *session, uint64_t read_ms, uint64_t now_ms);
 /* Forgets a request as if it had not been submitted. It must be an unanswered read, or a write that has no sequence number yet. */
 void session_withdraw(struct session *session, struct request *request);
@@ -98,9 +99,9 @@ void holds_free(struct holds *holds);		/* NULL is fine */
 /* Starts a request that takes or releases a key. It must be the first request of its stream, and is answered in a later call. Returns
  * false without memory, or if there are too many holds. */
 bool holds_submit(struct holds *holds, struct request *request, uint64_t since_ms);
-void holds_leave(struct holds *holds, struct stream *stream); /* releases the stream's keys */
-/* Takes the answer to a write that holds.c submitted. Here LINE_E_UNKNOWN means that the write cannot take effect later, although it may
- * have been applied already. */
+void holds_leave(struct holds *holds, struct stream *stream); /* releases the keys that the stream holds as locks */
+/* Takes the answer to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied
+ * already, but cannot be applied later. */
 void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
 void holds_forget(struct holds *holds, uint64_t now_ms); /* call when the cluster was restored or founded again */
 void holds_turn(struct holds *holds, uint64_t now_ms);

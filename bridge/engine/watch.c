@@ -13,12 +13,13 @@
 #include "daemon/base/minmax.h"
 #include "kv/protocol/watch.h"
 
-#define WATCH_CONFIRM_MS 1000u /* at this interval the leader confirms that there was no change */
+#define WATCH_CONFIRM_MS 1000u /* The bridge asks the leader at this interval to confirm that no change was missed. */
 #define WATCH_AT_MS 5000u      /* at this interval a subscriber that gets no changes is told the current log index */
-#define WATCH_RETRY_MS 20u     /* the pause after a refusal */
+#define WATCH_RETRY_MS 20u     /* the pause before a refused or failed watch request is retried */
 #define WATCH_ANSWER_MS 1000u  /* a watch that is catching up repeats its unanswered request after this time */
 #define WATCH_READS_MAX 8u     /* the limit for requests in flight of all watches that are catching up */
-#define WATCH_STREAM_SLOT 255u /* the slot number in the id of the shared request */
+/* Each request id contains a slot number. This slot number marks the request that all up-to-date watches share. */
+#define WATCH_STREAM_SLOT 255u
 #define RATE_MS 60000u
 /* The most bytes that one answer may deliver to all subscribers together. More would stall the bridge. */
 #define TOLD_BYTES_MAX (64u * 1024u * 1024u)
@@ -36,8 +37,8 @@ enum watch_state {
 /* The progress of a watch that begins by listing the existing keys. The keys up to `last` were delivered as of log entry `applied`. */
 struct watch_listing {
 	uint64_t applied;
-	/* If not 0, the watch is reading the changes up to this log index, for the keys up to `former`. If 0, it is reading the
-	 * next page of keys. */
+	/* If not 0, the watch is reading the changes up to this log index, for the keys that it listed before the latest page. If 0, the
+	 * watch is reading the next page of keys. */
 	uint64_t until;
 	bool more;
 	bool begun;
@@ -49,22 +50,24 @@ struct watch {
 	TAILQ_ENTRY(watch) in_group;
 	/* Links the watch into the list for its state. It is unlinked while it has a request in flight, or its subscriber has no room. */
 	TAILQ_ENTRY(watch) in_list;
-	TAILQ_ENTRY(watch) in_touched; /* Linked while the watch has got changes, and has yet to be told the log index that they reach. */
+	/* Links the watch into the list of watches that got changes and must still be told the log index that they have reached. */
+	TAILQ_ENTRY(watch) in_touched;
 	struct watch_group *group;
 	const struct watch_events *events;
 	void *arg;
 	struct watch_listing *listing;
 	/* In WATCH_FOLLOWING, changes up to this position were delivered. In WATCH_BEHIND, reading continues at this position. */
 	struct kv_watch_position position;
-	/* In WATCH_STARTING, the number of the confirmation that the watch waits for: the first to be requested after it was opened. */
+	/* A starting watch waits for the majority-confirmed answer with this number. That answer is the first to be requested after the
+	 * watch was opened. */
 	uint64_t serial;
 	uint64_t opened_ms;
-	uint64_t at_ms, at_index; /* the time and the log index of the last call of events->at */
-	uint64_t refused_ms;	  /* when the first bit of `refused` was set */
+	uint64_t at_ms, at_index; /* when the subscriber was last told the current log index, and that index */
+	uint64_t refused_ms;	  /* when a member first refused to supply the changes that the watch needs */
 	uint32_t refused;	  /* a bit for each member that cannot supply the changes after `position` */
 	uint32_t unknown;	  /* a bit for each member that does not support watch requests */
 	uint8_t state;
-	uint8_t slot; /* 1 + the index in watches->reads of its request in flight; 0: none */
+	uint8_t slot; /* 1 + the index of the watch's request in watches->reads; 0: no request is in flight */
 	bool is_listed, is_touched;
 	bool lists, has_after;
 };
@@ -79,7 +82,7 @@ struct watch_group {
 };
 
 struct watch_index {
-	struct watch_group **buckets; /* n_buckets: 0 or a power of two */
+	struct watch_group **buckets; /* a hash table of the watched prefixes; its size is 0 or a power of two */
 	size_t n_buckets, n_groups;
 	uint32_t of_size[KV_KEY_SIZE_MAX + 1]; /* for each length, the number of watched prefixes of that length */
 	uint16_t sizes[KV_KEY_SIZE_MAX + 1];   /* the lengths of the watched prefixes, ascending */
@@ -93,31 +96,31 @@ struct watch_cover {
 	uint8_t prefix[KV_WATCH_PREFIXES_MAX][KV_KEY_SIZE_MAX];
 };
 
-/* The request to the leader that all watches in WATCH_FOLLOWING share. */
+/* All watches that are up to date share one request to the leader. This struct holds the state of that request. */
 struct watch_stream {
 	bool known; /* `position` is valid */
 	struct kv_watch_position position;
 	struct watch_cover cover;
-	bool uncovered;	     /* a subscriber's prefix is not included in `cover`, which must be chosen again */
+	bool uncovered;	     /* The prefixes to request from the leader must be chosen again, because they miss a subscriber's prefix. */
 	size_t cover_groups; /* the number of distinct watched prefixes when `cover` was chosen */
 	uint64_t id;	     /* the id of the request in flight; 0: none */
-	uint64_t told_bytes; /* the bytes delivered to all subscribers together from the last answer */
+	uint64_t told_bytes; /* the bytes of the leader's last answer that were delivered, summed over all subscribers */
 	unsigned member;
 	uint64_t generation;
-	/* The members_generation of the last leader that was too old for KV_WATCH_MESSAGES. Omitting the flag loses nothing, because no
-	 * messages are published while that member leads. */
+	/* Identifies, by its members_generation, the last leader whose release was too old for KV_WATCH_MESSAGES. Requests to that
+	 * leader omit the flag. This loses nothing, because no messages are published under such a leader. */
 	uint64_t older_generation;
 	uint64_t sent_ms;
 	bool asks_messages;    /* the request in flight has KV_WATCH_MESSAGES */
 	bool waits;	       /* the leader delays its answer to the request in flight until there is a change */
 	bool poked;	       /* the leader was asked for a sign of life since the request was sent */
-	uint64_t serial;       /* counts the requests for an answer that a majority confirms */
+	uint64_t serial;       /* the number of requests so far that asked for a majority-confirmed answer */
 	uint64_t confirmed_ms; /* the time of the last answer that a majority confirmed */
-	uint64_t retry_ms;     /* no request is sent before this time */
+	uint64_t retry_ms;     /* the next watch request to the leader is not sent before this time */
 };
 
 struct watch_read {
-	struct watch *watch; /* NULL: the slot is free */
+	struct watch *watch; /* the watch that sent this request; NULL: this slot holds no request */
 	uint64_t id;
 	unsigned member;
 	uint64_t generation;
@@ -128,13 +131,13 @@ struct watches {
 	struct members *members;
 	uint64_t timeout_ms;
 	struct watch_index index;
-	struct watch_queue starting, following, behind,
-		touched;	/* `following` is sorted by at_ms, the oldest first */
+	/* The queue `following` is sorted by the time at which each watch was last told the log index, oldest first. */
+	struct watch_queue starting, following, behind, touched;
 	struct watch *listener; /* the watch that wants messages; NULL: there is none */
 	struct watch_stream stream;
 	struct watch_read reads[WATCH_READS_MAX];
-	uint64_t founding; /* members_founding of the cluster to which all positions belong */
-	uint64_t counter;  /* counts the requests, for their ids */
+	uint64_t founding; /* Identifies, by its members_founding, the cluster whose log the positions of all watches refer to. */
+	uint64_t counter;  /* a counter that gives each watch request a unique id */
 	uint64_t behind_retry_ms;
 	uint64_t rate_ms, rate_index; /* an earlier time and position, from which `rate` is computed */
 	uint64_t rate;		      /* the growth of the log, in entries per thousand seconds */
@@ -269,7 +272,7 @@ static void watch_cover_choose(struct watch_cover *cover, const struct watch_ind
 	static const uint16_t sizes[] = {
 		KV_KEY_SIZE_MAX, 256, 128, 64, 48, 32, 24, 20, 16, 14, 12, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0};
 	for (unsigned k = 0; !cover_with(cover, index, sizes[k]); k++)
-		raft_assert(sizes[k] > 0); /* size 0 cannot fail, because the empty prefix matches every key */
+		raft_assert(sizes[k] > 0); /* Prefixes cut to length 0 always fit, because they all become the empty prefix. */
 }
 
 /* Subscribers ----------------------------------------------------------------------------------------- */
@@ -328,12 +331,14 @@ static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t
 	watch->at_ms = now_ms;
 	watch->at_index = index;
 	if (watch->state == WATCH_FOLLOWING)
-		watch_enlist(watches, watch, WATCH_FOLLOWING); /* moves it to the end of the list */
+		/* moves the watch to the end of its list, which keeps the list sorted by at_ms */
+		watch_enlist(watches, watch, WATCH_FOLLOWING);
 	if (watch->events->at != NULL)
 		watch->events->at(watch->arg, index);
 }
 
-/* Continues the watch from its position: with the shared request if it has caught up, otherwise from the members' logs. */
+/* Continues the watch from its position. An up-to-date watch joins the request to the leader that such watches share. Any other watch
+ * catches up from the members' logs. */
 static void watch_go_on(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	const struct watch_stream *stream = &watches->stream;
@@ -395,7 +400,8 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 		return NULL;
 	}
 	stream->uncovered |= !watch_cover_has(&stream->cover, wish->prefix, wish->prefix_size);
-	/* The first watch resets the shared state, which may date from before the cluster was founded again. */
+	/* The first watch resets the log position that all watches share, because the cluster may have been founded again while no watch
+	 * was open. */
 	if (watches->stats.watches++ == 0) {
 		watches->founding = members_founding(watches->members);
 		stream->known = false;
@@ -414,7 +420,7 @@ bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_
 {
 	if (!watch_index_add(&watches->index, watch, prefix, prefix_size))
 		return false;
-	/* The requests in flight have the old prefix, so they are dropped. */
+	/* The watch requests in flight are dropped, because they ask for the watch's old prefix. */
 	watches->stream.uncovered = true;
 	watches->stream.id = 0;
 	watches->stream.confirmed_ms = 0;
@@ -492,7 +498,7 @@ static bool give_up(struct watches *watches, struct watch *watch, uint64_t now_m
 {
 	bool all = true;
 	if (watch->refused == 0)
-		return false; /* no member has refused the watch, so it keeps waiting */
+		return false; /* the watch keeps waiting, because no member has refused to supply its changes */
 	for (unsigned k = 0; k < members_count(watches->members); k++)
 		all = all && (members_id(watches->members, k) == 0 || (watch->refused >> k & 1) != 0);
 	if (!all && now_ms < watch->refused_ms + watches->timeout_ms)
@@ -571,15 +577,16 @@ static void watch_behind_turn(struct watches *watches, uint64_t now_ms)
 {
 	check_reads(watches, now_ms);
 	if (!members_is_confirmed(watches->members))
-		/* Wait until the new leader has reported the membership, because in a cluster that was founded again the positions mean
-		 * nothing. */
+		/* Watches do not catch up until the new leader has reported the membership. The membership shows whether the cluster was
+		 * founded again, which would make the watches' log positions meaningless. */
 		return;
 	for (unsigned slot = 0; slot < WATCH_READS_MAX && now_ms >= watches->behind_retry_ms; slot++) {
 		struct watch *watch;
 		while (watches->reads[slot].watch == NULL && now_ms >= watches->behind_retry_ms &&
 		       (watch = TAILQ_FIRST(&watches->behind)) != NULL) {
 			if (!watch_has_room(watch)) {
-				watch_unlist(watches, watch); /* watch_resume puts it back when the subscriber has room */
+				/* watch_resume puts the watch back into its list when the subscriber has room for more changes */
+				watch_unlist(watches, watch);
 				continue;
 			}
 			int member = choose_member(watches, watch, now_ms);
@@ -604,8 +611,8 @@ static uint64_t watch_behind_due_ms(const struct watches *watches)
 
 /* Answers for watches that are behind ----------------------------------------------------------------- */
 
-/* Returns true if the event is to be delivered. While keys are being listed, that applies only to keys of earlier pages, and only up to
- * the revision of the last page. */
+/* Returns true if the watch's subscriber should get the event. A watch that is still listing keys gets an event only if the key was on
+ * an earlier page, and the event is not newer than the latest page. */
 static bool is_told(const struct watch *watch, const struct kv_event *event)
 {
 	const struct watch_listing *listing = watch->listing;
@@ -616,7 +623,8 @@ static bool is_told(const struct watch *watch, const struct kv_event *event)
 			    &(struct line_word){listing->former, listing->former_size}) <= 0;
 }
 
-/* Continues listing keys, now that the changes up to log entry `until` were delivered for all keys listed so far. */
+/* Continues a watch's listing of keys. Call this when the subscriber has all changes, up to log entry listing->until, of the keys listed
+ * so far. */
 static void finish_changes(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	struct watch_listing *listing = watch->listing;
@@ -688,7 +696,8 @@ static void take_keys(struct watches *watches, struct watch *watch, struct kv_ra
 	}
 	listing->more = page.more;
 	listing->until = applied;
-	/* If the store has advanced since the previous page, first read the changes to the keys that were already listed. */
+	/* The listing continues at once on the first page, or if the store has not advanced since the previous page. Otherwise the watch
+	 * first reads the changes to the keys that it has already listed. */
 	if (first || listing->applied >= applied)
 		finish_changes(watches, watch, now_ms);
 	else
@@ -735,13 +744,14 @@ static void watch_behind_take(struct watches *watches, struct watch_read *read, 
 static void choose_cover(struct watches *watches)
 {
 	struct watch_stream *stream = &watches->stream;
-	/* Choose the prefixes again if a subscriber needs another prefix, or if so many have left that narrower prefixes may do. */
+	/* The prefixes requested from the leader stay as they are, unless they miss a subscriber's prefix or the number of watched
+	 * prefixes has halved. With fewer watched prefixes, a narrower request may suffice. */
 	if (!stream->uncovered && watches->index.n_groups >= stream->cover_groups / 2)
 		return;
 	watch_cover_choose(&stream->cover, &watches->index);
 	stream->cover_groups = watches->index.n_groups;
 	stream->uncovered = false;
-	stream->id = 0; /* replace the request in flight, because it has the old prefixes */
+	stream->id = 0; /* the request in flight must be replaced, because it asks for the old prefixes */
 }
 
 static void send_stream(struct watches *watches, unsigned member, bool waits, uint64_t now_ms)
@@ -836,7 +846,8 @@ static void tell_follower(struct watches *watches, struct watch *watch, const st
 	}
 	if (!watch->is_touched && is_too_much(watches, watch, event)) {
 		leave_behind(watches, watch);
-		watch_enlist(watches, watch, WATCH_BEHIND); /* the subscriber has room, so start catching up at once */
+		/* the watch starts catching up at once, because its subscriber has room for more changes */
+		watch_enlist(watches, watch, WATCH_BEHIND);
 		return;
 	}
 	if (!watch->is_touched)
@@ -886,11 +897,12 @@ static void tell_idle(struct watches *watches, uint64_t now_ms)
 		watch_tell_at(watches, watch, after > watch->position.after ? after : watch->position.after, now_ms);
 }
 
-/* Starts the waiting watches, except those that were opened after this confirmed answer was requested. */
+/* Starts the watches that wait for a majority-confirmed answer, which has now arrived. A watch that was opened after the answer was
+ * requested keeps waiting. */
 static void start_watches(struct watches *watches, uint64_t applied, uint64_t now_ms)
 {
-	/* `applied` was the newest revision at some time after the watch was opened. So a client that asks for a larger position cannot
-	 * have got it from this cluster. */
+	/* The error for a watch that asks to start beyond the store's newest revision. That revision was read after the watch was
+	 * opened, so the client cannot have got its position from this cluster. */
 	static const struct line_problem ahead = {
 		.error = LINE_E_COMPACTED,
 		.text = "your position is larger than the revision of the store, as after the cluster was created "
@@ -991,7 +1003,7 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 	case KV_ANSWER_REFUSED:
 		if (stream->asks_messages) {
 			stream->older_generation = stream->generation;
-			stream->confirmed_ms = 0; /* ask again at once, this time without messages */
+			stream->confirmed_ms = 0; /* makes the bridge ask the leader again at once, without KV_WATCH_MESSAGES */
 			return;
 		}
 		end_unknown(watches);
@@ -1080,7 +1092,8 @@ uint64_t watches_due_ms(const struct watches *watches, uint64_t now_ms)
 	uint64_t due = first != NULL ? first->opened_ms + watches->timeout_ms : UINT64_MAX;
 	uint64_t stream = watch_stream_due_ms(watches), behind = watch_behind_due_ms(watches);
 	if (members_leader(watches->members, now_ms) == MEMBERS_NONE)
-		stream = UINT64_MAX; /* no timer is needed: the reply that names a leader wakes the engine */
+		/* no timer is needed while the leader is unknown, because a reply that names a leader wakes the engine */
+		stream = UINT64_MAX;
 	if (!members_is_confirmed(watches->members))
 		stream = behind = UINT64_MAX; /* no timer is needed: the reply with the membership wakes the engine */
 	return max_u64(min_u64(due, min_u64(stream, behind)), now_ms + 1);

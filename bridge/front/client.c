@@ -114,9 +114,9 @@ bool client_new(struct listener *listener, int fd)
 /* Memory ----------------------------------------------------------------------------------------------- */
 
 /*
- * Two memory limits apply to all connections together. The first is for answers, messages, subscriptions and watched keys, and is
- * checked whenever they grow. The second is for all memory (base/memory.h), and is checked after each turn. When either limit is
- * exceeded, the connections that use most are closed.
+ * Two memory limits apply to all connections together. The first limit covers answers, messages, subscriptions and watched keys, and is
+ * checked whenever they grow. The second limit covers all memory of the bridge (base/memory.h), and is checked after each turn of the
+ * event loop. When either limit is exceeded, the connections that use most memory are closed.
  */
 #define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections are closed until their total memory is below this size */
 
@@ -182,7 +182,8 @@ static size_t all_of(const struct client *client)
 	return size_of(client) + client->in.capacity + stream_request_bytes(client->stream);
 }
 
-/* Closes the largest connections until the total memory is below its limit. Like shed_largest, it halves a threshold in each pass. */
+/* Closes the largest connections if the bridge's total memory exceeds its limit. Each pass closes the connections above a size
+ * threshold, and then halves the threshold. */
 static void clients_limit_memory(struct clients *clients)
 {
 	const size_t target = MEMORY_MAX - MEMORY_MAX / 8;
@@ -228,7 +229,8 @@ static bool begin_output(struct client *client, struct output *ret_output)
 	return client->writing;
 }
 
-/* Accounts for the CPU work and the memory of what was just written. `read` is the number of bytes that the codec read to produce it. */
+/* Accounts for the CPU work and the memory of the output that the codec has just written for the client. `read` is the number of bytes
+ * that the codec read to produce this output. */
 static void end_output(struct client *client, const struct output *output, const struct buffer *before, size_t read)
 {
 	client->clients->work +=
@@ -260,7 +262,9 @@ static void on_answered(void *owner, const struct answer *answer)
 {
 	struct client *client = owner;
 	bool ends = answer->asked == REQUEST_WATCH && client->speaker.codec->ends_with_watch;
-	if (!ends || !client->clients->stopping) /* a stopping bridge just closes such a connection, without an answer */
+	/* A stopping bridge sends no answer to a watch request if that answer would end the connection. The bridge just closes the
+	 * connection. */
+	if (!ends || !client->clients->stopping)
 		emit(client, answer);
 	if (ends) {
 		client->quitting = true;
@@ -286,7 +290,7 @@ static void on_changed(void *owner, uint8_t form, const struct kv_event *event, 
 static void on_lost(void *owner, const struct line_problem *why)
 {
 	struct client *client = owner;
-	/* A client that has quit and already got its last answer is not told that it has lost the key. */
+	/* The client is told that it has lost the key that it held, unless it has quit and already got its last answer. */
 	if (!client->quitting || !stream_is_idle(client->stream))
 		emit(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
 	client->quitting = true;
@@ -307,7 +311,7 @@ static void answer_local(struct client *client, struct answer answer)
 	if (!stream_add_answer(client->stream, &answer))
 		client_kill(client);
 	else if (!stream_is_idle(client->stream))
-		client_count_growth(client, client->out.capacity); /* the answer is queued in the stream, so check the memory limit */
+		client_count_growth(client, client->out.capacity); /* checks the memory limit, because the queued answer takes memory */
 }
 
 static struct answer local_text(const void *data, size_t size)
@@ -316,7 +320,7 @@ static struct answer local_text(const void *data, size_t size)
 	return (struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size};
 }
 
-/* Answers a request with an error. `form` is the call's form, or 0 if the codec made no call. */
+/* Answers a request with an error. `form` tells the codec how to format the answer, and is 0 if the request was rejected during parsing. */
 static void refuse(struct client *client, uint8_t form, struct line_problem problem)
 {
 	answer_local(
@@ -440,8 +444,8 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			break;
 		case CODEC_WAIT:
 			raft_assert(input.taken == 0);
-			/* If the request waited only for a watch, that watch was ended above. The stream is then idle, and parsing
-			 * continues. */
+			/* Parsing pauses until the client's earlier requests have ended. A running watch causes no pause, because the
+			 * bridge has just ended that watch. */
 			client->waits = !stream_is_idle(client->stream);
 			break;
 		}
@@ -471,7 +475,8 @@ static bool reserve_input(struct client *client, size_t size)
 	struct clients *clients = client->clients;
 	size_t before = client->in.capacity > SHARED_REST_MAX ? client->in.capacity : 0;
 	bool grows = client->in.capacity - client->in.at - client->in.len < size;
-	/* The limit does not apply to an empty buffer, because that only receives what is left of one read, at most SHARED_SIZE bytes. */
+	/* The limit for all clients' input does not apply if this client's buffer is empty, because an empty buffer receives only the
+	 * rest of one read, at most SHARED_SIZE bytes. */
 	if (grows && client->in.len > 0 && clients->input_bytes >= INPUT_BYTES_MAX)
 		return false;
 	if (!buffer_reserve(clients->options.pool, &client->in, size))
@@ -566,7 +571,8 @@ static void take_end(struct client *client, ssize_t n)
  * ever. So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
 static bool client_may_run_ahead(const struct client *client)
 {
-	/* After the buffer has been full, reading resumes only below half of the limit, so that it is not read in tiny pieces. */
+	/* Once the client's input buffer has been full, reading resumes only below half of the buffer's limit, so that the socket is not
+	 * read in tiny pieces. */
 	size_t max = client->stuffed ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
 	bool keeps = client->speaker.codec->writes_first && client->in.len < max;
 	return client->out.len > 0 && !client->eof && (keeps || client->quitting);
@@ -633,7 +639,8 @@ static void clients_let_run_ahead(struct clients *clients)
 		TAILQ_FOREACH(client, &clients->all, all)
 		{
 			if (!client->dead && client->out.len > 0)
-				client_mark_ready(client); /* its limit for unread answers is back to normal */
+				/* the client may continue, because its limit for unread answers is back to normal */
+				client_mark_ready(client);
 		}
 	}
 	if (!clients->holds_back || clients->input_bytes >= INPUT_BYTES_AHEAD)
@@ -656,14 +663,14 @@ void client_readable(struct client *client)
 		if (client->in.len == 0 && !client->late)
 			client->read_ms = clock_now_ms();
 		client->late = true;
-		/* Stop polling for input only now, and not as soon as the client is blocked, because most waits end before more input
-		 * arrives. */
+		/* The bridge stops polling a blocked client's socket only when input arrives that it cannot buffer. It does not stop
+		 * earlier, because most clients are unblocked before they send more input. */
 		if (!run_ahead(client))
 			client_watch(client, client->watched & EV_WRITE);
 		return;
 	}
 	if (client->in.len > 0 && !client->partial) {
-		client_mark_ready(client); /* its buffer already has complete requests */
+		client_mark_ready(client); /* nothing is read now, because the client's buffer still has complete requests */
 		return;
 	}
 	size_t room, rest = client->in.len;
@@ -676,7 +683,7 @@ void client_readable(struct client *client)
 	size_t len = rest + (n > 0 ? (size_t)n : 0);
 	uint64_t now_ms = clock_now_ms();
 	if (!client->late)
-		client->read_ms = now_ms; /* this input did not wait in the socket, so it has arrived just now */
+		client->read_ms = now_ms; /* the input has arrived just now, because the client was not blocked while it was sent */
 	client->late = false;
 	if (bytes == clients->shared) {
 		size_t consumed = consume(client, bytes, len, now_ms);
@@ -687,7 +694,7 @@ void client_readable(struct client *client)
 	}
 	if (n <= 0)
 		take_end(client, n);
-	else if (client->partial) /* charge the work of scanning and copying an unfinished request */
+	else if (client->partial) /* scanning and copying an unfinished request count against the work budget of this turn */
 		clients->work += (uint32_t)n / (BYTES_PER_WORK / 2);
 }
 
@@ -799,8 +806,8 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct client *client;
-	/* Connections that become ready during this loop wait for the next turn, so that none can monopolise it. The loop starts with a
-	 * fresh work budget, because new input would otherwise leave nothing for the connections that have waited. */
+	/* A connection that becomes ready while others are being resumed waits for the next turn, so that no connection can monopolise a
+	 * turn. The work budget is reset, because new input may have used it up and would starve the waiting connections. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	clients->work = 0;
 	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.turn_work) {

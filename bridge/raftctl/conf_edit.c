@@ -29,7 +29,7 @@ struct refresh {
 	struct scan scan;
 	FILE *file;
 	unsigned changes;
-	unsigned last_member_line;  /* New members are written after this line. */
+	unsigned last_member_line;  /* Sections for new members are inserted after this line of raft.conf. */
 	bool previous_line_dropped; /* A blank line after a dropped line is dropped, too. */
 	bool found[KV_MEMBERS_MAX];
 };

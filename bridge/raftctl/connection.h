@@ -20,7 +20,7 @@ struct connection {
 	char *line;
 	size_t len, capacity;
 	char error_text[384];
-	int last_errno; /* 0: the bridge closed the connection */
+	int last_errno; /* the errno of the last failure; 0 if the bridge closed the connection */
 };
 
 /* Connects to the bridge's socket that raft.conf names. Also returns true if the connection is already open. */
@@ -33,7 +33,7 @@ void connection_limit(const struct connection *connection, uint64_t ms);
 bool connection_begin(struct connection *connection, const char *text);
 bool connection_add(struct connection *connection, const char *word);
 bool connection_add_bytes(struct connection *connection, const uint8_t *data, size_t size);
-bool connection_end(struct connection *connection); /* Completes the request in `line` without sending it. */
+bool connection_end(struct connection *connection); /* Completes the request in connection->line without sending it. */
 bool connection_send(struct connection *connection);
 /* Sends the request and reads one line of answer, without its line feed. The line is valid until the next call. Returns false if the
  * connection is broken. */

@@ -17,7 +17,7 @@ struct host_files {
 	const char *cluster_name;
 	const char *text; /* Every host gets this text as its raft.conf. */
 	size_t len;
-	bool replace; /* If this is true, existing keys are replaced. */
+	bool replace; /* If true, existing key files and other host files are overwritten. */
 };
 
 /* Makes all keys of a cluster and writes the files of all hosts, except for this host's raft.conf. If this host has no member, it gets only

@@ -13,7 +13,7 @@
 #include <sys/random.h>
 #include <time.h>
 
-/* These timeouts must cover four round trips: three to connect, and one for the answer. */
+/* The timeouts for reaching local and remote members must each cover four round trips: three to connect, and one for the answer. */
 #define CONNECT_LOCAL_US 500000u
 #define CONNECT_REMOTE_US 2000000u
 /* A leader that is silent for this time may be stopped, so the engine looks for another leader. */
@@ -37,7 +37,7 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 	struct ctl_link *from = &links->links[member];
 	struct output output = {.pool = &links->pool, .buffer = &from->data};
 	if (id != from->asked_id && id != CTL_CALL_ID)
-		return; /* The answer belongs to an earlier question. */
+		return; /* A late answer to an earlier request is ignored. */
 	from->data.len = 0;
 	output_add(&output, answer->data, answer->size);
 	from->answer = *answer;
@@ -77,7 +77,8 @@ static int start_engine(struct ctl_links *links, const struct config *config, co
 					 .cluster = kv_cluster_id(config->cluster_name),
 					 .configured = members,
 					 .only_configured = true,
-					 .timeout_ms = UINT32_MAX, /* Each request brings its own timeout. */
+					 /* The engine needs no default timeout, because raftctl sets a timeout for each request. */
+					 .timeout_ms = UINT32_MAX,
 					 .silence_ms = SILENCE_MS};
 	if (getrandom(&options.nonce, sizeof options.nonce, 0) != (ssize_t)sizeof options.nonce)
 		return -errno;

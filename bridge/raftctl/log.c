@@ -22,7 +22,7 @@
 #include <string.h>
 #include <time.h>
 
-/* The log is read in pages, which have these limits. */
+/* raftctl reads the Raft log in pages of at most this many entries, and at most PAGE_BYTES_MAX bytes. */
 #define PAGE_ENTRIES_MAX 4096u
 #define PAGE_BYTES_MAX (1024u * 1024u)
 
@@ -40,7 +40,7 @@ static void print_time(uint64_t time_ms)
 	struct tm tm;
 	char text[64];
 	if (gmtime_r(&seconds, &tm) == NULL || strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
-		printf("%" PRIu64 "ms", time_ms); /* The time is too large for a date. */
+		printf("%" PRIu64 "ms", time_ms); /* A time too large for a calendar date is printed in milliseconds. */
 	else
 		printf("%s.%03uZ", text, (unsigned)(time_ms % 1000u));
 }
@@ -53,8 +53,8 @@ static void print_value(struct log_view *view, const struct kv_command *command)
 		printf("%" PRIu32, command->value_size);
 }
 
-/* Prints a deadline in the syntax of the line protocol. "kept" and "ms-later" are additions for two kinds of deadline that the protocol
- * lacks. */
+/* Prints a step's deadline in the syntax of the line protocol. That protocol cannot express KV_DEADLINE_KEEP and KV_DEADLINE_LATER,
+ * which are printed as "kept" and "<n>ms-later". */
 static void print_deadline(const struct kv_step *step)
 {
 	switch ((enum kv_deadline)step->deadline) {
@@ -249,7 +249,7 @@ static int log_of_member(struct ctl *ctl, struct ctl_call *call, struct log_view
 		struct kv_log_page page;
 		bool good = kv_log_page_decode(answer.data, answer.size, &page);
 		if (good && page.count == 0 && page.last < view->next)
-			break; /* The log was truncated meanwhile. */
+			break; /* The member has removed the remaining entries from its log since printing began. */
 		if (!good || !print_page(view, &page))
 			return ctl_unreadable_answer();
 	}

@@ -30,7 +30,8 @@ struct recovered {
 	struct kv_store *store;
 	struct ctl_new_data data;
 	uint64_t commit_index; /* The entries up to this index are known to be committed. */
-	/* Once the cluster has reset its clock, its time is that of the last entry. Before that, it is the highest time of any entry. */
+	/* True once a configuration has reset the cluster's clock. From then on, the cluster's time is the time of the last log entry.
+	 * Before, it is the highest time of any entry. */
 	bool clock_was_reset;
 };
 
@@ -53,8 +54,8 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 	}
 }
 
-/* Tracks the cluster's time over the snapshot and the entries. `level` is the feature level of a configuration, and 0 for other entries.
- * The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/clock.c). */
+/* Updates the cluster's time from the time of the snapshot or of a log entry. `level` is the feature level if the entry is a
+ * configuration, and otherwise 0. The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/clock.c). */
 static void note_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
 {
 	recovered->clock_was_reset |= level >= RAFT_LEVEL_CLOCK;
@@ -188,7 +189,7 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	warn(recovered, directory);
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
-	/* The new cluster takes its list of keys from authorized_keys. */
+	/* The old data's list of access keys is saved to authorized_keys, because the recovered cluster takes its list from that file. */
 	code = key_list_save_from_data(ctl, directory, recovered->data.id);
 	if (code == CTL_OK)
 		code = replace_begin(directory, &replacement);

@@ -14,10 +14,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* If the data directory is a mount point, these subdirectories are created in it. */
-#define WRITING_NAME "recovering"    /* The new files stay here until the old files have been moved away. */
-#define INSTALLING_NAME "recovered"  /* The new files are moved from here to their final place. */
-#define ASIDE_NAME "before-recovery" /* The old files end up here. */
+/* If the data directory is a mount point, a recovery replaces the files inside it, and uses the following three subdirectories for that. */
+#define WRITING_NAME "recovering"    /* holds the recovered files until the old data files have been moved away */
+#define INSTALLING_NAME "recovered"  /* holds the recovered files while they are moved into the data directory */
+#define ASIDE_NAME "before-recovery" /* holds the old data files after the recovery */
 
 /* Preparing -------------------------------------------------------------------------------------------- */
 
@@ -28,7 +28,8 @@ static bool is_mount_point(const char *directory)
 	char parent[REPLACE_PATH_SIZE];
 	if (statx(AT_FDCWD, directory, 0, 0, &info) == 0 && (info.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0)
 		return (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
-	/* Linux before 5.8 needs this fallback, which does not detect bind mounts. */
+	/* Linux before 5.8 does not report mount points in statx, so the directory's device is compared with its parent's. That
+	 * comparison misses bind mounts. */
 	(void)snprintf(parent, sizeof parent, "%s/..", directory);
 	return stat(directory, &here) == 0 && stat(parent, &above) == 0 && here.st_dev != above.st_dev;
 }
@@ -78,7 +79,7 @@ int replace_begin(const char *directory, struct replacement *ret)
 
 void replace_cancel(const struct replacement *replacement)
 {
-	(void)remove_directory(replacement->fresh); /* If this fails, the next recovery removes the directory. */
+	(void)remove_directory(replacement->fresh); /* If the removal fails, the next recovery removes the leftover directory. */
 }
 
 /* Exchanging directories ------------------------------------------------------------------------------ */
@@ -97,7 +98,8 @@ static bool exchange(const struct replacement *replacement)
 	return false;
 }
 
-/* Returns 0 or a negative errno. */
+/* Renames the old data directory to replacement->aside, and the new directory to the data directory's name. Returns 0 or a negative
+ * errno. */
 static int replace_by_name(const struct replacement *replacement)
 {
 	char *copy = strdup(replacement->directory);
@@ -175,7 +177,8 @@ static int move_all(int directory)
 	}
 	if (r == 0 && new >= 0) {
 		r = move_files(new, directory);
-		(void)unlinkat(new, "lock", 0); /* If this fails, removing the directory reports the error. */
+		/* If the lock file cannot be removed, removing its directory fails and reports the error. */
+		(void)unlinkat(new, "lock", 0);
 		if (r == 0 && unlinkat(directory, INSTALLING_NAME, AT_REMOVEDIR) < 0)
 			r = -errno;
 	}
@@ -193,7 +196,7 @@ static int replace_files(const char *path)
 	int directory = open_directory(AT_FDCWD, path);
 	int r = directory < 0 ? directory : make_directory(closed, path);
 	if (r == -EEXIST)
-		r = 0; /* An interrupted run has already created the directory. */
+		r = 0; /* The directory for the old files is left over from an interrupted recovery. */
 	if (r == 0 && fsync(directory) < 0)
 		r = -errno;
 	if (r == 0)

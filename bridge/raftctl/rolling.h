@@ -22,10 +22,11 @@
 struct rolling_member {
 	uint64_t id;
 	bool voter;
-	bool answered;	 /* The following fields are valid only if the member answered. */
+	bool answered;	 /* The member answered the status request. If it did not, the status fields below are invalid. */
 	bool leads;	 /* The member itself says that it leads. */
 	bool joins;	 /* The member says that it has no vote yet. It gets a vote when it has caught up. */
-	bool unheard;	 /* The leader has not heard the member confirm the target index since the wait began. */
+	/* Since raftctl began to wait, the member has not confirmed to the leader that it has the entries committed at that time. */
+	bool unheard;
 	uint64_t leader; /* 0: the member knows no leader */
 	uint64_t term;
 	uint64_t commit;
@@ -40,7 +41,7 @@ struct rolling_view {
 struct rolling_verdict {
 	bool led;	  /* The cluster has a leader. */
 	unsigned well;	  /* Number of voters that are up to date. The counts in this struct exclude the member to be restarted. */
-	unsigned needed;  /* A restart requires well >= needed. */
+	unsigned needed;  /* Number of other voters that must be up to date before a member may be restarted. */
 	unsigned silent;  /* Number of voters that did not answer raftctl. */
 	unsigned unheard; /* Number of voters that answer raftctl but not the leader. */
 	bool joining;	  /* Another member is joining, and the cluster needs its vote. */

@@ -15,9 +15,9 @@
 
 /* A zeroed struct is a valid new observer. */
 struct observer {
-	uint64_t newest_beat; /* 0: this member has never led */
+	uint64_t newest_beat; /* the number of the latest round of heartbeats; 0: this member has never led */
 	struct observer_beat {
-		struct replicator_beat shown; /* age_us is filled in when the beat is read */
+		struct replicator_beat shown; /* the heartbeat round as operators see it; observer_get_beats fills in age_us */
 		uint64_t began_us;
 	} beats[OBSERVER_BEATS_KEPT];
 

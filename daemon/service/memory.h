@@ -11,7 +11,7 @@
 struct service_memory_places {
 	const char *membership; /* normally /proc/self/cgroup */
 	const char *hierarchy;	/* normally /sys/fs/cgroup */
-	uint64_t machine_bytes; /* the machine's total RAM */
+	uint64_t machine_bytes; /* the machine's total RAM, plus its swap space for SERVICE_MEMORY_HARD */
 };
 
 enum service_memory_kind {
@@ -23,7 +23,8 @@ enum service_memory_kind {
  * container. Each of these is first divided by `sharing`, the number of processes that share it. The limit of the process's own service
  * unit is not divided. */
 uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind);
-/* Calls service_memory_from with the real values for this process. */
+/* Returns the memory that this process may use, from the machine's real memory size and cgroup files. service_memory_from describes the
+ * computation. */
 uint64_t service_memory(unsigned sharing, enum service_memory_kind kind);
 
 /* Returns the size of this process's address space in bytes, or 0 if it is unknown. */

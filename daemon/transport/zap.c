@@ -9,7 +9,7 @@
 #include <string.h>
 #include <zmq.h>
 
-/* The frames of a request. Only CURVE has a credential. */
+/* The frames of a ZAP authentication request. The credential frame is present only with the CURVE mechanism. */
 enum request_frame {
 	FRAME_VERSION,
 	FRAME_ID,

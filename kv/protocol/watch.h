@@ -31,7 +31,7 @@
 
 struct kv_watch_position {
 	uint64_t after; /* index of the last log entry that the client has received completely */
-	uint32_t skip;	/* number of changes in the entry after `after` that were already sent or filtered out */
+	uint32_t skip;	/* number of changes of log entry `after + 1` that were already sent or filtered out */
 };
 
 struct kv_watch_prefix {
@@ -73,7 +73,8 @@ struct kv_watch_page {
 #define KV_WATCH_DATA_SIZE_MAX                                                                                         \
 	(KV_WATCH_PAGE_HEADER_SIZE + KV_WATCH_EVENT_HEADER_SIZE + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
 
-bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page *ret_page); /* Also validates all events of the page. */
+/* Decodes a page of watch events, and validates all its events. */
+bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page *ret_page);
 bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_event);	     /* Returns false after the last event. */
 
 /* To write a page, call kv_watch_page_begin, then kv_watch_page_add for each entry from position.after + 1 on, then kv_watch_page_end. */
@@ -84,7 +85,7 @@ struct kv_watch_writer {
 	uint8_t *data; /* the caller's buffer of KV_WATCH_DATA_SIZE_MAX bytes */
 	size_t size;
 	size_t size_max; /* KV_WATCH_PAGE_SIZE_MAX by default; the caller may change it after kv_watch_page_begin */
-	uint32_t passed; /* number of changes of the current entry that were added or skipped */
+	uint32_t passed; /* number of changes of the current log entry that were added to the page or skipped */
 };
 /* Starts a page. The log holds the entries after log_begin, and is applied up to `applied`. Returns false if there is nothing to add,
  * because no entries follow the client's position or they are no longer available. */

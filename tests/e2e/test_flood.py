@@ -18,7 +18,8 @@ from test_keys import HostsWithKeys, public_key
 MIB = 1024 * 1024
 RATE = 1000
 GUEST = 9  # 10.9.0.9 is the client host that the manual's firewall rules allow.
-LINES_MAX = 60  # Limit for journal lines: 16 refused keys for each of two ports, 16 addresses, and a few other events.
+# The most journal lines that a flood may cause: 16 about refused keys for each of two ports, 16 about addresses, and a few others.
+LINES_MAX = 60
 PAUSE_S = 0.005
 
 

@@ -246,7 +246,8 @@ def test_the_disk_of_the_leader_is_full(env):
     full.run("sh", "-c", "cat /dev/zero > /var/lib/raft/1/ballast", check=False)
     slowest = 0.0
     with other.connect() as client:
-        for number in range(DISK_MIB * 1024 * 1024 // 3 // PIECE):  # The data must exceed the preallocated log segments.
+        # The test writes more than the preallocated log segments hold, so that the leader needs new disk space.
+        for number in range(DISK_MIB * 1024 * 1024 // 3 // PIECE):
             began = time.monotonic()
             reply = client.ask("put", b"%d" % (number % 10), b"x" * PIECE)
             assert reply[0] == b"OK", reply

@@ -362,7 +362,7 @@ def test_the_whole_job_ends_before_its_lease(env):
 
 
 class Night:
-    """Simulates three hosts that start the sample once-a-day, and restart it after a failure as its unit does."""
+    """Simulates three hosts that each run the sample script `once-a-day`. A failed script is restarted, as its systemd unit would do."""
 
     def __init__(self, locks):
         self.locks, self.dir = locks, pathlib.Path(locks.cluster.dir)

@@ -23,7 +23,8 @@ enum stage {
 /* Identifies the alternative that the search tried last at the current position. */
 struct cursor {
 	enum stage stage;
-	/* Progress within the stage. Depending on the stage, this is a flag, a timeline entry, or the number of candidates tried. */
+	/* The search's progress within the current stage: a flag, the index of a timeline entry, or the number of candidates tried,
+	 * depending on the stage. */
 	size_t index;
 	uint32_t id;  /* the next key whose expiry will be tried, as an offset in the current key range */
 };
@@ -34,9 +35,12 @@ struct cursor {
  */
 struct place {
 	uint64_t stuck;	 /* keys that block the write with the next revision; 0 if that write was tried */
-	uint64_t failed; /* keys that made the tried alternatives fail */
-	uint64_t pass;	 /* value of `stuck | failed` when the current pass over the alternatives began */
-	bool narrow;	 /* only changes to the keys in `failed` can help, so `stuck` is not computed */
+	uint64_t failed; /* bit set of the keys that made the alternatives tried at this branching point fail */
+	/* The keys known to cause failures when the current pass over the alternatives began. Another pass follows if this set has
+	 * grown. */
+	uint64_t pass;
+	/* Only alternatives that change a key in `failed` can help, so the search does not compute which keys block the next write. */
+	bool narrow;
 	bool entered;
 };
 
@@ -45,7 +49,7 @@ struct step {
 	struct place place;
 	XXH128_hash_t state; /* fingerprint of the search state after this step */
 	size_t n_changes;
-	struct lin_transaction *transaction; /* NULL: a key expired */
+	struct lin_transaction *transaction; /* the transaction that this step placed; NULL if the step is the expiry of a key */
 	uint32_t expired;		     /* id of the expired key, if `transaction` is NULL */
 	size_t next_told;
 };
@@ -57,7 +61,7 @@ struct search {
 	struct lin_store store;
 	struct step *steps;
 	size_t n_steps, steps_capacity, n_placed;
-	size_t next_told; /* index of the next revision in plan->told */
+	size_t next_told; /* index in plan->told of the next event with a known revision that must be placed */
 	size_t *reads;	  /* number of unplaced reads for each element of plan->told */
 	bool *placed;	  /* true for each element of plan->unknown that is already in the order */
 	struct cursor cursor;
@@ -66,9 +70,9 @@ struct search {
 	struct lin_transaction *front; /* the unplaced transaction that returned earliest */
 	struct lin_need *needs;	       /* the changes that the blocked transactions are waiting for */
 	size_t n_needs, needs_capacity;
-	bool has_needs; /* `needs` is up to date */
+	bool has_needs; /* the list of changes that blocked transactions wait for is up to date */
 	struct lin_fingerprints visited;
-	XXH128_hash_t set; /* hash of the set of placed transactions */
+	XXH128_hash_t set; /* hash of the set of transactions that are already in the serial order */
 	struct lin_order result;
 	bool thorough; /* disables pruning, so that seemingly useless alternatives are tried too */
 	size_t explain;

@@ -10,7 +10,7 @@
 /* An event with a known revision. It is either the write that produced the revision, or all reads of the store at that revision. */
 struct lin_told {
 	uint64_t revision;
-	size_t n_reads;			     /* 0: this event is a write */
+	size_t n_reads;			     /* number of reads of the store at this revision; 0 if this event is a write */
 	struct lin_transaction *transaction; /* NULL if several writes may have produced the revision */
 	/* The slice of lin_plan.seen that lists the reads that saw this write. */
 	size_t first_seen, n_seen;
@@ -38,12 +38,12 @@ struct lin_plan {
 	size_t n_known;
 	struct lin_transaction **unknown; /* writes with an unknown outcome, sorted by call time */
 	size_t n_unknown;
-	struct lin_told *told; /* sorted by revision; a write comes before the reads of its revision */
+	struct lin_told *told; /* the events with a known revision, sorted by revision; a write comes before the reads of its revision */
 	size_t n_told;
-	struct lin_seen *seen; /* sorted by revision, key and value */
+	struct lin_seen *seen; /* the key revisions that reads saw, sorted by revision, key and value */
 	size_t n_seen;
 	size_t n_versions;
-	struct lin_untold *untold; /* sorted by key and value */
+	struct lin_untold *untold; /* the puts whose revision the writing client did not learn, sorted by key and value */
 	size_t n_untold;
 	size_t n_names;
 	bool reads_values; /* some read returned a value without its revision */

@@ -234,7 +234,7 @@ static bool read_changes(struct host *host, unsigned member, struct host_item *r
 	answer->number = source.applied;
 	answer->size = (uint32_t)changes_write_page(&source, &watch, host->sim->hosts->page);
 	if (answer->size == 0)
-		answer->answer = KV_ANSWER_BUSY; /* the member could not read its log */
+		answer->answer = KV_ANSWER_BUSY; /* a page of size 0 means that the member could not read its log */
 	return !waits || !kv_watch_page_decode(answer->data, answer->size, &page) || page.count > 0 ||
 	       page.position.after != source.applied;
 }

@@ -17,7 +17,9 @@
 #define LINE_MAX_SIZE 9000u
 #define TURNS_MAX 10000u /* the run fails as a busy loop after this many event loop iterations at one simulated instant */
 #define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may exceed its limit by one answer or one page of changes */
-#define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)   /* a buffer can take twice as much memory as its content */
+/* The limit for a bridge's buffer memory. It exceeds the clients' total output, because a buffer can take twice as much memory as its
+ * content. */
+#define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)
 
 static struct host *current; /* the host whose bridge is currently running */
 
@@ -187,8 +189,8 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 	return text;
 }
 
-/* A program may have to wait for twice the request timeout, because the bridge can restart a request's timer once. It does so when other
- * requests of that kind begin to succeed again. */
+/* Fails the run if a program has waited too long for an answer. Twice the request timeout is allowed, because the bridge restarts a
+ * request's timer once when other requests of the same kind begin to succeed again. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
 {
 	uint64_t waited_ms = (host->sim->now_us - socket->heard_us) / 1000;
@@ -349,7 +351,7 @@ void sim_hosts_event(struct sim *sim, unsigned client)
 {
 	struct host *host = current = &sim->hosts->hosts[client - SIM_HOST_CLIENT];
 	if (host->wake_us != sim->now_us)
-		return; /* this timer was superseded by an earlier wakeup */
+		return; /* this timer event is obsolete, because the host's wakeup was rescheduled */
 	host->wake_us = 0;
 	if (sim->calm && host->paused_us > sim->now_us)
 		host->paused_us = sim->now_us;

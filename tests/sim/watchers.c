@@ -362,7 +362,7 @@ static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
 		struct kv_watch_position before = copy.watch.position;
 		size_t size = changes_write_page(&source, &copy.watch, page);
 		if (size == 0)
-			return; /* the member could not read its log */
+			return; /* an empty result means that the member could not read its log, so nothing can be checked */
 		take_page(sim, number, &copy, page, size);
 		if (copy.refusals == 0 && copy.watch.position.after == before.after &&
 		    copy.watch.position.skip <= before.skip)

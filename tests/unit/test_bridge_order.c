@@ -312,7 +312,7 @@ static void reads_among_writes_that_fail_are_answered(void **state)
 	int fd = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");
 	fixture_expect(f, fd, "OK 2");
-	fixture_say(f, fd, "get a\n"); /* makes the bridge expect small values */
+	fixture_say(f, fd, "get a\n"); /* after reading this small value, the bridge expects small values and pipelines its reads */
 	fixture_expect(f, fd, "VALUE 2 1");
 	f->disk_full = true;
 	fixture_say(f, fd, "put a 2\nget a\nget b\nput a 3\nttl a\nstatus\nput b 1\nget a\n");
@@ -384,7 +384,7 @@ static void holds_that_wait_for_each_other_fail_together(void **state)
 		fixture_say(f, fd, "hold lock me\n");
 	for (unsigned k = 0; k < 20; k++)
 		fixture_expect_start(f, fd, "ERR no_quorum ");
-	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* the 20 timeouts must not add up */
+	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* the 20 requests must time out together, not one after another */
 	close(fd);
 }
 

@@ -343,7 +343,7 @@ static void who_waits_tries_again_when_the_watch_begins(void **state)
 	put(&world.bench, "k", "theirs");
 	ask(&world, 0, "k", "v", 60000);
 	settle(&world);
-	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k")); /* the bridge is not notified */
+	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k")); /* the bridge gets no watch event for this deletion */
 	begin_watch(&world, world.bench.index);
 	settle(&world);
 	assert_int_equal(world.clients[0].answer, ANSWER_OK);
@@ -381,7 +381,8 @@ static void a_key_that_somebody_changed_is_lost_at_once(void **state)
 	setup(&world);
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
-	tell_change(&world, KV_EVENT_PUT, world.clients[0].number); /* the holder's own write */
+	/* the watch event for the holder's own put, which must not end the hold */
+	tell_change(&world, KV_EVENT_PUT, world.clients[0].number);
 	(void)run(&world.bench, STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_AFTER, .time = 90000));
 	tell_change(&world, KV_EVENT_TIME, world.bench.index);
 	assert_false(world.clients[0].lost);

@@ -11,7 +11,7 @@
 
 /* Offset of the first session in a snapshot of format 2 or 3 (see kv/README.md). */
 #define SESSION_AT 32u
-#define SESSION_FACTS 5u /* id, last, acknowledged, used, nonce */
+#define SESSION_FACTS 5u /* a stored session has five 64-bit fields: id, last, acknowledged, used, nonce */
 
 static struct bytes read_backup(const char *path)
 {
@@ -48,7 +48,8 @@ static void states_are_written_as_they_were(void **state)
 	globfree(&found);
 }
 
-/* In the backup from 0.3, the bridge died before it acknowledged its last transaction. */
+/* The backup from version 0.3 holds a transaction whose result the bridge never acknowledged. Repeating that transaction must return the
+ * original result. */
 static void repeated_transaction_gets_the_results_of_then(void **state)
 {
 	struct bytes written = read_backup("tests/data/0.3/backup");

@@ -141,7 +141,7 @@ static void test_the_oldest_event_makes_room(void **state)
 	assert_int_equal(story.count, KV_STORY_EVENTS_MAX);
 	for (uint32_t k = 0; k < story.count; k++)
 		assert_int_equal(story.events[k].at_ms, 2 * KV_STORY_EVENTS_MAX + k);
-	note(&story, "disk-stalled", 1, 1, 0); /* older than every kept event, so it is dropped */
+	note(&story, "disk-stalled", 1, 1, 0); /* this event is dropped, because it is older than all events in the full list */
 	assert_int_equal(story.events[0].at_ms, 2 * KV_STORY_EVENTS_MAX);
 }
 

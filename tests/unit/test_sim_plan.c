@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define SEEDS 3000u /* enough to cover every kind of plan many times */
+#define SEEDS 3000u /* this many seeds generate every kind of simulation plan many times */
 #define SPAN_US 20000000u
 
 static void write_plan(const struct sim_plan *plan, const char *path)

@@ -7,13 +7,15 @@
  */
 #include "daemon/replicator/entries/entries.h"
 
-#define MORE_THAN_ANY ((uint64_t)1 << 40) /* more bytes than any segment has room for */
+#define MORE_THAN_ANY ((uint64_t)1 << 40) /* a write size that is too large for the free room of any log segment */
 #define PATIENCE 4u			  /* a follower with a full disk waits 4 extra election timeouts */
-#define HELD_TICK_US 500000u		  /* retry delay for a tick whose write has no room */
+/* A tick of the Raft core is postponed by this time if the disk has no room for the write that the tick would cause. */
+#define HELD_TICK_US 500000u
 #define HAND_OVER_PAUSE_US 5000000u	  /* the pause after leadership was offered to all voters */
 
 #define COUNT_KEPT_US 3000000u	 /* a count of clients that cannot reach the leader expires after this time */
-#define SERVED_KEPT_US 12000000u /* a count of served clients expires after this time; clients send every few seconds */
+/* The leader's count of its own clients expires after this time. Connected clients send a frame every few seconds. */
+#define SERVED_KEPT_US 12000000u
 #define LOOK_US 500000u
 #define AGAIN_US 30000000u /* the shortest interval between leadership transfers made because clients cannot reach the leader */
 
@@ -159,7 +161,8 @@ uint64_t replica_lost_clients(const struct replica *replica)
 	return replica->now_us < replica->reach->counted_us + COUNT_KEPT_US ? replica->reach->n_lost : 0;
 }
 
-/* The recently heard voter with the most clients that cannot reach the leader, or NULL. */
+/* Returns the voter that reports the most clients that cannot reach the leader, or NULL if no voter reports any. Only voters that have
+ * answered recently count. */
 static const struct replica_peer *most_asked(struct replica *replica, const struct raft_status *status)
 {
 	const struct replica_peer *best = NULL;

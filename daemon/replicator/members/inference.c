@@ -13,7 +13,9 @@
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/members/members.h"
 
-#define FAR (RAFT_RECOVERY_GAP / 2) /* only half the gap, because the old cluster's log may have grown since the recovery */
+/* A recovery makes the log skip RAFT_RECOVERY_GAP indexes. A distance of half that gap already indicates a recovery, because the old
+ * cluster's log may have grown since. */
+#define FAR (RAFT_RECOVERY_GAP / 2)
 
 static bool is_far_behind(uint64_t index, uint64_t other)
 {

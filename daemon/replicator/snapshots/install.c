@@ -42,8 +42,9 @@ bool replica_is_restoring(const struct replica *replica)
 
 /* Loading while receiving ----------------------------------------------------------------------------- */
 
-/* A member without a state feeds each verified block to the state machine at once, and so joins sooner. Installing still reads and
- * verifies the whole file, but feeds only the remaining blocks. */
+/* A member that has no state yet loads a snapshot while it is still receiving the file, and so joins sooner: each verified block goes to
+ * the state machine at once. The installation later reads and verifies the whole file, but feeds only the remaining blocks to the state
+ * machine. */
 
 /* Abandons loading a snapshot during its transfer. The machine keeps its present state. */
 static void replica_ahead_drop(struct replica *replica)
@@ -74,7 +75,7 @@ static void take_block(void *arg, const struct storage_received_block *block)
 	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
 		return;
 	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
-		replica_ahead_drop(replica); /* the installation will hit the same error later, and log it */
+		replica_ahead_drop(replica); /* the error is not logged here, because installing the complete snapshot will hit it again */
 		return;
 	}
 	ahead->until = block->end;
@@ -87,7 +88,8 @@ void replica_ahead_init(struct replica *replica)
 		storage_watch_received(replica->storage, take_block, replica);
 }
 
-/* Call this when the snapshot has arrived. Returns true if the state machine already has the file up to ret_ahead->until. */
+/* Call this when a snapshot has arrived completely. Returns true if the state machine has already loaded the snapshot's first
+ * ret_ahead->until bytes during the transfer. */
 static bool replica_ahead_take(struct replica *replica, uint64_t index, uint64_t term, struct replica_ahead *ret_ahead)
 {
 	struct replica_ahead *ahead = &replica->installing->ahead;
@@ -168,7 +170,7 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 		receiving->in_vain = false;
 		expect_piece(replica);
 		receiving->first_us = 0;
-		/* The rest of the piece is requested again when the disk has caught up. */
+		/* If the disk took only part of the snapshot piece, the rest is requested again when the disk has caught up. */
 		if (taken < wire->snapshot_chunk.size)
 			receiving->requested = wire->snapshot_chunk.offset + taken;
 		else
@@ -185,7 +187,7 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 		return replica->failed;
 	}
 	receiving_end(replica);
-	return r > 0 ? 0 : r; /* the next offer restarts the transfer */
+	return r > 0 ? 0 : r; /* the leader's next snapshot offer restarts the transfer */
 }
 
 uint64_t replica_receiving_deadline_us(const struct replica *replica)
@@ -196,7 +198,7 @@ uint64_t replica_receiving_deadline_us(const struct replica *replica)
 
 /* Loading --------------------------------------------------------------------------------------------- */
 
-/* Translates the machine's result for a file that is intact. */
+/* Translates the state machine's result of loading an intact snapshot file into the replicator's result code. */
 static int machine_result(int r)
 {
 	if (r == -EPROTONOSUPPORT)
@@ -246,14 +248,15 @@ static int read_block(struct replica_restoring *restoring, const uint8_t **ret_b
 	int r = snapshot_reader_next(restoring->reader, ret_buf, ret_len);
 	if (r != 0 || !*ret_fed)
 		return r;
-	/* The checksum shows whether the file on the disk matches the blocks that were fed during the transfer. */
+	/* The state machine got the first blocks of the snapshot during the transfer. The checksum at the end of these blocks shows
+	 * whether the file on the disk has the same content. */
 	uint64_t offset = snapshot_reader_offset(restoring->reader);
 	bool is_other = offset > ahead->until ||
 			(offset == ahead->until && snapshot_reader_checksum(restoring->reader) != ahead->checksum);
 	return is_other ? STORAGE_E_CORRUPT : 0;
 }
 
-/* Feeds up to `limit` bytes to the machine. On success *ret_done says whether the file has ended. */
+/* Feeds up to `limit` bytes of the snapshot to the state machine. On success, *ret_done says whether the snapshot file has ended. */
 static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
@@ -301,7 +304,7 @@ static int keep_keys(struct replica_installing *installing)
 	return 0;
 }
 
-/* Opens the snapshot at index and reads its configuration. */
+/* Opens the snapshot of log entry `index`, and reads the cluster configuration in it. */
 static int restoring_open(struct replica *replica, uint64_t index)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
@@ -362,7 +365,7 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_c
 
 /* Installing ------------------------------------------------------------------------------------------ */
 
-/* The event for the core after the machine has loaded the snapshot. */
+/* Returns the event that tells the Raft core that the state machine has loaded the snapshot. */
 static struct raft_event installed_event(const struct replica *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing->restoring;
@@ -414,7 +417,7 @@ static void refuse(struct replica *replica, const struct replica_receiving *rece
 	unsigned long long from = received->from;
 	wait_after(replica, received);
 	(void)storage_snapshot_distrust(replica->storage,
-					received->index); /* if this fails, the file is loaded again after the pause */
+					received->index); /* if this call fails, the rejected snapshot is loaded again at the next retry */
 	replica_log_lasting(
 		replica, (struct replica_about){received->index, from}, 2, "snapshot-refused",
 		"the snapshot of entry %llu from member %llu arrived intact, but the state machine rejects the state "
@@ -470,9 +473,9 @@ static int begin_installing(struct replica *replica, struct replica_receiving re
 	}
 	if (!replica_has_room(replica, &event)) {
 		restoring_close(replica);
-		return 0; /* the next offer retries the installation */
+		return 0; /* the disk lacks room now; the leader's next snapshot offer retries the installation */
 	}
-	storage_snapshot_abort(replica->storage); /* this member may be writing a snapshot of its older state */
+	storage_snapshot_abort(replica->storage); /* aborts any snapshot that this member is writing of its own, older state */
 	struct replica_restoring *restoring = &replica->installing->restoring;
 	if (!replica_ahead_take(replica, restoring->index, restoring->term, &restoring->ahead))
 		r = machine_result(replica->machine->restore_begin(replica->machine_arg, received.index));
@@ -586,11 +589,13 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 		receiving->leader_term = wire->term;
 		/* Update the size, because the sender may have changed and its file of the same snapshot may differ. */
 		receiving->total = wire->snapshot_offer.size;
-		return 0; /* the transfer is running, and lost pieces are requested again */
+		return 0; /* the offered snapshot is already being received, and lost pieces are requested again */
 	}
 	if (receiving->index > replica->status.commit && receiving->index < wire->snapshot_offer.index &&
 	    arrives(replica))
-		return 0; /* finish the running transfer, or frequent new snapshots would keep restarting it */
+		/* The newer snapshot is ignored until the running transfer ends, because frequent new snapshots would otherwise keep
+		 * restarting the transfer. */
+		return 0;
 	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
 					    .term = wire->snapshot_offer.term,
 					    .total = wire->snapshot_offer.size,
@@ -606,7 +611,8 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	replica_drop_unloaded(replica);
 	int r = storage_receive_begin(replica->storage, wire->snapshot_offer.index, wire->snapshot_offer.term, &wanted);
 	if (r != 0)
-		return r > 0 || r == -ENOMEM || r == -EINVAL ? 0 : r; /* busy, or no room: the offer is repeated */
+		/* A busy or full storage is not fatal, because the leader repeats its snapshot offer. */
+		return r > 0 || r == -ENOMEM || r == -EINVAL ? 0 : r;
 	offered.requested = wanted;
 	offered.first_us = wanted == 0 ? replica->now_us : 0;
 	*receiving = offered;
@@ -632,11 +638,12 @@ int replica_tend_installing(struct replica *replica)
 			return install(replica, *receiving);
 		if (progress.result == STORAGE_E_FULL)
 			replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
-		receiving_end(replica); /* no room, or a wrong file: the offer is repeated */
+		receiving_end(replica); /* The disk was full or the received file was invalid. The leader will offer a snapshot again. */
 		return 0;
 	}
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
-		/* The disk is busy and cannot take more pieces. Its completion triggers the next turn. */
+		/* The disk is busy and cannot take more pieces of the snapshot. The transfer continues when the pending disk operation
+		 * completes. */
 		expect_piece(replica);
 		return 0;
 	}
@@ -653,8 +660,8 @@ int replica_tend_installing(struct replica *replica)
 	return 0;
 }
 
-/* The leader stops offering a snapshot whose entries are applied here, so the transfer would never end. The partial file would also
- * block a local snapshot of that entry. */
+/* Aborts receiving a snapshot whose entries this member has already applied. The transfer would never end, because the leader stops
+ * offering such a snapshot. The partial file would also block a local snapshot of the same entry. */
 void replica_drop_outrun(struct replica *replica)
 {
 	struct storage_snapshot_progress progress;
