@@ -23,8 +23,10 @@ static bool find_path(const char *name, char path[PATH_SIZE])
 	return (size_t)snprintf(path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE;
 }
 
-/* The members. They are stored as a reply frame, whose checksum and cluster id reveal an unusable file --- */
+/* The file that lists the members -------------------------------------------------------------------- */
 
+/* Decodes the file that lists the cluster's members. The file holds a reply frame, so a wrong checksum or cluster id reveals an unusable
+ * file. */
 static bool decode(const char *cluster_name, const uint8_t *data, size_t size, struct kv_membership *ret)
 {
 	struct kv_frame_reader reader;

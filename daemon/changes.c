@@ -20,8 +20,11 @@ struct changes_wait {
 	uint64_t kept; /* bytes charged to the memory account for this request */
 	struct kv_watch watch;
 	uint32_t comparisons; /* cost of matching one change against this request */
-	uint64_t ahead_of; /* the request is skipped until this index is applied; set if the client's position is ahead of this member */
-	/* true if the request has no matching change up to changes_waits.searched, so search_new_entries checks later entries for it */
+	/* The request is skipped until this log index is applied. The field is set if the client has seen more changes than this member
+	 * has applied. */
+	uint64_t ahead_of;
+	/* The request matched no change in the entries searched so far. The shared search of all waiting requests checks later entries
+	 * for it. */
 	bool searched;
 	bool found;	   /* the search found a matching change right after the request's position */
 	uint8_t body[];	   /* `watch` points into these bytes */
@@ -169,8 +172,8 @@ static bool search_event(void *arg, const struct kv_event *event)
 	for (unsigned k = 0; k < waits->n; k++) {
 		struct changes_wait *wait = waits->waits[k];
 		search->comparisons += wait->comparisons;
-		/* Skip a request whose position is already past this entry. That happens if it arrived while the search was behind the
-		 * log. */
+		/* Skip a request whose position is already past this entry. Such a request arrived while the search had not yet reached
+		 * the last applied entry. */
 		if (!wait->searched || wait->found || event->index <= wait->watch.position.after ||
 		    !kv_watch_wants(&wait->watch, event))
 			continue;
@@ -210,8 +213,8 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	}
 	if (search.missing > 0 && !lost)
 		return waits->searched < source->applied;
-	/* The search for all requests together cannot finish. So each remaining request reads the log separately, from where that search
-	 * ended. */
+	/* The shared search for all waiting requests cannot finish. So each request without a match reads the log by itself, from the
+	 * entry where the shared search ended. */
 	for (unsigned k = 0; k < waits->n && waits->searched < source->applied; k++) {
 		struct changes_wait *wait = waits->waits[k];
 		if (wait->searched && !wait->found && wait->watch.position.after < waits->searched)

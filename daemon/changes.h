@@ -21,7 +21,7 @@
 
 /* Limits on the work for one page of changes, so that one client cannot delay other clients. The page ends at the first limit reached,
  * even if it is still empty. */
-#define CHANGES_WORK_MAX 500u /* in the units of kv_store_effort */
+#define CHANGES_WORK_MAX 500u /* the store's work for one page of changes, in the units of kv_store_effort */
 #define CHANGES_ENTRIES_MAX 4096u
 #define CHANGES_LOG_BYTES_MAX (1024u * 1024u)
 
@@ -48,13 +48,13 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 
 struct changes_wait;
 
-/* Zero-initialise, and set the account. */
+/* The watch requests that wait for a change. The caller zero-initialises this struct and sets `account`. */
 struct changes_waits {
 	struct account *account;
 	struct changes_wait *waits[CHANGES_WAITS_MAX];
 	unsigned n;
 	uint64_t searched; /* index of the last log entry that was checked against the waiting requests */
-	uint32_t searched_events; /* number of changes already searched in the entry after `searched` */
+	uint32_t searched_events; /* how many changes of the partly searched log entry were already checked against the waiting requests */
 	/* number of requests, at the start of `waits`, that the last changes_wake skipped because it reached its work limit */
 	unsigned unvisited;
 };

@@ -269,7 +269,8 @@ void reads_tend(struct reads *reads)
 {
 	const struct batch *batch;
 	reads->more_to_wake = reads->watches.n > 0 && wake_watchers(reads);
-	/* If pending_push runs out of memory, the batch stays in the ordered queue until a later turn. */
+	/* Moves batches to the ready queue once the writes that they wait for have finished. If memory runs out, a batch is moved in a
+	 * later turn. */
 	while ((batch = pending_front(&reads->ordered)) != NULL && batch->after <= reads->writes->first_ticket &&
 	       pending_push(&reads->ready, batch) == 0)
 		pending_pop(&reads->ordered);
@@ -292,7 +293,7 @@ void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
 	struct batch batch = *front;
 	pending_pop(&reads->unconfirmed);
 	if (result == 0 && pending_push(batch.after != 0 ? &reads->ordered : &reads->ready, &batch) != 0)
-		result = REPLICATOR_E_LOST; /* out of memory; this result makes the client retry */
+		result = REPLICATOR_E_LOST; /* the batch could not be queued for lack of memory; REPLICATOR_E_LOST makes the client retry */
 	if (result != 0)
 		refuse_batch(reads, &batch, result);
 }

@@ -11,8 +11,8 @@
 /* Limit on the total size of the values in the replies to one client's pending writes. Beyond it, the client is answered "busy" and
  * retries. Without the limit, replies would queue up in this process, delay heartbeats, and finally be dropped. */
 #define RETURNING_MAX (16U * 1024U * 1024U)
-/* Stored bytes that a write rewrites also count towards RETURNING_MAX, divided by this number, because rewriting large values delays all
- * clients. */
+/* A write's estimated reply size grows by one byte for every so many stored bytes that the write rewrites. The limit on a client's
+ * pending replies thus also limits rewrites of large values, which delay all clients. */
 #define REWRITTEN_PER_RETURNED 4U
 #define PACED_SIZE (256U * 1024U) /* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE) */
 #define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
@@ -126,8 +126,8 @@ static void propose_taken(struct writes *writes)
 
 /* Writes of clients ------------------------------------------------------------------------------------ */
 
-/* Estimates the size of a transaction's reply. Because an estimate costs as much as a small read, most transactions are skipped until
- * one with a large reply is found. */
+/* Estimates the size of a transaction's reply. Only a sample of the transactions gets an estimate, because an estimate costs as much as
+ * a small read. After a large reply is found, every transaction gets an estimate for a while. */
 static void measure(struct writes *writes, const struct kv_command *command, struct proposal *proposal)
 {
 	const struct kv_store *store = writes->member->store;
@@ -187,7 +187,8 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 	if (verdict == ADMISSION_ACCEPT)
 		verdict = admission_judge(&writes->admission, &frame->store_limit, store, command, frame->now_us);
 	else if (admission_is_too_large(&frame->store_limit, store, command))
-		/* refuse at once instead of answering "busy", or the client would need one retry for each of its pipelined writes */
+		/* A write that cannot fit into the store is refused without waiting for its quota. With the answer "busy", the client
+		 * would need one retry for each of its pipelined writes. */
 		verdict = ADMISSION_FULL;
 	if (verdict == ADMISSION_FULL)
 		writes->refused_growth++;
@@ -313,7 +314,8 @@ static const char *step_refusal(const struct replicator_status *status, const st
 
 void writes_take_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item)
 {
-	struct replicator_status status; /* fetched again, because an earlier request of this turn may have stepped the time */
+	/* the replicator's status is fetched again, because an earlier request of this turn may have stepped the cluster's time */
+	struct replicator_status status;
 	struct kv_time_step step;
 	if (!kv_time_step_decode(item->body, item->size, &step)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);

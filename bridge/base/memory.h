@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* These four work as malloc, calloc, reallocarray and free do. */
+/* memory_get, memory_zero, memory_resize and memory_free work like malloc, calloc, reallocarray and free. */
 void *memory_get(size_t size);
 void *memory_zero(size_t n, size_t size);
 void *memory_resize(void *memory, size_t n, size_t size);
@@ -20,7 +20,7 @@ size_t memory_used(void); /* the bytes in use, including the allocator's roundin
 /* The pool keeps bounded free lists for short-lived objects, because a busy bridge needs a hundred thousand of them a second. */
 
 #define POOL_SIZE_MIN 128u
-#define POOL_CLASSES 8u /* 128 bytes to 16 KiB */
+#define POOL_CLASSES 8u /* the number of size classes, which double from 128 bytes to 16 KiB */
 
 struct pool {
 	struct pool_class {
@@ -39,7 +39,7 @@ void pool_fini(struct pool *pool);
 struct buffer {
 	uint8_t *bytes; /* NULL: the buffer has no memory */
 	uint32_t at;	/* the offset of the first unconsumed byte */
-	uint32_t len;	/* bytes from `at` on */
+	uint32_t len;	/* the number of unconsumed bytes */
 	uint32_t capacity;
 };
 

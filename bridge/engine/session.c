@@ -11,11 +11,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#define HOLD_MS_MIN 5u /* the first pause after a rejection that says "try again" */
+#define HOLD_MS_MIN 5u /* the shortest pause before a request is resent after a member has answered "try again" */
 #define HOLD_MS_MAX 50u
 #define RESEND_MS_MIN 1000u /* requests are sent again after this time without progress */
 #define RESEND_MS_MAX 8000u
-#define CAUSE_STORE_FULL KV_ANSWERS /* an extra cause of failure: KV_ANSWER_DISK_FULL for a full store, not a full disk */
+/* A cause of failure beyond enum kv_answer: a member answered KV_ANSWER_DISK_FULL, but meant that the store has reached its size limit. */
+#define CAUSE_STORE_FULL KV_ANSWERS
 
 #define READS_MAX 65536u			 /* the limit for unanswered reads, because a read's id has 16 bits for its slot */
 /* No further read is sent while the answers to the reads in flight are expected to total this many bytes. */
@@ -26,8 +27,8 @@
 /* Recent successes and failures. Writes, reads and stale reads each have one such record. */
 struct record {
 	uint64_t worked_ms; /* when a request last succeeded */
-	uint8_t refusal;    /* the last refusal since worked_ms, enum kv_answer; 0: none */
-	bool failed;	    /* a request has failed since worked_ms, under the present leader */
+	uint8_t refusal;    /* the cause (enum kv_answer) of the last refusal since a request last succeeded; 0: none */
+	bool failed;	    /* a request has failed under the present leader, and no request has succeeded since */
 };
 
 /* Finds a read by the id with which it was last sent. */
@@ -47,7 +48,7 @@ struct read_queue {
 	/* The last time at which the oldest read was answered, or at which a read was sent while no other read was in flight. */
 	uint64_t progress_ms;
 	uint64_t hold_until_ms;
-	uint64_t pace_ms;   /* the pause after the next refusal */
+	uint64_t pace_ms;   /* how long the reads will pause the next time that a member refuses a read */
 	uint64_t resend_ms; /* after this time without progress, all reads are sent again */
 	struct record record;
 };
@@ -71,8 +72,10 @@ enum session_loss {
 struct session {
 	struct engine *engine;
 	struct members *members;
-	uint64_t generation_seen; /* members_generation of the leader to which the requests in flight went */
-	uint64_t founding;	  /* members_founding of the cluster to which the session belongs */
+	/* the value of members_generation() when the requests in flight were sent; another value means that a leader was found since */
+	uint64_t generation_seen;
+	/* the value of members_founding() for the session's cluster; another value means that the cluster was founded again */
+	uint64_t founding;
 	char unreachable[2][384]; /* error texts for "the leader cannot be reached": [0] for reads, [1] for writes */
 	char denied[384];	  /* the error text with a member's reason for refusing this host's access key */
 
@@ -95,7 +98,8 @@ struct session {
 	uint64_t write_resend_ms;
 	struct record write_record;
 	uint32_t n_returning;	 /* unanswered writes that return stored values */
-	uint32_t returned_bytes; /* the expected size of the answer to such a write; 0: none was answered yet */
+	/* the expected size of the answer to a write that returns stored values; 0: no such write was answered yet */
+	uint32_t returned_bytes;
 	uint64_t send_again_ms;	 /* when to retry after a frame could not be sent; 0: no retry is due */
 
 	struct deadlines deadlines; /* one deadline for each unanswered request */
@@ -106,8 +110,8 @@ struct session {
 	struct session_counters counters;
 };
 
-/* Limits for writes in flight that return stored values. Four bridges with 16 results of 1 MiB fill the 64 MiB that members keep for
- * results. */
+/* A bridge may always have this many unanswered writes that return stored values. Four bridges with 16 results of 1 MiB each fill the 64
+ * MiB that members keep for results. */
 #define RETURNING_MIN 16u
 #define RETURNING_BYTES_EXPECTED (16u * 1024u * 1024u)
 
@@ -215,7 +219,7 @@ static void session_end(struct session *session, struct request *request)
 	request_release(session->engine->options.pool, request);
 }
 
-/* Free the streams first, because that removes their reads from the session. */
+/* The caller must free the streams before the session, because freeing a stream removes its reads from the session. */
 void session_free(struct session *session)
 {
 	struct window_write *write;
@@ -509,8 +513,8 @@ static void session_fail_write(struct session *session, struct request *request,
 	}
 }
 
-/* A request is `aged` if its timeout started early because similar requests were failing. If they succeed again, this function gives the
- * request a full timeout and returns true. */
+/* Gives a request a full timeout, and returns true, if similar requests succeed again. This applies only to a request whose timeout
+ * started early because similar requests were failing (request->aged). */
 static bool has_more_time(struct session *session, struct request *request, const struct record *record,
 			  uint64_t answer_ms)
 {
@@ -575,8 +579,8 @@ static void submit_status(struct session *session, struct request *request, uint
 	status->deadline_ms = now_ms + STATUS_WAIT_MS;
 	memset(status->answered, 0, sizeof status->answered);
 	for (unsigned k = 0; k < members_count(session->members); k++)
-		if (members_id(session->members, k) !=
-		    0) /* a member that cannot be asked is shown as unreachable or silent */
+		/* A failure of members_ask is ignored, because the status then shows that member as unreachable or silent. */
+		if (members_id(session->members, k) != 0)
 			(void)members_ask(session->members, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS,
 					  NULL, 0, now_ms);
 }
@@ -675,14 +679,15 @@ static void session_hold_writes(struct session *session, uint64_t now_ms)
 	double_up(&session->write_pace_ms, HOLD_MS_MAX);
 }
 
-/* Lets the writes of other streams overtake the refused write `yielding`. This waits until neither that write nor a later write can be
- * in any member's log. Then the writes of throttled streams go back to their streams, and the remaining writes are sent at once. */
+/* Lets the writes of other streams overtake a refused write (session->yielding). Does nothing while the refused write or a later write
+ * may be in any member's log. After that, the writes of throttled streams go back to their streams, and the remaining writes are sent at
+ * once. */
 static void make_way(struct session *session, uint64_t now_ms)
 {
 	struct window *window = &session->window;
 	struct window_write *write, *kept = NULL;
 	if (now_ms >= session->write_hold_until_ms)
-		session->yielding = 0; /* the write is resent now, so overtaking must wait for its next refusal */
+		session->yielding = 0; /* the refused write is resent now, so other writes can overtake it only after it is refused again */
 	if (session->yielding == 0)
 		return;
 	while ((write = window_give_back(window)) != NULL)
@@ -765,7 +770,7 @@ static void follow_leader(struct session *session, uint64_t now_ms)
 		leave_session(session, now_ms);
 }
 
-/* If the requests in flight make no progress, asks the leader for a sign of life. If that lasts longer, sends the requests again,
+/* Asks the leader for a sign of life if the requests in flight make no progress. If the stall continues, sends the requests again,
  * because a member may drop answers when its queues are full. */
 static void check_progress(struct session *session, uint64_t now_ms)
 {
@@ -804,8 +809,8 @@ static void check_stale_progress(struct session *session, uint64_t now_ms)
 	if (!members_is_silent(session->members, oldest->member, now_ms))
 		members_poke(session->members, oldest->member, now_ms);
 	else if (other != MEMBERS_NONE && !members_is_silent(session->members, (unsigned)other, now_ms))
-		reads_restart(queue,
-			      oldest->member); /* only to a member that answers: a silent member would just queue them */
+		/* The reads are resent only to a member that answers, because a silent member would just queue them. */
+		reads_restart(queue, oldest->member);
 	if (now_ms >= queue->progress_ms + queue->resend_ms) {
 		double_up(&queue->resend_ms, RESEND_MS_MAX);
 		restart_reads(queue, now_ms);
@@ -839,8 +844,8 @@ static void answer_refused(struct session *session, struct request *request)
 
 /* Replies to writes ------------------------------------------------------------------------------------ */
 
-/* Answers a transaction and returns false. If the transaction has `repeats` and more keys remain, submits it again instead and returns
- * true. */
+/* Answers a finished transaction and returns false. A transaction that repeats until no keys remain (request->repeats) may be
+ * unfinished: it is then submitted again, and the function returns true. */
 static bool finish_transaction(struct session *session, struct request *request, const struct kv_answer_body *answer,
 			       uint64_t now_ms)
 {
@@ -914,7 +919,7 @@ static void refuse_write(struct session *session, struct request *request, uint6
 	if (request->write.copies > 0) {
 		session_answer_problem(session, request, LINE_E_UNKNOWN, taken_before_text);
 		request->write.abandoned = true;
-		/* Send a no-op instead, or this write and all later writes would be refused for ever. */
+		/* Replace the refused write by a no-op, because the members would otherwise refuse it and all later writes for ever. */
 		session_probe_write(session, request);
 	} else if (request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
 		session->muted_until_ms = now_ms + MUTED_MS;
@@ -936,7 +941,7 @@ static void take_store_full(struct session *session, struct request *request, ui
 		session_probe_write(session, request);
 	else if (!write->voided)
 		session_fail_write(session, request, CAUSE_STORE_FULL);
-	if (current) /* resend without a pause, because later writes may come from an application that still has room */
+	if (current) /* Resend the later writes without a pause, because they may come from an application whose quota is not full. */
 		session_restart_writes(session, now_ms);
 }
 
@@ -954,8 +959,8 @@ static void end_write_early(struct session *session, struct request *request, ui
  * of "nothing was written". */
 static void end_last_try(struct session *session, struct request *request, uint64_t now_ms)
 {
-	/* A write that returns values may be refused only because earlier such writes come first. Marking it `aged` extends its deadline
-	 * while those writes succeed. */
+	/* The leader may refuse a write that returns values only because earlier writes of that kind are still pending. The flag `aged`
+	 * extends the refused write's deadline while those earlier writes succeed. */
 	request->aged |= request->returns && request->write.copies == 0;
 	if (request->deadline.ms <= session_next_answer_ms(session, now_ms))
 		end_write_early(session, request, now_ms);
@@ -983,8 +988,8 @@ static void take_out_of_order(struct session *session, struct request *request, 
 		return;
 	}
 	if (expected < window_acknowledged(window) || expected > request->write.sequence) {
-		/* The members expect a write that was already answered, or that comes after this write. So their state of the session is
-		 * wrong. */
+		/* The members' state of the session is wrong, because the sequence number that they expect next is impossible: it
+		 * belongs to an answered write, or to a write after the refused write. */
 		members_log(session->members, 3, "session-broken", NULL,
 			    "session %llu: the members expect write %llu, but the first unanswered one is %llu; "
 			    "registering another session",
@@ -997,8 +1002,8 @@ static void take_out_of_order(struct session *session, struct request *request, 
 	end_last_try(session, request, now_ms);
 }
 
-/* Handles the answer that this write was already acknowledged, which only another bridge can have done. This happens when the cluster
- * was founded again and that bridge got the same session id. */
+/* Handles the members' answer that the write's result was already acknowledged. Only another bridge with the same session id can have
+ * acknowledged it. Two bridges can get the same id if the cluster was founded again. */
 static void take_acknowledged(struct session *session, struct request *request, uint64_t epoch)
 {
 	if (session->lost == SESSION_KNOWN)
@@ -1006,7 +1011,8 @@ static void take_acknowledged(struct session *session, struct request *request, 
 			session->members, 3, "session-broken", NULL,
 			"another client uses session %llu and has acknowledged write %llu; registering another session",
 			(unsigned long long)session->id, (unsigned long long)request->write.sequence);
-	(void)reject_write(session, request, epoch, KV_ANSWER_OK); /* the result does not matter, because the session will be replaced */
+	/* reject_write's request to resend is ignored, because the session will be replaced */
+	(void)reject_write(session, request, epoch, KV_ANSWER_OK);
 	session->lost = SESSION_BROKEN;
 }
 
@@ -1023,7 +1029,7 @@ static void take_applied(struct session *session, struct request *request, uint6
 		finish_write(session, request, answer, now_ms);
 		return;
 	case KV_NO_SESSION:
-		/* the result does not matter, because the session will be replaced */
+		/* reject_write's request to resend is ignored, because the session will be replaced */
 		(void)reject_write(session, request, epoch, KV_ANSWER_OK);
 		if (session->lost == SESSION_KNOWN)
 			session->lost = SESSION_EXPIRED;
@@ -1041,7 +1047,7 @@ static void take_applied(struct session *session, struct request *request, uint6
 		refuse_write(session, request, epoch, now_ms);
 		return;
 	}
-	/* The status is unknown, so the member is broken. The outcome of the write cannot be found out any more. */
+	/* Only a broken member answers with a status outside enum kv_status. The outcome of the write can then no longer be found out. */
 	members_log(session->members, 3, "broken-answer", &(struct engine_note){.lasting = true},
 		    "a member answered write %llu with the unknown status %u",
 		    (unsigned long long)request->write.sequence, answer->status);
@@ -1102,7 +1108,7 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	case KV_ANSWER_NOT_FOUND:
 	case KV_ANSWER_LOST:
 	case KV_ANSWER_REFUSED:
-		break; /* not answers to a write */
+		break; /* a member never gives these answers to a write, so they are ignored */
 	}
 }
 
@@ -1139,7 +1145,7 @@ static void take_register(struct session *session, unsigned member, uint64_t id,
 	else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN)
 		members_deny(session->members, member, now_ms);
 	else if (answer->answer == KV_ANSWER_BAD_REQUEST && !session->plain)
-		session->plain = true; /* the cluster's feature level has no nonces */
+		session->plain = true; /* register again without a nonce, because the cluster's feature level does not support nonces */
 	else
 		session_hold_writes(session, now_ms);
 }
@@ -1197,7 +1203,7 @@ static void hold_read(struct read_queue *queue, struct request *request, uint8_t
 	request->cause = queue->record.refusal = cause;
 	read_again(queue, request);
 	if (queue->hold_until_ms > now_ms)
-		return; /* the queue is already paused, by another rejection from the same frame */
+		return; /* the read queue is already paused, because an earlier read in the same frame was refused */
 	queue->hold_until_ms = now_ms + queue->pace_ms;
 	double_up(&queue->pace_ms, HOLD_MS_MAX);
 }
@@ -1280,7 +1286,7 @@ struct batch {
 	struct read_queue *queue;
 	uint64_t first_write; /* a sequence number; 0: the frame has no write */
 	uint64_t end_write;
-	uint64_t counter; /* the read table's counter before this frame */
+	uint64_t counter; /* the number of reads sent before this frame; the ids of this frame's reads contain higher numbers */
 	struct request *first_read;
 	bool registers;
 	bool full;

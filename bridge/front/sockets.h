@@ -15,7 +15,7 @@
 #define SOCKETS_MAX 128u /* the limit for listening sockets; one socket unit may pass several */
 
 struct socket_place {
-	int fd; /* a non-blocking listening socket; negative while redis_listen cannot be opened */
+	int fd; /* a non-blocking listening socket; negative while the TCP port of the setting redis_listen cannot be opened */
 	struct key_space space;
 	uint32_t connections_max; /* the limit for this socket; the bridge's overall limit applies as well */
 	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */

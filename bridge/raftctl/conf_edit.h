@@ -13,7 +13,7 @@
 struct conf_text {
 	char *text; /* The caller frees the text, also after an error. */
 	size_t len;
-	bool is_changed; /* Only conf_edit_members sets this flag. */
+	bool is_changed; /* The new text differs from the configuration file. Only conf_edit_members sets this flag. */
 };
 
 /* Reads the file and returns its text with the given members. Prints each change on stdout. A line also_peer or also_client is dropped if

@@ -25,21 +25,22 @@ struct job_options {
 	void (*on_pipe)(int);	     /* The command starts with this SIGPIPE handler. */
 	uint64_t grace_ms;	     /* Longest delay between SIGTERM and SIGKILL. */
 	struct job_deadlines deadlines;
-	int guarded_fd; /* The keeper holds this descriptor open until the job has ended, even if raftctl is killed. */
+	int guarded_fd; /* The job's keeper process holds this descriptor open until the job has ended, even if raftctl is killed. */
 };
 
 struct job {
 	pid_t keeper; /* 0: there is no job */
-	int orders;   /* This socket leads to the keeper. */
+	int orders;   /* the socket on which raftctl sends messages to the job's keeper process */
 };
 
 /* Starts the job. The caller must already have blocked SIGCHLD and the signals that would end the keeper. Returns false with errno set. */
 bool job_start(struct job *job, const struct job_options *options) __attribute__((warn_unused_result));
 
-/* The next three functions do nothing if no job is running. */
+/* job_set_deadlines, job_signal_command and job_guard do nothing if no job is running. */
 void job_set_deadlines(const struct job *job, struct job_deadlines deadlines);
 void job_signal_command(const struct job *job, int signal_number);
-void job_guard(const struct job *job, int fd); /* The keeper closes guarded_fd and holds `fd` instead. */
+/* The job's keeper process holds `fd` open until the job has ended, and closes the descriptor that it held before. */
+void job_guard(const struct job *job, int fd);
 
 /* Returns true if all processes of the job have ended. *ret_status is then the command's exit status as a shell would report it. The status
  * is never 0 if a deadline ended the command. */

@@ -157,8 +157,8 @@ static void show_differences(const struct key_list *list, struct json *json)
 		puts("\nTo make the list of member N count for all members: raftctl key adopt N");
 }
 
-/* Returns the remark to print after a private key of this host. If the host has no member, any cluster key or member key on it is a
- * leftover of the default cluster that the package installs. */
+/* Returns the remark to print after a private key of this host. A cluster key or member key on a host without a member is marked as
+ * unused, because it is left over from the default cluster that the package installs. */
 static const char *find_mark(const struct key_list *list, const char *name, bool allowed)
 {
 	if (allowed)

@@ -147,7 +147,7 @@ static int correct(struct ctl *ctl, const struct kv_member_status *leader, bool 
 				"'raftctl time was-wrong'",
 				size_of(step.step_ms).text);
 	print_effect(leader, moves_deadlines);
-	(void)fflush(stdout); /* The explanation must appear before any message on stderr. */
+	(void)fflush(stdout); /* The explanation of the time step on stdout must appear before any message on stderr. */
 	return ctl->options.yes ? ask_step(ctl, &step) : ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
 }
 

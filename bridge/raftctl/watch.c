@@ -38,7 +38,8 @@ struct watched {
 	uint64_t last_beat_number;
 	bool asked_for_events; /* The question in flight asks for events and not for heartbeats. */
 	bool lacks_events;     /* Members before version 0.3 keep no events. */
-	bool lacks_beats;      /* Members before version 0.2 keep no heartbeats. A note was printed. */
+	/* The member is older than version 0.2, so it keeps no record of heartbeats. raftctl has already told the user so. */
+	bool lacks_beats;
 	uint64_t events_asked_us;
 	uint64_t last_event_number;
 };
@@ -221,7 +222,8 @@ static void watch_show_role(struct watch_show *show, uint64_t id, const char *ro
 		json_u64(&json, "term", term);
 		end_json(&json);
 	} else if (term != 0 && terminal_columns() != 0) {
-		return; /* On a terminal, the events and the heartbeat line already show the roles. */
+		/* A role change is not printed on a terminal, because the events and the heartbeat line already show the roles there. */
+		return;
 	} else if (term != 0) {
 		show_line(show, "member %" PRIu64 ": %s in term %" PRIu64, id, role, term);
 	} else {
@@ -418,10 +420,10 @@ static void take_answer(struct watch *watch, const struct ctl_event *event)
 		return;
 	if (watch->n_beats_shown == 0 && !member->has_answered)
 		member->last_beat_number =
-			beats.newest; /* This skips the heartbeats from before the command started. */
+			beats.newest; /* skips the heartbeats that were sent before raftctl started */
 	if (!member->has_answered || member->role != beats.role || member->term != beats.term) {
 		watch_show_role(&watch->show, beats.id, raft_role_name(beats.role), beats.term);
-		member->events_asked_us = 0; /* The events are fetched at once, because they explain the new role. */
+		member->events_asked_us = 0; /* The member's events are fetched at once, because they explain why its role has changed. */
 	}
 	member->has_answered = true;
 	member->role = beats.role;

@@ -18,7 +18,7 @@
 #define RESP_LINE_SIZE_MAX (64u * 1024u)		   /* limit for an inline command or a length line */
 #define RESP_STRING_SIZE_MAX (UINT64_C(512) * 1024 * 1024) /* a longer bulk string is a protocol error */
 #define RESP_WORDS_MAX 16384u
-/* A larger request could never be executed, so it is read and discarded instead of buffered. */
+/* A request above this size is read and discarded instead of buffered, because it could never be executed. */
 #define RESP_REQUEST_SIZE_MAX (4u * 1024u * 1024u)
 /* Limits for clients that have not authenticated, as in Redis. */
 #define RESP_STRANGER_WORDS_MAX 10u
@@ -52,7 +52,7 @@ enum resp_verdict {
 /* The text of a protocol error, as Redis words it. */
 struct resp_problem {
 	const char *text;
-	char got; /* the unexpected byte, to append in quotes; 0: none */
+	char got; /* the unexpected byte of the request, which is appended in quotes to the error text; 0: none */
 };
 /* Continues parsing the request that starts at `bytes`, from offset reader->at. The caller may discard the first *ret_taken bytes, even
  * if the request is incomplete. An inline command is decoded in place. */
@@ -73,9 +73,10 @@ void resp_put_error(struct resp_writer *writer, const char *format, ...) __attri
 void resp_put_integer(struct resp_writer *writer, int64_t number);
 void resp_put_string(struct resp_writer *writer, const void *bytes, size_t size);
 void resp_put_joined(struct resp_writer *writer, const struct line_word *first,
-		     const struct line_word *second); /* writes both words as a single bulk string */
+		     const struct line_word *second); /* writes `first` and `second` together as a single bulk string */
 void resp_put_text(struct resp_writer *writer, const char *text);
-void resp_put_verbatim(struct resp_writer *writer, const void *text, size_t size); /* a bulk string in RESP2 */
+/* writes a verbatim string in RESP3, and a bulk string in RESP2 */
+void resp_put_verbatim(struct resp_writer *writer, const void *text, size_t size);
 void resp_put_null(struct resp_writer *writer);
 void resp_put_null_array(struct resp_writer *writer);
 void resp_put_array(struct resp_writer *writer, size_t n);

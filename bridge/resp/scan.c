@@ -85,8 +85,8 @@ static void finish_range(struct resp_call *call, struct line_word prefix, enum r
 {
 	const struct kv_range *range = &call->resp->range;
 	call->form = (uint8_t)form;
-	uint8_t *copy =
-		call->in_exec ? resp_scratch(call, prefix.size) : NULL; /* `prefix` is copied, because the next command overwrites it. */
+	/* Inside MULTI the prefix is copied, because the next command overwrites the prefix's buffer. */
+	uint8_t *copy = call->in_exec ? resp_scratch(call, prefix.size) : NULL;
 	if (copy == NULL)
 		return;
 	put_bytes(copy, prefix.data, prefix.size);
@@ -102,7 +102,7 @@ static void finish_range(struct resp_call *call, struct line_word prefix, enum r
 struct scan_options {
 	struct line_word pattern;
 	int64_t count;
-	bool other_type; /* TYPE is not "string", so no key matches */
+	bool other_type; /* SCAN's TYPE option names a type other than "string", so no key matches */
 };
 
 /* On failure, writes the error reply and returns false. */
@@ -189,7 +189,7 @@ void resp_dbsize(struct resp_call *call)
 struct keys {
 	const struct key_space *space;
 	struct kv_range_page page;
-	bool is_result; /* page.items has the format of a KV_STEP_KEYS result */
+	bool is_result; /* the keys come from the result of a KV_STEP_KEYS step, whose format differs from a range page */
 };
 
 /* Gets the next key, without the socket's key prefix. Returns false after the last key. */
@@ -301,7 +301,7 @@ void resp_write_page(struct resp *resp, const struct speaker *speaker, const str
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_range_page page;
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page);
-	raft_assert(valid); /* the session has validated the answer */
+	raft_assert(valid); /* decoding cannot fail, because session.c has already validated the answer */
 	if (form == FORM_RAFT_SCAN)
 		resp_write_raft_page(speaker, answer, page, writer);
 	else if (form == FORM_INFO)

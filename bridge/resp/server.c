@@ -171,7 +171,7 @@ static const char *const settings[][2] = {
 	{"maxmemory-policy", "noeviction"},
 	{"notify-keyspace-events", "AKE"},
 	{"proto-max-bulk-len", "1048576"},
-	{"redis_flush", "no"}, /* only the row that matches raft.conf is shown */
+	{"redis_flush", "no"}, /* redis_flush has two rows, and CONFIG GET shows only the row whose value matches raft.conf */
 	{"redis_flush", "yes"},
 	{"replica-read-only", "yes"},
 	{"requirepass", ""}, /* never reveal the password */

@@ -22,7 +22,7 @@ struct resp_client;
 
 struct resp_audience {
 	LIST_ENTRY(resp_audience) entry;
-	const struct key_space *space; /* the key prefix that the audience's connections share */
+	const struct key_space *space; /* the key prefix that all subscribed connections in this audience share */
 	uint32_t n_topics;
 	uint32_t n_patterns;
 };
@@ -32,7 +32,7 @@ struct resp_audience {
 /* The kinds of message that a channel or pattern can receive. */
 enum resp_source {
 	RESP_FROM_PUBLISH,  /* published messages only */
-	RESP_FROM_KEYSPACE, /* published messages and keyspace notifications */
+	RESP_FROM_KEYSPACE, /* the channel or pattern can receive published messages and keyspace notifications */
 	RESP_FROM_CHANGES,  /* only key changes with revision and value (RESP_CHANGES_CHANNEL) */
 	RESP_SOURCES,
 };

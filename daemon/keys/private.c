@@ -125,7 +125,8 @@ int key_read_private(const char *config_path, const char *name, struct key *ret,
 		return read_key_file(name, false, ret, ret_why);
 	if (credentials != NULL && credentials[0] == '/') {
 		int len = snprintf(path, sizeof(path), "%s/%s", credentials, name);
-		/* systemd protects this directory, so permissions are not checked. An empty file there means that there is no key. */
+		/* The permissions of a systemd credential are not checked, because systemd protects the credentials directory. An empty
+		 * credential means that there is no key. */
 		if (len > 0 && (size_t)len < sizeof(path) && access(path, F_OK) == 0)
 			return read_key_file(path, true, ret, ret_why);
 	}

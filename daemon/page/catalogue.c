@@ -60,7 +60,7 @@ static const char *find_end(const char *text)
 
 void catalogue_explain(const struct kv_story_event *event, struct catalogue_entry *ret_entry)
 {
-	/* `over` must match the prefix that daemon/service logs when a problem ends. */
+	/* The string "over after " must match the prefix that daemon/service puts before its log message when a problem ends. */
 	static const char subject[] = "Subject: ", over[] = "over after ";
 	char line[sizeof "\nEvent: \n" + KV_EVENT_NAME_MAX];
 	(void)snprintf(line, sizeof line, "\nEvent: %s\n", event->name);

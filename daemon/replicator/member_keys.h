@@ -21,27 +21,31 @@ struct replica_own_keys {
 };
 
 struct replica_keys {
-	struct keyring *file; /* authorized_keys; NULL: this member has no keys, and nothing below is used */
+	/* the keys in authorized_keys; NULL: this member has no keys, and the other fields of this struct are unused */
+	struct keyring *file;
 	uint64_t file_digest;
 	struct replica_own_keys own;
-	bool uses_log; /* the embedding program can edit a key list in the log, so the leader stores its list there */
+	bool uses_log; /* The leader stores its key list in the log. This is set only if the embedding program can edit a key list there. */
 
-	struct keyring *heard;	  /* the newest committed list that another member has sent; NULL: none */
-	struct keyring *list;	  /* the newest known committed list; version 0 means a copy of the file */
-	struct keyring *accepted; /* `list`, plus the keys that an uncommitted change adds */
-	uint64_t generation;	  /* counts the times that `accepted` was replaced */
-	bool log_has_list;	  /* the current configuration has a list that this member accepts */
-	uint64_t fitting_version; /* version of the oldest list that contains one of this member's keys; 0: none was seen */
-	bool confirmed;		  /* `list` includes every change that the cluster had committed when this member started */
-	bool leader_answered;	  /* the leader has answered this member's request for the list */
-	uint64_t confirm_us;	  /* when the request for the leader's list may be retried */
+	struct keyring *heard;	  /* the newest committed key list that another member has sent; NULL: none */
+	/* The newest committed key list that this member knows. If the list's version is 0, the list is a copy of authorized_keys. */
+	struct keyring *list;
+	struct keyring *accepted; /* the keys of the committed key list, plus the keys that an uncommitted change of that list adds */
+	uint64_t generation;	  /* incremented each time that the set of accepted keys is computed again */
+	/* the newest configuration in the log has a key list that is valid and not older than this member's own keys */
+	bool log_has_list;
+	uint64_t fitting_version; /* the version of the oldest key list that contains one of this member's keys; 0: no such list was seen */
+	/* this member's key list includes every key change that the cluster had committed when this member started */
+	bool confirmed;
+	bool leader_answered;	  /* the leader has answered this member's request for the key list */
+	uint64_t confirm_us;	  /* when the request for the leader's key list may be retried */
 
-	/* The inputs from which `list` and `accepted` were last computed. */
+	/* The accepted keys must be computed again, even if the configurations in the log have not changed. */
 	bool outdated;
+	/* These identify the newest and the committed configuration from which the accepted keys were last computed. */
 	uint64_t newest_index, newest_term, committed_index;
 
-	/* The leader's poll of the keys that the members use. */
-	uint64_t question; /* the number of the open poll; 0: none */
+	uint64_t question; /* the number of the leader's open poll, which asks the members which keys they use; 0: no poll is open */
 	uint64_t n_questions, asked_us;
 	uint64_t due_us; /* when replica_tend_keys next has work; UINT64_MAX: never */
 };
@@ -88,14 +92,14 @@ struct member_keys {
  * REPLICATOR_E_CONFIG or a negative errno. `message` (REPLICATOR_MESSAGE_MAX bytes) gets the errors, one per line. */
 int member_keys_new(const char *config_path, const struct config *config, uint64_t id, unsigned roles,
 		    struct member_keys **ret, char *message) __attribute__((warn_unused_result));
-/* As member_keys_new, for a program that gives its keys as texts. Only members' keys are accepted. */
 struct replicator_keys;
+/* Like member_keys_new, for a program that gives its keys as texts. Only members' keys are accepted. */
 int member_keys_from_texts(const struct replicator_keys *texts, const struct config *config, uint64_t id,
 			   struct member_keys **ret, char *message) __attribute__((warn_unused_result));
 /* Like member_keys_reload, for keys that are given as texts. */
 int member_keys_set_texts(struct member_keys *keys, const struct replicator_keys *texts, struct keyring **ret_ring,
 			  char *message) __attribute__((warn_unused_result));
-/* Close the transport first; accepts and returns NULL. */
+/* Frees `keys`, which may be NULL, and returns NULL. The caller must first close the transport that uses these keys. */
 struct member_keys *member_keys_free(struct member_keys *keys);
 
 void member_keys_fill(const struct member_keys *keys, struct transport_options *options);
@@ -108,8 +112,8 @@ int member_keys_reload(struct member_keys *keys, struct keyring **ret_file, char
  * memory is short, the next call retries. */
 bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_force);
 
-/* Wrappers of the replica_*keys* functions, for raftd. Other programs cannot edit a key list in the log, so they keep using
- * authorized_keys. */
+/* Each replicator_*keys* function wraps the replica_*keys* function of the same name. Only raftd calls these wrappers, because other
+ * programs cannot edit a key list in the log and so keep using authorized_keys. */
 struct replicator;
 void replicator_keep_keys_in_log(struct replicator *replicator);
 const struct replica_keys *replicator_get_keys(const struct replicator *replicator);

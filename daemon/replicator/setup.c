@@ -115,7 +115,7 @@ static bool is_value(const char *text)
 	return text != NULL && strpbrk(text, "\"\r\n") == NULL;
 }
 
-/* Checks the struct before it is converted to text. Returns an error message, or NULL. */
+/* Validates a struct replicator_config before it is converted to raft.conf text. Returns an error message, or NULL. */
 static const char *check_struct(const struct replicator_config *given)
 {
 	bool is_member = false;
@@ -206,7 +206,7 @@ int code_config_read(const struct replicator_config *given, struct config *ret_c
 /* Files with the wrong owner, left by a member that was started by hand as root ----------------------- */
 
 struct user {
-	char name[64]; /* the user's number if there is no name */
+	char name[64]; /* the user's name, or the uid in decimal if the user has no name */
 };
 
 static struct user find_user(uid_t uid)
@@ -250,7 +250,7 @@ bool owner_explain(const char *directory, char *ret_text, size_t size)
 	DIR *entries = opendir(directory);
 	for (const struct dirent *entry; !foreign && entries != NULL && (entry = readdir(entries)) != NULL;) {
 		if (strcmp(entry->d_name, "..") == 0 || strcmp(entry->d_name, "lost+found") == 0)
-			continue; /* these usually belong to root */
+			continue; /* ".." and lost+found are skipped, because they usually belong to root */
 		foreign = is_foreign(dirfd(entries), entry->d_name, &found);
 		if (foreign)
 			describe_owner(directory, entry->d_name, &found, ret_text, size);

@@ -10,33 +10,39 @@
 #include <string.h>
 
 #define LOOK_US 250000u
-#define SILENT_US 1000000u  /* even a busy follower answers within this time plus an election timeout */
+/* a follower counts as silent if it has not answered for this time plus an election timeout; even a busy follower answers sooner */
+#define SILENT_US 1000000u
 /* a silent or lagging follower is logged after this time, which is longer than a restart or a burst of writes */
 #define LASTING_US 5000000u
-/* two endpoint announcements count as consecutive if they are at most this time plus an election timeout apart */
+/* two announcements of the leader's endpoint count as consecutive if the gap between them is less than this time plus an election
+ * timeout */
 #define ANNOUNCED_US 2000000u
-#define TOGETHER_US 500000u   /* announcements within this time count as one, because they must have waited in a queue */
+/* announcements of the leader's endpoint that arrive within this time count as one, because they must have waited in a queue */
+#define TOGETHER_US 500000u
 #define ROUND_MS 50u	      /* suggested timeouts are multiples of 50 ms */
-#define TRIP_US_MIN 10000u    /* suggested timeouts assume at least this round trip */
+#define TRIP_US_MIN 10000u    /* the election timeouts that are suggested to the operator assume a round trip of at least this time */
 #define CONNECTIONS_MAX 4u    /* incoming connections remembered for each peer */
-#define OVERLAP_US 5000000u   /* queued frames from a closed connection are processed within this time */
+/* Two connections from one member id reveal two processes only if both carry frames for this long. Queued frames from a closed
+ * connection are processed sooner. */
+#define OVERLAP_US 5000000u
 #define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
 #define DUPLICATE_LOG_US 1000000u
-/* A configuration is compared with the file only after it has been in force this long, because a joining member passes through old
- * configurations. */
+/* The cluster's configuration is compared with the configuration file only after it has been in force this long, because a joining
+ * member passes through old configurations. */
 #define DIFFERENCE_US 5000000u
 
 struct follower {
-	uint64_t id;	      /* 0: the slot is free */
-	uint64_t due_index;   /* a committed entry that the follower lacked at the last check */
-	uint64_t due_us;      /* when the leader first saw that it lacks due_index */
-	uint64_t warned_term; /* the term in which the follower was logged as missing; 0: not missing */
+	uint64_t id;	      /* the follower's member id; 0: this slot holds no follower */
+	uint64_t due_index;   /* the commit index that the follower must reach next; the follower lags until it has that entry */
+	/* when the leader set the commit index that the follower must reach; the follower's lag counts from this time */
+	uint64_t due_us;
+	uint64_t warned_term; /* the term in which the leader warned that the follower is silent or lagging; 0: no such warning stands */
 	bool far_logged;
 };
 
 /* A connection over which a peer sends to this member. */
 struct connection {
-	uint64_t number; /* 0: the slot is free */
+	uint64_t number; /* the transport's number for the connection; 0: this slot holds no connection */
 	uint64_t from;
 	uint64_t since_us, seen_us;
 	char address[48];
@@ -44,9 +50,10 @@ struct connection {
 
 struct replica_warnings {
 	uint64_t looked_us;
-	uint64_t term; /* the term at the last check */
+	uint64_t term; /* this member's term when the followers were last checked */
 	struct follower followers[RAFT_MEMBERS_MAX];
-	uint64_t unheard_us, unheard_before_us; /* when the leader's last two announcements came; 0: never */
+	/* when the leader last announced its endpoint to this member, and the time before that; 0: never */
+	uint64_t unheard_us, unheard_before_us;
 
 	struct connection connections[REPLICA_PEERS_MAX][CONNECTIONS_MAX]; /* indexed by the peer's slot */
 	uint64_t duplicate, duplicate_logged_us;
@@ -301,7 +308,8 @@ uint64_t replica_duplicate(const struct replica *replica)
 
 /* A configuration file that differs from the log. The log wins, but the operator should know ----------- */
 
-/* A member listens at the endpoint in its own configuration file, because the log may name an address that the host lacks. */
+/* Warns if this member's endpoints in the configuration file differ from those in the log. The member listens at the file's endpoints,
+ * because the log may name an address that the host lacks. */
 static void report_own_difference(struct replica *replica, const struct raft_config_member *member,
 				  const struct raft_config_member *listed)
 {

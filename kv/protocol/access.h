@@ -13,7 +13,7 @@ enum kv_caller {
 	KV_CALLER_MEMBER = 4, /* The key belongs to another member of the cluster. */
 	KV_CALLER_ITSELF = 8, /* The key belongs to the member that receives the request. */
 };
-#define KV_CALLER_ANYBODY UINT32_MAX /* used on ports that require no key */
+#define KV_CALLER_ANYBODY UINT32_MAX /* every sender has this set of roles on a port that requires no access key */
 
 /* Returns the kv_caller bits of the roles that may send this kv_request_type. */
 unsigned kv_access_callers(uint8_t type);

@@ -17,14 +17,14 @@ static const struct {
 } kinds[] = {
 	/* Elections */
 	{"leader", OWN},
-	{"follower", OWN}, /* When lists are merged, this event is converted to a "leader" event. */
+	{"follower", OWN}, /* When the members' event lists are merged, a "follower" event becomes a "leader" event. */
 	{"step-down", OWN},
 	{"transfer", OWN},
 	{"transfer-aborted", OWN},
 	{"leader-unreachable", OWN},
 	{"no-leader", SHARED},
 	{"leader-missing", OWN},
-	/* The disk and memory */
+	/* Events about the disk and memory */
 	{"disk-full", OWN},
 	{"disk-has-room", OWN},
 	{"disk-stalled", OWN},
@@ -68,7 +68,7 @@ static bool is_same(const char *a, const char *b)
 	return size == strlen(b) && memcmp(a, b, size) == 0;
 }
 
-/* Returns N_KINDS for an unknown name. */
+/* Returns the index of the named event in kinds[], or N_KINDS for an unknown name. */
 static size_t find_kind(const char *name)
 {
 	size_t k = 0;

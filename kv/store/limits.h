@@ -7,8 +7,9 @@
 
 #include <stdint.h>
 
-#define KV_KEY_SIZE_MAX 1024u		  /* keys are names, so longer data belongs in the value */
-#define KV_VALUE_SIZE_MAX (1024u * 1024u) /* small enough for a log entry to fit easily into one disk write and one network frame */
+#define KV_KEY_SIZE_MAX 1024u		  /* The limit is small because a key is only a name. Longer data belongs in the value. */
+/* With this limit, a log entry with one value fits easily into one disk write and one network frame. */
+#define KV_VALUE_SIZE_MAX (1024u * 1024u)
 #define KV_SESSIONS_MAX 4096u		  /* one session per bridge; at the limit, the least recently used session expires */
 #define KV_SESSION_WINDOW 65536u	  /* maximum number of unacknowledged replies kept per session */
 
@@ -26,7 +27,8 @@
 #define KV_KEPT_RESULTS_SIZE_MAX (64u * 1024u * 1024u)
 
 #define KV_LEASES_MAX 4096u	 /* equal to KV_SESSIONS_MAX, because each bridge has one lease and one session */
-#define KV_LEASE_MAX_MS 3600000u /* a client that has been silent for an hour can safely be considered dead */
+/* A lease lasts at most an hour, because a client that is silent for so long can safely be considered dead. */
+#define KV_LEASE_MAX_MS 3600000u
 #define KV_LEASE_TIME_MAX (UINT64_C(1) << 62)
 
 /* Revisions are stored in 56 bits, which lasts for two centuries at ten million entries per second. */

@@ -167,7 +167,7 @@ static bool change(struct lin_store *store, const struct lin_rule *rule, uint64_
 	return true;
 }
 
-/* `unless` is followed by `unless->number` rules. Returns true if at least one of them does not hold. */
+/* Returns true if at least one of the rules unless[1] to unless[unless->number] does not hold. */
 static bool one_fails(const struct lin_store *store, const struct lin_rule *unless, struct lin_need *ret_need)
 {
 	struct lin_need ignored;

@@ -325,7 +325,7 @@ static void a_write_that_waits_twice_goes_first(void **state)
 	assert_int_equal(offer(&leader, 1, small), ADMISSION_ACCEPT);
 	assert_int_equal(offer(&leader, 2, copy), ADMISSION_WAIT);
 	assert_int_equal(offer(&leader, 1, small), ADMISSION_WAIT);
-	leader.now_us += ADMISSION_PRIORITY_US; /* the waiting write loses its priority */
+	leader.now_us += ADMISSION_PRIORITY_US; /* after this time the waiting COPY no longer has priority over other writes */
 	assert_int_equal(offer(&leader, 1, small), ADMISSION_ACCEPT);
 	assert_int_equal(offer(&leader, 2, copy), ADMISSION_WAIT);
 	admission_update(&leader.admission, 1, 3, 3);

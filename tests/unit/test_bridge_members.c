@@ -113,7 +113,7 @@ static void a_member_that_could_not_be_connected_to_is_tried_again(void **state)
 	int64_t deadline = fixture_now_ms() + WAIT_MS;
 	while (f->members[1].n_memberships == asked && fixture_now_ms() < deadline)
 		fixture_pump(f, 5);
-	fixture_say(f, fd, "get a\n"); /* answered after the membership query */
+	fixture_say(f, fd, "get a\n"); /* the bridge answers this get only after it has handled the reply to its membership query */
 	fixture_expect(f, fd, "VALUE 3 2");
 	assert_int_equal(prlimit(f->bridge, RLIMIT_NOFILE, &before, NULL), 0);
 	wait_for_members(f, fd, 3);

@@ -46,7 +46,8 @@ static bool refuses_and_reports(struct key_guard *guard, uint8_t byte, uint64_t 
 	struct key_refused refused;
 	struct key key;
 	memset(key.bytes, byte, sizeof key.bytes);
-	assert_false(key_guard_take_refused(guard, now_us, &refused)); /* the event loop polls like this, too */
+	/* the daemon's event loop also asks for refused keys when there are none */
+	assert_false(key_guard_take_refused(guard, now_us, &refused));
 	assert_false(key_guard_allows(guard, &key, "10.0.0.9"));
 	if (!key_guard_take_refused(guard, now_us, &refused))
 		return false;

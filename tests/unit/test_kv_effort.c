@@ -349,7 +349,7 @@ static void no_command_takes_much_more_than_its_price(void **state)
 
 	(void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__) || !defined(__OPTIMIZE__)
-	skip(); /* instruction counts would differ from a release build */
+	skip(); /* sanitized and unoptimised builds are skipped, because their instruction counts differ from those of a release build */
 #endif
 	assert_non_null(mkdtemp(directory));
 	/* Disable glibc's `rep movsb` and `rep stosb`, which valgrind counts as an instruction per byte. */

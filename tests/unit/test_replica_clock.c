@@ -46,7 +46,7 @@ static void wall_clock_of_a_leader_does_not_count(void **state)
 	for (unsigned id = 1; id <= 3; id++)
 		cluster_node(cluster, id)->wall_offset_ms = id % 2 == 0 ? -HOUR_MS : WRONG_MS;
 	for (unsigned k = 0; k < 3; k++) {
-		cluster_run_ms(cluster, 3000); /* no entries, so only heartbeats carry the time */
+		cluster_run_ms(cluster, 3000); /* no entries are written meanwhile, so only heartbeats carry the cluster's time */
 		kill_leader(cluster);
 		assert_in_range(ahead_ms(cluster) + 1000, 0, 2000);
 	}
@@ -220,7 +220,8 @@ static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(v
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	cluster_run_ms(cluster, 20);
 	cluster_kill(cluster, 1);
-	cluster_run_ms(cluster, 500); /* after a longer gap, the entry would reset member 2's time */
+	/* The outage is short, because member 2 would forget the cluster's time on receiving an entry that is over 2 s old. */
+	cluster_run_ms(cluster, 500);
 	assert_int_equal(cluster_start(cluster, 1), 0);
 	cluster_node(cluster, 2)->cut = false;
 	expect_ahead(cluster, 0);

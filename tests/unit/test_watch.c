@@ -34,7 +34,7 @@ struct subscriber {
 	uint64_t opened;   /* last log index when the watch was opened */
 	uint64_t at;	   /* all changes up to this index were delivered */
 	size_t next;	   /* position in world->told */
-	char copy[100][8]; /* each key's value; used only if `lists` is set */
+	char copy[100][8]; /* the subscriber's copy of each key's value; used only if the subscriber asked for a listing of the keys */
 };
 
 /* A request in flight to a member. */
@@ -147,7 +147,7 @@ int members_send(struct members *members, unsigned member, uint64_t now_ms)
 	assert_int_equal(world->added, 1);
 	world->added = 0;
 	world->flights[world->n_flights].due_ms = now_ms + 1 + pick(6);
-	if (world->calm || pick(30) > 0) /* otherwise the request is lost */
+	if (world->calm || pick(30) > 0) /* unless the world is calm, one request in 30 is lost */
 		world->n_flights++;
 	return 0;
 }
@@ -361,7 +361,7 @@ static void subscribe(struct subscriber *subscriber)
 		(void)snprintf(subscriber->prefix, sizeof subscriber->prefix, "%.3s", prefixes[pick(7)]);
 	for (unsigned k = 0; at == 0 && k < 100; k++)
 		subscriber->copy[k][0] = '-';
-	subscriber->next = 0; /* events after the last reported position are delivered again */
+	subscriber->next = 0; /* a reopened watch delivers again the events after its last reported position */
 	subscriber->opened = world->last;
 	const struct watch_wish wish = {.events = &events,
 					.arg = subscriber,

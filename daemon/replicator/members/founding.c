@@ -11,9 +11,10 @@
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
-#define MISSING_US 5000000u /* a blank member logs a warning about each member that is silent for this long */
+#define MISSING_US 5000000u /* a member that has no cluster yet logs a warning about each other member that is silent for this long */
 #define NUMBER_US 2000000u  /* the founder changes the nonce in its hellos at this interval */
-#define CERTAIN_US 1000000u /* another cluster is believed to exist once two of its frames have arrived this far apart */
+/* a member concludes that another cluster exists once two frames from that cluster have arrived at least this far apart */
+#define CERTAIN_US 1000000u
 #define OTHER_FOUNDING_KEPT_US 15000000u
 /* How long a member remembers that its cluster was replaced. The time is long, because the new cluster has only one connection slot for
  * answering all former members. */
@@ -50,8 +51,8 @@ static int found(struct replica *replica, const struct raft_config *config)
 	return r == RAFT_OK || r < 0 ? r : REPLICATOR_E_MEMBERSHIP;
 }
 
-/* Changes the nonce in the founder's hellos periodically. A member counts as blank only if its hello echoes the newest nonce, because it
- * may have joined a cluster since an older hello. The first nonce after each start is random. */
+/* Changes the nonce in the founder's hellos periodically. The first nonce after each start is random. The founder believes that a member
+ * has no cluster only if the member's hello echoes the newest nonce, because the member may have joined a cluster after an older hello. */
 void replica_number_hellos(struct replica *replica)
 {
 	if (replica_is_due(replica, &replica->membership->numbered_us, NUMBER_US))
@@ -181,7 +182,7 @@ void replica_look_for_other_clusters(struct replica *replica)
 	}
 }
 
-/* Records a frame from another cluster. Returns true if this frame makes the evidence certain. */
+/* Records that a frame has come from another cluster. Returns true once, when such frames have kept arriving for `certain_us`. */
 static bool note_meeting(const struct replica *replica, struct replica_meeting *meeting, uint64_t peer,
 			 uint64_t certain_us, uint64_t kept_us)
 {
@@ -223,9 +224,11 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 				  (unsigned long long)about.peer,
 				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
-		replica_on_endpoint(replica, frame); /* replies to the sender need a connection */
-	/* Send the configuration index only if the receiver needs it to recognise a recovery (inference.c). The reply may reach a
-	 * current member with the sender's id, which could conclude from the index that it was removed. */
+		/* connect to the announced endpoint, because replies to the sender need a connection */
+		replica_on_endpoint(replica, frame);
+	/* The reply contains the configuration index only if the frame's sender needs that index to recognise a recovery (inference.c).
+	 * The index is otherwise left out because the reply may reach a current member with the sender's id. That member could conclude
+	 * from the index that it was removed. */
 	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);
 	if (frame->wire.type != WIRE_NOT_A_MEMBER)
 		replica_tell_outsider(replica, frame, needs_index ? replica->status.config_index : 0);

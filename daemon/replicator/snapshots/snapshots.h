@@ -5,10 +5,10 @@
 #include "daemon/replicator/common.h"
 
 struct replica_ahead {
-	uint64_t index; /* the snapshot that is loaded while it arrives; 0: none */
+	uint64_t index; /* the index of the snapshot that the state machine loads while the snapshot is still arriving; 0: none */
 	uint64_t term;
-	uint64_t until;	   /* the state machine was fed the file up to this offset */
-	uint64_t checksum; /* the file's chained checksum at the offset `until` */
+	uint64_t until;	   /* the state machine has loaded the snapshot file up to this offset */
+	uint64_t checksum; /* the snapshot file's chained checksum over the bytes that the state machine has loaded */
 };
 
 /* take.c ---------------------------------------------------------------------------------------------- */
@@ -30,11 +30,11 @@ struct replica_taking {
 	size_t filled, taken;
 	uint64_t next_us; /* when the next slice may be produced */
 	bool read_all;
-	bool finishing; /* the storage has received all bytes and is making them durable */
+	bool finishing; /* the storage has received all bytes of the snapshot and is making them durable */
 	uint64_t retry_us;
 	bool no_room;	   /* the last snapshot failed for lack of room, and that was logged */
 	bool wanted;	   /* a snapshot is due, whatever the size of the log */
-	uint64_t moved_us; /* time of the snapshot's last progress, or at which new entries began to wait for a snapshot */
+	uint64_t moved_us; /* when a snapshot last made progress, or when new entries began to wait for a snapshot, whichever is later */
 	uint64_t n_taken;
 	uint64_t index;	      /* the index of the last snapshot that was begun */
 	uint64_t known_index; /* the index of the last snapshot that this process wrote or loaded */
@@ -62,8 +62,8 @@ struct replica_receiving {
 	uint64_t leader_term;
 	uint64_t requested; /* the pieces up to this offset were requested */
 	uint64_t again_us;  /* when the request for pieces is retried */
-	bool in_vain;	    /* the last request got no answer */
-	uint64_t first_us;  /* time of the first request for bytes; 0 once some have arrived */
+	bool in_vain;	    /* the last request for snapshot pieces got no answer */
+	uint64_t first_us;  /* when the snapshot's bytes were first requested; 0 once some bytes have arrived */
 };
 
 /* A snapshot that is being loaded from the disk into the state machine. */
@@ -75,27 +75,31 @@ struct replica_restoring {
 	uint64_t time_ms; /* the time of the snapshot's last entry */
 	struct snapshot_runs runs;
 	struct raft_config config;
-	/* The transfer that brought the file; index 0: it was on the disk at the start. */
+	/* The transfer that brought the snapshot file. received.index is 0 if the file was already on the disk when this member started. */
 	struct replica_receiving received;
-	struct replica_ahead ahead; /* the part that was fed to the state machine during the transfer */
+	struct replica_ahead ahead; /* the part of the snapshot that the state machine loaded while the snapshot was still arriving */
 };
 
 /* The last received snapshot that failed to load. A successful installation clears this record. */
 struct replica_refused {
-	uint64_t index, from; /* index 0: there was none */
-	unsigned times;	      /* refusals of this snapshot in a row */
-	uint64_t term;	      /* the sender's term; a new term ends the pause */
-	uint64_t after_us;    /* the sender's offers of this snapshot are ignored until then */
+	uint64_t index, from; /* the index and the sender of the snapshot that failed to load; index 0: no snapshot has failed */
+	unsigned times;	      /* how many times in a row the same snapshot has failed to load */
+	uint64_t term;	      /* The term in which the failed snapshot was offered. An offer in another term is accepted without a pause. */
+	uint64_t after_us;    /* until this time, the member ignores further offers of the failed snapshot from the same sender */
 };
 
 struct replica_installing {
 	struct replica_receiving receiving;
 	struct replica_ahead ahead;
 	struct replica_restoring restoring;
-	uint8_t *keys; /* holds restoring.config.keys, which the core needs after the reader is closed */
+	/* Memory for the key list in a loaded snapshot's configuration. The Raft core needs that list after the snapshot reader is
+	 * closed. */
+	uint8_t *keys;
 	struct replica_refused refused;
-	uint64_t receive_after_us; /* no snapshot is received before then, after a lack of room or a refusal */
-	uint64_t unloaded_index;   /* a received snapshot that was not loaded because the log caught up; 0: none */
+	/* No snapshot transfer begins before this time. The pause follows a full disk, a snapshot that failed to load, or an
+	 * installation. */
+	uint64_t receive_after_us;
+	uint64_t unloaded_index;   /* the index of a received snapshot that was not loaded because the log caught up; 0: none */
 	uint64_t n_installed;
 };
 

@@ -14,12 +14,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The interval between slices, unless clients wait for the snapshot. The resulting 320 MiB/s leave CPU and disk time for clients. */
+/* The pause between two slices of a snapshot that is being written. The resulting 320 MiB/s leave CPU and disk time for clients. There
+ * is no pause while clients wait for the snapshot. */
 #define PACE_US 800u
 
 #define SENDING_KEEP_US 10000000u /* an idle snapshot file is closed after this time, so that its space can be freed */
-/* Blocks that the sender verifies for each piece that it sends. This is more than a piece holds, so verification catches up if the
- * receiver has skipped ahead. */
+/* The sender of a snapshot verifies this many blocks of the file for each piece that it sends. A piece holds fewer blocks, so the
+ * verification catches up if the receiver has skipped ahead. */
 #define BLOCKS_PER_PIECE 2u
 
 static void taking_end(struct replica *replica)
@@ -98,7 +99,7 @@ static bool is_due(const struct replica *replica)
 	    (newest.index < replica->damage->until && replica->applied >= replica->damage->until))
 		return true;
 	if (storage_needs_compaction(replica->storage, replica->applied))
-		return true; /* the disk may fill up before the log reaches its usual limit */
+		return true; /* a snapshot is due early, because the disk may fill up before the log reaches its usual size limit */
 	return log_bytes(replica) >= log_share(replica, &newest);
 }
 
@@ -137,8 +138,8 @@ _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONF
 		       (size_t)REPLICA_SNAPSHOT_SLICE,
 	       "the buffer for a slice holds the meta data");
 
-/* Begins a snapshot. Also returns 0 if memory or room is short, or a received snapshot is still being removed. The caller then retries a
- * second later. */
+/* Begins a snapshot. Returns 0 without beginning one if memory or disk space is short, or if a received snapshot is still being removed.
+ * The caller then retries a second later. */
 static int taking_begin(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
@@ -150,7 +151,8 @@ static int taking_begin(struct replica *replica)
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	replica_drop_outrun(replica);
 	taking->buf = malloc(REPLICA_SNAPSHOT_SLICE);
-	begin.config = taking->buf; /* borrow the slice buffer, which is still unused; the storage copies the bytes */
+	/* The snapshot's metadata is encoded into the slice buffer, which is still unused. The storage copies the metadata. */
+	begin.config = taking->buf;
 	if (taking->buf != NULL)
 		begin.config_size = snapshot_meta_encode_with_runs(
 			replica->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
@@ -201,7 +203,7 @@ static int produce_slice(struct replica *replica)
 	return 0;
 }
 
-/* Gives the slice to the storage, and produces the next one when the storage has taken all of it. */
+/* Passes the current slice of the snapshot to the storage. Produces the next slice once the storage has taken the whole current slice. */
 static int taking_feed(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
@@ -230,7 +232,7 @@ static int taking_feed(struct replica *replica)
 		taking->finishing = true;
 		taking_end(replica);
 	}
-	raft_assert(r <= 0); /* an aborted snapshot is never fed */
+	raft_assert(r <= 0); /* a positive result means an aborted snapshot, and this function is never called for an aborted snapshot */
 	return r;
 }
 
@@ -277,12 +279,13 @@ static int compact(struct replica *replica)
 static void note_given_up(struct replica *replica, const struct storage_snapshot_progress *progress)
 {
 	if (progress->result != STORAGE_E_FULL)
-		return; /* a newer snapshot has come from the leader */
+		return; /* this member's snapshot was given up because the leader sent a newer snapshot, so no retry is needed */
 	replica->taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	if (!replica->taking->no_room)
 		replica_log_lasting(replica, (struct replica_about){0}, 4, "snapshot-no-room",
 				    "the disk has no room for a snapshot; retrying every second. Free some space");
-	replica->taking->no_room = replica->taking->wanted = true; /* the log's size alone may not trigger a retry */
+	/* `wanted` forces a retry of the snapshot, because the log may be too small to make a snapshot due */
+	replica->taking->no_room = replica->taking->wanted = true;
 }
 
 static void note_finished(struct replica *replica, const struct storage_snapshot_progress *progress)
@@ -316,7 +319,8 @@ int replica_tend_taking(struct replica *replica)
 		note_given_up(replica, &progress);
 	}
 	note_finished(replica, &progress);
-	int r = compact(replica); /* compacting comes first, because the freed room may make a snapshot unnecessary */
+	/* The log is compacted before a snapshot begins, because the freed disk space may make the snapshot unnecessary. */
+	int r = compact(replica);
 	if (r == 0 && replica->taking->snapshot != NULL)
 		r = taking_feed(replica);
 	else if (r == 0 && progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
@@ -348,10 +352,13 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 {
 	const struct snapshot_reader *reader = replica->sending->reader;
 	uint64_t offset =
-		reader != NULL ? snapshot_reader_offset(reader) : 0; /* a missing reader means that the header is damaged */
+		/* the offset of the damage is 0 without a reader, because a damaged header prevents the reader's creation */
+		reader != NULL ? snapshot_reader_offset(reader) : 0;
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
-		return; /* another reader has the file open; the next request will find the damage again */
+		/* The damaged file stays, because another reader has it open. The next request for the snapshot will find the damage
+		 * again. */
+		return;
 	replica_log_about(replica, (struct replica_about){.index = index}, 2, "damaged",
 			  "the file snapshot-%016llx is damaged or unreadable at offset %llu. This member sends it to "
 			  "nobody and writes a new snapshot",

@@ -159,7 +159,7 @@ static uint64_t state_hash(void *arg)
 	return hash;
 }
 
-/* Handling of the input lines. */
+/* Parses a decimal number from a word of an input line. Returns false if the word is NULL or not a number. */
 static bool parse_number(const char *word, uint64_t *ret)
 {
 	char *end = NULL;
