@@ -22,7 +22,8 @@
 /* bytes charged extra per allocation, for its slot in a queue and for the time spent scanning that queue */
 #define ACCOUNT_BLOCK_OVERHEAD 1024U
 
-/* A client's usage, multiplied by this value, must fit into the account's free memory. */
+/* What a client allocates memory for. Each value is also a factor: the client's total usage times this factor must fit into the
+ * account's free memory. */
 enum account_use { ACCOUNT_REPLY = 1, ACCOUNT_REQUEST = 4 };
 
 /* Zero-initialise. */
@@ -37,7 +38,8 @@ static inline bool account_has_room(const struct account *account, uint64_t part
 	       account->used + bytes + ((part + bytes) * use) <= ACCOUNT_SHARED_MAX;
 }
 
-/* account_take and account_give count memory that is allocated elsewhere, such as a slot in a queue. */
+/* Charges a client for memory that the caller allocates itself, such as a slot in a queue. Returns false if the client would exceed its
+ * limit. */
 static inline bool account_take(struct account *account, uint64_t *part, enum account_use use, uint64_t bytes)
 {
 	if (!account_has_room(account, *part, use, bytes))

@@ -18,9 +18,9 @@ struct limit {
 	uint64_t checked_bytes;	 /* the store's size at the last check of the host's memory */
 	bool full_logged;
 	bool lacks_memory;		/* true if the process must stop for lack of memory; the required amount has been logged */
-	struct kv_pins pins;		/* states held for running dumps and backups */
-	struct kv_store_loader *loader; /* the state of a snapshot that is being loaded; NULL: none */
-	struct kv_garbage garbage;	/* old states that wait to be freed */
+	struct kv_pins pins;		/* old versions of the store that running dumps and backups still read */
+	struct kv_store_loader *loader; /* builds a store from the snapshot that is being loaded; NULL if no snapshot is being loaded */
+	struct kv_garbage garbage;	/* old versions of the store that wait to be freed */
 	enum { HEAP_IDLE, HEAP_PACKS, HEAP_RELEASES } heap_work;
 	struct kv_pack pack;
 	void *released;		 /* linked list of allocated blocks whose pages were returned to the kernel */
@@ -41,7 +41,7 @@ void limit_configure(struct limit *limit);
  * limit_judge_snapshot after the loader fails with KV_LOAD_MEMORY. */
 void limit_judge_store(struct limit *limit);
 void limit_judge_snapshot(struct limit *limit);
-uint64_t limit_alarms(const struct limit *limit); /* bits of enum kv_alarm */
+uint64_t limit_alarms(const struct limit *limit); /* Returns the active alarms, as bits of enum kv_alarm. */
 /* Logs when the store becomes full or has room again. Frees some old states, or defragments part of the store if necessary. */
 uint64_t limit_tend(struct limit *limit);
 

@@ -24,7 +24,7 @@ struct requests {
 		 * there is no series */
 		uint64_t asks_since_us, asked_us;
 	} callers[CALLERS_MAX];
-	uint64_t callers_leader; /* the leader's id at the time of the last query */
+	uint64_t callers_leader; /* the id of the member that led when a client last asked for the leader or the membership */
 };
 
 /* Receives and handles frames until none is left, or until the work reaches WORK_SHARE. */

@@ -14,8 +14,8 @@
 
 struct access {
 	const char *role;	/* the role of the private key: "client" or "operator" */
-	struct transport_keys keys;	/* n_cluster_keys is 0 if a key is missing */
-	char why[KEY_WHY_SIZE]; /* says which key is missing and what to do; otherwise "" */
+	struct transport_keys keys;	/* the access keys for connections; keys.n_cluster_keys is 0 if a required key is missing */
+	char why[KEY_WHY_SIZE]; /* an error message that names the missing key and says what to do; "" if no key is missing */
 };
 
 /* Reads the keys if the configuration has ports that need them. Returns false if a needed key is missing.
@@ -24,7 +24,8 @@ struct access {
  * members no key is listed there. Then the last existing file is used, because earlier files may be left from another cluster. */
 bool access_read(struct access *ret, const char *config_path, const struct config *config, const char *const names[]);
 
-/* access_explain says why a member has refused the connection, and what to do. It returns `ret`. */
+/* The size of the buffer for access_explain. That function writes why a member has refused the connection and what to do, and returns
+ * the buffer. */
 #define ACCESS_TEXT_SIZE 400u
 const char *access_explain(const struct access *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
 

@@ -13,7 +13,8 @@
 #define DEADLINES_SLOT_MS 8u /* a deadline is noticed at most this late */
 #define DEADLINES_SLOTS 1024u
 
-/* Embedded in the caller's object, and zero at first. The caller may read `ms`; only the wheel changes the fields. */
+/* One timer of the timer wheel. The caller embeds it in its own object and zero-initialises it. After that, the caller only reads `ms`
+ * and changes no field. */
 struct deadline {
 	TAILQ_ENTRY(deadline) entry;
 	uint64_t ms;
@@ -24,8 +25,8 @@ TAILQ_HEAD(deadline_list, deadline);
 
 struct deadlines {
 	struct deadline_list slots[DEADLINES_SLOTS];
-	struct deadline_list passed;	     /* to be handed out by deadlines_take */
-	uint64_t used[DEADLINES_SLOTS / 64]; /* a bit for each slot that may hold something */
+	struct deadline_list passed;	     /* the expired deadlines that deadlines_take has not returned yet */
+	uint64_t used[DEADLINES_SLOTS / 64]; /* a bit for each slot of the timer wheel; the bit is set if the slot may contain a deadline */
 	uint64_t tick;			     /* the time up to which slots have been emptied, in units of DEADLINES_SLOT_MS */
 	uint64_t next;			     /* nothing is due before this tick; UINT64_MAX: no deadline is set */
 };

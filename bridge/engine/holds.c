@@ -28,17 +28,17 @@
 #define HOLDS_FORMER_MAX 4u
 #define HOLDS_LEASE_WRITES_MAX 8u
 #define HOLDS_BUCKETS 4096u
-#define HOLDS_AGAIN_MS 5u   /* the pause after a write for which there was no room */
-#define HOLDS_MEND_MS 1000u /* the interval between attempts to reopen the watches that are missing */
+#define HOLDS_AGAIN_MS 5u   /* the delay before a write is retried if the session had no room for it */
+#define HOLDS_MEND_MS 1000u /* the interval between attempts to reopen the watches of keys that have lost their watch */
 
 enum holds_write_kind {
 	WRITE_OPEN,
 	WRITE_RENEW,
 	WRITE_END,
-	WRITE_TAKE,   /* puts a key that is not there */
+	WRITE_TAKE,   /* creates the key, on condition that the key does not exist */
 	WRITE_RETAKE, /* overwrites a key that this host held earlier, or that the same client still holds */
 	WRITE_DROP,   /* deletes the key if it is still attached to the lease */
-	WRITE_LOOK,   /* changes nothing, and returns the key's present state */
+	WRITE_LOOK,   /* a write that changes nothing and only returns the key's current state */
 };
 
 /* A stream's request for a key. Once it is granted, this is the stream's hold on the key. */
@@ -48,28 +48,29 @@ struct hold {
 	struct stream *owner;
 	struct held_key *key;
 	struct deadline deadline;
-	uint64_t token;	 /* once the key is held: its revision */
+	uint64_t token;	 /* the key's revision at the time when the client got the key; 0 while the client waits */
 	bool expired;	 /* the wait has timed out: the client is answered as soon as the key's state is known */
-	bool only_looks; /* The stream tried to release a key that it does not hold. It is only told who holds the key. */
+	bool only_looks; /* True if the client tried to release a key that it does not hold. The answer then only says who holds the key. */
 	uint32_t value_size;
 	uint8_t value[];
 };
 
 /* A write that this module submits. These writes take effect in the order of their submission, each at most once. */
 struct holds_write {
-	struct held_key *key; /* NULL: the write concerns a lease */
+	struct held_key *key; /* the key that is written; NULL if the write opens, renews or ends a lease */
 	uint64_t lease;
 	uint64_t handed_ms;
-	/* The log index at which the key's watch began, if that happened while this write was in flight. If the write has a
-	 * lower index, changes between the two may have been missed. */
+	/* The log index at which the key's watch began, if the watch began while this write was in flight. If the write gets a lower
+	 * index, the watch has missed any change between those two indexes. */
 	uint64_t began;
 	uint8_t kind;
 	bool busy;
 };
 
 struct holds_outcome {
-	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN /* the write either has taken effect already or never will */ } fate;
-	uint64_t number; /* KV_LEASE: the lease, or 0 if it does not exist. KV_TRANSACTION: the index of the entry */
+	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN /* the write may have taken effect; if it has not, it never will */ } fate;
+	/* For a lease write: the lease's id, or 0 if the lease does not exist. For a write to a key: the index of its log entry. */
+	uint64_t number;
 	struct kv_result result;
 	struct line_problem problem;
 };
@@ -77,22 +78,23 @@ struct holds_outcome {
 struct held_key {
 	TAILQ_ENTRY(held_key) bucket;
 	TAILQ_ENTRY(held_key) all;
-	TAILQ_ENTRY(held_key) dirty; /* linked while is_dirty is set */
+	TAILQ_ENTRY(held_key) dirty; /* links the key into the list of keys to process in the next turn, while is_dirty is set */
 	struct holds *holds;
-	TAILQ_HEAD(, hold) waiting; /* in the order of their requests */
+	TAILQ_HEAD(, hold) waiting; /* the requests that wait for this key, in the order of their arrival */
 	TAILQ_HEAD(, hold) lookers;
 	struct hold *holder;
-	struct hold *taker;    /* the waiting hold whose put is in flight; NULL: none, or its stream has left */
+	/* the waiting request whose put is in flight; NULL if no put is in flight, or if that request's client has left */
+	struct hold *taker;
 	struct hold *releaser; /* the hold whose release waits for the outcome of a WRITE_DROP */
-	struct watch *watch;   /* NULL: the watch has ended, or could not be opened */
+	struct watch *watch;   /* reports changes to the key; NULL if the watch has ended or could not be opened */
 	struct holds_write write;
-	/* If not 0, this host left the key in the store at this revision, with the value that the first waiting hold asks for.
-	 * That hold may take the key over. */
+	/* The revision at which the first waiting request may overwrite the key, or 0. It is set if this host wrote the key earlier,
+	 * with the same value that this request asks for. */
 	uint64_t retake;
 	uint64_t changed; /* the log index of the newest change that another request made to the key */
-	uint64_t lease;	  /* the lease to which the key is attached; valid if `drop` is set */
-	bool gone;	  /* the change at `changed` removed the key */
-	bool foreign;	  /* the key belongs to another host or request, as far as is known */
+	uint64_t lease;	  /* the lease to which the key is attached; valid only while the key awaits deletion (`drop`) */
+	bool gone;	  /* the newest known change to the key removed the key */
+	bool foreign;	  /* the key was last seen to belong to another client, so no put is tried for now */
 	bool drop;	  /* the key must be deleted, because it may be in the store without a holder */
 	bool look;	  /* A change may have been missed, so the key's revision in the store must be compared with the holder's token. */
 	bool watch_begun;
@@ -105,16 +107,16 @@ struct holds {
 	struct engine *engine;
 	TAILQ_HEAD(, held_key) buckets[HOLDS_BUCKETS];
 	TAILQ_HEAD(, held_key) keys;
-	TAILQ_HEAD(, held_key) dirty; /* the keys that the next turn looks at */
+	TAILQ_HEAD(, held_key) dirty; /* the keys that must be processed in the next turn of the event loop */
 	struct deadlines deadlines;
 	struct holds_stats stats;
 	size_t bytes;
-	uint64_t now_ms;  /* of the last turn */
-	bool lacks_watch; /* a key has no watch */
-	uint64_t mend_ms; /* missing watches are not opened before this time */
+	uint64_t now_ms;  /* the time of the last turn of the event loop */
+	bool lacks_watch; /* at least one key has no open watch */
+	uint64_t mend_ms; /* the earliest time for the next attempt to reopen the keys' watches */
 
 	uint64_t lease;	     /* 0: none */
-	uint64_t renewed_ms; /* when the last confirmed renewal was submitted */
+	uint64_t renewed_ms; /* the time at which the last confirmed renewal of the lease was submitted */
 	uint64_t next_ms;    /* when to renew the lease, or to open one */
 	bool opening;
 	uint64_t former[HOLDS_FORMER_MAX]; /* leases that this host had, the newest first; 0: none */
@@ -201,7 +203,7 @@ static void stop_waiting(struct holds *holds, struct hold *hold)
 	TAILQ_REMOVE(&key->waiting, hold, waiting);
 	if (key->taker == hold)
 		key->taker = NULL;
-	key->retake = 0; /* the next waiting hold may want another value */
+	key->retake = 0; /* cancel any takeover of the key, because the next waiting request may want another value */
 }
 
 /* Answers the stream's first request, which takes or releases a key. Such a request stays first until it is answered or dropped. */
@@ -209,13 +211,14 @@ static void answer_stream(const struct stream *stream, enum answer_kind kind, ui
 			  uint32_t value_size)
 {
 	if (!stream_awaits_key(stream))
-		return; /* the request was dropped when the stream lost another key */
+		return; /* this request needs no answer, because it was dropped when its client lost another key */
 	stream->head->answer = (uint8_t)kind;
 	stream->head->number = number;
 	stream_take_answer(stream->head, value, value_size);
 }
 
-/* Answers and frees a hold that does not get the key. ANSWER_VALUE means that another client has the key. */
+/* Answers a client's request without granting the key, and frees the request's hold. The kind ANSWER_VALUE tells the client that another
+ * client has the key. */
 static void answer(struct holds *holds, struct hold *hold, enum answer_kind kind, uint64_t number, const uint8_t *value,
 		   uint32_t value_size)
 {
@@ -271,7 +274,7 @@ static void end_hold(struct holds *holds, struct held_key *key, const struct lin
 	stream_give_up(stream);
 }
 
-/* Ends the hold if another request has changed the key since its client got it. */
+/* Takes the key from its holder if another request has changed the key since the holder got it. */
 static void judge(struct holds *holds, struct held_key *key)
 {
 	static const struct line_problem changed = {.error = LINE_E_LOST,
@@ -429,7 +432,8 @@ static void holds_lease_turn(struct holds *holds, uint64_t now_ms)
 static uint64_t holds_lease_due_ms(const struct holds *holds)
 {
 	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
-	if (holds->lease == 0) /* If a lease is needed but is not being opened, the session had no room for that write, so retry soon. */
+	/* If keys need a lease and none is being opened, retry soon, because the session had no room for the write that opens it. */
+	if (holds->lease == 0)
 		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys)
 			       ? UINT64_MAX
 			       : holds->now_ms + HOLDS_AGAIN_MS;
@@ -576,7 +580,7 @@ static struct hold *find_value(const struct held_key *key, const struct kv_resul
 	return NULL;
 }
 
-/* Handles a put that did not find the expected revision. `index` is the log entry of that put. */
+/* Handles a put that failed because the key has another revision than expected. `index` is the log index of that put. */
 static void meet_other(struct holds *holds, struct held_key *key, const struct kv_result *result, uint64_t index)
 {
 	uint64_t lease = (uint64_t)result->number;
@@ -619,7 +623,8 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 	} else if (result->status == KV_STEP_OK && valid) {
 		take_key(holds, key, result->revision);
 	} else if (result->status == KV_STEP_OK && !holds->engine->stopping) {
-		/* A holder at this point asked for its key again, and that request ended before the put was answered. */
+		/* If the key still has a holder, that client asked for the key again and abandoned the request. The put has changed the
+		 * key's revision, so the old hold must end. */
 		if (key->holder != NULL)
 			end_hold(holds, key, &unsure);
 		key->drop = true;
@@ -709,7 +714,7 @@ void holds_written(struct holds *holds, const struct request *request, const uin
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-/* False: no memory, or too many holds. */
+/* Queues a client's request for a key. Returns false if memory runs out, or if the holds would exceed their limit in number or bytes. */
 static bool add_hold(struct holds *holds, struct stream *stream, const struct request *request, uint64_t since_ms)
 {
 	struct held_key *key = find_key(holds, request->bytes, request->key_size);
@@ -740,7 +745,7 @@ static bool add_hold(struct holds *holds, struct stream *stream, const struct re
 	hold->expired = request->expected == 0;
 	deadlines_set(&holds->deadlines, &hold->deadline,
 		      since_ms + (hold->expired ? holds->engine->options.timeout_ms : request->expected));
-	/* Try the put even if the key seemed to belong to another host, because the client may be reclaiming its own key. */
+	/* Try to take the key even if it seemed to belong to another host, because the client may be reclaiming its own key. */
 	key->foreign = false;
 	mark(holds, key);
 	return true;
@@ -803,7 +808,7 @@ static void on_change(void *arg, const struct kv_event *event)
 	key->gone = event->kind != KV_EVENT_PUT;
 	if (key->gone)
 		key->foreign = false;
-	/* If a write of this module is in flight, it may have made the change. Then the check waits for that write's outcome. */
+	/* Postpone the check for a lost key while this module's own write is in flight, because that write may have caused the event. */
 	if (!key->write.busy)
 		judge(key->holds, key);
 	mark(key->holds, key);
@@ -819,7 +824,7 @@ static void on_position(void *arg, uint64_t index)
 	key->watch_begun = true;
 	key->look = key->holder != NULL && key->holder->token < index;
 	key->write.began = index;
-	key->foreign = false; /* the key may be free by now */
+	key->foreign = false; /* try to take the key again, because its owner may have released it before the watch began */
 	mark(key->holds, key);
 }
 
@@ -866,7 +871,7 @@ void holds_forget(struct holds *holds, uint64_t now_ms)
 		holds_lease_lose(holds, &restored, now_ms);
 	memset(holds->former, 0, sizeof holds->former);
 	TAILQ_FOREACH(key, &holds->keys, all)
-	key->changed = 0; /* the new log's indexes start over */
+	key->changed = 0; /* forget the index of the key's last change, because the new cluster's log indexes start over */
 }
 
 /* Turns ------------------------------------------------------------------------------------------------ */

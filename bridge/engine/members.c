@@ -8,23 +8,26 @@
 #include <string.h>
 
 #define PACE_MS_MIN 5u
-#define PACE_MS_MAX 50u	       /* the longest interval between asking all members who leads, while a request waits */
-#define PACE_IDLE_MS_MAX 1000u /* the longest interval between asking all members who leads, while no request waits */
+/* the longest pause between two rounds of "who leads?" queries, while a client's request waits for a leader */
+#define PACE_MS_MAX 50u
+/* the longest pause between two rounds of "who leads?" queries, while no client's request waits for a leader */
+#define PACE_IDLE_MS_MAX 1000u
 #define MISSED_MS 3000u	       /* after this time without a leader, the journal says why */
 #define WITHOUT_DATA_MS 1000u  /* stale reads avoid a member for this long after it said that it has no data yet */
 #define ASK_MS 500u	       /* the shortest time between two questions for the membership */
 /* The longest interval between requests for the membership. It must be polled, because new members are not announced. */
 #define ASK_AGAIN_MS 5000u
-#define OTHERS_MS 2000u	       /* after this time without any answer, other endpoints are tried */
+/* after this time without an answer from any member, the bridge switches between the configured and the remembered members */
+#define OTHERS_MS 2000u
 /* The limit for unanswered "who leads?" requests to one member. It keeps a stopped member's queue from filling up. */
 #define UNANSWERED_MAX 3u
-#define UNANSWERED_MS 1000u    /* a member that has reached UNANSWERED_MAX is still asked once per this interval */
+#define UNANSWERED_MS 1000u    /* a member that leaves too many "who leads?" queries unanswered is asked only once per this interval */
 /* A member that claims to lead in a lower term is believed only after this time without a leader, as the cluster may then have been
  * founded again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
 #define LOWER_TERM_MS 1000u
 #define TEXT_MAX 4096u
 
-/* Ids of this module's own questions. */
+/* Request ids of this module's own queries: for the leader, and for the membership. */
 #define ID_LEADER 0u
 #define ID_MEMBERSHIP 1u
 
@@ -35,7 +38,7 @@ struct leader_search {
 	uint64_t term; /* the term of the most recent known leader */
 	uint64_t lost_ms;  /* the time at which the bridge stopped regarding the last leader as leader */
 	uint64_t round_ms; /* the time at which all members were last asked who leads */
-	uint64_t pace_ms;  /* the interval from round_ms until all members are asked again */
+	uint64_t pace_ms;  /* the pause between the last round of "who leads?" queries and the next round */
 	struct {
 		uint64_t asked_ms;
 		unsigned unanswered;
@@ -48,40 +51,45 @@ struct member {
 	struct kv_frame frame;	  /* requests that were added and not sent yet */
 	uint64_t sent_ms;	  /* The time since which the bridge has waited for a reply from this member; 0: no reply is outstanding. */
 	uint64_t follows;	  /* the id of the leader according to this member's last answer; 0: none */
-	uint64_t without_data_ms; /* when the member last said that it has not received the data; 0: never */
-	uint64_t connection;	  /* counts the connections to the member */
+	uint64_t without_data_ms; /* when the member last answered that it has not received the cluster's data yet; 0: never */
+	uint64_t connection;	  /* the number of times that a connection to the member was established */
 	bool up;
 	bool refused; /* the last connection failed because the access keys were rejected */
 };
 
 struct members {
 	const struct engine_options *options;
-	uint32_t lost; /* a bit for each member whose connection has ended since members_take_lost */
+	uint32_t lost; /* a bit for each member whose connection has ended since the last call of members_take_lost */
 
 	/* Who leads */
 	struct leader_search search;
 	uint64_t generation;
-	bool orders_reads;	      /* the leader knows KV_GET_ORDERED */
-	uint64_t leaderless_since_ms; /* 0: there is a leader */
+	bool orders_reads;	      /* the leader supports the read flag KV_GET_ORDERED */
+	uint64_t leaderless_since_ms; /* the time since which the bridge has known no leader; 0 while it knows a leader */
 	bool leaderless_logged;
 
 	/* Who belongs to the cluster */
-	struct kv_membership file;  /* from the configuration file: ids and endpoints for clients */
+	struct kv_membership file;  /* the members that the configuration file lists, with their ids and client endpoints */
 	/* The membership that the cluster last reported. It may have been saved by an earlier run of the bridge. */
 	struct kv_membership known;
-	struct kv_membership heard; /* a received membership that members_follow has yet to apply; valid if has_heard */
+	struct kv_membership heard; /* the last received membership, which is not applied yet; valid only if has_heard is set */
 	bool has_heard;
 	int heard_from;
-	uint64_t index;	    /* The log index of the membership in use; 0: any committed membership that is reported replaces it. */
+	/* The log index of the membership in use. While the index is 0, the bridge accepts any committed membership that a member
+	 * reports. */
+	uint64_t index;
 	uint64_t asked_ms;  /* the time of the last request for the membership */
-	bool wanted;	    /* the membership should be asked for soon */
+	bool wanted;	    /* the bridge must ask for the membership soon, without waiting for the regular poll */
 	bool partial;	    /* a connection could not be opened; it is retried when a membership is next received */
 	bool lacks_keys;    /* a connection failed because this host has no access keys */
-	bool uses_known;    /* the connections are to `known`, not to `file` */
-	bool file_is_new;   /* the configuration file has changed, and its members were not tried yet */
-	uint64_t news_ms;   /* the time of the last received frame, or of the last switch between `file` and `known` */
+	bool uses_known;    /* the bridge connects to the members that the cluster last reported, not to those in the configuration file */
+	/* the configuration file has changed, and the bridge has not yet tried to connect to the members that it lists */
+	bool file_is_new;
+	/* the time of the last received frame, or of the last switch between the configured and the remembered members */
+	uint64_t news_ms;
 	uint64_t founding;  /* see members_founding */
-	uint64_t confirmed; /* the value of `generation` when a leader last reported the membership */
+	/* the value of `generation`, which counts leader changes, at the time when a leader last reported the membership */
+	uint64_t confirmed;
 	struct kv_membership confirmed_by; /* the membership that a leader reported last */
 
 	unsigned n;
@@ -122,7 +130,8 @@ static uint64_t leader_search_due_ms(const struct leader_search *search)
 static bool leader_search_begin_round(struct leader_search *search, uint64_t pace_max_ms, uint64_t now_ms)
 {
 	if (search->pace_ms > pace_max_ms)
-		search->pace_ms = PACE_MS_MIN; /* the limit has dropped, because a request now waits for a leader */
+		/* restart with the shortest pause, because a client's request has begun to wait for a leader */
+		search->pace_ms = PACE_MS_MIN;
 	if (now_ms < leader_search_due_ms(search))
 		return false;
 	search->round_ms = now_ms;
@@ -415,8 +424,8 @@ static void note_new_leader(struct members *members, uint64_t term_before)
 	const struct member *leader = &members->members[members->search.leader];
 	struct engine_note fields = {.term = members->search.term, .leader = leader->id, .peer = leader->id};
 	if (members->search.term < term_before)
-		members->index = 0;	 /* a lower term means a new cluster, in whose log the old index means nothing */
-	if (!members->leaderless_logged) /* otherwise note_leader logs the new leader */
+		members->index = 0;	 /* forget the membership's log index, because a lower term means a new cluster with a new log */
+	if (!members->leaderless_logged) /* if the lack of a leader was logged, note_leader logs the new leader instead */
 		members_log(members, 6, "leader-found", &fields, "member %llu leads in term %llu",
 			    (unsigned long long)leader->id, (unsigned long long)members->search.term);
 	members->generation++;
@@ -487,7 +496,7 @@ static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *l
 	int n = vsnprintf(text + *len, TEXT_MAX - *len, format, arguments);
 	va_end(arguments);
 	raft_assert(n >= 0);
-	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* cut when too long */
+	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* text that does not fit is truncated */
 }
 
 /* Returns true if the member that other members name as leader is connected to this bridge, but does not answer it. */
@@ -615,7 +624,7 @@ void members_configure(struct members *members, const struct kv_membership *conf
 static void try_others(struct members *members, uint64_t now_ms)
 {
 	if (members->news_ms == 0)
-		members->news_ms = now_ms; /* this is the first call */
+		members->news_ms = now_ms; /* the wait for an answer starts at the first call of this function */
 	if ((members->known.count == 0 && !members->file_is_new) || now_ms < members->news_ms + OTHERS_MS)
 		return;
 	members->news_ms = now_ms;
@@ -637,7 +646,7 @@ static bool is_same_cluster(const struct kv_membership *before, const struct kv_
 		if (member != NULL && member->incarnation == now->members[k].incarnation)
 			return true;
 	}
-	return before->index == 0; /* no earlier membership is known */
+	return before->index == 0; /* if no earlier membership is known, the cluster counts as the same */
 }
 
 static void confirm(struct members *members)
@@ -686,7 +695,7 @@ void members_follow(struct members *members, uint64_t now_ms)
 		members->options->events.learned(members->options->events.arg, heard);
 }
 
-/* Only stores a received membership. members_follow applies it later, because that may close the connection whose frame is being read. */
+/* Stores a received membership for members_follow to apply later. Applying it here could close the connection whose frame is being read. */
 static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
 {
 	struct kv_membership heard = {0};
@@ -698,7 +707,7 @@ static void take_membership(struct members *members, unsigned k, const struct kv
 		return;
 	}
 	if (members->has_heard && members->heard_from == members->search.leader)
-		return; /* do not overwrite a stored answer from the leader */
+		return; /* keep the stored membership, because it came from the leader and is not applied yet */
 	members->heard = heard;
 	members->heard_from = (int)k;
 	members->has_heard = true;

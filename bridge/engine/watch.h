@@ -26,25 +26,27 @@ struct watch;
 
 /* The callbacks of a subscriber. They must not open or close a watch. All but `event` may be NULL. */
 struct watch_events {
-	/* Reports a change, in log order. Keys include their socket's prefix. With `list`, the present keys come first as KV_EVENT_PUT. */
+	/* Reports a change to a key, in log order. The key includes the key prefix of the client's socket. If the watch was opened with
+	 * `list`, each existing key is reported first, as KV_EVENT_PUT. */
 	void (*event)(void *arg, const struct kv_event *event);
 	/* Reports that all changes up to this entry were delivered. It is called when the watch catches up, after changes, and every
 	 * five seconds while a leader with a majority confirms that nothing changed. */
 	void (*at)(void *arg, uint64_t index);
 	/* Reports that the watch has ended and is freed. LINE_E_COMPACTED means that changes are missing. */
 	void (*ended)(void *arg, const struct line_problem *why);
-	/* Returns false to stop events until watch_resume. One more page of changes (256 KiB, or one change) may still arrive. */
+	/* Returns false if the subscriber has no room for more events. Delivery then pauses until watch_resume is called, but one more
+	 * page of changes (256 KiB, or one change) may still arrive. */
 	bool (*has_room)(void *arg);
 };
 
 struct watch_wish {
 	const struct watch_events *events; /* must outlive the watch */
 	void *arg;
-	const uint8_t *prefix; /* includes the socket's prefix; copied */
+	const uint8_t *prefix; /* the prefix of the watched keys, including the key prefix of the client's socket; watch_open copies it */
 	size_t prefix_size;
 	bool messages;	/* also deliver every KV_EVENT_MESSAGE, whatever its key; at most one watch may set this */
-	bool list;	/* begin with the present keys */
-	bool has_after; /* begin after the entry `after`, not now */
+	bool list;	/* report all existing keys first, and then the changes */
+	bool has_after; /* deliver the changes after log index `after`, instead of only future changes */
 	uint64_t after;
 };
 
@@ -57,13 +59,13 @@ struct watches *watches_free(struct watches *watches);			   /* NULL is fine; ret
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms);
 /* Returns the entry up to which all changes were delivered, or 0 if the watch had not begun. `ended` is not called. */
 uint64_t watch_close(struct watches *watches, struct watch *watch);
-/* Sets the prefix for the changes that are not delivered yet. The watch must not have `list`. Returns false without memory, and keeps
- * the old prefix. */
+/* Sets the key prefix that selects the watch's undelivered changes. The watch must have been opened without `list`. If memory runs out,
+ * returns false and keeps the old prefix. */
 bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_t *prefix, size_t prefix_size);
 /* Call this when the subscriber has room for events again. */
 void watch_resume(struct watches *watches, struct watch *watch);
 
-/* These four are for the engine. The id of a reply has the type ID_WATCH. */
+/* The engine calls the next four functions. It passes the replies whose id has the type ID_WATCH to watches_reply. */
 void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms);
 void watches_turn(struct watches *watches, uint64_t now_ms);

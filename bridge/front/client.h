@@ -29,7 +29,7 @@ struct clients_options {
 	struct pool *pool;
 	struct engine *engine; /* made with clients_stream_events */
 	const struct config *config;
-	struct sockets *sockets; /* at least one; not closed by clients_free */
+	struct sockets *sockets; /* the listening sockets, at least one; clients_free does not close them */
 	uint32_t connections_max;
 	uint32_t turn_work; /* after this much work in a turn, further requests wait for the next turn */
 	uint64_t random;
@@ -37,20 +37,22 @@ struct clients_options {
 
 extern const struct stream_events clients_stream_events;
 
-uint64_t clock_now_ms(void);  /* never jumps, and keeps counting during suspend, as the engine requires */
-uint64_t clock_wall_us(void); /* since 1970; only for times that clients see */
+/* Returns a time that never jumps and that keeps counting during suspend. The engine requires both properties. */
+uint64_t clock_now_ms(void);
+uint64_t clock_wall_us(void); /* Returns the microseconds since 1970. Use it only for times that clients see. */
 
 int clients_new(const struct clients_options *options, struct clients **ret_clients)
 	__attribute__((warn_unused_result));
-struct clients *clients_free(struct clients *clients); /* closes all; NULL is fine; returns NULL */
+struct clients *clients_free(struct clients *clients); /* Closes all connections. Accepts NULL, and returns NULL. */
 uint32_t clients_count(const struct clients *clients);
-uint32_t clients_work(const struct clients *clients); /* grows with each request and answer of a turn */
+/* Returns the units of work spent on requests and answers in this turn of the event loop. */
+uint32_t clients_work(const struct clients *clients);
 struct clients_stats {
 	uint64_t connections, connections_max;
 	uint64_t accepted;			 /* since the start */
 	/* memory of requests that are incomplete, or that wait until their client reads its answers */
 	uint64_t input_bytes, input_bytes_max;
-	uint64_t output_bytes, output_bytes_max; /* answers that were not read yet, subscriptions, watched keys */
+	uint64_t output_bytes, output_bytes_max; /* memory used for unread answers, subscriptions and watched keys */
 	uint64_t shed;				 /* connections that were closed because the total memory exceeded a limit */
 	struct resp_stats redis;
 };
@@ -59,7 +61,7 @@ struct clients_stats clients_get_stats(const struct clients *clients);
 void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
-/* Continues the connections that had to wait. Call it before the engine's turn. */
+/* Resumes serving the connections that had to wait. Call it in each turn of the event loop, before the engine runs. */
 void clients_resume(struct clients *clients, uint64_t now_ms);
 /* Writes each connection's pending output, and closes the finished connections. Call it at the end of a turn. */
 void clients_flush(struct clients *clients);

@@ -27,7 +27,8 @@ struct dump {
 	uint8_t refused_flags; /* KV_DUMP_ flags that are no longer sent, because an older member refused them. */
 	bool begun;
 	bool more;
-	uint64_t applied, hash; /* The first page had these values, and every later page must have the same. */
+	/* The store's applied index and hash, as the dump's first page reported them. Every later page must report the same values. */
+	uint64_t applied, hash;
 	uint8_t last_key[KV_KEY_SIZE_MAX];
 	size_t last_key_size;
 };
@@ -102,7 +103,8 @@ static int take_page(struct dump *dump, bool *ret_changed)
 	return write_page(dump, &page) ? CTL_OK : ctl_unreadable_answer();
 }
 
-/* Dumps all pages into an empty file. Sets *ret_changed if the member lost the state and the caller must start again. */
+/* Dumps all pages into an empty file. Sets *ret_changed if the member no longer has the version of the store that the first page came
+ * from. The caller must then start again. */
 static int fetch_from_start(struct dump *dump, bool *ret_changed)
 {
 	dump->begun = false;
@@ -125,7 +127,7 @@ static int retry_all(struct dump *dump)
 		if (file == NULL)
 			return ctl_fail(CTL_FAILED, "cannot create a temporary file: %s", strerror(errno));
 		if (dump->file != NULL)
-			(void)fclose(dump->file); /* This file belongs to a failed attempt. */
+			(void)fclose(dump->file); /* Discard the temporary file of the previous, failed attempt. */
 		dump->file = file;
 		int code = fetch_from_start(dump, &changed);
 		if (code != CTL_OK || !changed)
@@ -148,7 +150,7 @@ static int print_file(FILE *file)
 		if (n == 0)
 			break;
 		if (fwrite(buf, 1, n, stdout) != n)
-			return CTL_OK; /* check_output reports the failed write. */
+			return CTL_OK; /* The write error is not lost, because raftctl checks stdout before it exits. */
 	}
 	if (ferror(file) != 0)
 		return ctl_mark_incomplete(ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno)));

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static struct config file; /* read_section stores the parsed raft.conf here. */
+static struct config file; /* The contents of raft.conf, as read_section last parsed them. */
 
 static void keep_mistake(void *arg, const char *line)
 {

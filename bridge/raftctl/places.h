@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 struct place {
-	char host[ENDPOINT_TEXT_SIZE]; /* The name comes from the members' endpoints. It is "" for Unix sockets. */
+	char host[ENDPOINT_TEXT_SIZE]; /* The host name from the members' endpoints, or "" if the members use Unix sockets. */
 	bool here;		       /* raftctl is running on this host. */
 	unsigned n_members;
 	uint64_t member_ids[RAFT_MEMBERS_MAX];

@@ -16,12 +16,12 @@ enum option_type { OPTION_FLAG, OPTION_NUMBER, OPTION_TEXT };
 
 struct option_row {
 	const char *name; /* The name has no leading "--". NULL: the option has only a letter. */
-	/* If this is not NULL, all commands accept the option. The help shows the text as the placeholder for the option's value. It is
-	 * "" for an option without a value. */
+	/* NULL unless all commands accept the option. Otherwise the placeholder that the help shows for the option's value, or "" if the
+	 * option takes no value. */
 	const char *everywhere;
 	const char *preset;  /* This value applies if the option is not given. */
 	const char *must_be; /* Description of the valid numbers, for the error message. */
-	const char *help;    /* NULL: the descriptions of the commands explain the option */
+	const char *help;    /* the option's help text; NULL if the commands' descriptions explain the option */
 	uint64_t max;
 	size_t offset; /* The value is stored at this offset in struct ctl_options. */
 	enum option_type type;
@@ -55,7 +55,7 @@ static const struct option_row option_rows[N_OPTIONS] = {
 
 struct ctl_command {
 	const char *name;
-	const char *synopsis; /* The help prints this text. The command accepts the options that the text names. */
+	const char *synopsis; /* The command's usage text in the help. The command accepts the options that this text names. */
 	const char *about;
 	int arguments_min, arguments_max;
 	unsigned flags;
@@ -497,7 +497,7 @@ static int parse_arguments(int argc, char **argv, const struct ctl_command *comm
 		argv += optind - 1;
 		if ((command->flags & OPTIONS_LATER) != 0 && argc == 1 && argv[0] != verb && strcmp(argv[0], "--") == 0)
 			return usage(command, "a command is missing after ", "--");
-		argv[0] = verb; /* The subcommand or key moves next to the other arguments. */
+		argv[0] = verb; /* Move the first argument behind the options that followed it, so that all arguments are adjacent. */
 	}
 	ctl->n_arguments = argc;
 	ctl->arguments = argv;

@@ -86,9 +86,10 @@ int ctl_check_key(const char *key);
 
 /* A neighbour is another member that is running and has data. raftctl looks for neighbours before it creates a new cluster. */
 struct ctl_neighbour {
-	uint64_t id;	     /* 0: no neighbour answered, or --force was given */
-	uint64_t last_index; /* raftctl reports the neighbour with the highest last index. */
-	bool has_leader;     /* At least one neighbour knows a leader. */
+	uint64_t id;	     /* the id of a running member that has data; 0 if no such member answered, or if --force was given */
+	/* That member's last log index. If several members answer, raftctl reports the member with the highest index. */
+	uint64_t last_index;
+	bool has_leader;     /* At least one of the running members that have data knows a leader. */
 };
 int ctl_find_neighbour(const struct ctl *ctl, uint64_t id, struct ctl_neighbour *ret)
 	__attribute__((warn_unused_result));

@@ -93,7 +93,7 @@ int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struc
 	int code = ferror(file) != 0   ? ctl_fail(CTL_FAILED, "cannot read %s: %s", path, strerror(errno))
 		   : r == KV_BACKUP_OK ? load_store(path, file, ret_header, ret_store)
 				       : refuse(path, kv_backup_result_name(r));
-	(void)fclose(file); /* Nothing was written, so errors do not matter. */
+	(void)fclose(file); /* An error from fclose does not matter, because the file was only read. */
 	return code;
 }
 

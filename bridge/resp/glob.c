@@ -157,7 +157,8 @@ bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZ
 	size_t at = 0, n = 0;
 	for (; at < pattern->size && bytes[at] != '*'; at++) {
 		bool is_single = bytes[at] == '[' && at + 2 < pattern->size && bytes[at + 2] == ']' &&
-				 !is_one_of(bytes[at + 1], "]^\\"); /* some programs escape x as [x] */
+				 /* a class with one character counts as that literal character, because some programs escape x as [x] */
+				 !is_one_of(bytes[at + 1], "]^\\");
 		if (n == KV_KEY_SIZE_MAX || (!is_single && is_one_of(bytes[at], "?[\\")))
 			return false;
 		buf[n++] = bytes[at + is_single];

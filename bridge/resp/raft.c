@@ -204,7 +204,8 @@ void resp_add_held_check(struct resp_call *call, const struct line_word *words)
 	call->fresh = true;
 }
 
-/* RAFT.HELD key token. Inside MULTI, EXEC has already added this check, where it guards all commands. */
+/* RAFT.HELD key token. Inside MULTI the command only replies OK, because EXEC has already added the token check as a guard for the whole
+ * transaction. */
 void resp_raft_held(struct resp_call *call)
 {
 	if (call->in_exec)
@@ -312,7 +313,7 @@ void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_ev
 {
 	struct resp_writer writer = {.output = output, .version = (form & RESP_FORM_3) != 0 ? 3 : 2};
 	if (event != NULL && event->kind > KV_EVENT_EXPIRE)
-		return; /* only the deadline changed */
+		return; /* RAFT.WATCH does not report an event that changes only the key's deadline */
 	bool is_put = event != NULL && event->kind == KV_EVENT_PUT;
 	resp_put_push(&writer, event == NULL ? 3 : is_put ? 5 : 4);
 	resp_put_text(&writer, "raft.watch");

@@ -8,9 +8,9 @@
 /* Describes how each script translates into transaction steps. */
 static const struct plan {
 	uint8_t operation, condition, form;
-	uint8_t n_arguments; /* required arguments: the token first, any TTL last */
+	uint8_t n_arguments; /* the number of arguments that the script requires; the lock's token is the first, and a TTL is the last */
 	bool several;	     /* acts on all of KEYS, not only on KEYS[1] */
-	bool all;	     /* acts only if the condition holds for every key */
+	bool all;	     /* the script changes or reads its keys only if its condition holds for every key */
 	uint8_t n_skipped;   /* number of arguments before the token, which are ignored */
 } plans[SCRIPT_FIRST_COUNTER] = {
 	[SCRIPT_TAKE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},

@@ -88,11 +88,11 @@ static const struct {
 	{0x5a061b07d15afe18, SCRIPT_SWAP},
 	{0xab28151cd88bbb7b, SCRIPT_DELETE_OTHER},
 	{0xd9ddadf952da4f91, SCRIPT_EXTEND_SECONDS},
-	/* limits, which Flask-Limiter uses */
+	/* the Python library "limits", which Flask-Limiter uses */
 	{0xdcf9061a46c0dbb5, SCRIPT_LIMITS_INCREMENT},
 	{0x07fb666ba80ab17d, SCRIPT_LIMITS_ADD},
 	{0xa92965d77a122492, SCRIPT_CLEAR_KEY},
-	/* rate-limit-redis, the store of express-rate-limit */
+	/* the library rate-limit-redis, which is the Redis backend of express-rate-limit */
 	{0x4c9aed8d2081e388, SCRIPT_EXPRESS_3},
 	{0xd3eda45632c280d3, SCRIPT_EXPRESS_4},
 	{0x288a92ea1b80d92d, SCRIPT_EXPRESS_6},

@@ -79,7 +79,8 @@ static bool has_authorized_keys(const char *config_path)
 		return true; /* Fail closed: running out of memory must not turn off authentication. */
 	memcpy(path, config_path, folder);
 	memcpy(path + folder, name, sizeof(name));
-	/* Keys are turned off only if the file is certainly absent. A dangling symlink means that the file was lost. */
+	/* Access keys are turned off only if authorized_keys is certainly absent. A dangling symlink counts as present, because it means
+	 * that the file existed and was lost. */
 	bool absent = lstat(path, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
 	free(path);
 	return !absent;

@@ -6,7 +6,7 @@
 
 #include "kv/protocol/story.h"
 
-#define CATALOGUE_TITLE_MAX 160u /* Both limits include the final NUL. */
+#define CATALOGUE_TITLE_MAX 160u /* The size limits for an event's title and advice include the final NUL. */
 #define CATALOGUE_ADVICE_MAX 1600u
 
 struct catalogue_entry {

@@ -34,7 +34,7 @@ static int check_tcp(const char *address)
 
 	if (colon == NULL || colon == address || strlen(address) + sizeof(TCP) > ENDPOINT_TEXT_SIZE ||
 	    strchr(address, ';') != NULL)
-		return -EINVAL; /* ';' would set a source address */
+		return -EINVAL; /* ';' is refused too, because libzmq would take the text before it as a source address */
 	size_t digits = strspn(colon + 1, "0123456789");
 	if (digits == 0 || digits > 5 || colon[1 + digits] != '\0')
 		return -EINVAL;
@@ -56,7 +56,7 @@ int endpoint_check(const char *endpoint)
 	return strlen(path) >= sizeof(((struct sockaddr_un *)NULL)->sun_path) ? -ENAMETOOLONG : 0;
 }
 
-/* The host of a checked tcp endpoint, without brackets; returns the port. */
+/* Copies the host of a valid tcp endpoint to ret_host, without brackets. Returns the endpoint's port. */
 static const char *split_tcp(const char *endpoint, char ret_host[ENDPOINT_TEXT_SIZE])
 {
 	const char *host = endpoint + strlen(TCP);
@@ -196,7 +196,8 @@ static int try_address(const struct addrinfo *found)
 
 	if (fd < 0)
 		return errno == EAFNOSUPPORT ? -EADDRNOTAVAIL : -errno;
-	int r = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)); /* libzmq sets SO_REUSEADDR, too */
+	/* set SO_REUSEADDR because libzmq does, so that this test bind behaves like the real bind */
+	int r = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
 	if (r == 0 && found->ai_family == AF_INET6)
 		r = setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
 	if (r == 0)

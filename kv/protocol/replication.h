@@ -21,7 +21,7 @@ struct kv_follower {
 	uint64_t id;
 	uint64_t state;	      /* enum kv_follower_state */
 	uint64_t match;	      /* the last index that the follower has acknowledged to this leader; 0: none */
-	uint64_t lag_entries; /* number of committed entries after `match` */
+	uint64_t lag_entries; /* the number of committed entries that the follower has not acknowledged */
 	uint64_t lag_us;      /* how long the follower has lacked a committed entry */
 	uint64_t silence_us;  /* time since the follower's last reply, or since the election if it has not replied */
 };

@@ -16,7 +16,8 @@
  * removed. */
 struct kv_shift {
 	int64_t ms;
-	/* true once deadlines were moved; it stays true if `ms` returns to 0, because stored deadlines may still exceed KV_TIME_MAX */
+	/* True once the deadlines have been moved. The flag stays true even if the offset returns to 0, because stored deadlines may
+	 * still exceed KV_TIME_MAX. */
 	bool exists;
 };
 

@@ -28,7 +28,7 @@ struct kv_leases {
 	struct kv_lease *slots; /* sorted by id */
 	uint32_t count, capacity;
 	uint32_t ended;		  /* number of leases that have ended but are not yet removed */
-	uint64_t now;		  /* the current lease time, in ms */
+	uint64_t now;		  /* the current time of the leases' own clock ("lease time"), in ms */
 	uint64_t soonest;	  /* lower bound for the earliest expiry of a live lease, in lease time */
 	uint64_t time_ms;	  /* timestamp of the last applied entry */
 	struct kv_deadlines keys; /* index of the keys by lease; it reuses the deadline index, with the lease id in place of the deadline */

@@ -76,7 +76,7 @@ def live_through_a_full_disk(cluster, k, root, share):
         member.stop()
         if share:
             copy(root)
-        else:  # Earlier releases created no reserve files.
+        else:  # Delete the reserve files, to simulate a data directory from an earlier release, which created none.
             for file in reserve(cluster, k):
                 os.unlink(file)
         assert reserve(cluster, k) == []

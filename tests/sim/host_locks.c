@@ -191,7 +191,8 @@ static void check_taken_away(const struct host *host, const struct host_locker *
 {
 	const struct sim *sim = host->sim;
 	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
-	/* A paused bridge is exempt until it runs again, because it cannot have noticed the expiry. */
+	/* A lock must not expire before the bridge has told its program. A paused bridge is exempt, because it cannot have noticed the
+	 * expiry. */
 	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > TOLD_MS))
 		sim_fail(sim,
 			 "entry %" PRIu64 " removes lock %u, %" PRIu64

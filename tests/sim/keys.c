@@ -20,7 +20,7 @@
 #include <string.h>
 
 #define CLIENT_KEYS 4u
-#define ATTEMPTS 3u /* tries for a change of the key list while the leader answers "not ready" */
+#define ATTEMPTS 3u /* the number of attempts to change the key list while the leader answers "not ready" */
 
 struct host {
 	struct keyring *file;		 /* contents of the host's authorized_keys file */
@@ -33,7 +33,7 @@ struct host {
 
 struct sim_keys {
 	struct keyring *committed; /* the newest key list that any member has activated */
-	uint64_t committed_term;   /* the term in which `committed` was first activated */
+	uint64_t committed_term;   /* the term in which a member first activated the newest key list */
 	struct keyring *wanted;	   /* a new key list to retry, because the leader was not ready; NULL: none */
 	unsigned attempts;
 	uint64_t n_made;
@@ -316,8 +316,8 @@ int sim_fault_change_keys(struct sim *sim, const struct sim_fault *fault)
 
 /* The fault-free final phase ------------------------------------------------------------------------------------- */
 
-/* Members normally learn the key list from member 1, because they all know its key. If member 1 may be unable to send the list, this
- * saves the list on all hosts. */
+/* Saves the key list on all hosts if member 1 may be unable to send it. Normally the members learn the list from member 1, because they
+ * all know that member's key. */
 void sim_keys_calm(struct sim *sim)
 {
 	if (sim->keys != NULL && version_of(sim->keys->committed) > 0 &&

@@ -29,7 +29,8 @@ int sim_member_change(struct sim *sim, unsigned number, const struct replicator_
 int sim_member_bootstrap(struct sim *sim, unsigned number)
 {
 	bool had_bootstrapped = sim->checks->has_bootstrapped;
-	sim->checks->has_bootstrapped = true; /* set in advance, because the checks see the new entry during the call below */
+	/* set before replica_bootstrap is called, because the simulator's checks see the new entry during that call */
+	sim->checks->has_bootstrapped = true;
 	int r = replica_bootstrap(sim->members[number].replica, sim_clock_us(sim, number),
 				  sim_clock_wall_ms(sim, number));
 	sim->checks->has_bootstrapped = had_bootstrapped || r == 0;
@@ -48,7 +49,8 @@ int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool
 	uint64_t now_us = sim_clock_us(sim, number), wall_ms = sim_clock_wall_ms(sim, number);
 	uint64_t time_ms = replica_time_ms(member->replica, now_us, wall_ms);
 	uint64_t *stepped_ms = &sim->checks->stepped_ms[sim->counts.time_steps++ % SIM_STEPS_KEPT];
-	*stepped_ms = time_ms + (uint64_t)step_ms; /* set in advance, because the checks see the new entry during the call below */
+	/* record the new time before replica_step_time is called, because the simulator's checks see the new entry during that call */
+	*stepped_ms = time_ms + (uint64_t)step_ms;
 	expiry_encode(moves_deadlines ? step_ms : 0, bytes);
 	int r = replica_step_time(member->replica, step_ms, &command, sim_ticket_expiry(), now_us, wall_ms);
 	sim_note(sim, "%u steps the time by %lld ms: %s", number + 1, (long long)step_ms, replicator_result_name(r));

@@ -18,7 +18,7 @@ struct sim_random;
 struct sim_transfer {
 	unsigned n;
 	struct {
-		enum lin_step_kind kind; /* LIN_IF_REVISION, LIN_STEP_GET, LIN_STEP_PUT, LIN_STEP_DELETE */
+		enum lin_step_kind kind; /* one of LIN_IF_REVISION, LIN_STEP_GET, LIN_STEP_PUT and LIN_STEP_DELETE */
 		unsigned key;
 		uint64_t revision; /* the revision that a check expects */
 		uint64_t value;	   /* the value that a put writes */

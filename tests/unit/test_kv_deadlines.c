@@ -360,13 +360,13 @@ static void what_no_store_writes_is_refused(void **state)
 		uint8_t byte;
 		int result;
 	} forgeries[] = {
-		{HEADER + 28, 4, KV_LOAD_COUNTS},  /* more results than entries */
+		{HEADER + 28, 4, KV_LOAD_COUNTS},  /* the snapshot's header declares more transaction results than log entries */
 		{HEADER + 28, 0, KV_LOAD_RECORD},  /* the header declares no results, so their bytes are parsed as keys */
 		{HEADER + 4, 2, KV_LOAD_RESERVED}, /* a format version that cannot hold results */
 		{REPLY, KV_RESULTS_GONE, KV_LOAD_REPLY},
-		{REPLY, KV_OK, KV_LOAD_RESULTS}, /* results that no reply refers to */
+		{REPLY, KV_OK, KV_LOAD_RESULTS}, /* the snapshot has transaction results that no stored reply refers to */
 		{REPLY + 1, 3, KV_LOAD_RESULTS},
-		{RESULTS, 5, KV_LOAD_RESULTS}, /* results with a future index */
+		{RESULTS, 5, KV_LOAD_RESULTS}, /* the transaction results have a log index beyond the snapshot's last entry */
 		{RESULTS, 0, KV_LOAD_RESULTS},
 		{RESULTS + 8, 31, KV_LOAD_RESULTS}, /* a truncated result */
 		{RESULTS + 11, 1, KV_LOAD_RESULTS}, /* oversized results */

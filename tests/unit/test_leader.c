@@ -85,7 +85,7 @@ static void a_stopped_member_is_asked_rarely(void **state)
 	assert_int_equal(asked, 3 + 2);
 	assert_false(leader_search_may_ask(&search, 3, 13000));
 	assert_true(leader_search_may_ask(&search, 2, 13000));
-	leader_search_forget(&search, 3, 13000); /* as after a reconnect */
+	leader_search_forget(&search, 3, 13000); /* simulates the end of the connection to member 3, as before a reconnect */
 	assert_true(leader_search_may_ask(&search, 3, 13000));
 }
 

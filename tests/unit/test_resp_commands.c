@@ -129,7 +129,8 @@ static void expect_no_word(struct resp_world *world, const char *request, const 
 	}
 }
 
-/* No error may begin with one of these words, because client libraries would then retry the request or the whole pipeline. */
+/* No error reply may begin with a word such as LOADING or TRYAGAIN, because client libraries would then retry the request or the whole
+ * pipeline. */
 static void no_problem_makes_a_client_repeat(void **state)
 {
 	static const char *const words[] = {"LOADING",	  "READONLY", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN",
@@ -137,7 +138,8 @@ static void no_problem_makes_a_client_repeat(void **state)
 	expect_no_word(*state, "SET a 1\r\n", words, sizeof words / sizeof words[0]);
 }
 
-/* No error may begin with one of these words, because phpredis would then return false, as for a missing key, instead of throwing. */
+/* These error replies must not begin with a word such as ERR. For such errors phpredis throws no exception but returns false, as it does
+ * for a missing key. */
 static void no_problem_looks_like_a_missing_key(void **state)
 {
 	static const char *const words[] = {"ERR",	 "NOQUORUM",  "NOGOODSLAVE", "NOSCRIPT",
@@ -674,7 +676,8 @@ static void patterns_find_what_they_describe(void **state)
 	expect(*state, "SUBSCRIBE \"\"\r\nPUBSUB CHANNELS *\r\nUNSUBSCRIBE\r\nRESET\r\n",
 	       ">3\r\n$9\r\nsubscribe\r\n$0\r\n\r\n:1\r\n*0\r\n>3\r\n$11\r\nunsubscribe\r\n$0\r\n\r\n:0\r\n+RESET\r\n");
 	static const struct {
-		const char *pattern, *matches, *others; /* space-separated keys, in bytewise order */
+		/* a glob pattern, the keys that match it, and keys that do not; keys are space-separated and in bytewise order */
+		const char *pattern, *matches, *others;
 	} cases[] = {
 		{"a?c*", "abc abcd", "ab ac"},
 		{"*b", "ab abb b bab", "ba a"},

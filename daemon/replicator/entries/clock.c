@@ -13,7 +13,8 @@
 #include <stdlib.h>
 
 #define SLEW_DIVISOR 1000u
-#define STEP_BACK_MS 2000u /* if a command's time lags this member's by more than this, the cluster time may have been set back */
+/* If a command's timestamp is more than this far behind this member's cluster time, the cluster time may have been set back. */
+#define STEP_BACK_MS 2000u
 
 #define POLL_US 2000000u
 #define URGENT_POLL_US 100000u /* the poll interval while the time is unknown or newly provisional */
@@ -96,9 +97,10 @@ void replica_clock_truncate(struct replica *replica, uint64_t from)
 {
 	struct replica_clock *clock = replica->clock;
 
-	clock->last_ms = 0; /* the entries that replace the truncated ones set last_ms again */
+	clock->last_ms = 0; /* forget the last entry's timestamp; the entries that replace the truncated entries set it again */
 	if (clock->has_led)
-		forget(clock); /* this member has led, so its time may include a time change whose entry is now truncated */
+		/* forget the cluster time, because this member may have changed it as leader with an entry that is now truncated */
+		forget(clock);
 	if (clock->set_index == 0 || from > clock->set_index)
 		return;
 	clock->shared = false;
@@ -144,10 +146,11 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 
 struct tally {
 	bool has_majority;
-	bool is_clear;	  /* more readings would hardly change the range */
-	bool counts_file; /* the cluster has fewer voters than the configuration file has members */
+	bool is_clear;	  /* further clock readings would hardly narrow the range from earliest_ms to latest_ms */
+	/* the clocks of non-voters count too, because the cluster has fewer voters than the configuration file has members */
+	bool counts_file;
 	unsigned n_old;	  /* the number of members whose program is too old to answer a clock poll */
-	bool needs_old;	  /* a majority of clocks cannot be reached without members that run an old program */
+	bool needs_old;	  /* the members that can answer a clock poll are no majority, because too many members run an old program */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
@@ -255,7 +258,7 @@ static void ask_member(struct replica *replica, uint64_t id)
 	wire.term = replica->poll->term;
 	wire.clock_question.number = replica->now_us;
 	wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
-	/* majority_ms stays 0 if it is unknown. */
+	/* The question's majority_ms stays 0 if the time of the majority's clocks is unknown. */
 	(void)replica_poll_majority_ms(replica, &wire.clock_question.majority_ms);
 	replica_send_wire(replica, &wire);
 }
@@ -294,15 +297,16 @@ void replica_on_clock_answer(struct replica *replica, const struct wire_message 
 
 	if (peer == NULL || asked_us > replica->poll->asked_us || asked_us <= peer->reading.asked_us)
 		return;
-	/* Ignore the member's cluster time if its last entry has another time than ours. One of the two logs may then lack an entry that
-	 * set the cluster time forward or back. */
+	/* Ignore the cluster time that the peer reports if the peer's last entry has another timestamp than this member's last entry.
+	 * One of the two logs may then lack an entry that set the cluster time forward or back. */
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock->last_ms ? wire->clock_answer.time_ms : 0;
 	peer->reading = (struct replica_reading){.asked_us = asked_us,
 						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
 						 .time = {time_ms, replica->now_us}};
 	replica->poll->has_news = true;
 	if (!replica->clock->shared)
-		replica->level_look_us = replica->now_us; /* a rise of the feature level may have been waiting for this answer */
+		/* check now whether the feature level can be raised, because raising it may need this clock reading */
+		replica->level_look_us = replica->now_us;
 }
 
 bool replica_poll_allows_level(struct replica *replica, unsigned level)
@@ -352,7 +356,9 @@ static void begin_term(struct replica *replica, uint64_t index)
 		set(replica, replica_clock_now_ms(replica));
 	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
 		replica_clock_start(replica, REPLICA_TIME_KNOWN,
-				    replica->wall_ms); /* below level 5 a leader cannot ask other clocks */
+				    /* use the leader's own wall clock, because at this feature level it cannot ask the other members for
+				     * theirs */
+				    replica->wall_ms);
 }
 
 uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry)
@@ -405,7 +411,8 @@ static void start_time(struct replica *replica, const struct tally *tally)
 		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
 											   : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
-		time_ms = own_ms; /* the wall clocks were just set for the first time, so ignore their jump of decades */
+		/* keep the log's time, because the wall clocks have jumped by decades when they were set for the first time */
+		time_ms = own_ms;
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
 	replica->poll->due_us = replica->now_us; /* the next poll tells the followers the new time */
 }

@@ -10,8 +10,8 @@
 
 /* Writes ---------------------------------------------------------------------------------------------- */
 
-/* Returns the entries that an update writes. A no-op or configuration from the core is built in *own. All other entries come with the
- * event. */
+/* Returns the log entries that the Raft core's update asks to write. A no-op or configuration entry that the core created is built in
+ * *own. All other entries are taken from `entries`. */
 static const struct raft_entry *update_entries(struct replica *replica, const struct raft_update *update,
 					       const struct raft_entry *entries, struct raft_entry *own)
 {
@@ -30,7 +30,8 @@ static const struct raft_entry *update_entries(struct replica *replica, const st
 	return own;
 }
 
-/* Queues the write of an update. `entries` is as for replica_step. Returns 0 or a negative errno. */
+/* Queues the disk write that the Raft core's update asks for. `entries` are the new entries of the event that caused the update, or
+ * NULL. Returns 0 or a negative errno. */
 static int replica_write(struct replica *replica, const struct raft_update *update, const struct raft_entry *entries)
 {
 	struct raft_entry own;
@@ -70,7 +71,7 @@ int replica_note_durable(struct replica *replica)
 	replica->writes->is_stall_reported = false;
 	replica->writes->is_held = !replica_has_room(replica, &event);
 	if (replica->writes->is_held)
-		return 0; /* the core learns of the durable write later, when the disk has room */
+		return 0; /* tell the Raft core of this durable write later, because the disk has no room for the core's next write */
 	replica->writes->durable_seq = durable;
 	return replica_tell_core(replica, &event);
 }
@@ -115,7 +116,7 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 		replica_log_lasting(replica, (struct replica_about){0}, 3, "log-unreadable",
 				    "cannot read entry %llu: %s; retrying", (unsigned long long)index,
 				    error > 0 ? storage_result_name(error) : strerror(-error));
-		return; /* memory was short, and the caller retries */
+		return; /* the entry is not damaged (memory may have been short), so the caller retries the read */
 	}
 	if (index > replica->applied || replica->machine->snapshot_take == NULL) {
 		stop_damaged(replica, index, error);

@@ -11,8 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWERS_US 1000000u /* answers to a poll of the members' keys stay valid for this long after they were due */
-/* The shortest interval at which a member is sent the list. A member without a leader sends a hello every second. */
+#define ANSWERS_US 1000000u /* the members' answers about their keys stay valid for this long after the deadline for answering */
+/* The shortest interval between two sends of the key list to one member. Sends are triggered by hellos, and a member without a leader
+ * sends a hello every second. */
 #define OFFER_US 900000u
 
 _Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX &&
@@ -26,8 +27,8 @@ static uint64_t version_of(const struct keyring *ring)
 
 /* Which list counts ------------------------------------------------------------------------------------ */
 
-/* Returns false for a key list that is older than the first list with one of this member's keys. Such a list would lock all members out
- * after 'raftctl init --keys --force' has replaced all keys of a stopped cluster. */
+/* Returns true if the key list is at least as new as the first list that contains one of this member's own keys. Older lists must be
+ * ignored, because they would lock all members out after 'raftctl init --keys --force' has replaced all keys of a stopped cluster. */
 static bool counts(struct replica_keys *keys, const struct keyring *ring)
 {
 	bool fits = keyring_find(ring, &keys->own.member) != NULL || keyring_find(ring, &keys->own.cluster) != NULL;
@@ -48,7 +49,8 @@ static int read_list(struct replica_keys *keys, const struct raft_config *config
 	return r == -ENOMEM ? r : 0;
 }
 
-/* Returns `other` if it is a later key list of this cluster, and otherwise `best`. `identity` is 0 while the cluster is unknown. */
+/* Returns `other` if that key list belongs to this cluster and has a higher version than `best`. Otherwise returns `best`. `identity`
+ * identifies this cluster, and is 0 while it is unknown. */
 static const struct keyring *newer(const struct keyring *best, const struct keyring *other, uint64_t identity)
 {
 	if (identity == 0 && best != NULL)
@@ -87,7 +89,8 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
 	struct keyring *list = keyring_copy(best != NULL ? best : keys->file);
 	if (list != NULL && best == NULL)
-		keyring_set_stamp(list, (struct key_stamp){0}); /* drop the file's version, because the file may be from before a restore */
+		/* discard the version that authorized_keys records, because that file may be from before a restore */
+		keyring_set_stamp(list, (struct key_stamp){0});
 	struct keyring *accepted = list != NULL ? make_accepted(list, newest) : NULL;
 	if (accepted == NULL) {
 		(void)keyring_free(list);
@@ -261,7 +264,8 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	    keyring_decode(bytes, size, &heard) != 0)
 		return;
 	if (newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity)
-		heard = keyring_free(heard); /* a later list has already arrived in this turn */
+		/* discard the received key list, because a list at least as new has already arrived in this turn */
+		heard = keyring_free(heard);
 	if (heard == NULL || !counts(keys, heard)) {
 		(void)keyring_free(heard);
 		return;
@@ -484,7 +488,7 @@ static int adopt_file(struct replica *replica, const struct raft_config *config)
 	ask(replica, config);
 	keys->due_us = answers_due_us(replica) + ANSWERS_US;
 	int r = files_agree(replica, config) ? propose_list(replica, keys->file) : 0;
-	return r < 0 ? r : 0; /* after a refusal the next turn tries again */
+	return r < 0 ? r : 0; /* a refused proposal of the key list is no error, because it is tried again later */
 }
 
 int replica_tend_keys(struct replica *replica)

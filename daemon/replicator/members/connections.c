@@ -243,7 +243,8 @@ void replica_on_endpoint(struct replica *replica, const struct replica_frame *fr
 			/* The sender belongs to another cluster and merely has a member's id. It must not take over that member's
 			 * connection. */
 			return;
-		/* A peer that is connected at the file's endpoint may still announce the outdated endpoint from its log. */
+		/* Ignore the announcement if the peer is connected at its endpoint from the configuration file, because the peer may
+		 * still announce the outdated endpoint from its log. */
 		if (peer != NULL && !(peer->source == ENDPOINT_FILE && replica_is_connected(replica, peer->id)))
 			choose_endpoint(replica, peer, wire);
 		return;
@@ -282,7 +283,7 @@ static void announce_endpoint(struct replica *replica)
 		return;
 	const struct raft_config_member *listed = find_listed(replica, self);
 	if (replica->connections->doubts_log && listed != NULL)
-		self = listed; /* this member listens at the endpoint from its configuration file */
+		self = listed; /* announce the endpoint from the configuration file, because this member listens there */
 	for (unsigned k = 0; k < status.n_peers; k++) {
 		if (replica->now_us < status.peers[k].last_contact_us + replica->options.raft.election_timeout_max_us)
 			continue;

@@ -13,9 +13,11 @@ struct replica_membership {
 	uint64_t numbered_us; /* when the founder last changed the nonce in its hellos */
 	uint64_t missing_logged_us;
 	uint64_t former_logged_us;
-	uint64_t unlisted_greeted_us; /* when members that are only in the configuration file were last sent a hello */
+	/* when this member last sent hellos to the members that the configuration file lists but the log does not */
+	uint64_t unlisted_greeted_us;
 
-	uint64_t leader_incarnation; /* the data directory of the last leader, for inference.c */
+	/* the incarnation of the last leader's data directory, which inference.c uses to recognise other clusters */
+	uint64_t leader_incarnation;
 };
 
 void replica_membership_start(struct replica *replica);
@@ -40,7 +42,8 @@ int replica_propose_config(struct replica *replica, const struct raft_config *co
 
 void replica_number_hellos(struct replica *replica); /* renews the founder's nonce; call it before sending hellos */
 int replica_tend_founding(struct replica *replica) __attribute__((warn_unused_result));
-/* If this member is blank, returns the id of a member that is in the configuration file but was not heard recently. Otherwise returns 0. */
+/* Returns the id of a member that the configuration file lists but that was not heard recently. Returns 0 if there is no such member, or
+ * if this member's data directory has ever belonged to a cluster. */
 uint64_t replica_missing_founder(const struct replica *replica);
 void replica_look_for_other_clusters(struct replica *replica);
 /* Handles a frame from SENDER_FORMER, SENDER_SUCCESSOR or SENDER_OTHER_FOUNDING. */
@@ -51,15 +54,17 @@ bool replica_lets_others_ask(const struct replica *replica);
 
 /* inference.c: for frames without an identity, and for members without one ---------------------------- */
 
-/* Returns the kind of the other cluster if the frame comes from one. Otherwise returns frame->sender, which was derived from the
- * configuration. */
+/* Classifies the frame's sender. If the frame's contents show that it comes from another cluster, returns the SENDER_ value for that
+ * kind of cluster. Otherwise returns frame->sender, which was derived from the configuration. */
 enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame);
-/* Like replica_infer_sender, for a message that the core has refused as impossible. */
+/* Classifies the sender of a message that the Raft core has refused as impossible. If the message contradicts this member's state,
+ * returns the SENDER_ value for another cluster. Otherwise returns frame->sender. */
 enum replica_sender replica_infer_from_refusal(const struct replica *replica, const struct replica_frame *frame,
 					       const struct raft_message *message);
-/* Call this after the core accepts the append. */
+/* Records the incarnation of the leader's data directory. Call it after the Raft core has accepted the append. */
 void replica_note_leader_directory(struct replica *replica, const struct wire_message *append);
-uint64_t replica_leader_directory(const struct replica *replica); /* returns the leader's incarnation, or 0 */
+/* Returns the incarnation of the leader's data directory, or 0 if no leader is known. */
+uint64_t replica_leader_directory(const struct replica *replica);
 
 /* connections.c --------------------------------------------------------------------------------------- */
 
@@ -70,9 +75,9 @@ struct replica_connections {
 	uint64_t announced_us;
 	uint64_t corrected_us; /* when endpoints in the log were last compared with the configuration file */
 	bool doubts_log;       /* the log's endpoints may be outdated, so those from the configuration file are tried, too */
-	bool has_strayed;      /* some peer may be connected at an endpoint that is not in the log */
+	bool has_strayed;      /* the connection to some peer may use another endpoint than the log records for that peer */
 
-	uint64_t guest; /* the id of the one peer that is in neither configuration nor file; 0: none */
+	uint64_t guest; /* the id of the one connected peer that neither the Raft configuration nor the configuration file lists; 0: none */
 	uint64_t guest_since_us, guest_heard_us;
 };
 
@@ -88,8 +93,8 @@ int replica_tend_connections(struct replica *replica) __attribute__((warn_unused
 struct replica_levels {
 	unsigned logged;	    /* the feature level that was last logged */
 	uint64_t too_old_logged_us; /* when the journal last reported that another member's program is too old */
-	uint64_t too_new_logged_us; /* when the journal last reported an unknown sender's entries of an unsupported level */
-	struct replica_claim newer; /* tracks claims that the cluster's level is too high for this program */
+	uint64_t too_new_logged_us; /* when this member last logged that an unknown sender's entries have too high a feature level */
+	struct replica_claim newer; /* tracks another member's statement that the cluster's feature level is too high for this program */
 };
 
 /* Returns false if the append needs a newer program and must be ignored. May set replica->failed. */
@@ -107,7 +112,7 @@ int replica_tend_level(struct replica *replica) __attribute__((warn_unused_resul
 
 int replica_tend_keys(struct replica *replica) __attribute__((warn_unused_result));
 uint64_t replica_keys_deadline_us(const struct replica *replica);
-/* Call this after a hello: the peer may have been away. */
+/* Sends the committed key list to the peer. Call it after the peer's hello, because the peer may have missed a key change. */
 void replica_offer_keys(struct replica *replica, struct replica_peer *peer);
 void replica_on_keys(struct replica *replica, const struct replica_frame *frame);
 void replica_keys_fini(struct replica *replica);
