@@ -17,7 +17,7 @@ bool remember_read(const char *cluster_name, struct kv_membership *ret_membershi
 bool remember_is_newer(const char *file);
 void remember_write(const char *cluster_name, const struct kv_membership *membership);
 
-uint64_t remember_lease_read(const char *cluster_name); /* returns 0 if no lease is remembered */
+uint64_t remember_lease_read(const char *cluster_name); /* Returns the lease id that the bridge saved before its restart, or 0. */
 void remember_lease_write(const char *cluster_name, uint64_t lease);
 
 #endif

@@ -18,7 +18,8 @@ static bool is_nothing(const struct kv_growth *growth)
 	return growth->most.memory == 0 && !growth->moves;
 }
 
-/* Returns true if the growth fits the limit. Keys, bytes and memory are checked separately, and each only if the write adds to it. */
+/* Returns true if the write's growth, added to the used and the reserved amounts, stays within the limit. The limits on keys, bytes and
+ * memory each apply only if the write increases that amount. */
 static bool fits(const struct admission_limit *limit, const struct kv_growth *reserved, const struct kv_growth *growth)
 {
 	const struct kv_amount *added = &growth->most;
@@ -57,8 +58,8 @@ static enum admission_verdict let_wait(struct admission *admission, const struct
 	return ADMISSION_WAIT;
 }
 
-/* Returns true if the write adds no memory, or only adds digits to counters while that is allowed. `now` is the write's growth if it
- * were applied to the current store. */
+/* Returns true if the write adds no memory. Also returns true if the write only adds digits to counters and the used bytes are below
+ * limit->counters_below. `now` is what the write would add to the current store. */
 static bool needs_no_room(const struct admission_limit *limit, const struct kv_growth *now)
 {
 	return now->most.memory == 0 || (!now->enlarges && limit->used.bytes < limit->counters_below);
@@ -79,7 +80,8 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 	return is_too_large(limit, &now) && !kv_store_has_applied(store, command);
 }
 
-/* Decides on one write. `any` is the amount to reserve: the most that the write can add, whatever the writes in flight do first. */
+/* Decides whether a write is accepted, must wait, or is refused for lack of room. `any` is the most that the write can add, whatever
+ * effect the earlier writes in flight have. That amount must be reserved. */
 static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit,
 				    const struct kv_store *store, const struct kv_command *command,
 				    const struct kv_growth *any)
@@ -96,9 +98,9 @@ static enum admission_verdict judge(const struct admission *admission, const str
 		return ADMISSION_FULL;
 	if (reservation_fits || is_nothing(&reserved))
 		return ADMISSION_ACCEPT;
-	/* A write that needs no room in the current store is safe to accept. If a write in flight shrinks the key first, this write only
-	 * takes back the freed room, which it has reserved. But it must wait for a move in flight, because a move removes the key
-	 * without freeing room. */
+	/* A write that needs no room in the current store is safe to accept. If an earlier write in flight shrinks the same key, this
+	 * write only takes back the freed room, which it has reserved. But this write must wait if a KV_STEP_MOVE is in flight, because
+	 * a move removes its source key without freeing room. */
 	return needs_no_room(limit, &now) && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 

@@ -17,11 +17,11 @@ _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV
 
 /* Quotas ----------------------------------------------------------------------------------------------- */
 
-/* Sets up a quota. An existing quota keeps its reservations. Under a new quota, writes must wait until the writes in flight are applied,
- * because it is unknown how much those add. */
+/* Sets up a socket's storage quota. A quota that existed in `before` keeps its reservations. Under a new quota, writes must wait until
+ * the writes in flight are applied, because it is unknown how much those add. */
 static void set_quota(struct quota *quota, const struct config_socket *socket, const struct applications *before)
 {
-	quota->admission.inherited = UINT64_MAX; /* makes writes wait until the next applications_update */
+	quota->admission.inherited = UINT64_MAX; /* writes under a new quota wait at least until the next applications_update */
 	for (unsigned k = 0; k < before->n_quotas; k++)
 		if (strcmp(before->quotas[k].name, socket->name) == 0 &&
 		    strcmp(before->quotas[k].prefix, socket->prefix) == 0)

@@ -9,7 +9,7 @@
 #include "daemon/changes.h"
 #include "daemon/writes.h"
 
-/* The reads of a frame are split into one batch for each kind. */
+/* The reads in one client frame are split into batches, one batch for each of these consistency levels. */
 enum read_kind { READ_LINEARIZABLE, READ_ORDERED /* KV_GET_ORDERED */, READ_STALE, READ_KINDS };
 
 struct reads {
@@ -21,15 +21,16 @@ struct reads {
 	struct pending_queue unconfirmed, ordered, ready;
 	uint64_t next_ticket;
 	uint64_t waiting;	      /* number of reads in all batches */
-	/* number of the current round of answering; a client that uses up WORK_SHARE must wait for the next round */
+	/* Counts the rounds in which reads are answered. A client whose reads use up a turn's work budget (WORK_SHARE) must wait for the
+	 * next round. */
 	uint64_t round;
-	struct changes_waits watches; /* requests that wait for a change */
+	struct changes_waits watches; /* watch requests that wait for a key to change */
 	bool more_to_wake;
 	uint64_t outcomes[KV_ANSWERS], stale_answers;
 	struct timing timing;
 	struct read_count {
 		uint32_t n;
-		size_t size; /* bytes needed to copy these reads */
+		size_t size; /* bytes needed to copy the current frame's reads of this kind */
 	} frame[READ_KINDS];
 };
 

@@ -39,7 +39,7 @@ static bool is_socket(const char *name)
 	return strncmp(name, "[socket ", strlen("[socket ")) == 0;
 }
 
-/* Returns true for the settings of a socket that members use: its name, prefix and quota. */
+/* Returns true if the setting is a socket's name, key prefix or quota. These are the only socket settings that members use. */
 static bool is_of_application(const char *name)
 {
 	const char *key = strchr(name, ']');
@@ -215,7 +215,7 @@ void reload_tend(struct reload *reload)
 	char text[RELOAD_TEXT_SIZE];
 	if (reload->member->status.blank && !reload->member->hands_over &&
 	    config_watch_changed(&reload->file, reload->member->config_path, clock_ms(CLOCK_MONOTONIC)))
-		(void)reload_now(reload, text); /* reload_now has already logged the text */
+		(void)reload_now(reload, text); /* the result is not needed, because reload_now logs it */
 }
 
 /* The next start --------------------------------------------------------------------------------------- */

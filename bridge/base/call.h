@@ -16,13 +16,14 @@
 #define CALL_NO_MEMORY_TEXT "the bridge is short of memory; the request was not executed, try again"
 
 enum request_kind {
-	REQUEST_WRITE,	/* put, delete, cas: numbered, so that each is applied at most once (engine/window.h) */
-	REQUEST_READ,	/* get: from the leader */
-	REQUEST_STALE,	/* get -s: from any member */
-	REQUEST_STATUS, /* status: every member is asked */
+	REQUEST_WRITE,	/* a put, delete or cas; the bridge numbers each write, so that it is applied at most once (engine/window.h) */
+	REQUEST_READ,	/* a read that the leader must answer, such as `get` */
+	REQUEST_STALE,	/* a read that any member may answer, such as `get -s` */
+	REQUEST_STATUS, /* a status query, which is sent to every member */
 	REQUEST_WATCH,	/* reports changes of keys until the connection sends its next request */
-	REQUEST_LOCAL,	/* answered by the bridge: help, ping, quit, errors */
-	REQUEST_HOLD,	/* KV_PUT holds a key for the connection, KV_DELETE releases it (engine/holds.c) */
+	REQUEST_LOCAL,	/* a request that the bridge answers by itself: help, ping, quit, or an invalid request */
+	/* with operation KV_PUT, acquires a key as the connection's lock; with KV_DELETE, releases the lock (engine/holds.c) */
+	REQUEST_HOLD,
 };
 
 /*
@@ -31,11 +32,11 @@ enum request_kind {
  */
 struct request_call {
 	enum request_kind kind;
-	uint8_t operation; /* of a write: enum kv_operation */
-	uint8_t type;	   /* of a read: KV_REQUEST_GET, _READ or _RANGE */
+	uint8_t operation; /* for a write, the enum kv_operation */
+	uint8_t type;	   /* for a read, KV_REQUEST_GET, _READ or _RANGE; for a watch or a status query, WATCH_CALL_* or STATUS_CALL_* */
 	uint8_t form;	   /* tells the codec how to format the answer; opaque to the engine */
-	bool repeats;	   /* of a write: its only step is a KV_STEP_CLEAR, to be repeated while there are more keys */
-	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
+	bool repeats;	   /* the write is a single KV_STEP_CLEAR, which the bridge repeats until no matching keys remain */
+	uint64_t expected; /* for cas, the expected revision; for REQUEST_HOLD, how many ms to wait for the locked key */
 	struct line_word key;
 	struct line_word value;
 	const struct kv_step *steps; /* KV_TRANSACTION, KV_REQUEST_READ */
@@ -43,26 +44,26 @@ struct request_call {
 	const struct kv_range *range; /* KV_REQUEST_RANGE, REQUEST_WATCH */
 	const void *notes;	      /* the codec's own data, which it gets back with the answer */
 	uint32_t notes_size;
-	uint32_t timeout_ms; /* used if it is shorter than request_timeout_ms; 0: not set */
+	uint32_t timeout_ms; /* this request's own timeout, which applies only if it is shorter than request_timeout_ms; 0: not set */
 };
 
-/* An operator's question is a read whose `type` is not KV_REQUEST_GET, _READ or _RANGE. `value` is the body of the question. A question
- * to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE question is retried only when it is refused or
- * its connection ends.
+/* An operator's question is a read request whose `type` is not KV_REQUEST_GET, _READ or _RANGE. request_call.value holds the question's
+ * body. A question to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE question is retried only if the
+ * member refuses it or the connection to the member ends.
  *
- * The member's final reply goes to engine_events.replied, with `expected` as its id. The stream then gets ANSWER_OK, whose `number` says
- * how many earlier attempts may have been executed.
+ * The engine passes the member's final reply to the callback engine_events.replied, with request_call.expected as the id. The client's
+ * stream then gets ANSWER_OK, and answer.number says how many earlier attempts may have been executed.
  *
  * If no final reply comes, the stream gets LINE_E_UNKNOWN when an attempt may have been executed, and otherwise LINE_E_NO_QUORUM.
- * `number` is then the last refusal (enum kv_answer), or 0. */
+ * answer.number is then the last refusal (enum kv_answer), or 0. */
 
-/* A `type` for REQUEST_STATUS. The answer is the encoded kv_member_status of the leader, or else of the member that has applied most. It
- * is empty if no member answered. */
+/* A REQUEST_STATUS with this `type` is answered with the leader's encoded kv_member_status. Without a leader, the status comes from the
+ * member that has applied the most entries. The answer is empty if no member replied. */
 #define STATUS_CALL_FACTS 1u
 
-/* Values of `type` for REQUEST_WATCH. The prefix is `range->from`. */
-#define WATCH_CALL_LIST 1u  /* begin with the present keys */
-#define WATCH_CALL_AFTER 2u /* begin after the log entry whose index is in `expected` */
+/* The WATCH_CALL_* flags go into the `type` of a REQUEST_WATCH. The watched key prefix is in request_call.range->from. */
+#define WATCH_CALL_LIST 1u  /* the watch first reports the keys that already exist */
+#define WATCH_CALL_AFTER 2u /* the watch starts after the log index in request_call.expected */
 
 enum answer_kind {
 	ANSWER_NONE,
@@ -70,25 +71,25 @@ enum answer_kind {
 	ANSWER_MISMATCH, /* number: revision */
 	ANSWER_NOT_FOUND,
 	ANSWER_VALUE, /* `number` is the revision and `data` the value. A REQUEST_HOLD gets this answer when another client has the key. */
-	ANSWER_RESULTS,	     /* data: results of steps; number: revision of the write, or of the state that was read */
-	ANSWER_CHECK_FAILED, /* like ANSWER_RESULTS, with only the result of the failed check */
-	ANSWER_PAGE,	     /* data: a page of a range; number: revision of the state */
+	ANSWER_RESULTS,	     /* `data` holds the results of a transaction's steps; `number` is the revision that was written or read */
+	ANSWER_CHECK_FAILED, /* a transaction's check failed; `data` holds only the result of that check, and `number` is the revision */
+	ANSWER_PAGE,	     /* `data` holds one page of a range read; `number` is the store's revision at that read */
 	ANSWER_PROBLEM,
 	ANSWER_TEXT, /* data: complete lines */
 };
 
-/* The answer that a codec formats. Its keys still have the socket's prefix. */
+/* The answer to a client's request, before a codec formats it. Keys in the answer still begin with the socket's key prefix. */
 struct answer {
 	enum answer_kind kind;
 	enum request_kind asked;
-	uint8_t form; /* as in struct request_call */
+	uint8_t form; /* a copy of request_call.form, which tells the codec how to format the answer */
 	uint64_t number;
-	uint64_t total;			    /* the number of keys that a request with `repeats` has deleted */
+	uint64_t total;			    /* the number of keys that a repeated KV_STEP_CLEAR has deleted in all */
 	const struct line_problem *problem; /* ANSWER_PROBLEM */
-	const uint8_t *data;		    /* a value, results, a page or text */
+	const uint8_t *data;		    /* depending on `kind`: a key's value, a transaction's results, a page of a range, or text */
 	uint32_t size;
 	uint32_t body_size;
-	const uint8_t *body; /* the steps or the range that were asked for */
+	const uint8_t *body; /* the request's encoded transaction steps or key range */
 	const uint8_t *notes;
 	uint32_t notes_size;
 };

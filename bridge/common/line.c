@@ -95,7 +95,7 @@ int line_hex_digit(uint8_t c)
 	return -1;
 }
 
-/* Decodes the escape whose backslash is at text[at]. Returns its length, 0 if it is not known. */
+/* Decodes the escape sequence that begins with the backslash at text[at]. Returns the sequence's length, or 0 if it is invalid. */
 static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t *ret_byte)
 {
 	raft_assert(at < len && text[at] == '\\');
@@ -299,7 +299,7 @@ bool line_is_plain(const uint8_t *data, size_t size)
 	return size > 0;
 }
 
-/* Writes one byte of a quoted word, at most 4 bytes. */
+/* Writes one byte of a quoted word to `buf`, escaped if necessary. Returns the length written, which is at most 4. */
 static size_t write_byte(uint8_t *buf, uint8_t byte)
 {
 	static const uint8_t digits[] = "0123456789abcdef";
@@ -333,7 +333,7 @@ static size_t write_byte(uint8_t *buf, uint8_t byte)
 	return 4;
 }
 
-/* Writes the bytes between the quotes, and returns their number. If `buf` is NULL, they are only counted. */
+/* Writes `data` with escapes, as the text between a word's quotes, and returns that text's length. If `buf` is NULL, nothing is written. */
 static size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
 {
 	uint8_t scratch[4];

@@ -42,7 +42,7 @@ static int read_first(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 	return codec->read(speaker, bytes, len, ret_input);
 }
 
-/* Writes the bridge's own errors in the line protocol, as long as the connection's protocol is unknown. */
+/* Writes the bridge's own error replies to a connection whose protocol is not known yet. These replies use the line protocol. */
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
 	const struct clients *clients = speaker->codec->arg;
@@ -122,17 +122,19 @@ void codecs_stop(struct clients *clients)
 
 /* Events for subscribers ------------------------------------------------------------------------------ */
 
-/* While any client is subscribed, a single watch receives all published messages in log order. It also receives all changes of keys if a
- * subscriber wants them. The events wait in a backlog, and each turn passes some of them to the codec, which knows the subscribers. */
+/* While any Redis client is subscribed, the bridge runs one watch that receives all published messages in log order. The watch also
+ * receives all changes of keys if a subscriber wants them. The events wait in a backlog. Each event loop iteration passes some of them
+ * to the Redis codec, which knows the subscribers. */
 
-#define BACKLOG_MAX (1024u * 1024u) /* above this size the watch pauses, and later catches up from the members' logs */
-#define TURN_EFFORT 1000000u	    /* the budget of one turn for deliveries, roughly in nanoseconds */
+/* If more bytes of events wait for delivery, the subscribers' watch pauses. It later catches up from the members' logs. */
+#define BACKLOG_MAX (1024u * 1024u)
+#define TURN_EFFORT 1000000u	    /* approximate nanoseconds that one event loop iteration may spend on deliveries to subscribers */
 #define CROWDED_BYTES (OUTPUT_BYTES_MAX / 4)
 #define CROWDED_WAIT_MS 2000u /* delivery waits at most this long for clients to read their output */
 #define OPEN_AGAIN_MS 1000u   /* the pause after members have refused the watch */
 
-/* A watch that wants only published messages still needs a prefix. Hardly any key begins with these bytes, and the codec drops the
- * changes of keys that do. */
+/* A watch needs a key prefix even if it wants only published messages, so it gets this prefix, which hardly any key has. The Redis codec
+ * drops the changes of any key that does have it. */
 static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
 
 static bool has_room(void *arg)

@@ -13,14 +13,14 @@ struct ctl_question {
 	uint8_t type; /* enum kv_request_type */
 	const uint8_t *body;
 	uint32_t size;
-	bool write; /* The question changes something. After a timeout, the error message says whether the change may have happened. */
+	bool write; /* The question modifies the cluster. After a timeout, the error message then says whether it may have taken effect. */
 };
 
 struct ctl_call {
 	struct ctl_links *links;
 	uint64_t deadline_us;
-	unsigned link; /* Index of the link that answered. It is valid after CTL_OK. */
-	bool wrote;    /* An earlier question changed something, so error messages must not say "Nothing was changed". */
+	unsigned link; /* After CTL_OK, this is the index in `links` of the connection that delivered the answer. */
+	bool wrote;    /* An earlier request has already modified the cluster, so error messages must not say "Nothing was changed". */
 	bool repeated; /* The question was resent, and may have been executed twice. The flag is valid after CTL_OK. */
 };
 
@@ -48,7 +48,7 @@ int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_i
 
 /* Describes a question that is sent to every member, and not only to the leader. */
 struct ctl_round {
-	uint8_t type;	     /* enum kv_request_type; the question has no body */
+	uint8_t type;	     /* The enum kv_request_type to send. The request has no body. */
 	uint64_t connect_us; /* Time at which to stop waiting for members that are not connected. */
 	uint64_t answer_us;  /* Time at which to stop waiting for the answers of connected members. */
 	bool leader_will_do; /* If set, the wait ends as soon as the leader has answered. */

@@ -141,7 +141,7 @@ bool connection_ask(struct connection *connection, char **ret_line)
 	return connection_send(connection) && connection_read(connection, ret_line);
 }
 
-/* The kernel resets a connection when the bridge closes it without having read all bytes. */
+/* Returns true if the bridge closed the connection without reading all that was sent. The kernel reports that as EPIPE or ECONNRESET. */
 bool connection_is_unread(const struct connection *connection)
 {
 	return connection->last_errno == EPIPE || connection->last_errno == ECONNRESET;
@@ -179,7 +179,7 @@ bool connection_is_temporary_error(const char *answer)
 
 const char *connection_explain(const char *answer)
 {
-	/* An old bridge may answer an unknown command with "too many words", because it counts the words first. */
+	/* An old bridge may answer an unknown command with "too many words", because it counts the words before it looks up the command. */
 	if (!begins(answer, "ERR unknown_command the first word is not a command") &&
 	    !begins(answer, "ERR bad_request too many words"))
 		return answer;

@@ -19,9 +19,9 @@
 #define CONNECT_US_MAX 5000000u
 
 struct search {
-	struct kv_membership *newest; /* newest->count is 0 until a member has answered. */
+	struct kv_membership *newest; /* the newest member list received; its count is 0 until a member has answered */
 	bool first_will_do;
-	bool answered[RAFT_MEMBERS_MAX]; /* The array is indexed by the member's position in raft.conf. */
+	bool answered[RAFT_MEMBERS_MAX]; /* which members have answered, indexed by their position in raft.conf */
 };
 
 /* Keeps the newest list of members, which is the list with the highest log index. That is true even after a recovery, because a
@@ -38,8 +38,8 @@ static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *a
 	return search->first_will_do;
 }
 
-/* If a member answered at its address in raft.conf, uses that address instead of the address in the cluster's list. The list can be
- * outdated: after all hosts have moved, it keeps their old addresses until a leader is elected. */
+/* Prefers a member's address in raft.conf to its address in the cluster's member list, if the member answered at the former. The member
+ * list can be outdated: after all hosts have moved, it keeps their old addresses until a leader is elected. */
 static void keep_places(struct config *config, const struct config *file, const struct search *search)
 {
 	for (unsigned k = 0; k < file->n_members; k++)

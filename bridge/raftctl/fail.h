@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_FAIL_H
 #define RAFT_KV_BRIDGE_RAFTCTL_FAIL_H
 
-/* raftctl(1) and `raftctl help` document these values. */
+/* The exit statuses of raftctl. They are documented in raftctl(1) and `raftctl help`. */
 enum ctl_exit {
 	CTL_OK = 0,
 	/* The result is negative: a key is missing, no member leads, copies differ, a member is unhealthy, or data is damaged. */
@@ -23,13 +23,13 @@ void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints the text like ctl_note, and returns `code`. */
 int ctl_fail(enum ctl_exit code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* These functions print a common error and return its exit status. */
+/* Each of the next four functions prints the error that its name describes, and returns the exit status for that error. */
 int ctl_out_of_memory(void);
 int ctl_path_too_long(void);
 int ctl_unreadable_answer(void);
 int ctl_sockets_failed(int negative_errno);
 
-/* config_read and keyring_read call these functions for each mistake in a file. */
+/* The next two functions are callbacks for config_read and keyring_read, which call them for each mistake in a file. */
 void ctl_print_mistake(void *arg, const char *line);
 void ctl_ignore_mistake(void *arg, const char *line);
 

@@ -19,8 +19,8 @@ static const char *advice(int error)
 	return error == EACCES || error == EPERM ? ". Run the command as root" : "";
 }
 
-/* Creates the file, and removes it again after an error. An existing file is never replaced, because the operator may be preparing a new
- * configuration in it. */
+/* Creates the file `path` with the given text, and removes it again after an error. An existing file is never replaced, because the
+ * operator may be preparing a new configuration in it. */
 static int create(const char *path, mode_t mode, const char *text, size_t len)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
@@ -31,7 +31,8 @@ static int create(const char *path, mode_t mode, const char *text, size_t len)
 			close(fd);
 		return ctl_fail(CTL_FAILED, "cannot create %s: %s%s", path, strerror(error), advice(error));
 	}
-	/* fchmod overrides root's umask, because members and the bridge run as other users and must read some of these files. */
+	/* fchmod overrides root's umask, because members and the bridge run as other users and must read some files that raftctl
+	 * creates. */
 	bool failed = fwrite(text, 1, len, file) != len || fchmod(fd, mode) < 0 || fflush(file) != 0 || fsync(fd) < 0;
 	int error = errno;
 	failed = fclose(file) != 0 || failed;

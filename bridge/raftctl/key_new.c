@@ -19,12 +19,13 @@ struct fresh {
 	char path[FILES_PATH_MAX];
 	bool has_old_key;  /* This host already has a key for the role. */
 	bool is_pending;   /* The key stays in a ".new" file until the members know it. */
-	bool is_listed;	   /* The list in the log, or authorized_keys on a member's host, gets the key from this host. */
+	/* This host can add the new key itself, or has done so: to the key list in the log, or to a member's authorized_keys. */
+	bool is_listed;
 	bool is_encrypted; /* The old key is stored encrypted, and systemd decrypts it for the member. */
 	struct key old;
 };
 
-/* On the command line, the key of this host's programs is called "bridge". Its role in the list is "client". */
+/* Parses the arguments of `raftctl key new`. The argument "bridge" stands for a key with the role "client". */
 static int parse(const struct ctl *ctl, struct fresh *ret)
 {
 	int at = 1, code = CTL_OK;
@@ -47,9 +48,10 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 	return key_parse_names(ctl, at, &ret->line);
 }
 
-/* Chooses the name and the host that the list shows for a new key, so that 'raftctl key remove HOST' finds all keys of a host. Unless
- * the operator gave them, both are copied from the key being replaced, or else from this host's bridge key.
- * If this host cannot read the list, it writes that existing public key in their place, and 'raftctl key add' looks them up later. */
+/* Chooses a new key's name and host for the key list, so that 'raftctl key remove HOST' finds all keys of a host. Unless the operator
+ * gave a name and a host, they are copied from an existing key: the key being replaced, or else this host's bridge key.
+ * If this host cannot read the key list, the existing public key is written in place of the name and the host. 'raftctl key add' later
+ * looks up both by that key. */
 static int name_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_line *line = &fresh->line;
@@ -107,8 +109,9 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	int code = keyfiles_read_public(ctl->options.config_path, fresh->file_name, &fresh->old, &fresh->has_old_key);
 	if (code == CTL_OK)
 		code = check_encrypted(ctl, fresh);
-	/* Even a host's first operator key waits in a ".new" file. Otherwise raftctl would use it before the members know it. They would
-	 * refuse the connection, so raftctl could not tell them to reload authorized_keys. */
+	/* A new key waits in a ".new" file until the members know it, even if it is this host's first operator key. Otherwise raftctl
+	 * would use that key at once. The members would refuse its connections, so raftctl could not tell them to reload
+	 * authorized_keys. */
 	fresh->is_pending =
 		fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
 	if (code == CTL_OK)
@@ -222,8 +225,8 @@ static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 	return code;
 }
 
-/* Refuses to make a further key for a member on another host. The member could not use that key, but the key would give this host the
- * member's rights. */
+/* Refuses to create a second key for a member that runs on another host. The member could not use that key, but the key would give this
+ * host the member's rights. */
 static int check_member_key(const struct key_list *list, const struct fresh *fresh)
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);

@@ -51,7 +51,7 @@ static unsigned count_characters(const char *text, size_t size)
 
 void terminal_wrap(FILE *file, const char *text, unsigned indent, unsigned columns)
 {
-	unsigned column = 0; /* 0: the line is still empty */
+	unsigned column = 0; /* current output column; 0 while the output line is empty */
 	while (*text != '\0') {
 		if (text[0] == '\n' && text[1] == '\n') {
 			(void)fputs("\n\n", file);

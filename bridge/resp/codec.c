@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define SHOWN_WORDS_MAX 128u	  /* An error message quotes at most this many bytes of a request, as in Redis. */
-#define EFFORT_PER_WORK 250u	  /* nanoseconds per unit of codec_input.work */
+#define EFFORT_PER_WORK 250u	  /* converts the estimated cost in nanoseconds (resp.effort) to units of codec_input.work */
 
 static const char no_memory_text[] = "OVERLOADED the bridge is short of memory; nothing was written, try again";
 
@@ -236,7 +236,8 @@ void resp_run(struct resp_call *call)
 		call->problem = "LIMIT this command has at most 1000 words; use several requests";
 	else
 		call->command->run(call);
-	if (call->problem == NULL && !call->in_exec && !fits(resp)) /* EXEC checks the size for all its commands */
+	/* Inside EXEC the size is not checked here, because EXEC checks all its commands together. */
+	if (call->problem == NULL && !call->in_exec && !fits(resp))
 		call->problem = "LIMIT the request has more than 1 MiB; nothing was written, use several requests";
 	/* On an error, discard the steps that the handler has already added. */
 	if (call->problem != NULL || resp->reply.len > reply_size) {
@@ -493,7 +494,8 @@ static int skip_line(struct speaker *speaker, const uint8_t *bytes, size_t len, 
 	return newline != NULL ? CODEC_EMPTY : CODEC_MORE;
 }
 
-/* Appends input to the partial "$length" line that skip() saved in client->cut. Resets cut_size once the line is complete. */
+/* Completes a "$length" line of a discarded request, if the line was split between two reads. The first part is in client->cut. Resets
+ * client->cut_size once the line is complete. */
 static int join_cut(struct resp *resp, struct resp_client *client, const uint8_t *bytes, size_t len, size_t *ret_taken,
 		    struct resp_problem *ret_problem)
 {
@@ -535,7 +537,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	if (speaker->skipping && !client->reader.in_array)
 		return skip_line(speaker, bytes, len, &ret_input->taken);
 	if (!keep_line(resp, client, bytes, len))
-		return CODEC_WAIT; /* out of memory: retry when earlier requests are answered */
+		return CODEC_WAIT; /* out of memory: the request is read again after earlier requests are answered */
 	bool skipped = speaker->skipping, was_cut = client->cut_size > 0;
 	int r = was_cut ? join_cut(resp, client, bytes, len, &ret_input->taken, &problem)
 			: resp_read(&client->reader, bytes, len, &resp->words, &ret_input->taken, &problem);

@@ -194,8 +194,8 @@ void resp_client_ignored(struct resp_call *call)
 		resp_syntax_error(call);
 }
 
-/* Formats a line of CLIENT LIST. Client libraries rely on all fields of Redis 7.0 in their order, so untracked fields are 0. lib-name
- * and lib-ver are from 7.2. */
+/* Formats a line of CLIENT LIST. The line has all fields of Redis 7.0 in the same order, because client libraries rely on that. Fields
+ * that the bridge does not track are 0. The fields lib-name and lib-ver come from Redis 7.2. */
 static size_t describe(const struct resp_call *call, const struct resp_client *client, char *text)
 {
 	const struct resp_options *options = &call->resp->options;

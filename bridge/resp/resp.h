@@ -22,7 +22,7 @@ struct resp_facts {
 	bool has_leader;
 };
 
-/* Details of a connection for CLIENT LIST. */
+/* buffer size for a client's address as text */
 #define RESP_ADDRESS_SIZE 56u
 struct resp_connection {
 	size_t unread;	  /* reply bytes that the client has not read */
@@ -39,18 +39,19 @@ struct resp_options {
 	/* Sends an unsolicited message to a connection. */
 	void (*push)(void *arg, struct speaker *speaker, const void *bytes, size_t size);
 	void (*describe)(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection);
-	const char *password; /* must outlive the codec; "": no AUTH needed */
+	const char *password; /* the password that AUTH requires, or "" if clients need no AUTH; the string must outlive the codec */
 };
 
 /* Returns NULL if out of memory. */
 struct resp *resp_new(const struct resp_options *options);
-struct resp *resp_free(struct resp *resp); /* All connections must have ended. Accepts NULL, and always returns NULL. */
+/* Call this only after all Redis connections have ended. Accepts NULL, and always returns NULL. */
+struct resp *resp_free(struct resp *resp);
 const struct codec *resp_codec(const struct resp *resp);
 
 enum resp_kind { RESP_KIND_READ, RESP_KIND_WRITE, RESP_KIND_PUBSUB, RESP_KIND_OTHER, RESP_KINDS };
 struct resp_stats {
 	uint64_t connections;	       /* open Redis connections */
-	uint64_t commands[RESP_KINDS]; /* totals since startup, including queued commands */
+	uint64_t commands[RESP_KINDS]; /* commands of each kind received since startup, including those queued by MULTI */
 	uint64_t errors;	       /* error replies sent */
 	uint64_t subscriptions;	       /* channels and patterns that have subscribers */
 };
@@ -59,15 +60,15 @@ struct resp_stats resp_get_stats(const struct resp *resp);
 size_t resp_kept_bytes(const struct resp *resp, const struct speaker *speaker);
 size_t resp_all_kept_bytes(const struct resp *resp);
 
-/* struct resp_wish says which log events the bridge must fetch for the subscribers. */
+/* resp_wish.after has this value if the log index at which the subscriptions began is unknown. */
 #define RESP_AFTER_NOW UINT64_MAX
 struct resp_wish {
-	bool messages;	/* there is at least one subscription */
-	bool keys;	/* a subscription also needs changes of keys */
+	bool messages;	/* some client has a subscription, so the bridge must fetch published messages from the log */
+	bool keys;	/* some subscription needs keyspace notifications, so the bridge must also fetch changes of keys */
 	uint64_t after; /* log index at which the first subscription began; RESP_AFTER_NOW: unknown */
 };
 struct resp_wish resp_get_wish(const struct resp *resp);
-/* Sends an event to its subscribers. Events must be passed in log order. Returns the estimated cost in nanoseconds. */
+/* resp_changed() sends an event to its subscribers, and returns the estimated cost in nanoseconds. Events must be passed in log order. */
 struct kv_event;
 uint64_t resp_changed(struct resp *resp, const struct kv_event *event);
 /* Removes the connection's subscriptions. Returns false if there were none, or if it is not a Redis connection. */

@@ -8,11 +8,11 @@
 #include <stdint.h>
 
 struct config_watch {
-	uint64_t read_ns, seen_ns; /* the file's ctime when it was last read, and when it was last polled */
+	uint64_t read_ns, seen_ns; /* the configuration file's ctime at the last read, and at the last poll */
 	uint64_t due_ms;	   /* time of the next poll */
 };
 
-/* Call this before reading the file. */
+/* Starts watching the configuration file. Call this before reading the file, so that no later change is missed. */
 void config_watch_begin(struct config_watch *watch, const char *path);
 
 /* Returns true when the file should be reloaded. Polls once a second, and waits until a change is a second old, because the file may be

@@ -30,7 +30,7 @@ bool key_guard_set(struct key_guard *guard, struct keyring *ring);
 const struct keyring *key_guard_ring(const struct key_guard *guard);
 /* Returns the key's line, or NULL if the key may not use the endpoint. The pointer is valid until the next key_guard_set. */
 const struct key_line *key_guard_find(const struct key_guard *guard, const struct key *key);
-/* Fetches a refused connection that should be logged, rate-limited by reports.h. Returns false if there is nothing to log. */
+/* Fetches the next refused connection to log. Returns false if there is none. The rate of these reports is limited (reports.h). */
 bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);
 
 /* Records that a key was used at time_s. `line` must come from key_guard_find. */
@@ -38,7 +38,7 @@ void key_guard_note_use(struct key_guard *guard, const struct key_line *line, ui
 /* Returns when the key was last used, in seconds since 1970, or 0 if it has not been used since the guard was created. */
 uint64_t key_guard_last_use_s(struct key_guard *guard, const struct key *key);
 
-/* May be called from any thread. `arg` is the guard. */
+/* Returns true if the key may connect to the guarded endpoint. `arg` is the guard. Any thread may call this function. */
 bool key_guard_allows(void *arg, const struct key *key, const char *address);
 
 #endif

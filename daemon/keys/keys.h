@@ -14,8 +14,8 @@
 #include <stdint.h>
 
 #define KEY_SIZE 32u
-#define KEY_TEXT_SIZE 45u    /* 44 characters and a NUL */
-#define KEY_COMMENT_MAX 100u /* Longer comments are truncated. */
+#define KEY_TEXT_SIZE 45u    /* a key in base64 has 44 characters, plus a NUL */
+#define KEY_COMMENT_MAX 100u /* A key's comment in authorized_keys is truncated to this length. */
 #define KEY_PREFIX_LEN 8u    /* A "#:added" line in authorized_keys identifies its key by this many leading characters. */
 #define KEY_WHY_SIZE 1400u   /* buffer size for an error message that includes a path */
 #define KEY_PATH_SIZE 4096u
@@ -44,9 +44,9 @@ struct key_line {
 	enum key_role role;
 	uint64_t member; /* the member's id for KEY_MEMBER, otherwise 0 */
 	struct key key;
-	char comment[KEY_COMMENT_MAX + 1]; /* serves as the key's name */
+	char comment[KEY_COMMENT_MAX + 1]; /* the key's comment in authorized_keys, which serves as the key's name */
 	char host[KEY_COMMENT_MAX + 1];	   /* the host that holds the private key; if empty, `comment` names the host */
-	uint64_t added_s;		   /* seconds since 1970; 0: not known */
+	uint64_t added_s;		   /* when the key was added, in seconds since 1970; 0: not known */
 	unsigned line;			   /* line number in authorized_keys; 0: not read from a file */
 };
 
@@ -59,7 +59,7 @@ const char *key_host(const struct key_line *line);
 /* Identifies a version of the key list in a cluster's log. A file copied from that list has the same stamp. */
 struct key_stamp {
 	uint64_t identity; /* the cluster's random id */
-	uint64_t version;  /* counts the changes, starting at 1; 0: the list is not stored in a log */
+	uint64_t version;  /* starts at 1, and grows with each change of the key list; 0: the key list is not stored in a log */
 };
 
 struct keyring; /* a list of keys, from a file or from the log */
@@ -92,7 +92,7 @@ size_t keyring_count(const struct keyring *ring, enum key_role role, uint64_t me
 /* Returns the line that has this key, or NULL. The lookup takes constant time. */
 const struct key_line *keyring_find(const struct keyring *ring, const struct key *key);
 
-/* Lines are indexed in the order of the file. */
+/* Returns the number of keys. keyring_at() indexes them in the order of their lines in authorized_keys. */
 size_t keyring_size(const struct keyring *ring);
 const struct key_line *keyring_at(const struct keyring *ring, size_t k);
 
@@ -107,9 +107,9 @@ unsigned keyring_cluster_keys(const struct keyring *ring, struct key ret[KEYRING
 uint64_t keyring_digest(const struct keyring *ring);
 size_t keyring_encoded_size(const struct keyring *ring);
 void keyring_encode(const struct keyring *ring, uint8_t *buf); /* Writes keyring_encoded_size() bytes. */
-/* Returns 0, -EBADMSG or -ENOMEM. */
+/* Decodes a keyring that keyring_encode() wrote. Returns 0, -EBADMSG or -ENOMEM. */
 int keyring_decode(const uint8_t *bytes, size_t len, struct keyring **ret) __attribute__((warn_unused_result));
-/* Decodes only the stamp. Returns zeros if the input is too short. */
+/* Decodes only the stamp (cluster id and version) of an encoded keyring. Returns zeros if the input is too short. */
 struct key_stamp keyring_decode_stamp(const uint8_t *bytes, size_t len);
 
 /* Files ----------------------------------------------------------------------------------------------------- */

@@ -21,10 +21,10 @@
 /* The kind of a frame's sender, as classified by door.c. */
 enum replica_sender {
 	SENDER_MEMBER,		/* the current configuration has the sender's id and data directory */
-	SENDER_INVITED,		/* the configuration has the sender's id, but no directory yet */
-	SENDER_OTHER_DIRECTORY, /* the configuration has the sender's id with another directory */
-	SENDER_LISTED,		/* only the configuration file has the sender's id */
-	SENDER_STRANGER,	/* neither configuration nor file has the sender's id */
+	SENDER_INVITED,		/* the current configuration has the sender's id, but records no data directory for it yet */
+	SENDER_OTHER_DIRECTORY, /* the current configuration has the sender's id, but records a different data directory for it */
+	SENDER_LISTED,		/* the sender's id is in the configuration file, but not in the log's current configuration */
+	SENDER_STRANGER,	/* the sender's id is neither in the log's current configuration nor in the configuration file */
 	SENDER_FORMER,		/* the sender has data from before this cluster was recovered or restored */
 	SENDER_SUCCESSOR,	/* the sender's cluster was recovered or restored, and replaces this cluster */
 	SENDER_OTHER_FOUNDING,	/* the sender's cluster has the same name, but was founded separately */
@@ -47,7 +47,8 @@ enum replica_endpoint_source { ENDPOINT_ANNOUNCED, ENDPOINT_LOG, ENDPOINT_FILE, 
 struct replica_peer {
 	uint64_t id;	/* 0: the slot is free */
 	unsigned level; /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
-	uint64_t named_us;   /* when the last Raft message came from the data directory that the configuration records for this peer */
+	/* when the peer last sent a Raft message while using the data directory that the configuration records for it */
+	uint64_t named_us;
 	uint64_t greeted_us; /* when replica_greet last sent the peer a hello */
 	uint64_t told_us;    /* when the peer was last told that it is no member */
 	uint64_t snapshot_offered_us;
@@ -55,25 +56,25 @@ struct replica_peer {
 	uint64_t lost_clients; /* the number of clients that cannot reach the leader and keep asking this peer for it */
 
 	struct {
-		uint64_t heard_us; /* 0: no hello has come */
+		uint64_t heard_us; /* when the peer's last hello arrived; 0: no hello has arrived */
 		uint64_t incarnation;
 		/* The nonce in the peer's hello; 0: none. A founding peer sends its own nonce, and other peers echo this member's nonce. */
 		uint64_t number;
 		bool blank;
 	} hello;
 
-	/* A new data directory that sent a hello under this peer's id. The leader accepts the directory after it has answered an append
-	 * of this term and heartbeat round. */
+	/* Describes a data directory that uses this peer's id, but is not the one in the configuration. The leader accepts the new
+	 * directory once the peer has answered an append of `term` and heartbeat round `round` from there. */
 	struct replica_returned {
-		uint64_t incarnation, term, round; /* 0: there is no such directory */
-		uint64_t numbered_us;		   /* when the round began */
+		uint64_t incarnation, term, round; /* all 0 if the leader is not waiting to accept a new data directory */
+		uint64_t numbered_us;		   /* when the leader began the heartbeat round `round` */
 	} returned;
 
 	/* The peer's latest answer to a clock poll. */
 	struct replica_reading {
-		uint64_t asked_us; /* 0: there is no answer */
+		uint64_t asked_us; /* when this member sent the clock poll that the peer answered; 0: no answer yet */
 		struct replica_running_time wall;
-		struct replica_running_time time; /* the cluster's time; 0 ms: the peer does not know it */
+		struct replica_running_time time; /* the cluster's time according to the peer; time.ms is 0 if the peer does not know it */
 	} reading;
 
 	/* The access keys that the peer has reported to the leader. */
@@ -85,8 +86,7 @@ struct replica_peer {
 
 	struct replica_checkpoint checkpoint; /* the peer's answer in the current comparison of states */
 
-	/* The peer's possible endpoints. members/connections.c chooses among them. */
-	enum replica_endpoint_source source; /* selects the endpoint in use */
+	enum replica_endpoint_source source; /* index of the entry of `endpoints` that is in use; members/connections.c chooses it */
 	uint64_t tried_us;		     /* when the endpoint in use was chosen or last checked */
 	char endpoints[ENDPOINT_SOURCES][RAFT_ENDPOINT_MAX + 1];
 };
@@ -108,7 +108,7 @@ struct replica_claim {
 struct replica_meeting {
 	uint64_t peer;	   /* the sender of the latest frame from the other cluster */
 	uint64_t first_us; /* when the first frame from the other cluster arrived */
-	uint64_t until_us; /* the record expires then, unless the other cluster sends another frame */
+	uint64_t until_us; /* when this record of the other cluster expires, unless that cluster sends another frame */
 	bool is_certain;
 };
 
@@ -118,24 +118,25 @@ struct replica {
 	struct raft_status status; /* a copy of the core's current status, without `peers` */
 	uint64_t core_deadline_us; /* when the core wants its next tick */
 	struct storage *storage;
-	struct disk *disk; /* belongs to the storage */
+	struct disk *disk; /* owned and freed by `storage` */
 	struct transport *transport;
 	const struct replicator_machine *machine;
 	void *machine_arg;
 	struct observer observer;
 
-	/* What start.c found in the data directory. */
+	/* the id of this member's data directory */
 	uint64_t incarnation;
 	bool has_set_aside;	  /* damaged files were set aside, so this member must not found a cluster */
-	/* time at which lease promises from before the restart expire, if they were longer than the present ones; else 0 */
+	/* When the lease promises that this member made before its restart expire. The field is 0 unless those promises lasted longer
+	 * than the promises that the member makes now. */
 	uint64_t promises_end_us;
 
-	/* The cluster that this member belongs to. */
-	uint64_t identity; /* 0: no configuration with an identity is known to be committed */
+	uint64_t identity; /* the id of this member's cluster; 0 until a configuration with that id is known to be committed */
 	bool is_removed;
-	/* index of the configuration for which peers were connected; UINT64_MAX: connections need an update */
+	/* log index of the configuration that the connections to peers match; UINT64_MAX: the connections need an update */
 	uint64_t followed_config_index;
-	uint64_t founding_number;	/* the nonce in a founder's hellos; an echo proves that the reply is fresh */
+	/* the nonce that this member sends in hellos while founding a cluster; a reply that echoes the nonce is fresh */
+	uint64_t founding_number;
 	struct replica_meeting successor, other_founding;
 	struct replica_peer *peers; /* REPLICA_PEERS_MAX */
 
@@ -144,23 +145,22 @@ struct replica {
 	/* When members/level.c next checks whether the feature level can rise; UINT64_MAX: never. */
 	uint64_t level_look_us;
 
-	/* The log and the state machine. */
 	uint64_t leader_commit; /* the commit index in the leader's last append; it may be past the local log */
 	uint64_t applied;
 	uint64_t applied_ms; /* the time of the last applied entry */
 	enum replica_log_size {
 		REPLICA_LOG_FITS,
 		REPLICA_LOG_LONG,  /* a leader refuses proposals until the next snapshot is durable */
-		REPLICA_LOG_LIMIT, /* followers refuse new entries, too */
+		REPLICA_LOG_LIMIT, /* the log is so long that even a follower refuses new entries */
 	} log_size;
 
-	/* State of the current call into the replica. */
+	/* the monotonic time that was passed to the current call into the replica */
 	uint64_t now_us;
 	uint64_t wall_ms;
-	bool work_left; /* work remains, so the next turn must come at once */
+	bool work_left; /* work remains, so the event loop must call the replica again without waiting */
 	int failed;	/* a fatal error that stops the member; 0: none */
 
-	/* Scratch memory for WIRE_ENTRIES_MAX entries. */
+	/* `entries` and `sizes` are scratch arrays with WIRE_ENTRIES_MAX elements each. */
 	struct raft_entry *entries;
 	uint32_t *sizes;
 
@@ -168,7 +168,7 @@ struct replica {
 	struct replica_clock *clock;
 	struct replica_damage *damage;
 	struct replica_divergence *divergence;
-	struct replica_every_entry *every_entry; /* NULL: states are not compared after every entry */
+	struct replica_every_entry *every_entry; /* NULL unless the members compare their state hashes after every log entry */
 	struct replica_poll *poll;
 	struct replica_reach *reach;
 	struct replica_requests *requests;
@@ -211,7 +211,7 @@ bool replica_is_repeated(const struct replica *replica, struct replica_claim *cl
 
 /* The newest configuration in the log, at status.config_index. Returns NULL if there is none. */
 const struct raft_config *replica_config(const struct replica *replica);
-/* The newest configuration in the log, or else the members of the configuration file. */
+/* Returns the newest configuration in the log. If the log has none, returns the members that the configuration file lists. */
 const struct raft_config *replica_config_or_file(const struct replica *replica);
 /* The newest configuration that is known to be committed, or NULL. */
 const struct raft_config *replica_committed_config(const struct replica *replica, uint64_t *ret_index);
@@ -248,7 +248,7 @@ void replica_greet(struct replica *replica, struct replica_peer *peer);
 
 /* The entry and the member that a journal line is about. Each is 0 if there is none. */
 struct replica_about {
-	uint64_t index; /* of an entry or a snapshot */
+	uint64_t index; /* the log index of an entry or a snapshot */
 	uint64_t peer;
 };
 

@@ -9,13 +9,13 @@
 #include <string.h>
 #include <zmq.h>
 
-#define Z85_SIZE 41u /* 40 characters and a NUL */
+#define Z85_SIZE 41u /* a key in ZeroMQ's Z85 encoding has 40 characters, plus a NUL */
 
 static void from_z85(const char text[Z85_SIZE], struct key *ret)
 {
 	const uint8_t *bytes = zmq_z85_decode(ret->bytes, text);
 
-	raft_assert(bytes != NULL); /* it fails only for a text that is not Z85 */
+	raft_assert(bytes != NULL); /* zmq_z85_decode fails only if the text is not valid Z85 */
 }
 
 int curve_new(struct key *ret_private, struct key *ret_public)
@@ -35,7 +35,7 @@ int curve_public(const struct key *private_key, struct key *ret_public)
 	char private_text[Z85_SIZE], public_text[Z85_SIZE];
 
 	const char *text = zmq_z85_encode(private_text, private_key->bytes, KEY_SIZE);
-	raft_assert(text != NULL); /* it fails only for a size that is no multiple of 4 */
+	raft_assert(text != NULL); /* zmq_z85_encode fails only if the input size is not a multiple of 4 */
 	int r = zmq_curve_public(public_text, private_text) < 0 ? -zmq_errno() : 0;
 	explicit_bzero(private_text, sizeof(private_text));
 	if (r == 0)
@@ -76,7 +76,8 @@ int curve_load(const char *config_path, const struct keyring *ring, const char *
 	for (unsigned k = 0; r == 0 && k < keys.n_cluster_keys; k++)
 		fits = fits || key_equal(&cluster_public, &keys.cluster_keys[k]);
 	if (r == 0 && !fits) {
-		/* Refuse to start, because clients and members expect a cluster key from authorized_keys and could not connect. */
+		/* Refuse to start if cluster.key matches no cluster key in authorized_keys, because clients and members could not
+		 * connect. */
 		(void)snprintf(
 			ret_why, KEY_WHY_SIZE,
 			"the private key cluster.key belongs to no line 'cluster' of authorized_keys, beside %.1000s; "

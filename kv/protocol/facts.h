@@ -14,7 +14,7 @@
 struct kv_member_status {
 #define FACT(name, shown, metric, meaning, value) uint64_t name;
 #include "kv/protocol/facts.def"
-	uint64_t told; /* the number of fields that the member sent; older versions send fewer */
+	uint64_t told; /* the number of status fields that the member sent; members of older versions send fewer */
 };
 
 enum kv_fact {
@@ -83,8 +83,8 @@ enum kv_check { KV_CHECKS(KV_CHECK_BIT) };
 #define KV_CHECKS_LIVE ((uint64_t)KV_CHECK_DISK) /* the checks whose failure a restart may fix */
 #define KV_CHECKS_READY ((UINT64_C(1) << KV_N_CHECKS) - 1)
 const char *kv_check_text(uint64_t check, bool failed);
-/* These two functions return the checks that a member fails, and the checks that its version does not have. An unknown check does not
- * count as passed. */
+/* kv_status_failed_checks() returns the health checks that a member fails. kv_status_unknown_checks() returns the health checks that the
+ * member's version lacks, which do not count as passed. */
 uint64_t kv_status_failed_checks(const struct kv_member_status *status);
 uint64_t kv_status_unknown_checks(const struct kv_member_status *status);
 

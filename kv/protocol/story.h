@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define KV_STORY_EVENTS_MAX 48u /* Capacity of the list. When it is full, the oldest event is dropped. */
+#define KV_STORY_EVENTS_MAX 48u /* An event list holds this many events. When it is full, the oldest event is dropped. */
 #define KV_EVENT_NAME_MAX 31u
 #define KV_EVENT_TEXT_MAX 319u
 
@@ -20,7 +20,7 @@ struct kv_story_event {
 	uint64_t number; /* per-member sequence number, which keeps increasing across restarts */
 	uint64_t at_ms;	 /* time of the event, on the clock of the process that holds this list */
 	uint64_t member; /* id of the member that logged the event; 0 for a bridge */
-	uint64_t term;	 /* term, leader and peer are 0 if they do not apply. */
+	uint64_t term;	 /* `term`, `leader` and `peer` are each 0 if the event does not involve one */
 	uint64_t leader;
 	uint64_t peer;
 	uint8_t level; /* syslog priority */

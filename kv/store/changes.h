@@ -51,12 +51,13 @@ struct kv_noted_value;
 struct kv_changes {
 	struct kv_notes_block *oldest, *newest;
 	uint64_t begin; /* changes are available for all entries after this log index */
-	/* The last applied index of the loaded state, and the log index of its snapshot. The entries between the two changed nothing. */
+	/* `loaded` is the last applied index of the state that was loaded from a snapshot, and `loaded_until` is that snapshot's log
+	 * index. The log entries between these two indexes changed no key. */
 	uint64_t loaded, loaded_until;
-	size_t memory; /* bytes used by notes and large values */
+	size_t memory; /* bytes used by the change history, including the large values that are stored separately */
 	struct kv_noted_value *oldest_value, *newest_value;
 	size_t values_memory;
-	uint64_t values_begin; /* large values are available for all entries after this log index */
+	uint64_t values_begin; /* the change history still has the large values of all log entries after this index */
 	/* The value of the command being applied. The change history stores offsets into this value instead of copies, because the log
 	 * keeps these bytes. */
 	const uint8_t *command_value;

@@ -10,7 +10,7 @@
 #include "kv/store/limits.h"
 #include "kv/store/tree.h"
 
-/* Bytes charged per result in addition to its size. This approximates the tree's overhead. */
+/* Each stored result counts as this many extra bytes towards the size limit. This approximates the overhead of the tree that stores it. */
 #define KV_KEPT_RESULTS_OVERHEAD 64u
 
 struct kv_kept_results {
@@ -24,7 +24,7 @@ void kv_kept_results_add(struct kv_kept_results *kept, uint64_t index, const uin
 /* Returns false if no results are stored for `index`. The returned pointer is valid until the next add or remove. */
 bool kv_kept_results_find(const struct kv_kept_results *kept, uint64_t index, const uint8_t **ret_results,
 			  uint32_t *ret_size);
-void kv_kept_results_remove(struct kv_kept_results *kept, uint64_t index); /* does nothing if the results are missing */
+void kv_kept_results_remove(struct kv_kept_results *kept, uint64_t index); /* Does nothing if no results are stored for `index`. */
 /* Returns true if `count` results with a total size of `bytes` stay within KV_KEPT_RESULTS_SIZE_MAX. */
 bool kv_kept_results_fit(uint64_t count, uint64_t bytes);
 void kv_kept_results_fini(struct kv_kept_results *kept);

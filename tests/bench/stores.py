@@ -10,7 +10,7 @@ import subprocess
 import time
 import urllib.request
 
-# Columns: name, connections, pipeline depth, percentage of gets.
+# Each benchmark load is (name, connections, pipeline depth, percentage of gets).
 LOADS = [
     ("put 1", 1, 1, 0),
     ("put 64", 64, 1, 0),

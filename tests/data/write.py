@@ -77,7 +77,8 @@ def write(cluster, version):
         if name == b"before":
             assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
             wait_for(lambda: "snapshot" in " ".join(p.name for p in pathlib.Path(cluster.data(1)).iterdir()), 20, "a snapshot")
-    cluster.bridge.kill()  # Members drop cached results once the bridge acknowledges them. Killing it keeps them in the data.
+    # The bridge is killed before it can acknowledge the last results, so that they stay cached in the members' saved data.
+    cluster.bridge.kill()
 
 
 def main():

@@ -60,7 +60,7 @@ static void *snapshot_take(void *arg)
 	return calloc(1, sizeof(bool));
 }
 
-/* The snapshot has one byte. */
+/* Returns a one-byte snapshot: the first call gives that byte, and later calls return 0. */
 static size_t snapshot_read(void *arg, void *snapshot, uint8_t *buf, size_t capacity)
 {
 	bool *is_read = snapshot;

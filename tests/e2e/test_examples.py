@@ -35,7 +35,7 @@ class Revisions:
 
     def __init__(self):
         self.real = {0: 0}
-        self.at = None  # number in the last AT line of a watch; it is kept apart, because it may not be the revision of any write
+        self.at = None  # the revision in a watch's last AT line, as (manual, real); not in self.real, because it may belong to no write
 
     def learn(self, written, real):
         assert self.real.setdefault(written, real) == real, f"{written} is {self.real[written]}, and now {real}"

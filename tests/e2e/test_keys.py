@@ -83,7 +83,8 @@ class WithKeys(Cluster):
                 self.reload_bridge()
             elif command.startswith("raftctl key remove"):
                 self.follow(self.shell(command))
-            elif "&& systemctl try-reload-or-restart raft-bridge" not in command:  # Skips the step that is meant for other hosts.
+            # The step that reloads the bridges on other hosts is skipped.
+            elif "&& systemctl try-reload-or-restart raft-bridge" not in command:
                 self.shell(command)
 
 
@@ -197,7 +198,7 @@ def test_a_bridge_that_started_before_its_key_came_asks_for_a_restart(env):
         credentials = f"{cluster.dir}/credentials"
         os.mkdir(credentials)
         with open(f"{credentials}/bridge.key", "w", encoding="ascii") as file:
-            file.write("#")  # This is the fallback that SetCredential= in raft-bridge.service supplies for a missing file.
+            file.write("#")  # For a missing key file, SetCredential= in raft-bridge.service supplies this placeholder.
         cluster.bridge.command = ["env", f"CREDENTIALS_DIRECTORY={credentials}", *cluster.bridge.command]
         cluster.bridge.start()
         wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), 10, "the bridge to take signals")
@@ -363,7 +364,8 @@ def test_a_host_gets_its_first_operator_key(env):
         key = public_key(cluster, "operator.key")
         for words in (["remove", key], ["add", "operator", key], ["remove", key]):
             said = cluster.expect("key", *words)
-            if words[0] == "add":  # Run `key add` again, as the error of `transfer` suggests. Its steps must still work.
+            # `raftctl transfer` is refused and suggests `key add`. The steps that a second `key add` prints must still work.
+            if words[0] == "add":
                 refusal = cluster.raftctl("transfer").stderr.decode()
                 assert f"raftctl key add operator {key}" in refusal, refusal
                 said = cluster.expect("key", *words)
@@ -390,7 +392,7 @@ def test_a_host_without_an_operator_key_changes_keys(env):
         assert len([command for command in commands if command.startswith("scp ")]) == 2, said
         for command in commands:
             remote = re.fullmatch(r"ssh root@kv(\d) (.*)", command)
-            if not command.startswith("scp "):  # The simulated hosts share the file, so scp is not needed.
+            if not command.startswith("scp "):  # The scp steps are skipped, because the simulated hosts share their files.
                 cluster.shell(remote[2] if remote else command, int(remote[1]) if remote else 1)
         cluster.expect("transfer")
 

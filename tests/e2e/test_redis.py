@@ -17,7 +17,8 @@ FLUSH = {"redis_flush": "yes"}
 
 
 def test_the_judge_finds_a_difference(_env):
-    """The comparison of servers finds a real difference and shrinks it: with one database against two, only SELECT 1 remains."""
+    """The tool that compares two servers finds a real difference and reduces it to a minimal case. Between a server with one database
+    and a server with two, that case is SELECT 1."""
     with RedisServer() as server, RedisServer("--databases", "2") as other:
         judge = Judge(server.socket, other.socket)
         found = next(filter(None, map(judge.run, range(1000))))
@@ -49,7 +50,7 @@ def test_locks_that_select_a_database(env):
         for script, keys, *arguments, expected in (
             (take, "ab", "0", "mine", "100000", 2),
             (take, "bc", "0", "other", "100000", 0),
-            (take, "c", "3", "other", "100000", 1),  # Database 3 does not exist.
+            (take, "c", "3", "other", "100000", 1),  # The lock is taken although database 3 does not exist.
             (extend, "ab", "0", "mine", "200000", 2),
             (extend, "bc", "0", "mine", "200000", 0),
             (release, "abc", "0", "mine", 2),
@@ -92,7 +93,7 @@ def test_lists_of_commands(env):
         filters += [("PATTERN", pattern) for pattern in ("GE*", "client|*", "*[st]", "")] + [("MODULE", "json")]
         for words in filters:
             expected, actual = (names(client, "FILTERBY", *words) & both for client in (old, new))
-            # The bridge's CLUSTER command has no subcommands, so its categories differ.
+            # CLUSTER is left out, because it has no subcommands in the bridge, and so has other ACL categories than in Redis.
             assert expected - {b"cluster"} == actual - {b"cluster"}, (words, expected ^ actual)
         for words in (["x"], ["FILTERBY"], ["FILTERBY", "MODULE"], ["FILTERBY", "x", "y"], ["FILTERBY", "MODULE", "x", "y"]):
             expected, actual = (client.ask("COMMAND", "LIST", *words) for client in (old, new))

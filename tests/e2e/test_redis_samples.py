@@ -15,9 +15,9 @@ from resp import Connection
 from test_redis_clients import PYTHON
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "packaging/examples"
-VISITS = 20  # requests to each web server after each fault
+VISITS = 20  # number of HTTP requests to each web server after each injected fault
 COUNTERS = 8  # number of concurrent counting clients
-COUNTS = 20  # increments by each client after each fault
+COUNTS = 20  # number of increments that each counting client makes after each injected fault
 
 
 class Instance:

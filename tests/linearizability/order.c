@@ -101,7 +101,8 @@ static void place_reads(struct search *search)
 			lin_store_settle(&search->store, transaction);
 			push(search, STAGE_READ, transaction, search->store.n_changes);
 			if (reads_state(transaction) && --search->reads[transaction->turn] == 0) {
-				/* Restart the scan, because it may have skipped reads that belong to the next revision. */
+				/* All reads of the current revision are placed. Rescan from the start, because reads of the next
+				 * revision may have been skipped. */
 				search->next_told++;
 				previous = 0;
 			}
@@ -272,7 +273,7 @@ static bool is_overtaken(const struct search *search, const struct lin_transacti
 	return false;
 }
 
-/* Returns true if it could help the search to unblock this write, which has an unknown outcome. */
+/* Returns true if the search could gain from unblocking `transaction`, which is a write with an unknown outcome. */
 static bool is_worth_a_need(const struct search *search, const struct lin_transaction *transaction)
 {
 	const struct lin_told *next = next_told(search);
@@ -287,7 +288,7 @@ static bool is_worth_a_need(const struct search *search, const struct lin_transa
 	return false;
 }
 
-/* Collects the changes that the candidates for the next position are waiting for. */
+/* Fills search->needs with the changes to keys that would unblock the transactions that may come next in the serial order. */
 static void find_needs(struct search *search)
 {
 	const struct lin_plan *plan = search->plan;
@@ -340,7 +341,8 @@ static bool try_told(struct search *search)
 	if (try_write(search, told->transaction, told->revision))
 		return true;
 	struct lin_need need;
-	/* If the write is not blocked, try_write() failed only because the search had already visited the resulting state. */
+	/* Keep the search narrow unless the write is blocked. A write that is not blocked was rejected only because the search had
+	 * already visited the resulting state. */
 	search->place.narrow = probe(search, told->transaction, &need) != LIN_BLOCKED;
 	return false;
 }
@@ -488,8 +490,8 @@ static bool try_next(struct search *search)
 		search->cursor = (struct cursor){.stage = search->cursor.stage + 1};
 		if (search->cursor.stage < STAGE_END)
 			continue;
-		/* If the set of keys that caused failures has grown, try the alternatives again, because some that were skipped may help
-		 * now. */
+		/* Give up if the last pass found no further keys that cause failures. Otherwise make another pass, because a skipped
+		 * alternative may change one of the new keys. */
 		if ((place->stuck | place->failed) == place->pass)
 			return false;
 		place->pass = place->stuck | place->failed;
@@ -513,7 +515,8 @@ static bool take_back(struct search *search)
 		step->transaction == NULL ? lin_key_set(step->expired, step->expired + 1) : step->transaction->changes;
 	search->place.failed |= why;
 	if (step->cursor.stage >= STAGE_EXPIRY && (changed & why) == 0) {
-		/* This step changed none of the keys that caused the failure. So try only alternatives that change those keys. */
+		/* The undone step changed none of the keys that made the search fail, so only steps that change those keys are tried
+		 * instead. */
 		search->place.stuck = 0;
 		search->place.narrow = true;
 	}

@@ -9,7 +9,7 @@
 
 struct lin_cell {
 	uint64_t value;	   /* hash of the value; 0: the key does not exist */
-	uint64_t revision; /* LIN_REVISION_NONE if no client learned the revision */
+	uint64_t revision; /* the key's revision, or LIN_REVISION_NONE if no client learned it */
 	uint64_t due;	   /* the earliest time at which the key may expire, or LIN_NEVER */
 	uint32_t version;  /* a number that identifies this write of the key; 0 if no read saw the write */
 };
@@ -20,7 +20,7 @@ struct lin_change {
 };
 
 struct lin_store {
-	struct lin_cell *cells; /* indexed by key id */
+	struct lin_cell *cells; /* the state of each key, indexed by key id */
 	size_t n_cells;
 	uint32_t *sums;	   /* a Fenwick tree that counts the existing keys by id */
 	uint32_t *waiting; /* The number of unplaced reads of each version of a key. The key must not change until this number is 0. */
@@ -34,12 +34,12 @@ enum lin_effect { LIN_BLOCKED, LIN_UNCHANGED, LIN_CHANGED };
 
 /* The kinds of change that can unblock a transaction. */
 enum lin_need_kind {
-	LIN_NEED_NOTHING, /* no write with an unknown revision can unblock the transaction */
+	LIN_NEED_NOTHING, /* the transaction stays blocked, whichever write with an unknown revision is placed before it */
 	LIN_NEED_GONE,	  /* the key must not exist */
-	LIN_NEED_VALUE,	  /* the key must hold the value `lin_need.value`, or any value if that is 0 */
-	LIN_NEED_FEWER,	  /* the range must hold fewer keys than `lin_need.value` */
+	LIN_NEED_VALUE,	  /* the transaction needs the key to hold the value `lin_need.value`; 0 there means any value */
+	LIN_NEED_FEWER,	  /* the transaction needs the key range to hold fewer than `lin_need.value` keys */
 	LIN_NEED_MORE,
-	LIN_NEED_CHANGE, /* the key must change in some other way */
+	LIN_NEED_CHANGE, /* the transaction needs a change to the key that no other LIN_NEED_* kind describes */
 };
 struct lin_need {
 	enum lin_need_kind kind;
@@ -63,7 +63,8 @@ bool lin_store_expire(struct lin_store *store, uint32_t id);
 /* Undoes changes until the undo log has `n_changes` entries. */
 void lin_store_undo(struct lin_store *store, size_t n_changes);
 
-/* lin_store_await() counts the transaction as an unplaced reader of each key version that it saw. lin_store_settle() reverses this. */
+/* lin_store_await() marks each key version that the transaction saw, so that the key cannot change before the transaction is placed in
+ * the serial order. lin_store_settle() removes these marks. */
 void lin_store_await(struct lin_store *store, const struct lin_transaction *transaction);
 void lin_store_settle(struct lin_store *store, const struct lin_transaction *transaction);
 

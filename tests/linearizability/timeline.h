@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Entry 0 is the list's head. */
+/* A call or a return of an operation, as a node of a doubly linked list. The nodes are in an array, whose element 0 is the list's head. */
 struct lin_entry {
 	size_t operation;
 	size_t match; /* for a call, the index of its return; for a return, 0 */

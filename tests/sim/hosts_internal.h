@@ -43,7 +43,7 @@ struct host_link {
 	int number;	     /* the member's index in the bridge's engine; -1 if the engine wants no connection */
 	bool up;	     /* the connection state last reported to the engine */
 	uint64_t connection; /* incremented on each connect and disconnect */
-	unsigned life;	     /* the member's restart count when it accepted the requests in `taken` */
+	unsigned life;	     /* the member's restart count when it accepted this link's pending requests (`taken`) */
 	struct host_items requests, replies, taken;
 };
 
@@ -65,12 +65,12 @@ struct host_program {
 	unsigned first, end;
 	uint64_t position;	     /* the program's next read must reflect at least this log index */
 	uint64_t read_at[HOST_KEYS]; /* for each key, the log index of the value that the program last read */
-	uint64_t written;	     /* number of the program's latest value that was applied */
+	uint64_t written;	     /* index in sim_hosts.values of this program's most recently applied write */
 	bool listens;		     /* the program has a watch or a subscription */
 	uint64_t timeout_us;	     /* earliest time at which the watch or subscribe request can time out */
 	bool begun;		     /* the bridge has confirmed the start of the watch or subscription */
 	uint64_t told;		     /* the program has received all changes or messages up to this log index */
-	bool told_exactly;	     /* the program has received nothing beyond the log index `told` */
+	bool told_exactly;	     /* the program has received no change or message with a log index above `told` */
 };
 
 enum host_phase { PHASE_IDLE, PHASE_ASKED, PHASE_HOLDS, PHASE_GIVES_BACK };
@@ -80,8 +80,8 @@ struct host_locker {
 	unsigned lock;
 	uint64_t token;
 	uint64_t next_us;    /* time of the program's next action */
-	uint64_t changed_us; /* when the program's lock key was found to be changed; 0: unchanged */
-	unsigned refusals;   /* writes rejected since the lock key changed, counted at most once per REFUSAL_US */
+	uint64_t changed_us; /* when the simulator noticed that the key of the program's lock had changed; 0: unchanged */
+	unsigned refusals;   /* the program's writes that were rejected since its lock's key changed; at most one counts per REFUSAL_US */
 	bool writes;	     /* a write that is conditional on the lock is in flight */
 };
 
@@ -96,7 +96,7 @@ struct host {
 	uint64_t lease;			 /* the bridge's lease id, which survives restarts like its state file */
 	struct kv_membership membership; /* the last member list that the bridge learned; its count is 0 if unknown */
 	uint64_t paused_us;		 /* end of the current pause; reset to 0 once the bridge has run again */
-	uint64_t cut_us, down_us;	 /* end of the current network outage, and of the bridge's downtime */
+	uint64_t cut_us, down_us;	 /* when the host's network outage ends (cut_us), and when its bridge restarts (down_us) */
 	uint64_t steady_us;		 /* no minor faults are injected until this time */
 	uint64_t wake_us, step_us;
 	uint64_t ticket;
@@ -122,17 +122,17 @@ struct sim_hosts {
 	struct sockets sockets;
 	struct pool pool; /* memory for the programs' socket buffers */
 	uint8_t *page;
-	uint64_t refused_growth; /* value of sim_counts.growth_refused before the current proposal */
+	uint64_t refused_growth; /* sim_counts.growth_refused before the current proposal; a later increase means that the store was full */
 
 	struct host_value *values;
-	uint32_t *effects; /* numbers of the applied values, in log order */
+	uint32_t *effects; /* the applied writes in log order, as indexes into `values` */
 	uint32_t n_values, n_effects, capacity;
 	size_t n_changes; /* number of the reference model's changes processed so far */
 	uint64_t seen;	  /* highest log index that any program has observed */
 	uint64_t names;
 
 	struct {
-		uint64_t revision; /* 0: there is no such key */
+		uint64_t revision; /* the revision of the lock's key; 0: the key does not exist */
 		uint64_t token;	   /* highest fencing token granted so far */
 		uint64_t written;  /* highest fencing token used in a successful write */
 		uint64_t spoilt;   /* log index of the last write to the key that bypassed the lock protocol */
@@ -160,7 +160,7 @@ void host_say(struct host *host, struct host_socket *socket, const char *format,
 	__attribute__((format(printf, 3, 4)));
 /* Removes the next complete reply from the socket, and returns it as a C string. Returns NULL if no complete reply has arrived. */
 char *host_hear(struct host *host, struct host_socket *socket, bool redis);
-/* Fails the run if the program has waited longer than its request timeout allows, plus `more_ms`. */
+/* Fails the simulation if the program on this socket has waited for a reply for longer than the request timeout plus `more_ms`. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms);
 
 /* host_links.c */

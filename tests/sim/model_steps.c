@@ -93,7 +93,7 @@ static uint64_t deadline_after(const struct run *run, const struct kv_step *step
 	if (step->deadline == KV_DEADLINE_KEEP)
 		return old;
 	if (step->deadline == KV_DEADLINE_AT)
-		return step->time == 0 ? 1 : step->time; /* a deadline of 0 would mean "no deadline", so use 1 */
+		return step->time == 0 ? 1 : step->time; /* time 0 becomes 1, because a deadline of 0 means "no deadline" */
 	return from + step->time;
 }
 
@@ -164,7 +164,7 @@ static uint8_t run_add(struct run *run, const struct kv_step *step, struct model
 	(void)snprintf(again, sizeof again, "%lld", number);
 	if (strcmp(text, again) != 0 || (key->revision > 0 && strlen(again) != key->value_size))
 		return KV_STEP_NO_NUMBER;
-	result->number = number + step->first; /* cannot overflow, because simulated clients use small numbers */
+	result->number = number + step->first; /* the sum cannot overflow, because simulated clients use small numbers */
 	int size = snprintf(text, sizeof text, "%" PRId64, result->number);
 	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size,
 		  key->revision > 0 ? key->deadline : 0, lease_of(key));
@@ -252,7 +252,7 @@ static uint8_t run_there(struct run *run, const struct kv_step *step, struct mod
 	case KV_STEP_KEYS:
 		break;
 	}
-	abort(); /* the caller handles these operations, which also work on missing keys */
+	abort(); /* not reached, because the caller itself executes the operations that also work on missing keys */
 }
 
 static uint8_t run_condition_held(struct run *run, const struct kv_step *step, struct model_key *key,

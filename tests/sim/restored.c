@@ -26,14 +26,14 @@ struct restored {
 	uint64_t begin;	 /* log index just before the restored cluster's first entry */
 	struct raft_entry log[ENTRIES];
 	uint8_t commands[ENTRIES][COMMAND_MAX];
-	struct kv_event events[ENTRIES]; /* the change made by each entry; kind 0: no change */
+	struct kv_event events[ENTRIES]; /* the change that each log entry made to a key; its kind is 0 if the entry changed nothing */
 };
 
 static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
 		    uint64_t bytes_max, uint32_t *ret_n)
 {
 	const struct restored *restored = arg;
-	(void)bytes_max; /* the entries are too small to reach the limit */
+	(void)bytes_max; /* this test's log entries are too small to reach bytes_max */
 	raft_assert(first_index > restored->begin && first_index <= restored->begin + ENTRIES);
 	uint64_t from = first_index - restored->begin - 1;
 	*ret_n = max_entries < ENTRIES - from ? max_entries : (uint32_t)(ENTRIES - from);
@@ -137,7 +137,8 @@ void sim_watchers_restored(struct sim *sim, uint64_t applied, const uint8_t *byt
 		struct kv_watch copy = *watch;
 		copy.flags = KV_WATCH_STALE;
 		ask(&restored, &copy, data);
-		/* Also try a watcher exactly at the backup, and a watcher that has seen part of the first lost entry. */
+		/* Also test two more watch positions: exactly at the backup's last index, and partway through the first entry that the
+		 * backup lacks. */
 		copy.position = (struct kv_watch_position){.after = applied};
 		ask(&restored, &copy, data);
 		copy.position.skip = 1;

@@ -13,7 +13,7 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 			    uint64_t ticket);
 bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, int why);
 bool sim_submitters_readable(struct sim *sim, unsigned member, uint64_t ticket);
-/* A snapshot records the last submitted command of each process. Checks that record, and returns its size in bytes. */
+/* Checks the part of a snapshot's metadata that records each process's last submitted command. Returns that part's size in bytes. */
 size_t sim_submitters_check_runs(struct sim *sim, uint64_t index, const uint8_t *meta, size_t len);
 void sim_submitters_check_calm(struct sim *sim);
 

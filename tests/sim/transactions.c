@@ -10,7 +10,7 @@
 #define KEYS 9u
 #define TXN_KEY_SIZE 5u
 #define TEXT_MAX 40u
-#define FAR_PLACE 600 /* a write at this offset makes a value that is large for the simulator's small stores */
+#define FAR_PLACE 600 /* writing at this offset in a value makes the value large, compared with the simulator's small stores */
 #define FARTHEST_PLACE 12000u
 #define LONG_KEY_SIZE 200u
 #define TTL_MAX_MS 3000u
@@ -77,7 +77,8 @@ static void draw_deadline(struct sim_random *random, struct kv_step *step)
 	if (step->deadline >= KV_DEADLINE_AT)
 		step->time = below(random, 8) == 0 ? 0 : below(random, TTL_MAX_MS);
 	if (step->deadline == KV_DEADLINE_AT && below(random, 2) == 0)
-		step->time = SIM_DEADLINE_NEVER; /* the small time drawn above would be an absolute deadline in the distant past */
+		/* Half of the absolute deadlines never expire. The others are small random times, which lie in the distant past. */
+		step->time = SIM_DEADLINE_NEVER;
 	if (step->operation == KV_STEP_EXPIRE)
 		step->flags |= rules[below(random, sizeof rules)];
 }
@@ -141,7 +142,7 @@ static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease
 		step->operation = operations[below(random, sizeof operations)];
 	draw_key(random, parts->key);
 	if (step->operation == KV_STEP_CLEAR && below(random, 4) > 0)
-		step->operation = KV_STEP_GET; /* make CLEAR rare, or the store would usually be empty */
+		step->operation = KV_STEP_GET; /* most CLEAR steps become GET steps, because the store would otherwise usually be empty */
 	if (step->operation == KV_STEP_GET || step->operation == KV_STEP_PUT || step->operation == KV_STEP_DELETE ||
 	    step->operation == KV_STEP_EXPIRE)
 		step->flags = (uint8_t)(below(random, 2) * KV_STEP_VALUE);
@@ -153,7 +154,7 @@ static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease
 	draw_lease(random, lease, step);
 }
 
-/* Sometimes changes the step so that it needs feature level KV_COMMAND_LEVEL_MESSAGE. */
+/* Sometimes turns a transaction step into a newer kind of step, which needs feature level KV_COMMAND_LEVEL_MESSAGE. */
 static void draw_newer(struct sim_random *random, struct parts *parts, struct kv_step *step)
 {
 	uint64_t choice = below(random, 12);

@@ -21,7 +21,8 @@ static void check_explanation(struct lin_checker *checker, const char *const exp
 	free(text);
 }
 
-/* The explanation of a violation must contain both `explained` strings, unless `explained` is NULL. */
+/* Checks the history in a file, and returns the verdict. If `explained` is not NULL, the explanation of a violation must contain both of
+ * its strings. */
 static enum lin_verdict verdict_of_file(const char *path, const struct lin_options *options,
 					const char *const explained[2])
 {

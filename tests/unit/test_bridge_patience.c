@@ -50,7 +50,7 @@ static void requests_that_wait_for_each_other_fail_together(void **state)
 	say_pairs(f, fd, 10);
 	for (unsigned k = 0; k < 20; k++)
 		fixture_expect_start(f, fd, "ERR no_quorum ");
-	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* the 20 timeouts must not add up */
+	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* the 20 requests must time out together, not one after another */
 	fixture_elect(f, 0);
 	f->members[0].busy_every = 1;
 	begin = fixture_now_ms();
@@ -59,7 +59,7 @@ static void requests_that_wait_for_each_other_fail_together(void **state)
 		fixture_expect_start(f, fd, "ERR busy ");
 		fixture_expect(f, fd, "VALUE 2 1");
 	}
-	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* the 10 timeouts must not add up */
+	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* the 10 refused writes must time out together, not one after another */
 	close(fd);
 }
 
@@ -85,7 +85,8 @@ static void a_long_pipeline_that_gets_on_does_not_fail(void **state)
 	int fd = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");
 	fixture_expect(f, fd, "OK 2");
-	f->members[0].busy_every = 3; /* each refusal delays the later requests by some milliseconds */
+	/* the member answers "busy" to every third write, which delays the later requests by some milliseconds */
+	f->members[0].busy_every = 3;
 	int64_t begin = fixture_now_ms();
 	say_pairs(f, fd, 250);
 	for (unsigned k = 0; k < 250; k++) {
@@ -129,7 +130,8 @@ static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **st
 		fixture_expect_start(f, fd, "OK ");
 		f->members[0].busy_every = 1;
 		fixture_say(f, fd, "put a 2\nput a 3\n");
-		bool is_slower = answer_slowly(f, fd) > 40; /* true if the test machine was overloaded */
+		/* an interval above 40 ms between answers means that the test machine was overloaded */
+		bool is_slower = answer_slowly(f, fd) > 40;
 		for (unsigned n = 0; n < 2; n++)
 			fixture_expect_start(f, fd, is_slower ? "ERR " : "ERR busy ");
 	}

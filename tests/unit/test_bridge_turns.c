@@ -25,8 +25,9 @@
 #define TURN_WORK 64u		      /* work budget of one event loop iteration; small, so that short pipelines use it up */
 #define PIPELINE 20u		      /* maximum number of copies of a request in one pipeline */
 #define PIPELINE_SIZE 2048u	      /* maximum size of a pipeline, in bytes */
-#define UNIT_INSTRUCTIONS_MAX 4000u   /* a unit of work stands for 1000 instructions, and may take four times as many */
-#define TURN_INSTRUCTIONS_MIN 200000u /* instructions that any loop iteration may use to grow a table or to free memory */
+#define UNIT_INSTRUCTIONS_MAX 4000u   /* the test allows this many instructions per unit of work, which is four times the nominal 1000 */
+/* each event loop iteration may use this many extra instructions, to grow a table or to free memory */
+#define TURN_INSTRUCTIONS_MIN 200000u
 #define REQUEST_WORK_MAX 250000u      /* extra work allowed for one expensive request, because it cannot be split */
 
 static const struct command {
@@ -47,7 +48,8 @@ struct word {
 	uint32_t size;
 };
 
-#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* most initializers omit `size`, and clang would warn about each */
+/* most initializers of struct word omit `size`, and clang would warn about each */
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 
 /* A shape is an argument list: the words in `first`, followed by `times` copies of the words in `then`. Every command is sent with every
  * shape, unless `only` limits the shape to certain commands. */
@@ -459,7 +461,7 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 	unsigned n_turns = 0, n_failed = 0;
 	(void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__) || !defined(__OPTIMIZE__)
-	skip(); /* instruction counts would differ from a release build */
+	skip(); /* the instruction limits hold only for an optimized build without sanitizers */
 #endif
 	assert_non_null(mkdtemp(directory));
 	/* Disable glibc's `rep movsb` and `rep stosb`, because valgrind counts them as one instruction per byte. */
@@ -476,8 +478,8 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 		    rmdir(directory) == 0);
 	for (; fgets(line, sizeof line, turns) != NULL; n_turns++) {
 		uint64_t work = strtoull(line, NULL, 10), instructions = next_instructions(counts);
-		/* A loop iteration may use four times TURN_WORK: twice for new requests, and twice for the answers to the previous
-		 * iteration's requests. */
+		/* An event loop iteration may do 4 * TURN_WORK units of work: half for new requests, and half for the answers to the
+		 * previous iteration's requests. */
 		bool fails = instructions > TURN_INSTRUCTIONS_MIN + UNIT_INSTRUCTIONS_MAX * work ||
 			     work > 4 * TURN_WORK + (strstr(line, "/cheap") != NULL ? 0 : REQUEST_WORK_MAX);
 		if (fails || getenv("PRICES") != NULL)

@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-/* Limits for one read from the log. They bound the time for which the network is not served. */
+/* The APPLY_* limits bound how much of the log is read and applied at a time, because the network is not served meanwhile. */
 #define APPLY_ENTRIES_MAX 1024u
 #define APPLY_BYTES_MAX (2u * 1024u * 1024u)
 #define APPLY_ROUNDS_MAX 8u
@@ -27,7 +27,7 @@ static int result_from_core(int r)
 		return REPLICATOR_E_NOT_READY;
 	case RAFT_E_UNKNOWN_MEMBER:
 		return REPLICATOR_E_TARGET;
-	default: /* a negative errno, because the core gives no other results for requests */
+	default: /* any other error of the Raft core is a negative errno, which is passed on */
 		return r;
 	}
 }
@@ -51,7 +51,7 @@ int replica_admit(const struct replica *replica)
 	if (!replica_leads(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica_is_former(replica))
-		return REPLICATOR_E_NOT_LEADER; /* clients then look for the recovered cluster */
+		return REPLICATOR_E_NOT_LEADER; /* this member's data predate a recovery, so clients must look for the recovered cluster */
 	if (!storage_has_room(replica->storage))
 		return REPLICATOR_E_DISK_FULL;
 	if (replica->log_size != REPLICA_LOG_FITS)
@@ -114,7 +114,7 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 		return r;
 	r = replica_append_commands(replica, replica->entries, n);
 	if (r != 0)
-		replica->requests->runs.count--; /* undoes the push above */
+		replica->requests->runs.count--; /* removes the pending run again, because its commands were not appended */
 	return r;
 }
 
@@ -132,7 +132,8 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
-	/* Set tell_index before proposing, because the append that sends this entry must not carry the old time. */
+	/* A leader's appends carry no time until the entry at tell_index is committed. Set tell_index before proposing the clock step,
+	 * so that the append with this entry does not carry the time from before the step. */
 	uint64_t tell_index = replica->clock->tell_index;
 	replica->clock->tell_index = replica->status.last_index + 1;
 	int r = propose_at(replica, command, 1, ticket, time_ms);
@@ -169,7 +170,7 @@ static int start_read(struct replica *replica, uint64_t ticket, bool submitted, 
 	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = now_us, .read_id = read.read_id};
 	r = replica_step(replica, &event, NULL, NULL);
 	if (r != RAFT_OK) {
-		replica->requests->reads.count--; /* undoes the push above */
+		replica->requests->reads.count--; /* removes the pending read again, because the Raft core rejected it */
 		return result_from_core(r);
 	}
 	replica->requests->next_read_id++;
@@ -197,7 +198,8 @@ int replica_transfer(struct replica *replica, uint64_t target, uint64_t now_us)
 
 /* Answers ---------------------------------------------------------------------------------------------- */
 
-/* After a loss of leadership the outcome of entries that are not committed is unknown here. */
+/* Fails the pending proposals with REPLICATOR_E_UNKNOWN if this member has lost the leadership under which it made them, because it
+ * cannot know whether they will be committed. */
 void replica_drop_proposals(struct replica *replica)
 {
 	struct pending_run *run = pending_front(&replica->requests->runs);
@@ -236,8 +238,9 @@ void replica_release_reads(struct replica *replica)
 		struct pending_read read = *front;
 		if (!read.failed && read.read_index > replica->applied)
 			return;
-		/* The lease was valid when the core confirmed the read, which is enough for safety. But if this process was paused
-		 * since, another member may lead, and the client should ask the new leader. */
+		/* The leader's lease was valid when the core confirmed the read, which is enough for safety. The read still fails if the
+		 * lease has expired since, for example during a pause of this process, because the client should then ask a possible new
+		 * leader. */
 		if (read.leased && !raft_lease_holds(replica->core, replica->now_us))
 			read.failed = true;
 		replica->requests->n_leased_reads += read.leased && !read.failed;
@@ -282,7 +285,7 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 {
 	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
 	uint32_t n_commands = 0;
-	if (replica->machine->ahead == NULL || n < 2) /* looking ahead helps only with several commands */
+	if (replica->machine->ahead == NULL || n < 2) /* the state machine's `ahead` callback helps only with several commands */
 		return;
 	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
 		struct raft_entry entry = raft_entry_untagged(entries[k]);

@@ -39,7 +39,7 @@ assert not store.keys("LIMITER*") and browser.get("/strict").status_code == 200
 
 last = 0
 while True:
-    time.sleep(0.02)  # Saves processor time, because many of these programs run at once.
+    time.sleep(0.02)  # The pause saves processor time, because many client test programs run at once.
     try:
         if last is None:
             last = counter()
