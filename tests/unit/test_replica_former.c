@@ -278,6 +278,31 @@ static void rejection_of_a_former_member_does_not_remove_its_replacement(void **
 	cluster_free(cluster);
 }
 
+/* Member 2 was replaced after the recovery. Then its host starts with the old directory again, while the leader is down. */
+static void former_directory_in_the_place_of_its_replacement_is_told(void **state)
+{
+	struct replica_cluster *cluster = recovered_while_others_were_away();
+	struct node *node = cluster_node(cluster, 2);
+	struct memory_disk *former = node->disk;
+	(void)state;
+	cluster_kill(cluster, 2);
+	node->disk = memory_disk_new();
+	cluster_node(cluster, 1)->cut = false;
+	for (unsigned id = 3; id >= 2; id--) {
+		cluster_start_empty(cluster, id);
+		cluster_change(cluster, 1, REPLICATOR_ADD, id);
+		cluster_run_ms(cluster, 5000);
+	}
+	cluster_kill(cluster, 2);
+	memory_disk_free(node->disk);
+	node->disk = former;
+	cluster_kill(cluster, 1);
+	assert_int_equal(cluster_start(cluster, 2), 0);
+	cluster_run_ms(cluster, 10000);
+	expect_former(cluster, 2);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -289,13 +314,11 @@ int main(void)
 		cmocka_unit_test(former_member_that_is_added_with_its_data),
 		cmocka_unit_test(one_claim_makes_no_former_member),
 		cmocka_unit_test(distance_counts_only_without_an_identity),
+		cmocka_unit_test(rejection_of_a_former_member_does_not_remove_its_replacement),
+		cmocka_unit_test(former_directory_in_the_place_of_its_replacement_is_told),
 	};
 	recovered_level = RAFT_LEVEL_MAX;
 	int n_failed = cmocka_run_group_tests_name("both clusters have an identity", tests, NULL, NULL);
-	const struct CMUnitTest only_with_identities[] = {
-		cmocka_unit_test(rejection_of_a_former_member_does_not_remove_its_replacement),
-	};
-	n_failed += cmocka_run_group_tests(only_with_identities, NULL, NULL);
 	cluster_level_max = recovered_level = RAFT_LEVEL_IDENTITY - 1;
 	n_failed += cmocka_run_group_tests_name("neither has one", tests, NULL, NULL);
 	const struct CMUnitTest with_old_programs[] = {

@@ -224,14 +224,12 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 				  (unsigned long long)about.peer,
 				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
-		/* connect to the announced endpoint, because replies to the sender need a connection */
-		replica_on_endpoint(replica, frame);
-	/* The reply contains the configuration index only if the frame's sender needs that index to recognise a recovery (inference.c).
-	 * The index is otherwise left out because the reply may reach a current member with the sender's id. That member could conclude
-	 * from the index that it was removed. */
+		replica_on_endpoint(replica, frame); /* replies to the sender need a connection */
+	/* Send an index only if the receiver needs it to recognise a recovery (inference.c). */
 	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);
 	if (frame->wire.type != WIRE_NOT_A_MEMBER)
-		replica_tell_outsider(replica, frame, needs_index ? replica->status.config_index : 0);
+		replica_tell_outsider(replica, frame,
+				      needs_index ? replica_index_for_former(replica, &frame->wire) : 0);
 }
 
 bool replica_lets_others_ask(const struct replica *replica)

@@ -49,6 +49,13 @@ static enum replica_sender infer_from_not_a_member(const struct replica *replica
 	return leader != 0 && own_leader != 0 && leader != own_leader ? SENDER_OTHER_FOUNDING : frame->sender;
 }
 
+/* The last index that the sender of an append or a vote request is known to have. */
+static uint64_t last_known(const struct wire_message *wire)
+{
+	return wire->type == WIRE_APPEND ? max_u64(wire->append.commit, wire->append.prev_index)
+					 : wire->vote_request.last_index;
+}
+
 enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -57,9 +64,16 @@ enum replica_sender replica_infer_sender(const struct replica *replica, const st
 		return infer_from_not_a_member(replica, frame);
 	if (frame->sender == SENDER_MEMBER || (wire->type != WIRE_VOTE_REQUEST && wire->type != WIRE_APPEND))
 		return frame->sender;
-	uint64_t last_known = wire->type == WIRE_APPEND ? max_u64(wire->append.commit, wire->append.prev_index)
-							: wire->vote_request.last_index;
-	return is_far_behind(last_known, replica->status.commit) ? SENDER_FORMER : frame->sender;
+	return is_far_behind(last_known(wire), replica->status.commit) ? SENDER_FORMER : frame->sender;
+}
+
+/* If a current member has the former member's id, the rejection may reach either. A current member would stop as removed if the index were
+ * newer than its configuration. So the index then lies in the gap that the recovery skipped, but still far ahead of the former member. */
+uint64_t replica_index_for_former(const struct replica *replica, const struct wire_message *request)
+{
+	if (replica_find_member(replica, request->from) == NULL)
+		return replica->status.config_index;
+	return min_u64(replica->status.config_index, last_known(request) + FAR + FAR / 2);
 }
 
 enum replica_sender replica_infer_from_refusal(const struct replica *replica, const struct replica_frame *frame,

@@ -57,6 +57,8 @@ bool replica_lets_others_ask(const struct replica *replica);
 /* Classifies the frame's sender. If the frame's contents show that it comes from another cluster, returns the SENDER_ value for that
  * kind of cluster. Otherwise returns frame->sender, which was derived from the configuration. */
 enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame);
+/* The index for "not a member", in reply to an append or a vote request that replica_infer_sender has attributed to a former member. */
+uint64_t replica_index_for_former(const struct replica *replica, const struct wire_message *request);
 /* Classifies the sender of a message that the Raft core has refused as impossible. If the message contradicts this member's state,
  * returns the SENDER_ value for another cluster. Otherwise returns frame->sender. */
 enum replica_sender replica_infer_from_refusal(const struct replica *replica, const struct replica_frame *frame,
