@@ -88,6 +88,8 @@ struct replica_peer {
 
 	enum replica_endpoint_source source; /* index of the entry of `endpoints` that is in use; members/connections.c chooses it */
 	uint64_t tried_us;		     /* when the endpoint in use was chosen or last checked */
+	/* This member, as leader, returned to the log's endpoint although the peer answered at a newer one from the file. */
+	bool answered_at_file;
 	char endpoints[ENDPOINT_SOURCES][RAFT_ENDPOINT_MAX + 1];
 };
 

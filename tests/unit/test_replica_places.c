@@ -482,16 +482,17 @@ static void members_that_all_moved_find_each_other_by_their_files(void **state)
 	cluster_free(cluster);
 }
 
-/* Only member 1 has the newest entries, and it starts last. Member 2 finds it at once, so member 1 never waits long for a leader. */
-static void member_that_starts_last_after_all_moved_keeps_its_followers(void **state)
+/* Members `first` to `last` move while all members are down, and every file has the new addresses. Member 3 stays down. Only member 1 has
+ * the newest entries, and it starts last. Member 1 must become the leader and stay so. */
+static void expect_lasting_leader_after_moves(unsigned first, unsigned last)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
-	(void)state;
+
 	cluster_kill(cluster, 2);
 	cluster_write(cluster, 1, 5, 10);
 	cluster_kill(cluster, 1);
 	cluster_kill(cluster, 3);
-	for (unsigned id = 1; id <= 3; id++) {
+	for (unsigned id = first; id <= last; id++) {
 		struct raft_config_member *founder = &cluster->options.founders.members[id - 1];
 		(void)snprintf(founder->peer_endpoint, sizeof founder->peer_endpoint, "moved:%u", id);
 		cluster_node(cluster, id)->moved = true;
@@ -506,6 +507,32 @@ static void member_that_starts_last_after_all_moved_keeps_its_followers(void **s
 	assert_int_equal(cluster_leader(cluster), 1);
 	cluster_write(cluster, 1, 1, 10);
 	cluster_free(cluster);
+}
+
+/* Member 2 finds member 1 at once, so member 1 never waits long for a leader. */
+static void member_that_starts_last_after_all_moved_keeps_its_followers(void **state)
+{
+	(void)state;
+	expect_lasting_leader_after_moves(1, 3);
+}
+
+static void leader_that_did_not_move_keeps_followers_that_did(void **state)
+{
+	(void)state;
+	expect_lasting_leader_after_moves(2, 3);
+}
+
+/* Member 2 has no reason to doubt its log, so it announces its old endpoint every second. */
+static void voter_that_announces_its_old_endpoint_is_found_by_the_file(void **state)
+{
+	(void)state;
+	expect_lasting_leader_after_moves(2, 2);
+}
+
+static void moved_candidate_is_found_by_the_file(void **state)
+{
+	(void)state;
+	expect_lasting_leader_after_moves(1, 1);
 }
 
 static void count_clients(struct replica_cluster *cluster, const unsigned *n_served, const unsigned *n_lost,
@@ -564,6 +591,9 @@ int main(void)
 		cmocka_unit_test(connection_to_where_a_member_says_that_it_is_is_tried_again),
 		cmocka_unit_test(members_that_all_moved_find_each_other_by_their_files),
 		cmocka_unit_test(member_that_starts_last_after_all_moved_keeps_its_followers),
+		cmocka_unit_test(leader_that_did_not_move_keeps_followers_that_did),
+		cmocka_unit_test(voter_that_announces_its_old_endpoint_is_found_by_the_file),
+		cmocka_unit_test(moved_candidate_is_found_by_the_file),
 		cmocka_unit_test(strangers_do_not_part_a_wiped_member_from_its_leader),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -67,6 +67,7 @@ static void connect_at(struct replica *replica, struct replica_peer *peer, enum 
 	const char *endpoint = peer->endpoints[source];
 
 	peer->source = source;
+	peer->answered_at_file = false;
 	peer->tried_us = replica->now_us;
 	connections->has_strayed |= source != ENDPOINT_LOG;
 	int r = endpoint[0] != '\0' ? replica->transport->ops->set_peer(replica->transport, peer->id, endpoint) : 0;
@@ -159,17 +160,45 @@ static bool file_differs(const struct replica_peer *peer)
 	       strcmp(peer->endpoints[ENDPOINT_FILE], peer->endpoints[ENDPOINT_LOG]) != 0;
 }
 
-/* True if the peer is connected at its endpoint from the configuration file, and this member's own endpoint also differs between file
- * and log. */
-static bool have_both_moved(const struct replica *replica, const struct replica_peer *peer)
+/* True if a configuration in the log has the peer at the file's endpoint. The file is then older than the log. */
+static bool was_file_logged(const struct replica *replica, const struct replica_peer *peer)
 {
-	const struct raft_config_member *logged = replica_find_member(replica, replica->options.raft.id);
-	const struct raft_config_member *listed =
-		raft_config_find(&replica->options.founders, replica->options.raft.id);
+	for (uint64_t index = replica->status.last_index + 1; index > replica->status.base_index;) {
+		const struct raft_config *config = raft_config_at(replica->core, index - 1, &index);
+		if (config == NULL)
+			break;
+		const struct raft_config_member *member = raft_config_find(config, peer->id);
+		if (member != NULL && strcmp(member->peer_endpoint, peer->endpoints[ENDPOINT_FILE]) == 0)
+			return true;
+	}
+	return false;
+}
 
-	return logged != NULL && listed != NULL && strcmp(logged->peer_endpoint, listed->peer_endpoint) != 0 &&
-	       strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 &&
-	       replica_is_connected(replica, peer->id);
+/* A new leader may have found the peer at the file's endpoint, through an announcement. The log's endpoint is tried all the same, because
+ * an operator may be moving the peer there. */
+static void return_to_log(struct replica *replica, struct replica_peer *peer)
+{
+	bool answers_at_file = strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 &&
+			       replica_is_connected(replica, peer->id);
+
+	connect_at(replica, peer, ENDPOINT_LOG);
+	peer->answered_at_file = answers_at_file && replica_leads(replica) && !was_file_logged(replica, peer);
+}
+
+/* A member without a leader doubts the log if a peer stays unreachable and the file has another endpoint for it. A leader that lost its
+ * quorum by return_to_log does not wait: it would be elected again, and never be without a leader for long. */
+static void consider_file(struct replica *replica, const struct replica_peer *peer)
+{
+	struct replica_connections *connections = replica->connections;
+	bool has_waited = peer->answered_at_file || replica->now_us >= connections->settled_us + TRY_US;
+
+	if (connections->doubts_log || !has_waited || replica->status.config_index == 0 || !file_differs(peer) ||
+	    replica_is_connected(replica, peer->id))
+		return;
+	connections->doubts_log = true;
+	replica_log(replica, 4, "configuration-differs",
+		    "no leader, and members do not answer where the log says: trying the addresses of the "
+		    "configuration file as well");
 }
 
 /* Returns the next endpoint to try. The file's endpoint is skipped unless the log's endpoint is missing or in doubt. */
@@ -196,17 +225,14 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 {
 	struct replica_connections *connections = replica->connections;
 	uint64_t leader = replica->status.leader;
-	bool may_have_moved = replica_leads(replica) && file_differs(peer);
+	bool is_in_doubt = replica_leads(replica) && connections->doubts_log && file_differs(peer);
 
-	/* If both members have moved, stop trusting the log's endpoints. A new leader may have reached its voters only at the endpoints
-	 * that they announced, and would lose them by switching back. */
-	if (may_have_moved && have_both_moved(replica, peer))
-		connections->doubts_log = true;
-	bool is_in_doubt = may_have_moved && connections->doubts_log;
+	if (leader == RAFT_NO_MEMBER)
+		consider_file(replica, peer);
 	if (leader != RAFT_NO_MEMBER && leader != peer->id && belongs(replica) && !is_in_doubt) {
-		peer->endpoints[ENDPOINT_ANNOUNCED][0] = '\0';
 		if (peer->source != ENDPOINT_LOG)
-			connect_at(replica, peer, ENDPOINT_LOG);
+			return_to_log(replica, peer);
+		peer->endpoints[ENDPOINT_ANNOUNCED][0] = '\0';
 	} else if (announcement != NULL) {
 		/* If a peer that does not lead repeats the same announcement, try its next endpoint. It may have moved while it was
 		 * down, and still announce its old endpoint. */
@@ -221,15 +247,8 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 	} else if (leader != peer->id &&
 		   replica->now_us >= max_u64(peer->tried_us, is_in_doubt ? 0 : connections->settled_us) + TRY_US) {
 		peer->tried_us = replica->now_us;
-		if (replica_is_connected(replica, peer->id))
-			return;
-		if (!connections->doubts_log && file_differs(peer) && replica->status.config_index != 0) {
-			connections->doubts_log = true;
-			replica_log(replica, 4, "configuration-differs",
-				    "no leader, and members do not answer where the log says: trying the addresses of "
-				    "the configuration file as well");
-		}
-		connect_at(replica, peer, next_source(replica, peer));
+		if (!replica_is_connected(replica, peer->id))
+			connect_at(replica, peer, next_source(replica, peer));
 	}
 }
 

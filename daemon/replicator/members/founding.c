@@ -224,7 +224,8 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 				  (unsigned long long)about.peer,
 				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
-		replica_on_endpoint(replica, frame); /* replies to the sender need a connection */
+		/* connect to the announced endpoint, because replies to the sender need a connection */
+		replica_on_endpoint(replica, frame);
 	/* Send an index only if the receiver needs it to recognise a recovery (inference.c). */
 	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);
 	if (frame->wire.type != WIRE_NOT_A_MEMBER)
