@@ -27,7 +27,7 @@ struct quota {
 
 struct usage_report {
 	uint64_t bridge;
-	uint64_t until_us; /* the report expires at this time */
+	uint64_t until_us; /* the bridge's usage report expires at this time */
 	uint8_t *rows;	   /* an allocated copy of the report, in wire format */
 	size_t size;
 };
@@ -40,7 +40,8 @@ struct applications {
 	struct usage_report reports[APPLICATIONS_BRIDGES_MAX];
 };
 
-/* Call it at startup, and after the sockets in *config have changed. If out of memory, keeps the old quotas and returns false. */
+/* Takes the applications' quotas from *config. Call this function at startup, and after the sockets in *config have changed. If out of
+ * memory, keeps the old quotas and returns false. */
 bool applications_configure(struct applications *applications, const struct config *config)
 	__attribute__((warn_unused_result));
 void applications_fini(struct applications *applications);

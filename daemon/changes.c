@@ -7,7 +7,7 @@
 #define READ_ENTRIES_MAX 512u
 
 /* This file counts work in key comparisons (kv_watch_comparisons). */
-/* cost of finding a page's start in the log and in the store's record of changes */
+/* the cost, in key comparisons, of finding where a reply to a watch request starts in the log and in the store's change history */
 #define BEGIN_COMPARISONS (8u * KV_WATCH_COMPARISONS_PER_EFFORT)
 #define ENTRY_COMPARISONS 16u
 #define EVENT_COMPARISONS 8u
@@ -23,10 +23,11 @@ struct changes_wait {
 	/* The request is skipped until this log index is applied. The field is set if the client has seen more changes than this member
 	 * has applied. */
 	uint64_t ahead_of;
-	/* The request matched no change in the entries searched so far. The shared search of all waiting requests checks later entries
-	 * for it. */
+	/* The watch request matched no change in the log entries searched so far. Later entries are checked in one search that all
+	 * waiting requests share. */
 	bool searched;
-	bool found;	   /* the search found a matching change right after the request's position */
+	/* the search of new log entries found a change that matches this watch request, right after the request's position */
+	bool found;
 	uint8_t body[];	   /* `watch` points into these bytes */
 };
 
@@ -204,7 +205,8 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	uint64_t begin = kv_changes_begin(source->store);
 	for (unsigned k = 0; k < waits->n; k++)
 		search.missing += waits->waits[k]->searched && !waits->waits[k]->found;
-	/* Entries that an installed snapshot has replaced cannot be searched. Each client learns of that gap from its reply. */
+	/* Log entries cannot be searched for changes once an installed snapshot has replaced them. The reply to each watch request tells
+	 * its client about the missing entries. */
 	bool lost = waits->searched < begin || waits->searched < source->first_index - 1;
 	if (search.missing > 0 && !lost && waits->searched < source->applied) {
 		kv_changes_read(source->store, waits->searched, &search.reader);
@@ -213,8 +215,8 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	}
 	if (search.missing > 0 && !lost)
 		return waits->searched < source->applied;
-	/* The shared search for all waiting requests cannot finish. So each request without a match reads the log by itself, from the
-	 * entry where the shared search ended. */
+	/* If the shared search of the log could not finish, each watch request that is still without a match reads the log by itself,
+	 * from the entry where the shared search ended. */
 	for (unsigned k = 0; k < waits->n && waits->searched < source->applied; k++) {
 		struct changes_wait *wait = waits->waits[k];
 		if (wait->searched && !wait->found && wait->watch.position.after < waits->searched)
@@ -237,8 +239,8 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 	if (!write_page(source, &wait->watch, data, &page))
 		return page.comparisons; /* the log cannot be read now; retry in the next turn */
 	const struct kv_watch_position *position = &page.writer.page.position;
-	/* The request keeps waiting if there is no event. After a change of leader, the client's position may even be ahead of this
-	 * member, possibly by only part of an entry. */
+	/* A watch request keeps waiting if no change matches it. After a change of leader, the client may even have seen more changes
+	 * than this member has applied, possibly only a part of one more log entry. */
 	if (page.writer.page.count == 0 && position->after >= source->applied) {
 		wait->searched = position->after == source->applied && position->skip == 0;
 		wait->found = false;

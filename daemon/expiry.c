@@ -29,8 +29,9 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 	return due_ms > retry_ms(expiry, status) ? due_ms : retry_ms(expiry, status);
 }
 
-/* The leader never steps the time back automatically, because hosts without a clock battery start in 1970 after a power cut. Keys
- * written in "1970" would get wrong deadlines, and an operator would later have to correct the time. */
+/* Returns how far the leader should step the cluster's time forward now, or 0. The leader never steps the time back automatically,
+ * because hosts without a clock battery start in 1970 after a power cut. If the cluster's time followed such clocks, new keys would get
+ * wrong deadlines, and an operator would later have to correct the time. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store)
 {

@@ -177,7 +177,8 @@ static int restore_end(void *arg, bool success)
 		kv_store_discard(machine->member->store, &limit->garbage);
 		machine->member->store = store;
 		machine->member->effort_before = kv_store_effort(store);
-		/* Forget the recorded state hash, because the snapshot may have skipped a later index at which a newer hash was due. */
+		/* Forget the recorded state hash, because loading the snapshot may have skipped an index at which a newer hash should
+		 * have been recorded. */
 		machine->mark_index = machine->mark_passed = 0;
 	}
 	return r;

@@ -158,7 +158,7 @@ static void answer_item(struct member *member, struct client *client, const stru
 				       : item->type == KV_REQUEST_RANGE ? read_range(member, item)
 									: read_changes(member, item);
 	client_answer(client, item->id, answer);
-	/* a watch's reply adds no work here, because changes.c has already counted it */
+	/* the size of a reply to a watch request is not counted as work here, because changes.c has already counted it */
 	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size;
 	member->work += 1 + (item->size + unpaid) / WORK_BYTES;
 }

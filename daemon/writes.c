@@ -11,8 +11,8 @@
 /* Limit on the total size of the values in the replies to one client's pending writes. Beyond it, the client is answered "busy" and
  * retries. Without the limit, replies would queue up in this process, delay heartbeats, and finally be dropped. */
 #define RETURNING_MAX (16U * 1024U * 1024U)
-/* A write's estimated reply size grows by one byte for every so many stored bytes that the write rewrites. The limit on a client's
- * pending replies thus also limits rewrites of large values, which delay all clients. */
+/* For every this many stored bytes that a write rewrites, one byte is added to the write's estimated reply size. The limit on a client's
+ * pending reply bytes thus also limits rewrites of large values, which delay all clients. */
 #define REWRITTEN_PER_RETURNED 4U
 #define PACED_SIZE (256U * 1024U) /* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE) */
 #define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
@@ -187,8 +187,8 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 	if (verdict == ADMISSION_ACCEPT)
 		verdict = admission_judge(&writes->admission, &frame->store_limit, store, command, frame->now_us);
 	else if (admission_is_too_large(&frame->store_limit, store, command))
-		/* A write that cannot fit into the store is refused without waiting for its quota. With the answer "busy", the client
-		 * would need one retry for each of its pipelined writes. */
+		/* A write that is too large for the store is refused as "full" at once, even if it would have to wait for room in a
+		 * quota. Waiting means the answer "busy", after which the client would need one retry for each of its pipelined writes. */
 		verdict = ADMISSION_FULL;
 	if (verdict == ADMISSION_FULL)
 		writes->refused_growth++;
@@ -295,8 +295,8 @@ uint64_t writes_tend(struct writes *writes)
 	return 0;
 }
 
-/* Returns why the leader must not step the time, or NULL if it may. A repeated request is refused, because after the first step the
- * cluster's time no longer differs from the members' clocks. */
+/* Returns why the leader must not step the cluster's time, or NULL if it may. A repeated request for the same step is refused, because
+ * after the first step the cluster's time no longer differs from the members' clocks. */
 static const char *step_refusal(const struct replicator_status *status, const struct kv_time_step *step)
 {
 	int64_t ahead_ms = status->majority_ahead_ms;
@@ -314,7 +314,7 @@ static const char *step_refusal(const struct replicator_status *status, const st
 
 void writes_take_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item)
 {
-	/* the replicator's status is fetched again, because an earlier request of this turn may have stepped the cluster's time */
+	/* member->status is not used here, because an earlier request in this turn of the event loop may have stepped the cluster's time */
 	struct replicator_status status;
 	struct kv_time_step step;
 	if (!kv_time_step_decode(item->body, item->size, &step)) {

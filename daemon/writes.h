@@ -21,8 +21,8 @@ struct writes {
 	struct applications applications;
 	struct expiry expiry;
 	struct pending_queue proposals; /* a queue of struct proposal, in the order of their tickets */
-	/* To save time, the reply size is estimated only for some transactions. `looks` is the number of coming transactions that are
-	 * all estimated, and `unseen` counts the transactions skipped since the last estimate. */
+	/* To save time, the size of the reply is estimated only for some transactions. Each of the next `looks` transactions gets an
+	 * estimate. `unseen` counts the transactions that were skipped since the last estimate. */
 	uint16_t looks, unseen;
 	uint64_t first_ticket;
 	uint64_t outcomes[KV_ANSWERS], refused_growth;

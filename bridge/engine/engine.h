@@ -31,7 +31,7 @@ struct engine_note {
 	int level; /* as in syslog */
 	const char *event;
 	const char *text;
-	bool lasting;		     /* The line reports a recurring condition, so the journal should limit repetitions of the line. */
+	bool lasting;		     /* The note reports a recurring condition, so the journal should limit its repetitions. */
 	uint64_t term, leader, peer; /* Optional fields of the journal line. A field that is 0 is left out. */
 };
 
@@ -114,8 +114,8 @@ struct stream *stream_new(struct engine *engine, void *owner); /* NULL: no memor
  * dropped. Accepts and returns NULL. */
 struct stream *stream_free(struct stream *stream);
 
-/* Returns true if a request may be submitted. After false, try again when `answered` or `ready` is called. Neither call is guaranteed
- * while the callback `room` reports no room. */
+/* Returns true if a request may be submitted to the stream. After false, try again when the stream's callback `answered` or `ready` is
+ * called. Neither callback is sure to be called while the connection has no room for answers. */
 bool stream_takes(struct stream *stream);
 /* Submits a copy of `call`, which must have passed key_space_allows. read_ms is the time at which the call arrived. Returns false if
  * memory is short; the call then gets no answer. */

@@ -15,7 +15,8 @@
 #define HOLD_MS_MAX 50u
 #define RESEND_MS_MIN 1000u /* requests are sent again after this time without progress */
 #define RESEND_MS_MAX 8000u
-/* A cause of failure beyond enum kv_answer: a member answered KV_ANSWER_DISK_FULL, but meant that the store has reached its size limit. */
+/* The cause of a failed write if the store has reached its size limit. The value lies outside enum kv_answer, because members answer
+ * KV_ANSWER_DISK_FULL for both a full store and a full disk. */
 #define CAUSE_STORE_FULL KV_ANSWERS
 
 #define READS_MAX 65536u			 /* the limit for unanswered reads, because a read's id has 16 bits for its slot */
@@ -56,7 +57,7 @@ struct read_queue {
 /* The state of a `status` request, which asks every member and waits up to STATUS_WAIT_MS. Further status requests that arrive meanwhile
  * get the same answer. */
 struct status {
-	struct request_list waiting; /* empty: no round is under way */
+	struct request_list waiting; /* the `status` requests that wait for the members' answers; empty: the members are not being asked */
 	uint64_t round, deadline_ms;
 	bool answered[RAFT_MEMBERS_MAX];
 	struct kv_member_status members[RAFT_MEMBERS_MAX];
@@ -92,7 +93,7 @@ struct session {
 	uint64_t write_progress_ms;
 	uint64_t write_hold_until_ms;
 	uint64_t yielding;	 /* The sequence number of a refused write that the writes of other streams should overtake; 0: none. */
-	/* Until this time, the steps that publish messages are disabled in new writes, because the cluster has refused such a step. */
+	/* The cluster has refused a transaction step that publishes a message. Until this time, such steps are disabled in new writes. */
 	uint64_t muted_until_ms;
 	uint64_t write_pace_ms;
 	uint64_t write_resend_ms;
@@ -262,8 +263,8 @@ static uint64_t timeout_of(const struct session *session, const struct request *
 	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
 }
 
-/* Returns the time at which a request's timeout starts, which is normally now. While other requests of the same kind are failing, it is
- * the request's time of arrival. A whole pipeline then fails at once, instead of one timeout after another. */
+/* Returns the time at which a request's timeout starts, which is normally now. While other requests of the same kind are failing, the
+ * timeout starts at the request's arrival, so that pipelined requests fail together instead of one timeout after another. */
 static uint64_t begins_ms(const struct session *session, enum request_kind kind, const struct record *record,
 			  uint64_t read_ms, uint64_t now_ms)
 {
@@ -483,8 +484,9 @@ static const char unknown_text[] = "no answer within request_timeout_ms; the wri
 
 /* Deadlines -------------------------------------------------------------------------------------------- */
 
-/* Records a failure and returns its cause. If the request itself was never refused, the cause is the leader's last refusal of a similar
- * request. If there was none and similar requests succeed, the cause is "busy". */
+/* Records that a request has failed, and returns the cause to report. A request that was never refused itself (`cause` is 0) gets the
+ * cause of the leader's last refusal of a similar request. If the leader has refused none and similar requests succeed, the cause is
+ * "busy". */
 static uint8_t note_failure(const struct session *session, struct record *record, uint8_t cause, uint64_t now_ms)
 {
 	record->failed = true;
@@ -513,8 +515,8 @@ static void session_fail_write(struct session *session, struct request *request,
 	}
 }
 
-/* Gives a request a full timeout, and returns true, if similar requests succeed again. This applies only to a request whose timeout
- * started early because similar requests were failing (request->aged). */
+/* Extends a request's deadline to a full timeout after the last success of a similar request, and returns true if it did. Only a request
+ * with the flag `aged` is extended, for example a request whose timeout started early while similar requests were failing. */
 static bool has_more_time(struct session *session, struct request *request, const struct record *record,
 			  uint64_t answer_ms)
 {
@@ -679,9 +681,8 @@ static void session_hold_writes(struct session *session, uint64_t now_ms)
 	double_up(&session->write_pace_ms, HOLD_MS_MAX);
 }
 
-/* Lets the writes of other streams overtake a refused write (session->yielding). Does nothing while the refused write or a later write
- * may be in any member's log. After that, the writes of throttled streams go back to their streams, and the remaining writes are sent at
- * once. */
+/* Lets the writes of other streams overtake a refused write (session->yielding). Waits until neither the refused write nor a later write
+ * can be in any member's log. Then gives the writes of throttled streams back to their streams, and sends the remaining writes at once. */
 static void make_way(struct session *session, uint64_t now_ms)
 {
 	struct window *window = &session->window;
@@ -959,8 +960,8 @@ static void end_write_early(struct session *session, struct request *request, ui
  * of "nothing was written". */
 static void end_last_try(struct session *session, struct request *request, uint64_t now_ms)
 {
-	/* The leader may refuse a write that returns values only because earlier writes of that kind are still pending. The flag `aged`
-	 * extends the refused write's deadline while those earlier writes succeed. */
+	/* A write that returns stored values may be refused only because earlier such writes are still pending. Setting `aged` allows
+	 * the refused write's deadline to be extended if those earlier writes succeed. */
 	request->aged |= request->returns && request->write.copies == 0;
 	if (request->deadline.ms <= session_next_answer_ms(session, now_ms))
 		end_write_early(session, request, now_ms);
@@ -988,8 +989,8 @@ static void take_out_of_order(struct session *session, struct request *request, 
 		return;
 	}
 	if (expected < window_acknowledged(window) || expected > request->write.sequence) {
-		/* The members' state of the session is wrong, because the sequence number that they expect next is impossible: it
-		 * belongs to an answered write, or to a write after the refused write. */
+		/* The members expect an impossible sequence number next: that of a write that was already answered, or of a write after
+		 * the write that they have just refused. So their state of the session is wrong. */
 		members_log(session->members, 3, "session-broken", NULL,
 			    "session %llu: the members expect write %llu, but the first unanswered one is %llu; "
 			    "registering another session",
@@ -1011,7 +1012,7 @@ static void take_acknowledged(struct session *session, struct request *request, 
 			session->members, 3, "session-broken", NULL,
 			"another client uses session %llu and has acknowledged write %llu; registering another session",
 			(unsigned long long)session->id, (unsigned long long)request->write.sequence);
-	/* reject_write's request to resend is ignored, because the session will be replaced */
+	/* reject_write may return true to have all writes resent. That result is ignored, because the session will be replaced. */
 	(void)reject_write(session, request, epoch, KV_ANSWER_OK);
 	session->lost = SESSION_BROKEN;
 }
@@ -1029,7 +1030,7 @@ static void take_applied(struct session *session, struct request *request, uint6
 		finish_write(session, request, answer, now_ms);
 		return;
 	case KV_NO_SESSION:
-		/* reject_write's request to resend is ignored, because the session will be replaced */
+		/* reject_write may return true to have all writes resent. That result is ignored, because the session will be replaced. */
 		(void)reject_write(session, request, epoch, KV_ANSWER_OK);
 		if (session->lost == SESSION_KNOWN)
 			session->lost = SESSION_EXPIRED;
@@ -1065,8 +1066,8 @@ static void take_write(struct session *session, unsigned member, uint64_t id, co
 	if (((id >> 56) & 31) != (session->incarnation & 31) || write == NULL)
 		return; /* the write belongs to an earlier session, or is answered already */
 	struct request *request = request_of_write(write);
-	/* The id has only 12 bits of the epoch (the count of resends). That is enough, because it only matters whether the epoch is
-	 * current. */
+	/* The epoch counts how often the writes were resent, and a request id holds only its low 12 bits. Those bits are enough to tell
+	 * whether a reply belongs to the current epoch. */
 	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
 	if (answer->pace && request->stream != NULL) {
 		request->stream->paced = PACED_WRITES;
@@ -1139,7 +1140,8 @@ static void take_register(struct session *session, unsigned member, uint64_t id,
 		return;
 	}
 	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)
-		session->write_record.refusal = answer->answer; /* the waiting writes will fail with this cause */
+		/* if the writes that wait for the session's registration time out, they report this refusal as the cause */
+		session->write_record.refusal = answer->answer;
 	if (answer->answer == KV_ANSWER_REFUSED)
 		take_denial(session, answer);
 	else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN)
@@ -1272,7 +1274,7 @@ void session_reply(struct session *session, unsigned member, uint64_t id, const 
 				kv_status_decode(answer->data, answer->size, &session->status.members[member]);
 		break;
 	default:
-		break; /* an id that was never given out */
+		break; /* the reply has a request id that this engine never issued */
 	}
 }
 
@@ -1284,7 +1286,7 @@ void session_reply(struct session *session, unsigned member, uint64_t id, const 
 struct batch {
 	unsigned member;
 	struct read_queue *queue;
-	uint64_t first_write; /* a sequence number; 0: the frame has no write */
+	uint64_t first_write; /* the sequence number of the frame's first write; 0: the frame has no write */
 	uint64_t end_write;
 	uint64_t counter; /* the number of reads sent before this frame; the ids of this frame's reads contain higher numbers */
 	struct request *first_read;

@@ -9,14 +9,14 @@ enum script {
 	SCRIPT_TAKE,		   /* SET key token NX PX time */
 	SCRIPT_TAKE_ALL,	   /* runs SET NX PX on all keys, or on none if any key exists; returns the number of keys set */
 	SCRIPT_TAKE_AGAIN,	   /* runs SET PX on all keys if each key is missing or has a value that starts with the lock token */
-	SCRIPT_EXTEND,		   /* PEXPIRE if the value equals the token */
-	SCRIPT_EXTEND_SECONDS,	   /* EXPIRE if the value equals the token */
-	SCRIPT_EXTEND_BY,	   /* adds to the TTL if the value equals the token */
-	SCRIPT_EXTEND_OR_TAKE,	   /* SET PX if the key is missing or equals the token */
+	SCRIPT_EXTEND,		   /* runs PEXPIRE if the key's value is the lock token */
+	SCRIPT_EXTEND_SECONDS,	   /* runs EXPIRE if the key's value is the lock token */
+	SCRIPT_EXTEND_BY,	   /* adds to the key's TTL if the key's value is the lock token */
+	SCRIPT_EXTEND_OR_TAKE,	   /* runs SET PX if the key is missing or its value is the lock token */
 	SCRIPT_EXTEND_EACH,	   /* runs PEXPIRE on each key whose value is the lock token; returns the number of those keys */
 	SCRIPT_RENEW_ALL,	   /* runs SET PX on all keys if every value is the lock token; returns the number of keys set */
-	SCRIPT_RELEASE,		   /* DEL if the value equals the token */
-	SCRIPT_RELEASE_OR_MISSING, /* like SCRIPT_RELEASE, but returns -1 for a missing key */
+	SCRIPT_RELEASE,		   /* runs DEL if the key's value is the lock token */
+	SCRIPT_RELEASE_OR_MISSING, /* runs DEL if the key's value is the lock token; returns -1 for a missing key */
 	SCRIPT_RELEASE_EACH,	   /* runs DEL on each key whose value is the lock token; returns the number of those keys */
 	SCRIPT_RELEASE_ALL,	   /* runs DEL on all keys if every value is the lock token; returns OK or null */
 	SCRIPT_SHORTEST_TTL,	   /* returns the lowest PTTL of the keys if every value is the lock token */
@@ -47,10 +47,11 @@ enum script {
 	SCRIPT_AIO_TAKE,
 	SCRIPT_AIO_RELEASE,
 	SCRIPT_AIO_TTL,
-	SCRIPT_SWAP,	     /* SET to ARGV[2] if the value equals ARGV[1] */
-	SCRIPT_DELETE_OTHER, /* DEL if the value differs from the token */
+	SCRIPT_SWAP,	     /* sets the key to ARGV[2] if its value equals ARGV[1] */
+	SCRIPT_DELETE_OTHER, /* runs DEL if the key's value differs from ARGV[1] */
 
-	/* Counters and rate limiters (script_counters.c). A number in the name is the first library version with that script. */
+	/* The scripts from here on include the counters and rate limiters (script_counters.c). A number in a script's name is the first
+	 * version of its client library that has the script. */
 	SCRIPT_DECREMENT_PRESENT,
 	SCRIPT_LIMITS_INCREMENT,
 	SCRIPT_LIMITS_ADD,

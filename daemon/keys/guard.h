@@ -16,7 +16,7 @@ struct key_guard;
 struct key_refused {
 	struct key key;
 	char address[KEY_ADDRESS_SIZE];
-	bool has_line; /* the key is in the list, with a role that this endpoint does not serve */
+	bool has_line; /* the refused key is in the keyring, but with a role that this endpoint does not serve */
 };
 
 /* Creates a guard. `roles` is a bit mask of the accepted roles, with the bit (1 << role) for each key_role. Takes ownership of `ring`,
@@ -28,7 +28,8 @@ struct key_guard *key_guard_free(struct key_guard *guard); /* Accepts NULL. Alwa
 /* Replaces the keyring and takes ownership of `ring`. If out of memory, frees `ring`, keeps the old keyring and returns false. */
 bool key_guard_set(struct key_guard *guard, struct keyring *ring);
 const struct keyring *key_guard_ring(const struct key_guard *guard);
-/* Returns the key's line, or NULL if the key may not use the endpoint. The pointer is valid until the next key_guard_set. */
+/* Returns the keyring's entry for `key`, or NULL if the key may not use the guarded endpoint. The pointer is valid until the next
+ * key_guard_set. */
 const struct key_line *key_guard_find(const struct key_guard *guard, const struct key *key);
 /* Fetches the next refused connection to log. Returns false if there is none. The rate of these reports is limited (reports.h). */
 bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);

@@ -40,7 +40,7 @@ enum page_verdict { PAGE_FAILS, PAGE_UNKNOWN, PAGE_PASSES };
 enum page_verdict page_judge(const struct page_member *member, uint64_t checks);
 /* Writes the verdict as JSON: false for PAGE_FAILS, null for PAGE_UNKNOWN, true for PAGE_PASSES. */
 void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict);
-/* Members before version 0.2 report no feature levels, so these functions return level 1 for them. */
+/* page_level() and page_level_known() return 1 for members before version 0.2, because those members report no feature levels. */
 uint64_t page_level(const struct kv_member_status *status);
 uint64_t page_level_known(const struct kv_member_status *status);
 #define PAGE_VERSION_SIZE 32u

@@ -87,7 +87,7 @@ int member_keys_new(const char *config_path, const struct config *config, uint64
 	if (r == 0)
 		*ret = keys;
 	else
-		(void)member_keys_free(keys); /* member_keys_free() always returns NULL. */
+		(void)member_keys_free(keys); /* the result is ignored, because it is always NULL */
 	return r;
 }
 
@@ -159,7 +159,7 @@ static const struct key_line *find_pair(const struct keyring *ring, const char *
 	return keyring_find(ring, &public_key);
 }
 
-/* Like read_files, for keys that are given as texts. */
+/* Parses the authorized keys and this member's private keys from strings instead of files. */
 static int read_texts(const struct replicator_keys *texts, uint64_t id, struct keyring **ret_ring,
 		      struct transport_keys *ret_zmq, char *message)
 {
@@ -206,7 +206,7 @@ int member_keys_from_texts(const struct replicator_keys *texts, const struct con
 	if (r == 0)
 		*ret = keys;
 	else
-		(void)member_keys_free(keys); /* member_keys_free() always returns NULL. */
+		(void)member_keys_free(keys); /* the result is ignored, because it is always NULL */
 	return r;
 }
 

@@ -199,7 +199,8 @@ int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int 
 	return r == 0 ? zmq_get_fd(monitor, ret_fd) : r;
 }
 
-/* The first part of an event has its number (16 bits) and its value (32 bits). The second part has the endpoint. */
+/* A ZeroMQ monitor event is a message of two parts. The first part holds the event's number (16 bits) and value (32 bits). The second
+ * part holds the endpoint. */
 unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value)
 {
 	zmq_msg_t part;

@@ -29,16 +29,16 @@ struct kv_deadlines {
 
 /* Converts a stored deadline to the real deadline, clamped to the range 1 to KV_TIME_MAX. 0 (no deadline) stays 0. */
 uint64_t kv_shift_add(struct kv_shift shift, uint64_t stored);
-/* Converts a real time to the scale of the stored deadlines: returns the largest stored value that is due at `time`, or 0 if no value
- * is. */
+/* Stored deadlines differ from real times by `shift`. Returns the largest stored deadline that is due at the real time `time`, or 0 if
+ * none can be due. */
 uint64_t kv_shift_remove(struct kv_shift shift, uint64_t time);
 void kv_deadlines_move(struct kv_deadlines *deadlines, int64_t step_ms);
 
 /* The pair of deadline and key must be absent for kv_deadlines_add(), and present for kv_deadlines_remove(). */
 void kv_deadlines_add(struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
 void kv_deadlines_remove(struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
-/* An input element for kv_deadlines_build(), which sorts the array and builds the index of a loaded snapshot from it. If memory runs
- * out, that function returns false and leaves the index empty. */
+/* One key with its deadline. kv_deadlines_build() sorts an array of these structs, and builds the deadline index of a loaded snapshot
+ * from the array. If memory runs out, kv_deadlines_build() returns false and leaves the index empty. */
 struct kv_due {
 	uint64_t deadline;
 	const struct kv_record *record;

@@ -434,7 +434,7 @@ static uint8_t run_overwrite(struct operation *operation)
 {
 	if (operation->step->argument_size == 0) {
 		operation->result.number = old_size(operation);
-		return KV_STEP_OK; /* an empty overwrite does not create the key */
+		return KV_STEP_OK; /* writing zero bytes at an offset does not create a missing key */
 	}
 	if (operation->step->first > (int64_t)KV_VALUE_SIZE_MAX)
 		return KV_STEP_VALUE_SIZE;

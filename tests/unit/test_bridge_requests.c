@@ -183,8 +183,8 @@ static void old_members_are_named_as_the_reason(void **state)
 	close(fd);
 }
 
-/* A transaction is retried at a new leader, which refuses it because that leader has not yet applied the rise of the feature level. The
- * bridge must report an unknown outcome, because the old leader may have logged the first attempt. */
+/* The bridge retries a transaction at a new leader. The new leader refuses the transaction, because it has not yet applied the log entry
+ * that raised the feature level. The bridge must report an unknown outcome, because the old leader may have logged the first attempt. */
 static void a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown(void **state)
 {
 	struct fixture *f = *state;

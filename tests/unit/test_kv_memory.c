@@ -88,7 +88,8 @@ static void garbage_goes_in_pieces_and_leaves_nothing(void **state)
 	kv_store_check(bench.store);
 	kv_store_discard(bench.store, &garbage);
 	collect(&garbage);
-	assert_true(mallinfo2().uordblks < before + 50000); /* the allocator caches some blocks */
+	/* 50000 bytes of slack, because the allocator counts the freed blocks in its cache as used */
+	assert_true(mallinfo2().uordblks < before + 50000);
 }
 
 int main(void)

@@ -81,7 +81,7 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 			violations += compare_with_every_order(ops, n, seed) == LIN_VIOLATION;
 		}
 	}
-	assert_in_range(violations, 3000, 29000); /* both verdicts must occur often */
+	assert_in_range(violations, 3000, 29000); /* the random histories must include many that are linearizable and many that are not */
 }
 
 #define LARGE 50000u
@@ -108,7 +108,7 @@ static void large_histories_are_linearizable(void **state)
 	for (int revisions = 0; revisions < 2; revisions++) {
 		size_t n = revisions ? LARGE : LARGE / 5;
 		struct history_op *ops = large_history(n, revisions != 0);
-		/* Check the history at once (window 0), and also incrementally. */
+		/* Check the history twice: as a whole (window 0), and incrementally. */
 		for (size_t window = 0; window <= n / 2; window += n / 2) {
 			struct lin_options options = {.window = window, .has_steps = true};
 			struct lin_checker *checker = histories_feed(ops, n, &options);

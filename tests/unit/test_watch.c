@@ -147,7 +147,7 @@ int members_send(struct members *members, unsigned member, uint64_t now_ms)
 	assert_int_equal(world->added, 1);
 	world->added = 0;
 	world->flights[world->n_flights].due_ms = now_ms + 1 + pick(6);
-	if (world->calm || pick(30) > 0) /* unless the world is calm, one request in 30 is lost */
+	if (world->calm || pick(30) > 0) /* the request is delivered, except that one in 30 is lost while `calm` is false */
 		world->n_flights++;
 	return 0;
 }
@@ -615,7 +615,8 @@ static void few_prefixes_cover_all(void **state)
 		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
 		assert_true(watch_cover_has(cover, (const uint8_t *)name, (size_t)size));
 	}
-	/* The bridge merges prefixes to fit them into one request, but the result must not match all keys. */
+	/* The bridge merges the watched prefixes into shorter ones to fit them into one request. The merged prefixes must still exclude
+	 * an unrelated key. */
 	assert_false(watch_cover_has(cover, (const uint8_t *)"red/service-1", 13));
 	for (unsigned k = 0; k < 1000; k++)
 		watch_index_remove(&index, &watches[k]);

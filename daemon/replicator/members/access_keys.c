@@ -11,7 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWERS_US 1000000u /* the members' answers about their keys stay valid for this long after the deadline for answering */
+/* When the members are asked which access keys they use, their answers stay valid for this long after the deadline for answering. */
+#define ANSWERS_US 1000000u
 /* The shortest interval between two sends of the key list to one member. Sends are triggered by hellos, and a member without a leader
  * sends a hello every second. */
 #define OFFER_US 900000u
@@ -59,8 +60,9 @@ static const struct keyring *newer(const struct keyring *best, const struct keyr
 	return is_ours && version_of(other) > version_of(best) ? other : best;
 }
 
-/* Returns the committed keys plus those of `pending`, which is an uncommitted list or NULL. A new key is thus accepted at once, and a
- * removed key until its removal commits. So members that disagree about a change still accept each other. Returns NULL without memory. */
+/* Returns a new keyring with the keys of the committed `list` and of the uncommitted list `pending`, which may be NULL. Returns NULL if
+ * out of memory. An added key is thus accepted at once, and a removed key until its removal commits. So members accept each other even
+ * if only some of them have committed a change of the keys. */
 static struct keyring *make_accepted(const struct keyring *list, const struct keyring *pending)
 {
 	struct keyring *accepted = keyring_copy(list);
@@ -89,7 +91,8 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
 	struct keyring *list = keyring_copy(best != NULL ? best : keys->file);
 	if (list != NULL && best == NULL)
-		/* discard the version that authorized_keys records, because that file may be from before a restore */
+		/* discard the key list's version that was read from authorized_keys, because that file may be older than a restore of
+		 * the cluster */
 		keyring_set_stamp(list, (struct key_stamp){0});
 	struct keyring *accepted = list != NULL ? make_accepted(list, newest) : NULL;
 	if (accepted == NULL) {
@@ -115,8 +118,8 @@ static bool has_all_committed(const struct replica *replica)
 	       (replica_leads(replica) || replica->status.commit >= replica->leader_commit);
 }
 
-/* Forgets key lists that are left from a former cluster. A cluster below level 5 has no list in its log, so no leader would ever confirm
- * them. */
+/* Forgets the lists of access keys that are left from a former cluster. No leader would ever confirm those lists if the present cluster
+ * is below feature level 5, because such a cluster has no key list in its log. */
 static void forget_former_lists(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
@@ -228,14 +231,15 @@ void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 	replica_send_wire(replica, &wire);
 }
 
-/* Returns the number that identifies a question about keys. It is odd, so never 0, and differs after each restart. Count 0 is reserved
- * for asking the leader for its key list. */
+/* Returns the id for a question to other members about access keys. The id is odd, so never 0, and differs after each restart. `count` 0
+ * is reserved for asking the leader for its key list. */
 static uint64_t question_number(const struct replica *replica, uint64_t count)
 {
 	return (replica->options.seed + 2 * count) | 1;
 }
 
-/* Asks the leader to confirm the key list. An append is not enough, because it may have been sent before this member started. */
+/* Asks the leader to confirm that this member's list of access keys is current. An AppendEntries message does not prove that, because
+ * the message may have been sent before this member started. */
 static void confirm_list(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
@@ -275,8 +279,8 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	keys->outdated = true;
 }
 
-/* A member without keys also answers questions, with digest 0. It may be the leader while keys are being introduced on the other
- * members. */
+/* Handles another member's message about access keys. Even a member without keys answers when asked about its keys (with digest 0),
+ * because such a member may be the leader while keys are being introduced on the other members. */
 void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -389,7 +393,7 @@ static int check_member(struct replica *replica, const struct raft_config *confi
 	return REPLICATOR_E_MEMBERSHIP;
 }
 
-/* Appends a configuration with this list as the next version. */
+/* Appends a configuration entry that holds `next` as the next version of the list of access keys. */
 static int propose_list(struct replica *replica, const struct keyring *next)
 {
 	struct raft_config config = *replica_config(replica);
@@ -427,7 +431,9 @@ static int check_change(struct replica *replica, const struct raft_config *confi
 	for (unsigned k = 0; r == 0 && k < config->n_members; k++)
 		r = check_member(replica, config, next, config->members[k].id, why);
 	if (r != REPLICATOR_E_NOT_READY)
-		replica->keys->question = 0; /* discard the answers, because a member may restart with other keys before the next attempt */
+		/* forget which keys the members said they use, because a member may restart with other keys before the next attempt to
+		 * change the keys */
+		replica->keys->question = 0;
 	return r;
 }
 

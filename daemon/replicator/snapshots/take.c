@@ -14,8 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The pause between two slices of a snapshot that is being written. The resulting 320 MiB/s leave CPU and disk time for clients. There
- * is no pause while clients wait for the snapshot. */
+/* The pause between writing two slices of a snapshot. The pause limits the writing to 320 MiB/s, which leaves CPU and disk time for
+ * clients. There is no pause while clients wait for the snapshot. */
 #define PACE_US 800u
 
 #define SENDING_KEEP_US 10000000u /* an idle snapshot file is closed after this time, so that its space can be freed */
@@ -103,8 +103,11 @@ static bool is_due(const struct replica *replica)
 	return log_bytes(replica) >= log_share(replica, &newest);
 }
 
-/* A leader refuses proposals when the log reaches twice the snapshot threshold. Followers allow a little more, so that the leader stops
- * first. Without newly applied entries no snapshot is possible, and the limit for uncommitted entries bounds the log instead. */
+/* Compares the log's size with the size at which a snapshot is due. A leader refuses proposals at twice that size. Followers allow a
+ * little more, so that the leader stops first.
+ *
+ * The log always counts as fitting if no entry was applied since the newest snapshot, because no new snapshot could shorten the log. The
+ * limit for uncommitted entries then bounds the log. */
 static enum replica_log_size measure_log(const struct replica *replica)
 {
 	struct storage_snapshot_info newest;
@@ -181,7 +184,8 @@ uint64_t replica_taking_deadline_us(const struct replica *replica)
 	const struct replica_taking *taking = replica->taking;
 	if (needs_slice(taking))
 		return taking->next_us;
-	/* Set a deadline for the retry after a full disk, because a cluster of one member may have no other event to trigger it. */
+	/* If a snapshot failed on a full disk, wake up in time to retry it, because a cluster of one member may have no other event that
+	 * triggers the retry. */
 	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
@@ -223,8 +227,8 @@ static int taking_feed(struct replica *replica)
 		if (n > 0)
 			taking->moved_us = replica->now_us;
 		if (n > 0 && taking->taken < taking->filled)
-			/* The storage took only part of the slice, so continue at once. In all other cases a deadline or a completed
-			 * disk write triggers the next turn. */
+			/* The storage took only part of the snapshot's current slice, so ask for another turn of the event loop at once.
+			 * In all other cases a timer or a completed disk write starts the next turn. */
 			replica->work_left = true;
 	} else {
 		replica_drop_unloaded(replica);
@@ -236,8 +240,8 @@ static int taking_feed(struct replica *replica)
 	return r;
 }
 
-/* Finds the entry up to which the log can be compacted. Usually that is the older of the two snapshots. The newest snapshot is used if
- * the log between them is damaged, or if room is short. */
+/* Finds the entry up to which the log can be compacted. Usually that is the last entry of the older of the two stored snapshots. The
+ * newer snapshot is used if the log between the two snapshots is damaged, or if disk space is short. */
 static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest;
@@ -332,8 +336,9 @@ int replica_tend_taking(struct replica *replica)
 
 /* Sending --------------------------------------------------------------------------------------------- */
 
-/* The receiver sets the pace and tracks its position, so the sender keeps only the open file. The receiver would refuse a damaged file
- * forever. So the sender verifies the file, too, and replaces a damaged file with a new snapshot. */
+/* The receiver of a snapshot sets the pace of the transfer and tracks the position, so the sender keeps only the open snapshot file. The
+ * sender also verifies that file and replaces it with a new snapshot if it is damaged, because the receiver would refuse a damaged file
+ * forever. */
 
 static void sending_end(struct replica *replica)
 {
@@ -352,7 +357,7 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 {
 	const struct snapshot_reader *reader = replica->sending->reader;
 	uint64_t offset =
-		/* the offset of the damage is 0 without a reader, because a damaged header prevents the reader's creation */
+		/* if the snapshot file's header is damaged, no reader could be created, and the damage is reported at offset 0 */
 		reader != NULL ? snapshot_reader_offset(reader) : 0;
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
@@ -396,8 +401,9 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 	return sending->term == term;
 }
 
-/* Continues verifying the file, at most up to `end`. Returns 0 if no damage was found. After a resumed transfer, pieces may be sent
- * before they are verified here. That is safe, because the receiver verifies the whole file itself. */
+/* Continues verifying the snapshot file that is being sent, at most up to offset `end`. Returns 0 if no damage was found. After a
+ * transfer is resumed, pieces of the file may be sent before they are verified. That is safe, because the receiver verifies the whole
+ * file itself. */
 static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 {
 	for (unsigned k = 0; k < BLOCKS_PER_PIECE && snapshot_reader_offset(reader) < end; k++) {
