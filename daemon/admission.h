@@ -28,9 +28,10 @@ struct admission_limit {
 	struct kv_amount max; /* the limits; a field that is ADMISSION_UNLIMITED sets no limit */
 	uint64_t used_slots;  /* the result of kv_store_slots(); needed only if `max` limits memory */
 	bool sessions_full;   /* the replies stored for retried requests take ADMISSION_KEPT_MAX bytes or more */
-	bool full;	      /* refuse every write that enlarges the data, even if it fits */
-	/* While used.bytes is below this value, an increment that adds digits to a stored number is accepted, even if it exceeds the
-	 * limit. */
+	/* if true, every write that enlarges the stored data is refused, even a write that would stay within the limit */
+	bool full;
+	/* While used.bytes is below counters_below, an increment that adds digits to a stored number is accepted even if the increment
+	 * exceeds the size limit. */
 	uint64_t counters_below;
 };
 #define ADMISSION_UNLIMITED UINT64_MAX
@@ -40,7 +41,8 @@ struct admission_limit {
 #define ADMISSION_KEPT_MAX ((uint64_t)128 * 1024 * 1024)
 
 #define ADMISSION_WAITED_SLOTS 64U
-/* How long a session has priority after its write had to wait twice. This is double the longest pause before a bridge retries a write. */
+/* A session whose write was told to wait twice goes before other sessions for this long. The time is double the longest pause before a
+ * bridge retries a write. */
 #define ADMISSION_PRIORITY_US 100000U
 
 /* The memory that accepted, unapplied writes have reserved against one limit. Zero-initialise. */
@@ -66,10 +68,10 @@ enum admission_verdict {
 	ADMISSION_WAIT = 1, /* the write is refused for now, and the client must send it again */
 	ADMISSION_FULL = 2,
 };
-/* Decides on a write, and reserves memory for it if it is accepted. Only a leader may call this. */
+/* Decides whether a write fits within `limit`, and reserves memory for an accepted write. Only a leader may call this function. */
 enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,
 				       const struct kv_store *store, const struct kv_command *command, uint64_t now_us);
-/* Returns true if the write would exceed the limit in the applied state, even without any reservations. */
+/* Returns true if the write would exceed `limit` in the store as it is now, even without the memory reserved for other writes. */
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
 			    const struct kv_command *command);
 

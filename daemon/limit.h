@@ -42,7 +42,8 @@ void limit_configure(struct limit *limit);
 void limit_judge_store(struct limit *limit);
 void limit_judge_snapshot(struct limit *limit);
 uint64_t limit_alarms(const struct limit *limit); /* Returns the active alarms, as bits of enum kv_alarm. */
-/* Logs when the store becomes full or has room again. Frees some old states, or defragments part of the store if necessary. */
+/* Logs when the store becomes full or has room again. Frees some old versions of the store, or defragments part of the store if
+ * necessary. */
 uint64_t limit_tend(struct limit *limit);
 
 #endif

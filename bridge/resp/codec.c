@@ -148,7 +148,8 @@ void resp_syntax_error(struct resp_call *call)
 
 /* From a command to a cluster request ---------------------------------------------------------------------- */
 
-/* Turns a single step into a plain put, get or delete, which is cheaper than a transaction. Returns false if that is impossible. */
+/* Turns a transaction of one step into a plain put, get or delete request, which is cheaper. Returns false if no plain request is
+ * equivalent. */
 static bool finish_simple(const struct resp_call *call, const struct kv_step *step, struct request_call *ret_call)
 {
 	if (step->condition != KV_IF_ANY || step->deadline != KV_DEADLINE_NONE)
@@ -236,7 +237,7 @@ void resp_run(struct resp_call *call)
 		call->problem = "LIMIT this command has at most 1000 words; use several requests";
 	else
 		call->command->run(call);
-	/* Inside EXEC the size is not checked here, because EXEC checks all its commands together. */
+	/* A command that EXEC runs is not checked against the request size limit here, because EXEC checks all its commands together. */
 	if (call->problem == NULL && !call->in_exec && !fits(resp))
 		call->problem = "LIMIT the request has more than 1 MiB; nothing was written, use several requests";
 	/* On an error, discard the steps that the handler has already added. */
@@ -294,8 +295,8 @@ static void reject(struct resp_call *call, const char *error)
 	resp_forget_watched(client);
 }
 
-/* Refuses a subcommand. The error begins with the same words as in Redis, because clients recognise these words and continue without the
- * subcommand. */
+/* Refuses an unsupported subcommand. The error begins with the same words as Redis's error, because clients recognise those words and
+ * continue without the subcommand. */
 static void refuse_part(struct resp_call *call, const struct resp_command *command)
 {
 	const struct line_word *part = &call->words[1];
@@ -561,7 +562,8 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	return answered(resp, ret_input);
 }
 
-/* Writes a reply. The request's unreplicated Pub/Sub messages are delivered first. */
+/* Writes the reply to a request. If the request published messages that the cluster is too old to replicate, first delivers them to this
+ * bridge's subscribers. */
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
 	struct resp *resp = speaker->codec->arg;

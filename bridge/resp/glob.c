@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#define PART_TOKENS_MAX 64u /* limit for the tokens between two stars */
+#define PART_TOKENS_MAX 64u /* the maximum number of tokens (characters, '?' or classes) between two '*' of a glob pattern */
 
 static uint8_t fold(const struct resp_glob *glob, uint8_t c)
 {
@@ -79,7 +79,7 @@ bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, 
 
 /* Matching -------------------------------------------------------------------------------------------- */
 
-/* Returns a bit for each token of the row that matches the byte. */
+/* A row describes 64 tokens of a glob pattern. Returns a bit mask of the row's tokens that match the byte `c`. */
 static uint64_t matching(const struct resp_glob_row *row, uint8_t c)
 {
 	return row->masks[c] ^ row->inverted;
@@ -94,8 +94,8 @@ static bool begins(const struct resp_glob *glob, size_t first, size_t end, const
 	return true;
 }
 
-/* Finds the first match of the `n` tokens from `first` on (shift-and algorithm). Returns the end of the match, or NULL. Bit k of `found`
- * is set if the first k + 1 tokens match the latest bytes. */
+/* Searches the text for `n` consecutive tokens of the pattern, starting with token `first`. Returns the end of the first match, or NULL.
+ * This is the shift-and algorithm: bit k of `found` is set if the first k + 1 of those tokens match the bytes just read. */
 static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t n, const uint8_t *text,
 			     const uint8_t *end)
 {
@@ -157,7 +157,8 @@ bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZ
 	size_t at = 0, n = 0;
 	for (; at < pattern->size && bytes[at] != '*'; at++) {
 		bool is_single = bytes[at] == '[' && at + 2 < pattern->size && bytes[at + 2] == ']' &&
-				 /* a class with one character counts as that literal character, because some programs escape x as [x] */
+				 /* A class such as [x] counts as the literal x, because some programs escape characters that way. The
+				  * characters ], ^ and \ are excepted. */
 				 !is_one_of(bytes[at + 1], "]^\\");
 		if (n == KV_KEY_SIZE_MAX || (!is_single && is_one_of(bytes[at], "?[\\")))
 			return false;

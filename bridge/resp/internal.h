@@ -27,13 +27,13 @@
 /* The format of a command's reply. RESP_FORM_3 is ORed in if the connection used RESP3 when the request arrived. */
 enum resp_form {
 	FORM_OK,	  /* +OK */
-	FORM_SET,	  /* +OK, or null if the condition failed */
-	FORM_VALUE,	  /* the value, or null */
+	FORM_SET,	  /* The reply is +OK, or null if a condition such as NX or XX prevented the write. */
+	FORM_VALUE,	  /* the key's value, or null if the key is missing */
 	FORM_VALUES,	  /* an array of values or nulls */
 	FORM_NUMBER,	  /* the integer result of the operation */
 	FORM_COUNT,	  /* the number of operations that succeeded */
 	FORM_FLAG,	  /* 1 if the operation succeeded, else 0 */
-	FORM_FLAG_SOURCE, /* like FORM_FLAG, but an error if the source key is missing */
+	FORM_FLAG_SOURCE, /* The reply is 1 on success, 0 if the command's condition failed, or an error if the source key is missing. */
 	FORM_ALL,	  /* 1 if all keys were written, 0 if a check failed */
 	FORM_TTL,	  /* time to live in seconds */
 	FORM_PTTL,	  /* time to live in milliseconds */
@@ -42,8 +42,10 @@ enum resp_form {
 	FORM_TYPE,
 	FORM_GETEX_REFUSED,    /* GETEX with an out-of-range time: replies "invalid expire time" if the key exists, else null */
 	FORM_GETEX_NO_TIME,    /* GETEX with a non-numeric time: replies "not an integer" if the key exists, else null */
-	FORM_EXTEND_NO_TIME,   /* lock extension with a non-numeric time: replies "not an integer" if the token matches, else 0 */
-	FORM_EXTEND_REFUSED,   /* lock extension with an out-of-range time: replies "invalid expire time" if the token matches, else 0 */
+	/* A script extends a lock by a non-numeric time. The reply is "not an integer" if the caller holds the lock, else 0. */
+	FORM_EXTEND_NO_TIME,
+	/* A script extends a lock by an out-of-range time. The reply is "invalid expire time" if the caller holds the lock, else 0. */
+	FORM_EXTEND_REFUSED,
 	FORM_PART,	       /* a substring; empty if the key is missing */
 	FORM_DECIMAL,	       /* the result of INCRBYFLOAT */
 	FORM_RENAME,	       /* +OK, or an error if the key is missing */
@@ -51,10 +53,12 @@ enum resp_form {
 	FORM_COUNTER,	       /* django-redis incr: the new count, or null if the key is missing */
 	FORM_TRUE,	       /* a Lua boolean: 1 or null */
 	FORM_VALUE_PTTL,       /* [value or null, time to live in milliseconds] */
-	FORM_ARGUMENT_REFUSED, /* a script with a bad number: replies with an error if the script's condition holds, else null */
-	FORM_FLAG_OR_MISSING,  /* 1 on success, 0 on a mismatch, -1 if the key is missing */
+	/* A lock script got an invalid number. The reply is null if the script's condition on the key fails, else an error. */
+	FORM_ARGUMENT_REFUSED,
+	/* A script releases a lock. The reply is 1 on success, 0 if another client holds the lock, or -1 if the key is missing. */
+	FORM_FLAG_OR_MISSING,
 	FORM_OK_OR_ZERO,
-	FORM_SIGN,	   /* 1 on success, -1 if the condition failed */
+	FORM_SIGN,	   /* A script extends a lock. The reply is 1 on success, or -1 if another client holds the lock. */
 	FORM_OWN_TAKEN,	   /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
 	FORM_OWN_RELEASED, /* aioredlock's unlock script: replies 1, +OK for a missing key, or an error for another client's lock */
 	FORM_OWN_TTL,	   /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
@@ -62,10 +66,10 @@ enum resp_form {
 	FORM_CLEARED,	   /* the number of keys that a prefix delete removed */
 	FORM_HELD,	   /* RAFT.HELD replies +OK, or an error if the lock was lost. */
 	FORM_SHORTEST_TTL, /* the keys' lowest PTTL, or null if a check failed */
-	FORM_DIGEST,	   /* the value's hash in hex */
+	FORM_DIGEST,	   /* The reply is a hash of the key's value in hex, or null if the key is missing. */
 	FORM_PRESENT,	   /* The reply is 0 if the key exists, else null. */
 	FORM_FREQUENCY,	   /* OBJECT FREQ: an error if the key exists, else null */
-	FORM_MEMORY,	   /* the size for MEMORY USAGE */
+	FORM_MEMORY,	   /* The reply to MEMORY USAGE is the number of bytes that the key and its value occupy. */
 	FORM_NOTED,	   /* The reply is the int64_t that the command saved with resp_add_note(), or null if a check failed. */
 	FORM_RAFT_GET,	   /* [revision, value], or null */
 	FORM_RAFT_CAS,	   /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
@@ -113,7 +117,8 @@ struct resp_command {
 extern const struct resp_command resp_commands[];
 bool resp_has_arity(const struct resp_command *command, uint32_t n);
 const struct resp_command *resp_command_find(const struct line_word *name,
-					     const struct line_word *part); /* `part` is the subcommand's name, or NULL. */
+					     /* `part` is the name of a subcommand, such as ID in CLIENT ID, or NULL. */
+					     const struct line_word *part);
 
 /* Connections -------------------------------------------------------------------------------------------- */
 
@@ -181,7 +186,8 @@ struct resp_glob {
 	/* Each row describes 64 tokens of the pattern, with one bit per token. A token matches a single byte. The rows suffice for the
 	 * longest channel name; a pattern with more tokens can never match. */
 	struct resp_glob_row {
-		uint64_t masks[256]; /* for each byte value, the tokens that list it */
+		/* for each byte value, a bit mask of the pattern's tokens (characters or classes) that list that byte */
+		uint64_t masks[256];
 		uint64_t inverted;   /* tokens that are negated, like [^a] */
 	} rows[RESP_CHANNEL_SIZE_MAX / 64 + 1];
 };
@@ -253,13 +259,13 @@ struct resp_call {
 	uint8_t holds;	  /* KV_PUT if the command takes a lock (RAFT.HOLD), KV_DELETE if the command releases a lock */
 	uint64_t wait_ms; /* how long RAFT.HOLD waits if another client holds the lock */
 	bool asks_status; /* the reply needs the store's statistics */
-	bool watches;	  /* stream changes of the key range (RAFT.WATCH) */
+	bool watches;	  /* the command is RAFT.WATCH, which streams the changes of a range of keys */
 	bool lists;	  /* RAFT.WATCH LIST: send the existing keys first */
 	bool has_after;	  /* RAFT.WATCH has the option AFTER, which names the revision after which the watch starts. */
 	uint64_t after;
 	bool repeats;
 	bool stale; /* any member may answer, not only the leader */
-	bool fresh; /* the leader must answer, even after READONLY */
+	bool fresh; /* only the leader may answer the command, even if the client has allowed stale reads with READONLY */
 	bool last;  /* close the connection after the reply */
 	bool waits; /* The command is deferred, and runs again when the client's earlier requests are answered. */
 };
@@ -337,8 +343,8 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 extern const struct line_word resp_message_key;
 void resp_add_message(struct resp_call *call, const struct line_word *channel,
 		      const struct line_word *text); /* adds a PUBLISH step */
-/* Delivers a finished transaction's "muted" messages to this bridge's subscribers. A PUBLISH message is muted if the cluster's version
- * is too old to replicate messages. */
+/* Delivers a finished transaction's unreplicated PUBLISH messages to this bridge's subscribers. Messages stay unreplicated ("muted") if
+ * the cluster's version is too old to replicate them. */
 void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer);
 
 /* raft.c */

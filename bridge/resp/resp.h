@@ -27,7 +27,8 @@ struct resp_facts {
 struct resp_connection {
 	size_t unread;	  /* reply bytes that the client has not read */
 	uint64_t idle_ms; /* time since the last request */
-	char address[RESP_ADDRESS_SIZE], local_address[RESP_ADDRESS_SIZE]; /* host:port; empty for a Unix socket */
+	/* the client's and the bridge's end of the connection, as host:port; empty for a Unix socket */
+	char address[RESP_ADDRESS_SIZE], local_address[RESP_ADDRESS_SIZE];
 };
 
 struct resp_options {

@@ -21,7 +21,9 @@ enum start {
 enum reply {
 	REPLY_COUNT,	 /* the count, or "NEX" if the key is missing */
 	REPLY_COUNT_TTL, /* [count, TTL] */
-	REPLY_BAN,	 /* The reply is [count, TTL, banned]. A client is banned if its count exceeds limit + ban. */
+	/* The reply is [count, TTL, banned]. A client is banned if its count exceeds the rate limit by more hits than the script's ban
+	 * argument allows. */
+	REPLY_BAN,
 	REPLY_BLOCK,	 /* The reply is [count, TTL, whether the blocking key KEYS[2] exists, the blocking key's TTL]. */
 };
 
@@ -31,10 +33,10 @@ static const struct counter {
 	bool in_seconds;
 	uint8_t window;
 	uint8_t amount;	 /* the ARGV position of the increment; a script without that argument adds 1 */
-	uint8_t renews;	 /* if this argument is "1", every hit restarts the window */
+	uint8_t renews;	 /* the ARGV position of a flag; if the flag is "1", every hit restarts the rate-limit window */
 	uint8_t limit;	 /* the ARGV position of the rate limit; `extends`, `doubles`, `ban` and `block` apply only above that limit */
-	uint8_t extends; /* if this argument is "true", every hit restarts the window */
-	uint8_t doubles; /* if this argument is "true", every hit doubles the window */
+	uint8_t extends; /* the ARGV position of a flag; if the flag is "true", every hit over the rate limit restarts the window */
+	uint8_t doubles; /* the ARGV position of a flag; if the flag is "true", every hit over the rate limit doubles the window */
 	uint8_t ban;	 /* the ARGV position of the number of excess hits allowed before a ban; the argument -1 means never ban */
 	uint8_t block;	 /* the ARGV position of the TTL for the blocking key, KEYS[2] */
 } counters[] = {

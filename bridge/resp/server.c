@@ -135,7 +135,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint8_t se
 	resp_put_verbatim(writer, text.bytes, text.size);
 }
 
-/* Only a socket without a key prefix may see statistics of the whole store. */
+/* Returns true if the client may see statistics of the whole store, which requires that its socket has no key prefix. */
 static bool shows_all(const struct resp_call *call)
 {
 	return call->client->speaker->space->prefix_size == 0;
@@ -171,7 +171,7 @@ static const char *const settings[][2] = {
 	{"maxmemory-policy", "noeviction"},
 	{"notify-keyspace-events", "AKE"},
 	{"proto-max-bulk-len", "1048576"},
-	{"redis_flush", "no"}, /* redis_flush has two rows, and CONFIG GET shows only the row whose value matches raft.conf */
+	{"redis_flush", "no"}, /* redis_flush is listed with "no" and with "yes"; CONFIG GET shows only the value that raft.conf sets */
 	{"redis_flush", "yes"},
 	{"replica-read-only", "yes"},
 	{"requirepass", ""}, /* never reveal the password */

@@ -121,9 +121,9 @@ bool replica_knows_level(const struct replica *replica, uint64_t id)
 
 	if (peer != NULL && peer->level != 0)
 		return peer->level >= replica->level;
-	/* The peer has sent no hello, so its feature level is inferred from the configuration. Every voter has confirmed the cluster's
-	 * level, either when the level rose or when the voter joined. So has every member whose data directory the configuration
-	 * records. */
+	/* The peer has sent no hello, so its feature level is inferred from the Raft configuration. A voter has confirmed the cluster's
+	 * feature level, either when that level rose or when the voter joined. A member whose data directory is recorded in the
+	 * configuration has confirmed that level, too. */
 	const struct raft_config_member *member = replica_find_member(replica, id);
 	return replica->level == RAFT_LEVEL_MIN ||
 	       (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));

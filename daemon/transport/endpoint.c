@@ -51,7 +51,9 @@ int endpoint_check(const char *endpoint)
 	if (!has_prefix(endpoint, IPC))
 		return -EPROTONOSUPPORT;
 	const char *path = endpoint + strlen(IPC);
-	if (path[0] != '/') /* '@' (abstract) and '*' (wildcard) have no path that permissions could protect */
+	/* An ipc path must be absolute. libzmq's '@' (abstract) and '*' (wildcard) forms have no path that file permissions could
+	 * protect. */
+	if (path[0] != '/')
 		return -EINVAL;
 	return strlen(path) >= sizeof(((struct sockaddr_un *)NULL)->sun_path) ? -ENAMETOOLONG : 0;
 }

@@ -1,4 +1,4 @@
-/* See lookup.h. The thread frees struct lookup after lookup_free was called. */
+/* Resolves a host name in a background thread (see lookup.h). That thread frees struct lookup after lookup_free was called. */
 #include "daemon/transport/lookup.h"
 
 #include "daemon/base/assert.h"
@@ -55,7 +55,7 @@ static void note_failure(struct lookup *lookup, uint64_t now)
 	tell(lookup, LOOKUP_UNKNOWN);
 }
 
-/* Chooses the address after the one that was tried last, or else the first address. */
+/* Chooses which of the host's addresses to try next: the successor of the address that was tried last, or else the first address. */
 static void note_addresses(struct lookup *lookup, const struct endpoint_addresses *addresses)
 {
 	unsigned next = 0;

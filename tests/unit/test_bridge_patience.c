@@ -138,11 +138,11 @@ static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **st
 	close(fd);
 }
 
-/* A get waits behind slow status requests while there is no leader. By the time it is sent, a new leader has answered another client, so
- * the bridge must give the get time to succeed. */
+/* A get is queued behind slow status requests while the cluster has no leader. A new leader answers another client before the bridge
+ * sends the get. The bridge must then give the get time to succeed, although the get has already waited long. */
 static void what_waited_without_a_leader_has_its_time_when_others_are_answered(void **state)
 {
-	enum { STATUSES = 6 }; /* each status request takes 500 ms, in sequence */
+	enum { STATUSES = 6 }; /* the number of status requests; they run one after another and take 500 ms each */
 	struct fixture *f = *state;
 	int fd = fixture_connect(f), other = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");

@@ -70,7 +70,8 @@ static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *
 		(void)strncat(told, (const char *)event.key, event.key_size);
 }
 
-/* The old leader has sent the watcher only the first change of a transaction. The new leader has not applied that transaction yet. */
+/* A watcher has received only the first change of a transaction from the old leader. The new leader applies that transaction later, and
+ * must send only the remaining change. */
 static void a_new_leader_tells_no_change_again(void **state)
 {
 	struct member member = {.store = kv_store_new()};
@@ -107,7 +108,8 @@ static void count_answer(void *arg, uint64_t client, uint64_t id, const uint8_t 
 	((unsigned *)arg)[id]++;
 }
 
-/* Uses the maximum number of watchers and prefixes. Only the last change matches, and each call must do bounded work. */
+/* The maximum number of watchers wait, each with the maximum number of prefixes, and only the last change in the log matches. Each call
+ * of changes_wake() must still do bounded work. */
 static void many_watchers_take_many_short_calls(void **state)
 {
 	static unsigned answers[CHANGES_WAITS_MAX];

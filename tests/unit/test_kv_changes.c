@@ -370,7 +370,8 @@ static void the_memory_of_notes_is_bounded(void **state)
 		begin_before = kv_changes_begin(trial->store);
 		assert_true(begin_before < trial->index);
 	}
-	assert_in_range(begin_before, 201 - 102, 201 - 20); /* each entry adds 320 KiB of history */
+	/* each log entry adds 320 KiB of change history, so only the last 20 to 102 entries are kept */
+	assert_in_range(begin_before, 201 - 102, 201 - 20);
 	assert_true(page_of(trial, 'a', begin_before).count > 0);
 	end(trial);
 	free(trial);

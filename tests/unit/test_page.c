@@ -27,7 +27,7 @@ static void test_events_are_explained_with_their_numbers(void **state)
 	assert_string_equal(entry.title, "Over: A member has the data from before the cluster was recovered");
 	assert_string_equal(entry.advice, "");
 	event.text[0] = '\0';
-	/* this event is the last entry of the message catalog, so no entry follows its advice */
+	/* "connections-cut" is the last entry of the message catalog, so its advice ends at the end of the catalog */
 	(void)snprintf(event.name, sizeof event.name, "%s", "connections-cut");
 	catalogue_explain(&event, &entry);
 	assert_non_null(strchr(entry.advice, '.'));

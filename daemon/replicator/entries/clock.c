@@ -17,7 +17,8 @@
 #define STEP_BACK_MS 2000u
 
 #define POLL_US 2000000u
-#define URGENT_POLL_US 100000u /* the poll interval while the time is unknown or newly provisional */
+/* the interval between polls of the members' clocks while the cluster time is unknown, or is a recent provisional guess */
+#define URGENT_POLL_US 100000u
 #define READING_US 10000000u   /* a clock reading stays valid for this time after it was requested */
 #define PATIENCE_US 1000000u   /* how long a leader waits for more readings if the clocks disagree */
 #define AGREEMENT_MS 1000u
@@ -116,8 +117,8 @@ void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned l
 		forget(replica->clock);
 }
 
-/* Takes the time only from the newest append. A late or repeated append would set the clock back or undo a step, and without a leader
- * nothing would correct that. */
+/* Takes the cluster time only from the leader's newest append. A late or repeated append would set this member's clock back, or undo a
+ * deliberate change of the cluster time. Without a leader, nothing would correct that error. */
 void replica_clock_hear(struct replica *replica, const struct wire_message *append)
 {
 	struct replica_clock *clock = replica->clock;
@@ -150,7 +151,7 @@ struct tally {
 	/* the clocks of non-voters count too, because the cluster has fewer voters than the configuration file has members */
 	bool counts_file;
 	unsigned n_old;	  /* the number of members whose program is too old to answer a clock poll */
-	bool needs_old;	  /* the members that can answer a clock poll are no majority, because too many members run an old program */
+	bool needs_old;	  /* too many members run a program that cannot answer a clock poll, so the other members are not a majority */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
@@ -258,7 +259,7 @@ static void ask_member(struct replica *replica, uint64_t id)
 	wire.term = replica->poll->term;
 	wire.clock_question.number = replica->now_us;
 	wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
-	/* The question's majority_ms stays 0 if the time of the majority's clocks is unknown. */
+	/* majority_ms stays 0 if the time that a majority of the wall clocks shows is unknown. */
 	(void)replica_poll_majority_ms(replica, &wire.clock_question.majority_ms);
 	replica_send_wire(replica, &wire);
 }
@@ -314,8 +315,8 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
 	struct tally tally = count_clocks(replica);
-	/* Do not wait for more clocks if the cluster has at most half as many members as the configuration file. All its members are
-	 * already running, so a majority of the file will never answer. */
+	/* Do not wait for more clock readings if the cluster has at most half of the members that the configuration file lists. Waiting
+	 * is useless then, because too few members exist for a majority of the listed members to answer. */
 	if (is_decided(replica, &tally) ||
 	    replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
 		return true;
@@ -334,7 +335,7 @@ uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
 	return replica_clock_now_ms(replica);
 }
 
-/* Starts the leader's clock at time_ms, or at the log's time if that is later. */
+/* Starts the leader's clock at time_ms, or at the timestamp of the last log entry if that timestamp is later. */
 static void replica_clock_start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
 {
 	struct replica_clock *clock = replica->clock;
@@ -350,14 +351,14 @@ static void begin_term(struct replica *replica, uint64_t index)
 	struct replica_clock *clock = replica->clock;
 
 	clock->has_led = true;
-	/* Appends carry no time until this entry commits, because earlier uncommitted entries may have changed the time. */
+	/* Appends do not carry the cluster time until the new term's first entry commits, because uncommitted entries of earlier terms
+	 * may have changed the cluster time. */
 	clock->tell_index = has_steps(replica) ? index : 0;
 	if (clock->state != REPLICA_TIME_UNKNOWN)
 		set(replica, replica_clock_now_ms(replica));
 	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
 		replica_clock_start(replica, REPLICA_TIME_KNOWN,
-				    /* use the leader's own wall clock, because at this feature level it cannot ask the other members for
-				     * theirs */
+				    /* use the leader's own wall clock, because the cluster's feature level is too low for clock polls */
 				    replica->wall_ms);
 }
 
@@ -367,8 +368,8 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 		begin_term(replica, index);
 	if (!raises(replica->clock, entry))
 		return replica_clock_now_ms(replica);
-	/* This entry starts the cluster's shared clock. The time may jump back here, which is harmless because no key has a deadline
-	 * yet. */
+	/* The entry that is being stamped starts the cluster's shared clock. Timestamps may jump back at that entry, which is harmless
+	 * because no key has a deadline yet. */
 	replica->clock->state = REPLICA_TIME_KNOWN;
 	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
 	struct tally tally = count_clocks(replica);
@@ -380,7 +381,8 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 static void replica_clock_slew(struct replica *replica, uint64_t target_ms)
 {
 	struct replica_clock *clock = replica->clock;
-	/* Advance by whole seconds only, so that no fraction of the correction is lost. */
+	/* Count only whole seconds, because the clock is corrected by 1 ms per second and the correction for part of a second would be
+	 * rounded away. */
 	uint64_t passed_ms = (replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR * SLEW_DIVISOR;
 
 	clock->time.ms += passed_ms + (uint64_t)slewed_ms(replica);
@@ -405,13 +407,14 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
 	uint64_t time_ms = tally->earliest_ms;
 
-	/* A time that a single member reports is capped by the majority's wall clocks. The cap is skipped if those clocks are behind the
-	 * log's time, because they were then never set. */
+	/* Use the cluster time that another member reports, but cap it at the time of the majority's wall clocks. Wall clocks that are
+	 * behind the last log entry's timestamp were never set, so they impose no cap. */
 	if (waits && tally->known_ms != 0)
 		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
 											   : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
-		/* keep the log's time, because the wall clocks have jumped by decades when they were set for the first time */
+		/* Continue from the last log entry's timestamp, which comes from a clock that was never set. The wall clocks have been
+		 * set since, and following them would advance the cluster time by decades. */
 		time_ms = own_ms;
 	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
 	replica->poll->due_us = replica->now_us; /* the next poll tells the followers the new time */

@@ -1,4 +1,4 @@
-/* The group "members": cluster membership, and the connections between members. */
+/* Declarations shared by the files that manage cluster membership and the connections between members. */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
 #define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
 
@@ -10,7 +10,7 @@ struct replica_membership {
 	uint64_t hello_us; /* when the next hellos are due; UINT64_MAX: no hellos are needed */
 
 	/* founding.c */
-	uint64_t numbered_us; /* when the founder last changed the nonce in its hellos */
+	uint64_t numbered_us; /* when this member last changed the nonce that its hellos carry while it tries to found a cluster */
 	uint64_t missing_logged_us;
 	uint64_t former_logged_us;
 	/* when this member last sent hellos to the members that the configuration file lists but the log does not */
@@ -40,7 +40,8 @@ int replica_propose_config(struct replica *replica, const struct raft_config *co
 
 /* founding.c ------------------------------------------------------------------------------------------ */
 
-void replica_number_hellos(struct replica *replica); /* renews the founder's nonce; call it before sending hellos */
+/* Periodically changes the nonce that hellos carry while this member tries to found a cluster. Call it before sending hellos. */
+void replica_number_hellos(struct replica *replica);
 int replica_tend_founding(struct replica *replica) __attribute__((warn_unused_result));
 /* Returns the id of a member that the configuration file lists but that was not heard recently. Returns 0 if there is no such member, or
  * if this member's data directory has ever belonged to a cluster. */
@@ -57,10 +58,11 @@ bool replica_lets_others_ask(const struct replica *replica);
 /* Classifies the frame's sender. If the frame's contents show that it comes from another cluster, returns the SENDER_ value for that
  * kind of cluster. Otherwise returns frame->sender, which was derived from the configuration. */
 enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame);
-/* The index for "not a member", in reply to an append or a vote request that replica_infer_sender has attributed to a former member. */
+/* Returns the configuration index to put into a "not a member" reply. `request` is an append or a vote request from a member of the
+ * cluster that existed before a recovery. */
 uint64_t replica_index_for_former(const struct replica *replica, const struct wire_message *request);
-/* Classifies the sender of a message that the Raft core has refused as impossible. If the message contradicts this member's state,
- * returns the SENDER_ value for another cluster. Otherwise returns frame->sender. */
+/* Classifies the sender of a message that the Raft core has refused as impossible. A message that contradicts this member's state comes
+ * from another cluster, and yields SENDER_SUCCESSOR or SENDER_OTHER_FOUNDING. Any other message yields frame->sender. */
 enum replica_sender replica_infer_from_refusal(const struct replica *replica, const struct replica_frame *frame,
 					       const struct raft_message *message);
 /* Records the incarnation of the leader's data directory. Call it after the Raft core has accepted the append. */
@@ -76,7 +78,8 @@ struct replica_connections {
 	uint64_t settled_us; /* when this member last knew a leader */
 	uint64_t announced_us;
 	uint64_t corrected_us; /* when endpoints in the log were last compared with the configuration file */
-	bool doubts_log;       /* the log's endpoints may be outdated, so those from the configuration file are tried, too */
+	/* the endpoints in the Raft log may be outdated, so the endpoints in the configuration file are tried, too */
+	bool doubts_log;
 	bool has_strayed;      /* the connection to some peer may use another endpoint than the log records for that peer */
 
 	uint64_t guest; /* the id of the one connected peer that neither the Raft configuration nor the configuration file lists; 0: none */
@@ -96,7 +99,8 @@ struct replica_levels {
 	unsigned logged;	    /* the feature level that was last logged */
 	uint64_t too_old_logged_us; /* when the journal last reported that another member's program is too old */
 	uint64_t too_new_logged_us; /* when this member last logged that an unknown sender's entries have too high a feature level */
-	struct replica_claim newer; /* tracks another member's statement that the cluster's feature level is too high for this program */
+	/* Records that a peer reported a feature level too high for this program. This member stops if the peer repeats the report. */
+	struct replica_claim newer;
 };
 
 /* Returns false if the append needs a newer program and must be ignored. May set replica->failed. */
