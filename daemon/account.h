@@ -22,8 +22,8 @@
 /* bytes charged extra per allocation, for its slot in a queue and for the time spent scanning that queue */
 #define ACCOUNT_BLOCK_OVERHEAD 1024U
 
-/* What a client allocates memory for. Each value is also a factor: the client's total usage times this factor must fit into the
- * account's free memory. */
+/* The purpose of a client's allocation. Each enum value is also a factor: an allocation is allowed if the client's total usage,
+ * multiplied by the factor, fits into the account's free memory. */
 enum account_use { ACCOUNT_REPLY = 1, ACCOUNT_REQUEST = 4 };
 
 /* Zero-initialise. */

@@ -32,9 +32,9 @@ struct expiry {
 /* Returns the cluster's time at which the next expiry command is due, or EXPIRY_NEVER if this member has nothing to propose. */
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store);
-/* Returns the milliseconds by which the leader should advance the cluster's time automatically, or 0. The leader advances the time only
- * while no key has a deadline, because only then is it harmless to mistake a wrong date for elapsed time. Deadlines set by writes in
- * flight move by the same amount. */
+/* Returns the milliseconds by which the leader should advance the cluster's time automatically, or 0. The result is 0 while any key has
+ * a deadline, because a wrong system date would then make keys expire early. Deadlines set by writes in flight move by the same amount
+ * as the time. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
 		       const struct kv_store *store);
 /* Encodes a command that moves all deadlines by move_ms. If move_ms is 0, the command removes expired keys instead. */

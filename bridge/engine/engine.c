@@ -25,7 +25,8 @@
 #define VALUES_EXPECTED (2u * 1024u * 1024u)
 /* A stream may always have this many reads in flight, however large the expected values are. */
 #define READS_MIN 4u
-/* The limit for reads in flight after a write. The write may have made the values much larger than expected. */
+/* The most reads that a stream may have in flight after a write. The number is limited because a write may have made the values much
+ * larger than the stream expects. */
 #define READS_AFTER_WRITES_MAX 200u
 #define PACE_MS_MIN 2u			     /* After a throttled write, the pause lasts as long as the write took, plus this time. */
 /* the longest time that a throttled write waits for the answer to the previous throttled write */
@@ -432,8 +433,8 @@ static bool follows_read_of_its_key(const struct stream *stream, struct request 
 	return false;
 }
 
-/* Returns true if the stream has enough reads in flight. Their number is limited because a value that does not fit the connection's
- * output must be read again. Until the first answer arrives, all values are assumed to be large. */
+/* Returns true if the stream must not send another read yet. Reads in flight are limited, because a value that does not fit the
+ * connection's output buffer must be read again. Until the stream's first answer arrives, all values are assumed to be large. */
 static bool expects_enough(const struct stream *stream, const struct request *read)
 {
 	uint64_t n = stream->n_reads_sent;
@@ -605,7 +606,7 @@ void stream_give_up(struct stream *stream)
 		(void)watch_close(stream->engine->watches, stream->watch);
 	while (stream->head != NULL) {
 		struct request *request = take_head(stream);
-		/* Only reads are withdrawn, because the session still completes a submitted write. */
+		/* Only reads are withdrawn from the session. A write that was submitted stays there until it completes. */
 		if (request->in_session && is_read(request))
 			session_withdraw(stream->engine->session, request);
 		request_release(stream->engine->options.pool, request);
@@ -753,8 +754,8 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 	struct kv_frame_reader replies;
 	struct kv_frame_item item;
 	engine->now_ms = now_ms;
-	/* Check the lease before reading the frame. If the process was paused and the lease has expired, a client must learn that it has
-	 * lost its key before it gets any other answer. */
+	/* Check the lease of the held keys before reading a member's frame. The lease may have expired while the process was paused. A
+	 * client must then learn that it has lost its key before it gets any other answer. */
 	if (engine->holds != NULL && holds_due_ms(engine->holds) <= now_ms)
 		holds_turn(engine->holds, now_ms);
 	if (!members_read_frame(engine->members, member, frame, size, &replies, now_ms))

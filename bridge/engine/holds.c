@@ -22,13 +22,13 @@
 #define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* the limit for the total size of the keys and values of all holds */
 #define HOLDS_LEASE_MS 10000u
 #define HOLDS_RENEW_MS 3000u /* the interval between renewals of the lease */
-/* Clients lose their keys this long after the last confirmed renewal was submitted. The lease lasts two seconds longer. That margin
- * allows for clock drift and for a cluster outage, which costs a lease one second however long it lasts. */
+/* Clients lose their keys this long after the last confirmed renewal of the lease was submitted. The lease itself lasts two seconds
+ * longer, to allow for clock drift and for a cluster outage. An outage of any length shortens a lease by one second. */
 #define HOLDS_LOST_MS 8000u
 #define HOLDS_FORMER_MAX 4u
 #define HOLDS_LEASE_WRITES_MAX 8u
 #define HOLDS_BUCKETS 4096u
-#define HOLDS_AGAIN_MS 5u   /* the delay before a write is retried if the session had no room for it */
+#define HOLDS_AGAIN_MS 5u   /* the delay before a write is retried if the bridge's session with the cluster had no room for the write */
 #define HOLDS_MEND_MS 1000u /* the interval between attempts to reopen the watches of keys that have lost their watch */
 
 enum holds_write_kind {
@@ -37,7 +37,7 @@ enum holds_write_kind {
 	WRITE_END,
 	WRITE_TAKE,   /* creates the key, on condition that the key does not exist */
 	WRITE_RETAKE, /* overwrites a key that this host held earlier, or that the same client still holds */
-	WRITE_DROP,   /* deletes the key if it is still attached to the lease */
+	WRITE_DROP,   /* deletes the key if the key is still attached to this bridge's lease */
 	WRITE_LOOK,   /* a write that changes nothing and only returns the key's current state */
 };
 
@@ -88,15 +88,17 @@ struct held_key {
 	struct hold *releaser; /* the hold whose release waits for the outcome of a WRITE_DROP */
 	struct watch *watch;   /* reports changes to the key; NULL if the watch has ended or could not be opened */
 	struct holds_write write;
-	/* The revision at which the first waiting request may overwrite the key, or 0. It is set if this host wrote the key earlier,
-	 * with the same value that this request asks for. */
+	/* The revision at which the first waiting request may overwrite the key, or 0. A revision is set if this host wrote the key
+	 * earlier, with the value that the waiting request asks for. */
 	uint64_t retake;
 	uint64_t changed; /* the log index of the newest change that another request made to the key */
 	uint64_t lease;	  /* the lease to which the key is attached; valid only while the key awaits deletion (`drop`) */
 	bool gone;	  /* the newest known change to the key removed the key */
-	bool foreign;	  /* the key was last seen to belong to another client, so no put is tried for now */
+	bool foreign;	  /* the key was last seen to belong to another client, so this bridge does not try to write the key for now */
 	bool drop;	  /* the key must be deleted, because it may be in the store without a holder */
-	bool look;	  /* A change may have been missed, so the key's revision in the store must be compared with the holder's token. */
+	/* The key's revision in the store must be compared with the revision that its holder got, because a change to the key may have
+	 * been missed. */
+	bool look;
 	bool watch_begun;
 	bool is_dirty;
 	uint16_t size;
@@ -203,7 +205,7 @@ static void stop_waiting(struct holds *holds, struct hold *hold)
 	TAILQ_REMOVE(&key->waiting, hold, waiting);
 	if (key->taker == hold)
 		key->taker = NULL;
-	key->retake = 0; /* cancel any takeover of the key, because the next waiting request may want another value */
+	key->retake = 0; /* cancel any planned overwrite of the key, because the next waiting request may want another value */
 }
 
 /* Answers the stream's first request, which takes or releases a key. Such a request stays first until it is answered or dropped. */
@@ -211,7 +213,7 @@ static void answer_stream(const struct stream *stream, enum answer_kind kind, ui
 			  uint32_t value_size)
 {
 	if (!stream_awaits_key(stream))
-		return; /* this request needs no answer, because it was dropped when its client lost another key */
+		return; /* no request awaits an answer, because the stream's requests were dropped when its client lost another key */
 	stream->head->answer = (uint8_t)kind;
 	stream->head->number = number;
 	stream_take_answer(stream->head, value, value_size);
@@ -285,7 +287,8 @@ static void judge(struct holds *holds, struct held_key *key)
 	if (key->holder == NULL || key->changed <= key->holder->token)
 		return;
 	end_hold(holds, key, key->gone ? &removed : &changed);
-	key->drop = !key->gone; /* an overwritten key is still attached to the lease, so it must be deleted */
+	/* a key that another request overwrote must be deleted, because it is still attached to this bridge's lease */
+	key->drop = !key->gone;
 }
 
 /* Takes all keys from their holders. Clients that wait for a key can get it once a new lease is open. */
@@ -357,7 +360,7 @@ static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uin
 	return submit(holds, write, &call, lease != 0 && lasts_ms > 0);
 }
 
-/* Reports the lease to the program, which saves it for the next start of the bridge. 0 means no lease. */
+/* Passes the id of the current lease (0: none) to the `leased` callback, which saves the id for the next start of the bridge. */
 static void remember(const struct holds *holds, uint64_t lease)
 {
 	const struct engine_events *events = &holds->engine->options.events;
@@ -373,13 +376,13 @@ static bool holds_lease_is_former(const struct holds *holds, uint64_t lease)
 	return false;
 }
 
-/* Gives the lease up. It ends `lasts_ms` after the members apply the write. */
+/* Gives up the bridge's current lease. Submits a write that makes the lease end `lasts_ms` after the members apply that write. */
 static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
 {
 	for (unsigned k = HOLDS_FORMER_MAX - 1; k > 0; k--)
 		holds->former[k] = holds->former[k - 1];
 	holds->former[0] = holds->lease;
-	/* If there is no room for the write, the lease expires by itself. */
+	/* The result is ignored, because a lease that is no longer renewed expires by itself. */
 	(void)hand_over_lease(holds, WRITE_END, holds->lease, lasts_ms, now_ms);
 	holds->lease = 0;
 	holds->next_ms = now_ms;
@@ -389,12 +392,13 @@ static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
 static void holds_lease_lose(struct holds *holds, const struct line_problem *why, uint64_t now_ms)
 {
 	raft_assert(holds->lease != 0);
-	/* The lease stays a little longer, because the holders need time to stop their work before other clients get the keys. */
+	/* The lost lease is not ended at once, because clients need time to stop their work before other clients get their keys. */
 	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS, now_ms);
 	holds_lose_all(holds, why);
 }
 
-/* Renews the previous bridge's lease once, so that its clients have a whole lease period to come back. */
+/* Renews the lease that the bridge had before its restart, so that clients have a whole lease period to reconnect. This is done only
+ * once. */
 static void renew_former(struct holds *holds, uint64_t now_ms)
 {
 	holds->renews_former = !hand_over_lease(holds, WRITE_RENEW, holds->former[0], HOLDS_LEASE_MS, now_ms);
@@ -432,7 +436,7 @@ static void holds_lease_turn(struct holds *holds, uint64_t now_ms)
 static uint64_t holds_lease_due_ms(const struct holds *holds)
 {
 	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
-	/* If keys need a lease and none is being opened, retry soon, because the session had no room for the write that opens it. */
+	/* Without a lease, a retry is due soon only if keys need a lease and the write that opens one could not be submitted yet. */
 	if (holds->lease == 0)
 		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys)
 			       ? UINT64_MAX
@@ -562,12 +566,14 @@ static void take_key(struct holds *holds, struct held_key *key, uint64_t token)
 	deadlines_clear(&holds->deadlines, &taker->deadline);
 	taker->token = token;
 	key->holder = taker;
-	key->look = token < key->write.began; /* If the key's watch began after the put, a change between the two may have been missed. */
+	/* If the key's watch began after the key was written, a change between the write and the start of the watch may have been
+	 * missed. */
+	key->look = token < key->write.began;
 	holds->stats.held++;
 	answer_stream(taker->owner, ANSWER_OK, token, NULL, 0);
 }
 
-/* Returns the first waiting hold that asks for the same value as `result` contains, or NULL. */
+/* Returns the first request that waits for the key and asks for the value in `result`, or NULL. */
 static struct hold *find_value(const struct held_key *key, const struct kv_result *result)
 {
 	struct hold *hold;
@@ -596,7 +602,7 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 			return;
 		}
 	}
-	if (ours) { /* The key is attached to this host's lease, but the request that wrote it was abandoned. So delete the key. */
+	if (ours) { /* Delete the key, because it is attached to this host's lease but the request that wrote it was abandoned. */
 		key->drop = true;
 		key->lease = lease;
 		return;
@@ -623,8 +629,8 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 	} else if (result->status == KV_STEP_OK && valid) {
 		take_key(holds, key, result->revision);
 	} else if (result->status == KV_STEP_OK && !holds->engine->stopping) {
-		/* If the key still has a holder, that client asked for the key again and abandoned the request. The put has changed the
-		 * key's revision, so the old hold must end. */
+		/* Any current holder loses the key, because the put that just succeeded has changed the key's revision. This happens if
+		 * the holder asked for the key again and then abandoned that request. */
 		if (key->holder != NULL)
 			end_hold(holds, key, &unsure);
 		key->drop = true;
@@ -646,7 +652,7 @@ static void take_drop(struct holds *holds, struct held_key *key, const struct ho
 {
 	const struct kv_result *result = &outcome->result;
 	struct hold *hold = key->releaser;
-	key->drop = outcome->fate == HOLDS_UNKNOWN; /* if the outcome is unknown, the delete is repeated */
+	key->drop = outcome->fate == HOLDS_UNKNOWN; /* the key is deleted again if it is unknown whether the last delete took effect */
 	if (hold == NULL)
 		return;
 	if (key->drop)
@@ -803,19 +809,22 @@ static void on_change(void *arg, const struct kv_event *event)
 {
 	struct held_key *key = arg;
 	if (event->key_size != key->size || event->kind > KV_EVENT_EXPIRE || event->index < key->changed)
-		return; /* An event with the same index is not skipped, because a transaction may change the key more than once. */
+		/* Events for other keys, of other kinds or with an older index are ignored. An event with the index key->changed is
+		 * handled, because one transaction may change a key more than once. */
+		return;
 	key->changed = event->index;
 	key->gone = event->kind != KV_EVENT_PUT;
 	if (key->gone)
 		key->foreign = false;
-	/* Postpone the check for a lost key while this module's own write is in flight, because that write may have caused the event. */
+	/* While this module's own write to the key is in flight, do not decide whether the holder has lost the key. The reported change
+	 * may come from that write. */
 	if (!key->write.busy)
 		judge(key->holds, key);
 	mark(key->holds, key);
 }
 
-/* Notes that the key's watch reports every change after entry `index`. An earlier change may have been missed, so the key is checked
- * once. */
+/* Called when a key's watch has begun, and reports every change after log index `index`. If a client got the key before that index, the
+ * key is checked once for a missed change. */
 static void on_position(void *arg, uint64_t index)
 {
 	struct held_key *key = arg;
@@ -919,7 +928,8 @@ void holds_turn(struct holds *holds, uint64_t now_ms)
 	while ((deadline = deadlines_take(&holds->deadlines, now_ms)) != NULL)
 		expire_hold(holds, hold_of_deadline(deadline));
 	holds_lease_turn(holds, now_ms);
-	/* Work on a separate list, so that a key that is queued again, because the session is full, waits for the next turn. */
+	/* The queued keys are moved to a separate list, so that a key that proceed() queues again waits for the next turn of the event
+	 * loop. proceed() does that if it has no room to submit a write. */
 	TAILQ_CONCAT(&dirty, &holds->dirty, dirty);
 	while ((key = TAILQ_FIRST(&dirty)) != NULL) {
 		TAILQ_REMOVE(&dirty, key, dirty);
@@ -970,7 +980,8 @@ void holds_stop(struct holds *holds, uint64_t now_ms)
 						     .text = "the bridge stops; the key is not held, ask the next one"};
 	holds_refuse_all(holds, &stopping);
 	if (holds->lease != 0)
-		holds->next_ms = now_ms; /* renew now, so that clients have a whole lease period to reconnect after the restart */
+		/* renew the lease now, so that clients have a whole lease period to reconnect after the bridge restarts */
+		holds->next_ms = now_ms;
 }
 
 struct holds_stats holds_get_stats(const struct holds *holds)

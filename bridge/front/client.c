@@ -132,7 +132,7 @@ static size_t sum_of(const struct clients *clients)
 	return clients->output_bytes + (kept > clients->leaving_bytes ? kept - clients->leaving_bytes : 0);
 }
 
-/* Ends a connection to save memory. Its output is freed at once, and the rest at the end of the turn. */
+/* Ends a connection to save memory. Its output buffer is freed at once, and its other memory at the end of the event loop's turn. */
 static void shed(struct client *client)
 {
 	struct clients *clients = client->clients;
@@ -150,8 +150,9 @@ static void report_shed(uint64_t n, size_t limit, const char *what)
 			    (unsigned long long)n, limit / 1024 / 1024, what);
 }
 
-/* Closes the connections that use most memory. Each pass closes those above a threshold, and then halves the threshold. So few passes
- * are needed for any number of connections, and small connections go last. A connection whose output a codec is adding to is skipped. */
+/* Closes the connections that use most memory. Each pass closes the connections above a size threshold, and then halves the threshold.
+ * So few passes are needed for any number of connections, and small connections go last. A connection is skipped while a reply is being
+ * added to its output. */
 static void shed_largest(struct clients *clients)
 {
 	uint64_t before = clients->shed;
@@ -262,8 +263,8 @@ static void on_answered(void *owner, const struct answer *answer)
 {
 	struct client *client = owner;
 	bool ends = answer->asked == REQUEST_WATCH && client->speaker.codec->ends_with_watch;
-	/* A stopping bridge sends no answer to a watch request if that answer would end the connection. The bridge just closes the
-	 * connection. */
+	/* In some protocols the answer to a watch request ends the connection. While the bridge is stopping, it closes such a connection
+	 * without sending that answer. */
 	if (!ends || !client->clients->stopping)
 		emit(client, answer);
 	if (ends) {
@@ -290,7 +291,7 @@ static void on_changed(void *owner, uint8_t form, const struct kv_event *event, 
 static void on_lost(void *owner, const struct line_problem *why)
 {
 	struct client *client = owner;
-	/* The client is told that it has lost the key that it held, unless it has quit and already got its last answer. */
+	/* Tell the client that it has lost a key that it held. A client that has quit and already got its last answer is not told. */
 	if (!client->quitting || !stream_is_idle(client->stream))
 		emit(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
 	client->quitting = true;
@@ -311,7 +312,8 @@ static void answer_local(struct client *client, struct answer answer)
 	if (!stream_add_answer(client->stream, &answer))
 		client_kill(client);
 	else if (!stream_is_idle(client->stream))
-		client_count_growth(client, client->out.capacity); /* checks the memory limit, because the queued answer takes memory */
+		/* checks the memory limit of all connections, because an answer that was just queued in the stream takes memory */
+		client_count_growth(client, client->out.capacity);
 }
 
 static struct answer local_text(const void *data, size_t size)
@@ -444,8 +446,8 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 			break;
 		case CODEC_WAIT:
 			raft_assert(input.taken == 0);
-			/* Parsing pauses until the client's earlier requests have ended. A running watch causes no pause, because the
-			 * bridge has just ended that watch. */
+			/* Parsing pauses until the client's earlier requests have ended. A watch request causes no pause, because new
+			 * input from the client ends its watch. */
 			client->waits = !stream_is_idle(client->stream);
 			break;
 		}
@@ -475,8 +477,8 @@ static bool reserve_input(struct client *client, size_t size)
 	struct clients *clients = client->clients;
 	size_t before = client->in.capacity > SHARED_REST_MAX ? client->in.capacity : 0;
 	bool grows = client->in.capacity - client->in.at - client->in.len < size;
-	/* The limit for all clients' input does not apply if this client's buffer is empty, because an empty buffer receives only the
-	 * rest of one read, at most SHARED_SIZE bytes. */
+	/* A client whose input buffer is empty may exceed the limit on the input of all clients. Such a buffer receives only the
+	 * leftover of one socket read, at most SHARED_SIZE bytes. */
 	if (grows && client->in.len > 0 && clients->input_bytes >= INPUT_BYTES_MAX)
 		return false;
 	if (!buffer_reserve(clients->options.pool, &client->in, size))
@@ -493,7 +495,8 @@ static void keep_rest(struct client *client, const uint8_t *bytes, size_t len)
 	if (len == 0)
 		return;
 	if (!reserve_input(client, len)) {
-		/* close the connection, because the input may contain complete requests that must not vanish silently */
+		/* close the connection, because input that cannot be stored may contain complete requests, which must not vanish
+		 * silently */
 		client_kill(client);
 		return;
 	}
@@ -571,8 +574,8 @@ static void take_end(struct client *client, ssize_t n)
  * ever. So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
 static bool client_may_run_ahead(const struct client *client)
 {
-	/* Once the client's input buffer has been full, reading resumes only below half of the buffer's limit, so that the socket is not
-	 * read in tiny pieces. */
+	/* After the client's input buffer has filled up, the socket is read again only when the buffer is less than half full. This
+	 * avoids many tiny reads. */
 	size_t max = client->stuffed ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
 	bool keeps = client->speaker.codec->writes_first && client->in.len < max;
 	return client->out.len > 0 && !client->eof && (keeps || client->quitting);
@@ -629,7 +632,7 @@ static bool run_ahead(struct client *client)
 	return true;
 }
 
-/* Continues the connections that were limited for lack of memory, once memory is available again. */
+/* Resumes the connections that were held back for lack of memory, once the total size of all output buffers is low enough again. */
 static void clients_let_run_ahead(struct clients *clients)
 {
 	struct client *client;
@@ -659,7 +662,8 @@ void client_readable(struct client *client)
 	if (client->dead || client->eof)
 		return;
 	if (is_blocked(client)) {
-		/* Record when the input arrived. During an outage, timeouts start at that time, so that a whole pipeline fails at once. */
+		/* Record when the client's input arrived. During a cluster outage, the timeouts of its requests count from that time, so
+		 * that all requests of a pipeline fail together. */
 		if (client->in.len == 0 && !client->late)
 			client->read_ms = clock_now_ms();
 		client->late = true;
@@ -683,7 +687,7 @@ void client_readable(struct client *client)
 	size_t len = rest + (n > 0 ? (size_t)n : 0);
 	uint64_t now_ms = clock_now_ms();
 	if (!client->late)
-		client->read_ms = now_ms; /* the input has arrived just now, because the client was not blocked while it was sent */
+		client->read_ms = now_ms; /* the input's arrival time is now, because the bridge has not delayed reading it */
 	client->late = false;
 	if (bytes == clients->shared) {
 		size_t consumed = consume(client, bytes, len, now_ms);
@@ -704,8 +708,8 @@ static void finish_input(struct client *client)
 {
 	if (client->in.len == 0 || !client->partial || is_blocked(client))
 		return;
-	/* The input ends inside a request. No error is sent while the bridge is stopping, because then the bridge itself cut the input
-	 * off. */
+	/* The client's input has ended in the middle of a request. A stopping bridge sends no error for this, because the bridge itself
+	 * stopped reading. */
 	const char *text = client->speaker.codec->unfinished;
 	if (!client->clients->stopping && text != NULL)
 		refuse(client, 0, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
@@ -727,8 +731,8 @@ static void client_continue(struct client *client, uint64_t now_ms)
 		consume_own(client, now_ms);
 	if (client->eof)
 		finish_input(client);
-	/* Call this even for a blocked client. It may have begun to watch or hold a key, and the bridge must then notice when it
-	 * disconnects. */
+	/* The socket is polled even if the client is blocked, because the bridge must notice the disconnect of a client that watches or
+	 * holds a key. */
 	client_watch(client, is_blocked(client) || client->eof ? client->watched
 							       : (short)((client->watched & EV_WRITE) | EV_READ));
 	if (client_is_finished(client))
@@ -806,8 +810,8 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct client *client;
-	/* A connection that becomes ready while others are being resumed waits for the next turn, so that no connection can monopolise a
-	 * turn. The work budget is reset, because new input may have used it up and would starve the waiting connections. */
+	/* Only the connections that are ready now are resumed, so that no connection can monopolise a turn of the event loop. They get a
+	 * fresh work budget, because they would starve if new input used up the budget in every turn. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	clients->work = 0;
 	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.turn_work) {

@@ -144,7 +144,8 @@ static const char *encoding_of(const struct kv_result *size, const struct kv_res
 #define NO_INTEGER "-ERR value is not an integer or out of range"
 #define BAD_ARGUMENT "-ERR invalid expire time or number in script"
 
-/* Replies that depend only on the step's status: it was done, there is no such key, or its condition did not hold. */
+/* The replies that depend only on the status of a transaction step. The three columns are: success, key not found, and condition not
+ * met. */
 static const char *const fixed_replies[RESP_FORM_3][KV_STEP_MISMATCH + 1] = {
 	[FORM_OK] = {"+OK", "+OK", "+OK"},
 	[FORM_SET] = {"+OK", NIL, NIL},
@@ -234,7 +235,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 		resp_put_integer(writer, resp_time_of(FORM_PTTL, result, time_ms));
 		break;
 	default:
-		raft_assert(false); /* Callers must not pass any other form, because other functions write those replies. */
+		raft_assert(false); /* Other functions write the replies of all other forms, so callers must not pass those forms. */
 	}
 }
 
@@ -249,7 +250,8 @@ static void write_encoding(struct resp_writer *writer, struct kv_results *result
 		resp_put_null(writer);
 }
 
-/* Writes the lowest PTTL of the keys, or 0 if no key expires. Writes null if a key lacks the lock token. */
+/* Writes the reply of a lock script: the lowest PTTL of the script's `n` keys, or 0 if no key expires. Writes null if any key does not
+ * contain the client's lock token. */
 static void write_shortest_ttl(struct resp_writer *writer, struct kv_results *results, uint32_t n)
 {
 	struct kv_result result;

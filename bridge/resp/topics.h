@@ -27,13 +27,15 @@ struct resp_audience {
 	uint32_t n_patterns;
 };
 
-#define RESP_CHANGES_CHANNEL "__changes__:" /* followed by the key's name */
+/* The name of the channel that reports a key's changes is this prefix followed by the key's name. */
+#define RESP_CHANGES_CHANNEL "__changes__:"
 
 /* The kinds of message that a channel or pattern can receive. */
 enum resp_source {
 	RESP_FROM_PUBLISH,  /* published messages only */
 	RESP_FROM_KEYSPACE, /* the channel or pattern can receive published messages and keyspace notifications */
-	RESP_FROM_CHANGES,  /* only key changes with revision and value (RESP_CHANGES_CHANNEL) */
+	/* the channel or pattern receives only key changes, each with the key's revision and value (see RESP_CHANGES_CHANNEL) */
+	RESP_FROM_CHANGES,
 	RESP_SOURCES,
 };
 

@@ -55,7 +55,9 @@ void resp_enqueue(struct resp_call *call)
 		resp_put_error(&call->reply, "ERR Command not allowed inside a transaction");
 		return;
 	}
-	if (client->multi_failed) { /* EXEC will fail anyway. Replying QUEUED spares a pipelining client further errors. */
+	/* After an error inside MULTI, EXEC will fail anyway. Later commands get QUEUED, so that a pipelining client sees no further
+	 * errors. */
+	if (client->multi_failed) {
 		resp_put_simple(&call->reply, "QUEUED");
 		return;
 	}
@@ -145,7 +147,8 @@ static uint16_t chain_checks(struct kv_step *steps, size_t n)
 	return n_checks;
 }
 
-/* Runs a queued command. Its steps join the transaction, or its immediate reply is saved in `notes`. */
+/* Runs one command that was queued after MULTI. Either the command adds steps to the transaction, or the bridge answers it directly and
+ * saves the reply in `notes`. */
 static void add_command(struct resp_call *call, struct output *notes)
 {
 	struct resp *resp = call->resp;
@@ -314,7 +317,7 @@ void resp_unwatch(struct resp_call *call)
 	call->waits = call->client->pending_watches > 0;
 	if (call->waits)
 		return;
-	if (!call->in_exec) /* EXEC ends all watches anyway */
+	if (!call->in_exec) /* an UNWATCH inside EXEC has nothing to do, because EXEC itself forgets all watched keys */
 		resp_forget_watched(call->client);
 	resp_put_simple(&call->reply, "OK");
 }

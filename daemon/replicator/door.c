@@ -28,8 +28,10 @@ static const enum purpose purposes[] = {
 enum verdict {
 	TAKE,	/* the frame goes to the function that handles its type */
 	DROP,	/* the frame is counted and otherwise ignored */
-	PROBE,	/* The frame's message is not handled. The frame is only taken as a sign that its sender has a new data directory. */
-	REFUSE, /* The frame is only taken as evidence of another cluster, and its sender gets the reply "not a member". */
+	PROBE,	/* A frame with this verdict is not handled. It only serves as a sign that its sender has a new data directory. */
+	/* A frame with this verdict is not handled. It only shows that another cluster exists, and its sender gets the reply "not a
+	 * member". */
+	REFUSE,
 };
 
 /* clang-format off */
@@ -190,8 +192,9 @@ static void note_refusal(struct replica *replica, struct replica_frame *frame, c
 
 /* Handling admitted frames ---------------------------------------------------------------------------- */
 
-/* Returns true if a blank member should ignore this append because its term is very high. A blank member has no term to compare with,
- * and clusters of older releases have really reached such terms. So the term is accepted once the leader has repeated it. */
+/* Returns true if this member has no data and should ignore an AppendEntries request because of its very high term. Such a member has no
+ * term of its own to compare with. It accepts the high term once the leader has repeated it, because clusters of older releases have
+ * really reached such terms. */
 static bool doubts_term(struct replica *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
@@ -302,8 +305,8 @@ static int admit(struct replica *replica, const struct transport_event *arrived)
 	}
 	name_sender(replica, &frame);
 	enum verdict verdict = verdicts[frame.sender][purposes[wire->type]];
-	/* A reply with a higher term reaches the core even if it comes from a member's new data directory. That member cannot follow a
-	 * leader of a lower term, so it can rejoin only if this leader steps down. */
+	/* An AppendEntries reply with a higher term is passed to the Raft core even if its sender has a new data directory. The sender
+	 * cannot follow a leader of a lower term, so it can rejoin only if this leader steps down. */
 	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
 	if (verdict == TAKE || (verdict == PROBE && unseats))
 		return take(replica, &frame);

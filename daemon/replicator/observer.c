@@ -26,9 +26,9 @@ static bool has_quorum(const struct replicator_beat *beat, const struct raft_con
 	return n_answered > n_voters / 2;
 }
 
-/* Starts the record of a new heartbeat round (a "beat") if this append begins one. An idle leader sends heartbeats twice as often to a
- * silent member as to the others (../raft/calm.c). These extra heartbeats start no beat, because the healthy members would seem to have
- * missed it. */
+/* Starts recording a new heartbeat round (a "beat") if `append` begins one. An idle leader sends heartbeats twice as often to a silent
+ * member as to the others (../raft/calm.c). These extra heartbeats start no round, because the healthy members would seem to have missed
+ * that round. */
 static void note_append(struct observer *observer, const struct raft_message *append, uint64_t heartbeat_us,
 			uint64_t now_us)
 {

@@ -71,7 +71,7 @@ struct strangers {
 	struct slot slots[DESCRIPTOR_SLOTS];
 	atomic_uint_least64_t n_refused, n_ended;
 
-	/* Only the monitor thread uses the remaining fields. */
+	/* Only the monitor thread uses `failure` and the fields after it. */
 	uint32_t failure; /* the handshake error that explains the next ZMQ_EVENT_DISCONNECTED; 0: not known */
 	struct reports reports;
 	struct stranger *list; /* oldest first */
@@ -240,8 +240,8 @@ static void hang_up(int fd)
 static void close_connection(int original, uint64_t cookie)
 {
 	if (cookie == 0 || cookie_of(original) != cookie)
-		/* Do not duplicate the descriptor. It may refer to a file by now, and closing a duplicate would release the file's
-		 * locks. */
+		/* Return without duplicating `original`, because that descriptor may refer to a file by now. Closing a duplicate would
+		 * release the file's locks. */
 		return;
 	int copy = fcntl(original, F_DUPFD_CLOEXEC, 0);
 	int fd = copy >= 0 ? copy : original; /* use the original if no descriptor is free for a duplicate */
@@ -275,8 +275,8 @@ static bool serve_owner(struct strangers *strangers)
 	if (n != (ssize_t)sizeof(asked))
 		return n != 0;
 	int fd = (int)asked.fd;
-	/* Read the socket's unique id before handling the monitor events. The events then reveal if the descriptor was already reused
-	 * for another socket. */
+	/* Read the kernel's id of the socket before handling libzmq's monitor events. Those events then show whether `fd` had already
+	 * been reused for another socket when the id was read. */
 	uint64_t cookie = cookie_of(fd);
 	if (take_events(strangers) && slot_of(strangers, fd)->last_end <= asked.n_drained)
 		close_connection(fd, cookie);
@@ -389,7 +389,8 @@ void strangers_stop(struct strangers *strangers)
 {
 	if (strangers == NULL)
 		return;
-	/* The monitor is switched off first, because libzmq's I/O thread blocks on an event that nobody reads. */
+	/* Switch off libzmq's socket monitor before stopping the thread that reads it, because libzmq's I/O thread blocks if monitor
+	 * events stay unread. */
 	(void)zmq_socket_monitor(strangers->router, NULL, 0);
 	if (strangers->started) {
 		(void)shutdown(strangers->owner_fd, SHUT_WR); /* cannot fail for a connected pair */

@@ -52,7 +52,8 @@ static bool receive(void *socket, struct frame frames[N_FRAMES])
 		while ((size = zmq_msg_recv(&part, socket, 0)) < 0 && zmq_errno() == EINTR)
 			;
 		if (size < 0) {
-			raft_assert(zmq_errno() == ETERM); /* any other error is fatal, because nobody can connect without this thread */
+			/* any error other than ETERM is fatal, because nobody can connect without this authentication thread */
+			raft_assert(zmq_errno() == ETERM);
 			return false;
 		}
 		if (k < N_FRAMES) {

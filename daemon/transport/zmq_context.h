@@ -17,7 +17,7 @@ struct zmq_context {
 	void *handle;
 	uint64_t n_monitors_opened;
 	struct transport_keys keys;
-	struct zap *zap; /* NULL: no endpoint uses keys */
+	struct zap *zap; /* authenticates connections; NULL if no endpoint uses keys */
 };
 
 /* The last error of a call that failed, as a negative errno. */

@@ -16,7 +16,7 @@ enum {
 	PAGE_OFFSET_RESERVED = 12,
 	PAGE_OFFSET_ITEMS = 16,
 	PAGE_FLAG_MORE = 1,
-	PAGE_FLAG_COUNT = 2, /* the page has a count but no items */
+	PAGE_FLAG_COUNT = 2, /* the reply to a range read holds only the number of keys, and no items */
 	ITEM_OFFSET_REVISION = 0,
 	ITEM_OFFSET_VALUE_SIZE = 8,
 	ITEM_OFFSET_KEY_SIZE = 12,

@@ -11,7 +11,8 @@
 #define KV_SNAPSHOT_VERSION_NONCES 2u	    /* adds session nonces */
 #define KV_SNAPSHOT_VERSION_TRANSACTIONS 3u /* adds key deadlines and kept transaction results */
 #define KV_SNAPSHOT_VERSION_LEASES 4u	    /* adds leases */
-#define KV_SNAPSHOT_VERSION_SHIFT 5u	    /* adds the offset by which all deadlines were moved; the lease table may be empty */
+/* adds the total time by which KV_MOVE_DEADLINES commands have moved the deadlines; in this version the lease table may be empty */
+#define KV_SNAPSHOT_VERSION_SHIFT 5u
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,

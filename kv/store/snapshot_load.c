@@ -358,7 +358,8 @@ static int take_record(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-/* Remembers a key for the deadline or lease index, which is built after all keys are loaded. Returns false if out of memory. */
+/* Adds a key to `list`, from which the index of deadlines or of leases is built after all keys are loaded. Returns false if out of
+ * memory. */
 static bool note_due(struct due_list *list, uint64_t deadline, const struct kv_record *record)
 {
 	if (list->n == list->capacity) {
@@ -526,8 +527,8 @@ int kv_store_load_feed(struct kv_store_loader *loader, const uint8_t *bytes, siz
 		if (loader->have < loader->size)
 			break;
 		loader->result = take_part(loader);
-		/* For speed, the input is normally added to the checksum once per call, at the end. But the trailer holds the checksum,
-		 * so the bytes before the trailer must be added now. */
+		/* When the snapshot's trailer is reached, add the bytes read so far to the checksum, because the trailer holds the
+		 * expected checksum. Otherwise the bytes are added only once, at the end of this function, which is faster. */
 		if (!ended && !is_summed(loader->part)) {
 			hash_add(loader->checksum, bytes, taken);
 			ended = true;

@@ -61,7 +61,7 @@ enum kv_condition {
 	KV_IF_DIGEST = 8,	/* the XXH3-64 hash of the value equals `revision` */
 	KV_IF_OTHER_DIGEST = 9, /* the XXH3-64 hash of the value differs from `revision`, or the key does not exist */
 	KV_IF_LEASED = 10,	/* the key is attached to the lease whose id is in `revision` */
-	KV_IF_ABOVE = 11,	/* the value is an integer greater than (int64_t)revision */
+	KV_IF_ABOVE = 11,	/* the key's value is an integer greater than the step's `revision` field, read as an int64_t */
 };
 #define KV_OR_ABSENT 0x80u /* OR this into a condition to make it also hold for a missing key */
 
@@ -142,10 +142,11 @@ bool kv_steps_mute(uint8_t *bytes, size_t size);
 
 enum kv_step_status {
 	KV_STEP_OK = 0,
-	KV_STEP_NOT_FOUND = 1,	/* the key does not exist; for COPY and MOVE this refers to the source key, and for PUT to the lease */
+	/* the step's key does not exist; for COPY and MOVE, the source key does not exist; for PUT, the requested lease does not exist */
+	KV_STEP_NOT_FOUND = 1,
 	KV_STEP_MISMATCH = 2,	/* the step's condition, or an EXPIRE flag such as KV_STEP_IF_LATER, does not hold */
 	KV_STEP_NO_NUMBER = 3,	/* the value or the argument of an addition is not a valid number */
-	KV_STEP_OVERFLOW = 4,	/* the sum is out of range */
+	KV_STEP_OVERFLOW = 4,	/* the result of a KV_STEP_ADD or KV_STEP_ADD_DECIMAL step is out of range */
 	KV_STEP_VALUE_SIZE = 5, /* the value would be larger than KV_VALUE_SIZE_MAX */
 	KV_STEP_LIMIT = 6,	/* KV_RETURNED_SIZE_MAX or KV_TOUCHED_SIZE_MAX would be exceeded */
 };

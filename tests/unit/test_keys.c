@@ -83,7 +83,8 @@ static void test_a_key_has_one_text(void **state)
 	assert_string_equal(key_format(&key, text), "yO0SN1yBpsvwFTpfhKnO8xg9Yoes0fYbQGWKr9T5HkM=");
 	assert_true(key_parse(text, 44, &again));
 	assert_true(key_equal(&key, &again));
-	assert_true(key_parse(text, 43, &again)); /* the final '=' is optional, because a double click does not select it */
+	/* a key's final '=' is optional, because a user who copies the key with a double click misses the '=' */
+	assert_true(key_parse(text, 43, &again));
 	assert_true(key_equal(&key, &again));
 	again = key_of(9);
 	assert_false(key_parse(text, 42, &again));
@@ -391,7 +392,7 @@ static struct keyring *ring_with_notes(const struct folder *folder)
 	return ring;
 }
 
-/* The file has a "#:added" note whose key was deleted by hand. That note must not be attached to the next key. */
+/* The test's authorized_keys file has a "#:added" note whose key was deleted by hand. That note must not be attached to the next key. */
 static void test_notes_and_names_survive_the_log(void **state)
 {
 	struct keyring *file = ring_with_notes(*state), *ring = NULL;

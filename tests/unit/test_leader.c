@@ -47,7 +47,7 @@ static void a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second(v
 	(void)state;
 	struct leader_search search = begin();
 	assert_true(claim(&search, 0, 5, 10000));
-	assert_false(refuse(&search, 1, 9, 10000)); /* a refusal from a non-leader is ignored */
+	assert_false(refuse(&search, 1, 9, 10000)); /* the answer "not the leader" from a member other than the known leader is ignored */
 	assert_int_equal(search.leader, 0);
 	assert_false(refuse(&search, 0, 5, 10000));
 	assert_int_equal(search.leader, MEMBERS_NONE);

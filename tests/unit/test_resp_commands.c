@@ -152,8 +152,8 @@ static void no_problem_looks_like_a_missing_key(void **state)
 		expect_no_word(*state, requests[k], words, sizeof words / sizeof words[0]);
 }
 
-/* Every error for this script must be LOADING. After any other error, django-redis falls back to GET and SET, and loses concurrent
- * increments. */
+/* Every error reply to the incr script of django-redis must have the code LOADING. After any other code, django-redis falls back to GET
+ * and SET, and loses concurrent increments. */
 static void counters_of_django_have_an_error_of_their_own(void **state)
 {
 	static const char request[] = "EVAL \"return redis.call('INCRBY', KEYS[1], ARGV[1])\" 1 n 5\r\n";
@@ -362,7 +362,7 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 #define LIMIT_TEXT                                                                                                     \
 	"a request changes at most 64 MiB of values, old and new, and returns at most 1 MiB; use several requests\r\n"
 
-/* A request whose steps were partly skipped for exceeding the size limit must fail, even though its last step succeeds. */
+/* A request must fail if the store skipped some of its steps because of a size limit, even if its last step succeeds. */
 static void writes_that_were_left_out_are_an_error(void **state)
 {
 	struct resp_world *world = *state;

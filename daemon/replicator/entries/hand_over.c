@@ -8,12 +8,13 @@
 #include "daemon/replicator/entries/entries.h"
 
 #define MORE_THAN_ANY ((uint64_t)1 << 40) /* a write size that is too large for the free room of any log segment */
-#define PATIENCE 4u			  /* a follower with a full disk waits 4 extra election timeouts */
+/* a follower with a full disk waits this many extra election timeouts before it starts an election */
+#define PATIENCE 4u
 /* A tick of the Raft core is postponed by this time if the disk has no room for the write that the tick would cause. */
 #define HELD_TICK_US 500000u
 #define HAND_OVER_PAUSE_US 5000000u	  /* the pause after leadership was offered to all voters */
 
-#define COUNT_KEPT_US 3000000u	 /* a count of clients that cannot reach the leader expires after this time */
+#define COUNT_KEPT_US 3000000u	 /* a member's count of the clients that cannot reach the leader is valid for this time */
 /* The leader's count of its own clients expires after this time. Connected clients send a frame every few seconds. */
 #define SERVED_KEPT_US 12000000u
 #define LOOK_US 500000u
@@ -24,7 +25,8 @@ static bool disk_is_full(const struct replica *replica)
 	return !storage_takes(replica->storage, 0, MORE_THAN_ANY, false);
 }
 
-/* Returns false if the disk is too full for client entries, even if only large entries were refused. */
+/* Returns false if the disk is too full for new log entries from clients. The disk counts as too full even if only large entries were
+ * refused. */
 static bool takes_entries(const struct replica *replica)
 {
 	return storage_has_room(replica->storage) && !replica->room->refused_entries;
@@ -64,8 +66,8 @@ int replica_tick(struct replica *replica)
 	return replica_tell_core(replica, &event);
 }
 
-/* The next voter to offer leadership to. It must have answered recently, and voters with all committed entries come first. Returns
- * RAFT_NO_MEMBER after all voters were tried. */
+/* Returns the next voter to offer leadership to, or RAFT_NO_MEMBER after all voters were tried. Only voters that have answered recently
+ * are chosen, and voters with all committed entries come first. */
 static uint64_t next_target(const struct replica *replica, const struct raft_status *status)
 {
 	for (unsigned k = 0; k < 2 * status->n_peers; k++) {
@@ -145,9 +147,10 @@ int replica_tend_room(struct replica *replica, bool log_waits_in_vain)
 
 /* Clients that cannot reach the leader ---------------------------------------------------------------- */
 
-/* A client that keeps asking a follower who leads, although it got an answer, evidently cannot reach the leader. The embedding program
- * counts such clients, and followers report the count in their acknowledgements. The leader hands over only to a follower whose count
- * exceeds the leader's own number of clients. Otherwise the clients just log the unreachable endpoint. */
+/* A client that keeps asking a follower for the leader, although it got an answer, evidently cannot reach the leader. The program that
+ * embeds the replica counts such clients, and each follower reports its count to the leader. The leader hands over leadership only to a
+ * follower whose count exceeds the leader's own number of clients. If no follower qualifies, the clients just log the unreachable
+ * endpoint. */
 
 void replica_set_clients(struct replica *replica, unsigned n_served, unsigned n_lost, uint64_t now_us)
 {
