@@ -54,7 +54,7 @@ struct changes_waits {
 	struct changes_wait *waits[CHANGES_WAITS_MAX];
 	unsigned n;
 	uint64_t searched; /* index of the last log entry that was checked against the waiting requests */
-	uint32_t searched_events; /* how many changes of the partly searched log entry were already checked against the waiting requests */
+	uint32_t searched_events; /* how many changes of the log entry after `searched` were already checked against the waiting requests */
 	/* number of requests, at the start of `waits`, that the last changes_wake skipped because it reached its work limit */
 	unsigned unvisited;
 };

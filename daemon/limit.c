@@ -126,8 +126,9 @@ void limit_judge_store(struct limit *limit)
 		stop_for_memory(limit, bytes, max_u64(service_memory_mapped(), bytes) + expect_growth(limit));
 }
 
-/* Stops the member if the snapshot's data are too large for its memory. If a running member merely cannot hold the old and the new state
- * together, it keeps the old state and retries the snapshot. */
+/* Call this when loading a snapshot has run out of memory. Stops the member if it is still starting, or if the snapshot's data alone are
+ * too large for its memory. Otherwise the member keeps its old state and retries the snapshot, because it merely cannot hold the old and
+ * the new state together. */
 void limit_judge_snapshot(struct limit *limit)
 {
 	uint64_t bytes = kv_store_load_memory(limit->loader);
@@ -181,7 +182,7 @@ static void log_fullness(struct limit *limit)
 
 void limit_prepare_heap(void)
 {
-	/* By default glibc would mmap each frame of 128 KiB or more, and trim the heap after freeing a smaller frame. */
+	/* By default glibc would mmap each network frame of 128 KiB or more, and would shrink the heap after freeing a smaller frame. */
 	(void)mallopt(M_MMAP_THRESHOLD, (int)MAPPED_MIN);
 	(void)mallopt(M_TRIM_THRESHOLD, (int)KEPT);
 }

@@ -12,12 +12,13 @@
 #define PACE_MS_MAX 50u
 /* the longest pause between two rounds of "who leads?" queries, while no client's request waits for a leader */
 #define PACE_IDLE_MS_MAX 1000u
-#define MISSED_MS 3000u	       /* after this time without a leader, the journal says why */
+#define MISSED_MS 3000u	       /* after this time without a known leader, the bridge logs why it finds no leader */
 #define WITHOUT_DATA_MS 1000u  /* stale reads avoid a member for this long after it said that it has no data yet */
 #define ASK_MS 500u	       /* the shortest time between two questions for the membership */
 /* The longest interval between requests for the membership. It must be polled, because new members are not announced. */
 #define ASK_AGAIN_MS 5000u
-/* after this time without an answer from any member, the bridge switches between the configured and the remembered members */
+/* After this time without an answer from any member, the bridge switches between two member lists: the list in the configuration file,
+ * and the list that the cluster last reported. */
 #define OTHERS_MS 2000u
 /* The limit for unanswered "who leads?" requests to one member. It keeps a stopped member's queue from filling up. */
 #define UNANSWERED_MAX 3u
@@ -27,7 +28,8 @@
 #define LOWER_TERM_MS 1000u
 #define TEXT_MAX 4096u
 
-/* Request ids of this module's own queries: for the leader, and for the membership. */
+/* The request ids of this module's own queries. ID_LEADER marks a "who leads?" query, and ID_MEMBERSHIP marks a query for the
+ * membership. */
 #define ID_LEADER 0u
 #define ID_MEMBERSHIP 1u
 
@@ -68,7 +70,6 @@ struct members {
 	uint64_t leaderless_since_ms; /* the time since which the bridge has known no leader; 0 while it knows a leader */
 	bool leaderless_logged;
 
-	/* Who belongs to the cluster */
 	struct kv_membership file;  /* the members that the configuration file lists, with their ids and client endpoints */
 	/* The membership that the cluster last reported. It may have been saved by an earlier run of the bridge. */
 	struct kv_membership known;
@@ -424,7 +425,9 @@ static void note_new_leader(struct members *members, uint64_t term_before)
 	const struct member *leader = &members->members[members->search.leader];
 	struct engine_note fields = {.term = members->search.term, .leader = leader->id, .peer = leader->id};
 	if (members->search.term < term_before)
-		members->index = 0;	 /* forget the membership's log index, because a lower term means a new cluster with a new log */
+		/* A leader with a lower term belongs to a new cluster with a new log, so the log index of the old membership means
+		 * nothing. */
+		members->index = 0;
 	if (!members->leaderless_logged) /* if the lack of a leader was logged, note_leader logs the new leader instead */
 		members_log(members, 6, "leader-found", &fields, "member %llu leads in term %llu",
 			    (unsigned long long)leader->id, (unsigned long long)members->search.term);
@@ -565,9 +568,6 @@ static void note_leader(struct members *members, int leader, uint64_t now_ms)
 
 /* Who belongs to the cluster --------------------------------------------------------------------------- */
 
-/* The log decides who the members are. Until a member has answered, the configured and the remembered members are tried alternately,
- * because either list may be out of date. */
-
 static bool is_open(const struct members *members, uint64_t id)
 {
 	for (unsigned k = 0; k < members->n; k++)
@@ -620,11 +620,12 @@ void members_configure(struct members *members, const struct kv_membership *conf
 	members->file_is_new = true;
 }
 
-/* Switches between the configured and the remembered members when nobody answers, because either list may be out of date. */
+/* Switches to the other member list when no member answers, because either list may be out of date. One list comes from the
+ * configuration file, and the other is the membership that the cluster last reported. */
 static void try_others(struct members *members, uint64_t now_ms)
 {
 	if (members->news_ms == 0)
-		members->news_ms = now_ms; /* the wait for an answer starts at the first call of this function */
+		members->news_ms = now_ms; /* the timeout OTHERS_MS starts at the first call of this function */
 	if ((members->known.count == 0 && !members->file_is_new) || now_ms < members->news_ms + OTHERS_MS)
 		return;
 	members->news_ms = now_ms;
@@ -707,7 +708,7 @@ static void take_membership(struct members *members, unsigned k, const struct kv
 		return;
 	}
 	if (members->has_heard && members->heard_from == members->search.leader)
-		return; /* keep the stored membership, because it came from the leader and is not applied yet */
+		return; /* a membership from the leader still waits to be applied, and must not be overwritten */
 	members->heard = heard;
 	members->heard_from = (int)k;
 	members->has_heard = true;

@@ -21,13 +21,13 @@
 /* Each request id contains a slot number. This slot number marks the request that all up-to-date watches share. */
 #define WATCH_STREAM_SLOT 255u
 #define RATE_MS 60000u
-/* The most bytes that one answer may deliver to all subscribers together. More would stall the bridge. */
+/* The most bytes that one answer from the leader may deliver to all subscribers together. More would stall the bridge. */
 #define TOLD_BYTES_MAX (64u * 1024u * 1024u)
 /* A subscriber is told the current log index whenever that has advanced by 1/REACH_PARTS of the leader's history of changes. */
 #define REACH_PARTS 4u
 
 enum watch_state {
-	WATCH_STARTING,	 /* the watch waits for an answer that a majority has confirmed, to learn where it starts */
+	WATCH_STARTING,	 /* the watch learns its starting log index from the leader's next majority-confirmed answer */
 	WATCH_FOLLOWING, /* the watch is up to date, and gets changes from the one request that such watches share */
 	WATCH_BEHIND,	 /* the watch reads its changes from the members' logs */
 	/* The watch reads the existing keys page by page. Between pages, it reads the changes to the keys that it has already delivered. */
@@ -58,8 +58,8 @@ struct watch {
 	struct watch_listing *listing;
 	/* In WATCH_FOLLOWING, changes up to this position were delivered. In WATCH_BEHIND, reading continues at this position. */
 	struct kv_watch_position position;
-	/* A starting watch waits for the majority-confirmed answer with this number. That answer is the first to be requested after the
-	 * watch was opened. */
+	/* The bridge numbers its requests for a majority-confirmed answer from the leader. A new watch waits for the request with this
+	 * number, which is the first one sent after the watch was opened. */
 	uint64_t serial;
 	uint64_t opened_ms;
 	uint64_t at_ms, at_index; /* when the subscriber was last told the current log index, and that index */
@@ -101,7 +101,7 @@ struct watch_stream {
 	bool known; /* `position` is valid */
 	struct kv_watch_position position;
 	struct watch_cover cover;
-	bool uncovered;	     /* The prefixes to request from the leader must be chosen again, because they miss a subscriber's prefix. */
+	bool uncovered;	     /* a subscriber's prefix is missing from the prefixes that the bridge requests from the leader */
 	size_t cover_groups; /* the number of distinct watched prefixes when `cover` was chosen */
 	uint64_t id;	     /* the id of the request in flight; 0: none */
 	uint64_t told_bytes; /* the bytes of the leader's last answer that were delivered, summed over all subscribers */
@@ -113,7 +113,7 @@ struct watch_stream {
 	uint64_t sent_ms;
 	bool asks_messages;    /* the request in flight has KV_WATCH_MESSAGES */
 	bool waits;	       /* the leader delays its answer to the request in flight until there is a change */
-	bool poked;	       /* the leader was asked for a sign of life since the request was sent */
+	bool poked;	       /* the bridge has asked the leader for a sign of life since it sent the watch request in flight */
 	uint64_t serial;       /* the number of requests so far that asked for a majority-confirmed answer */
 	uint64_t confirmed_ms; /* the time of the last answer that a majority confirmed */
 	uint64_t retry_ms;     /* the next watch request to the leader is not sent before this time */
@@ -133,13 +133,13 @@ struct watches {
 	struct watch_index index;
 	/* The queue `following` is sorted by the time at which each watch was last told the log index, oldest first. */
 	struct watch_queue starting, following, behind, touched;
-	struct watch *listener; /* the watch that wants messages; NULL: there is none */
+	struct watch *listener; /* the one watch that receives published (pub/sub) messages; NULL: there is none */
 	struct watch_stream stream;
 	struct watch_read reads[WATCH_READS_MAX];
 	uint64_t founding; /* Identifies, by its members_founding, the cluster whose log the positions of all watches refer to. */
 	uint64_t counter;  /* a counter that gives each watch request a unique id */
 	uint64_t behind_retry_ms;
-	uint64_t rate_ms, rate_index; /* an earlier time and position, from which `rate` is computed */
+	uint64_t rate_ms, rate_index; /* an earlier time and the log index at that time, from which the log's growth rate is computed */
 	uint64_t rate;		      /* the growth of the log, in entries per thousand seconds */
 	struct watches_stats stats;
 };
@@ -272,7 +272,8 @@ static void watch_cover_choose(struct watch_cover *cover, const struct watch_ind
 	static const uint16_t sizes[] = {
 		KV_KEY_SIZE_MAX, 256, 128, 64, 48, 32, 24, 20, 16, 14, 12, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0};
 	for (unsigned k = 0; !cover_with(cover, index, sizes[k]); k++)
-		raft_assert(sizes[k] > 0); /* Prefixes cut to length 0 always fit, because they all become the empty prefix. */
+		/* The loop ends at length 0 at the latest, because all prefixes are then cut to the one empty prefix. */
+		raft_assert(sizes[k] > 0);
 }
 
 /* Subscribers ----------------------------------------------------------------------------------------- */
@@ -342,8 +343,8 @@ static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t
 static void watch_go_on(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	const struct watch_stream *stream = &watches->stream;
-	/* A watch can join the shared request if that request includes its prefix and is not ahead of it. If the request's position lies
-	 * inside a log entry, the watch must have passed that whole entry. */
+	/* All up-to-date watches share one request to the leader. This watch can join them if that request covers the watch's prefix and
+	 * is not ahead of the watch. If the request's position lies inside a log entry, the watch must have passed that whole entry. */
 	bool joins = stream->known && watch->position.skip == 0 &&
 		     watch->position.after >= stream->position.after + (stream->position.skip > 0) &&
 		     watch_cover_has(&stream->cover, watch->group->prefix, watch->group->size);
@@ -410,7 +411,7 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 	if (wish->messages) {
 		raft_assert(watches->listener == NULL);
 		watches->listener = watch;
-		stream->id = 0; /* replace the request in flight, because it does not ask for published messages */
+		stream->id = 0; /* drop the watch request in flight, because it does not ask the leader for published messages */
 	}
 	watch_enlist(watches, watch, WATCH_STARTING);
 	return watch;
@@ -623,8 +624,8 @@ static bool is_told(const struct watch *watch, const struct kv_event *event)
 			    &(struct line_word){listing->former, listing->former_size}) <= 0;
 }
 
-/* Continues a watch's listing of keys. Call this when the subscriber has all changes, up to log entry listing->until, of the keys listed
- * so far. */
+/* Continues a watch's initial listing of keys. Call this when the subscriber has received all changes to the keys listed so far, up to
+ * log entry listing->until. */
 static void finish_changes(struct watches *watches, struct watch *watch, uint64_t now_ms)
 {
 	struct watch_listing *listing = watch->listing;
@@ -656,7 +657,7 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 	if (has_moved)
 		watch->refused = watch->unknown = 0;
 	else if (give_up(watches, watch, now_ms))
-		return; /* the watch has ended: other members refused it, and this member has no new entries */
+		return; /* give_up has ended the watch, because no member can supply the watch's changes */
 	while (kv_watch_event_decode(&page, &event))
 		if (is_told(watch, &event))
 			watch_tell(watches, watch, &event);
@@ -669,7 +670,8 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 		watch_enlist(watches, watch, WATCH_LISTING);
 	else
 		watch_go_on(watches, watch, now_ms);
-	/* The member had nothing new, because it lags behind the leader. Pause before asking it again. */
+	/* A member that has no new changes for a watch that is catching up lags behind the leader. So the bridge pauses before it asks
+	 * again. */
 	if (watch->state != WATCH_FOLLOWING && !has_moved)
 		watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
 }
@@ -696,8 +698,8 @@ static void take_keys(struct watches *watches, struct watch *watch, struct kv_ra
 	}
 	listing->more = page.more;
 	listing->until = applied;
-	/* The listing continues at once on the first page, or if the store has not advanced since the previous page. Otherwise the watch
-	 * first reads the changes to the keys that it has already listed. */
+	/* The watch goes on at once if this page of keys is the first, or if the store has not advanced since the previous page.
+	 * Otherwise the watch first reads the changes to the keys that it has already listed. */
 	if (first || listing->applied >= applied)
 		finish_changes(watches, watch, now_ms);
 	else
@@ -886,7 +888,8 @@ static void tell_end(struct watches *watches, uint64_t now_ms)
 	}
 }
 
-/* Tells the current log index to watches that got no changes for a while. The leader must have confirmed that there are none. */
+/* Tells the current log index to watches that got no changes for a while. Call this only after the leader has confirmed that no change
+ * was missed. */
 static void tell_idle(struct watches *watches, uint64_t now_ms)
 {
 	uint64_t after = watches->stream.position.after;
@@ -901,8 +904,8 @@ static void tell_idle(struct watches *watches, uint64_t now_ms)
  * requested keeps waiting. */
 static void start_watches(struct watches *watches, uint64_t applied, uint64_t now_ms)
 {
-	/* The error for a watch that asks to start beyond the store's newest revision. That revision was read after the watch was
-	 * opened, so the client cannot have got its position from this cluster. */
+	/* The error for a watch that asks to start beyond the store's newest revision. Such a position cannot come from this cluster,
+	 * because the newest revision was read after the watch was opened. */
 	static const struct line_problem ahead = {
 		.error = LINE_E_COMPACTED,
 		.text = "your position is larger than the revision of the store, as after the cluster was created "
@@ -1095,7 +1098,8 @@ uint64_t watches_due_ms(const struct watches *watches, uint64_t now_ms)
 		/* no timer is needed while the leader is unknown, because a reply that names a leader wakes the engine */
 		stream = UINT64_MAX;
 	if (!members_is_confirmed(watches->members))
-		stream = behind = UINT64_MAX; /* no timer is needed: the reply with the membership wakes the engine */
+		/* Watches wait until the leader reports the membership. They need no timer, because that report wakes the engine. */
+		stream = behind = UINT64_MAX;
 	return max_u64(min_u64(due, min_u64(stream, behind)), now_ms + 1);
 }
 

@@ -105,7 +105,7 @@ struct scan_options {
 	bool other_type; /* SCAN's TYPE option names a type other than "string", so no key matches */
 };
 
-/* On failure, writes the error reply and returns false. */
+/* Parses the options of SCAN. On failure, writes the error reply and returns false. */
 static bool read_scan_options(struct resp_call *call, struct scan_options *options)
 {
 	for (uint32_t k = 2; k < call->n; k += 2) {

@@ -9,9 +9,9 @@
 static const struct plan {
 	uint8_t operation, condition, form;
 	uint8_t n_arguments; /* the number of arguments that the script requires; the lock's token is the first, and a TTL is the last */
-	bool several;	     /* acts on all of KEYS, not only on KEYS[1] */
+	bool several;	     /* the script acts on all of KEYS, not only on KEYS[1] */
 	bool all;	     /* the script changes or reads its keys only if its condition holds for every key */
-	uint8_t n_skipped;   /* number of arguments before the token, which are ignored */
+	uint8_t n_skipped;   /* the number of ignored script arguments before the lock's token */
 } plans[SCRIPT_FIRST_COUNTER] = {
 	[SCRIPT_TAKE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
 	[SCRIPT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
@@ -60,7 +60,7 @@ static void set_condition(struct kv_step *step, uint8_t condition, const struct 
 		return;
 	step->wanted = arguments[0].data;
 	step->wanted_size = (uint32_t)arguments[0].size;
-	/* Only a prefix of the value is the token. The second argument gives its length. */
+	/* With KV_IF_BEGINS, the lock's token is a prefix of the script's first argument. The second argument gives the token's length. */
 	if (kind == KV_IF_BEGINS && kv_integer_parse(arguments[1].data, arguments[1].size, &size) && size >= 0 &&
 	    (uint64_t)size < arguments[0].size)
 		step->wanted_size = (uint32_t)size;
@@ -70,7 +70,7 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 {
 	step->deadline = script == SCRIPT_EXTEND_BY ? KV_DEADLINE_LATER : KV_DEADLINE_AFTER;
 	step->time = (uint64_t)time;
-	if (time <= 0) { /* deletes the key at once */
+	if (time <= 0) { /* a TTL that is not positive deletes the key at once */
 		step->deadline = KV_DEADLINE_AT;
 		step->time = 0;
 	}

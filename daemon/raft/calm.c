@@ -56,8 +56,8 @@ uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer)
 	raft_assert(core->role == RAFT_LEADER);
 	if (core->options.lease || core->transfer.target != RAFT_NO_MEMBER || core->reads.n > core->reads.n_done)
 		return 0;
-	/* A distant peer gets heartbeats at the usual interval. A longer ("calm") interval leaves less randomness in the election
-	 * timeouts, so members with long round trips would split their votes. */
+	/* A peer with a long round trip gets heartbeats at the usual interval. A longer interval leaves less randomness in the election
+	 * timeouts, so distant members would split their votes. */
 	if (peer->trip_us > spread_us(&core->options) / 16)
 		return 0;
 	if (peer->kind != RAFT_PEER_MEMBER || peer->probing || peer->snapshot || peer->match != core->log.last_index)

@@ -35,7 +35,7 @@ struct kv_event {
 	uint64_t index; /* log index of the entry that made the change; for a put, also the key's new revision */
 	uint8_t kind;	/* enum kv_event_kind */
 	uint8_t cause;	/* the enum kv_step_operation that made the change; 0 outside a transaction */
-	bool timed;	/* the put also set a deadline */
+	bool timed;	/* the event is a put that also set a deadline */
 	bool value_is_lost; /* the put's value has been dropped from the history */
 	uint16_t key_size;
 	uint32_t value_size; /* only PUT and MESSAGE have a value */
@@ -65,7 +65,7 @@ struct kv_changes {
 };
 
 void kv_changes_fini(struct kv_changes *changes);
-/* Records that the entry changed no key, so that watchers get no event for its command. */
+/* Records that the log entry at `index` changed no key, so that watchers get no event for that entry. */
 void kv_changes_note_nothing(struct kv_changes *changes, uint64_t index);
 /* Records a change to a key. Call this before the bytes that the event points to are modified or freed. */
 void kv_changes_note(struct kv_changes *changes, const struct kv_event *event);

@@ -17,7 +17,7 @@
 #define RECORD_OVERHEAD 41U
 #define LEAF_MEMORY                                                                                                    \
 	(sizeof(struct kv_node) + 16 + RECORD_OVERHEAD + KV_RECORD_NUMBER_SIZE +                                       \
-	 KV_KEY_SIZE_MAX) /* a leaf node plus its separator key */
+	 KV_KEY_SIZE_MAX) /* the memory of a leaf node and its separator key */
 #define INNER_MEMORY (sizeof(struct kv_node) + 16 + KV_NODE_SLOTS * sizeof(struct kv_node *))
 /* The memory for tree nodes that is charged to each new key. After a split or merge, a node needs at least KV_NODE_SLOTS_MIN insertions
  * before it splits again. So the cost of a new node is divided among that many keys. */
@@ -184,7 +184,8 @@ static bool add_step(struct estimate *estimate, const struct kv_step *step, cons
 	case KV_STEP_MOVE:
 		if (step->operation == KV_STEP_MOVE && has_prefix(estimate, step->argument, step->argument_size))
 			return add_longer_name(estimate, step);
-		/* Count the destination as a new key, because a write in flight may change the source key's size. */
+		/* The destination of a COPY or MOVE counts as a new key, because a write in flight may change the size of the source
+		 * value. */
 		(void)add_number(estimate, NULL, step->key_size, KV_RECORD_HAS_DEADLINE);
 		return add_computed_value(estimate, NULL, step->key_size, size);
 	default:

@@ -74,7 +74,7 @@ static void writes_in_flight_count_also_through_a_reload(void **state)
 		apply_put(store, k, key);
 		if (k < accepted)
 			continue;
-		/* A key uses less space than was reserved for it, so another write may fit now. */
+		/* An applied write uses less of the quota than was reserved for it, so another write may fit now. */
 		applications_update(&applications, 1, k, k);
 		accepted += judge_put(&applications, store, "shop/new") == ADMISSION_ACCEPT;
 	}

@@ -24,7 +24,7 @@
 #define VALUES_MAX 2048u
 #define OUT_MAX (1u << 20)
 #define IN_MAX (1u << 20)
-#define EMPTY 1000000000u /* stands for the empty value */
+#define EMPTY 1000000000u /* the number by which the test's model represents an empty value */
 #define RUN_MS 3000
 
 enum op_kind { OP_PUT, OP_DELETE, OP_GET, OP_STALE, OP_TTL, OP_PAIR, OP_SCAN, OP_CLEAR, OP_STATUS, OP_PING, N_OPS };
@@ -44,13 +44,13 @@ struct model {
 struct client {
 	int fd;
 	bool redis;
-	unsigned name; /* key prefix, unique for each connection */
+	unsigned name; /* the number in the prefix of this client's keys; unique for each client */
 	unsigned padding;
 	unsigned last_value;
 	struct model keys[KEYS];
 	struct op ops[OPS_MAX];
 	unsigned first, end;
-	unsigned n_lines; /* lines read of the current answer */
+	unsigned n_lines; /* how many lines of the current answer were read */
 	bool seen[KEYS];  /* keys found in the current answer */
 	char *out;
 	size_t out_size;

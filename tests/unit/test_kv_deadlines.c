@@ -362,7 +362,7 @@ static void what_no_store_writes_is_refused(void **state)
 	} forgeries[] = {
 		{HEADER + 28, 4, KV_LOAD_COUNTS},  /* the snapshot's header declares more transaction results than log entries */
 		{HEADER + 28, 0, KV_LOAD_RECORD},  /* the header declares no results, so their bytes are parsed as keys */
-		{HEADER + 4, 2, KV_LOAD_RESERVED}, /* a format version that cannot hold results */
+		{HEADER + 4, 2, KV_LOAD_RESERVED}, /* a snapshot format that cannot hold transaction results */
 		{REPLY, KV_RESULTS_GONE, KV_LOAD_REPLY},
 		{REPLY, KV_OK, KV_LOAD_RESULTS}, /* the snapshot has transaction results that no stored reply refers to */
 		{REPLY + 1, 3, KV_LOAD_RESULTS},
@@ -400,7 +400,8 @@ static void what_no_store_writes_is_refused(void **state)
 	bench_free(&bench);
 }
 
-/* A state without deadlines or transaction results is written in snapshot format 1, with the same hash as before. */
+/* A state without deadlines or transaction results is written in snapshot format 1. It has the same hash as a state that never used
+ * those features. */
 static void unused_features_leave_no_trace(void **state)
 {
 	struct bench bench = bench_new(), plain = bench_new();
@@ -448,7 +449,8 @@ static void moving_changes_every_deadline_once_and_nothing_else(void **state)
 	uint64_t effort = kv_store_effort(bench.store), hash = kv_store_hash(bench.store);
 	move_deadlines(&bench, 100);
 	move_deadlines(&bench, -30);
-	assert_int_equal(kv_store_effort(bench.store), effort + 2); /* each move costs 1, regardless of the number of keys */
+	/* each shift of all deadlines costs 1, regardless of the number of keys */
+	assert_int_equal(kv_store_effort(bench.store), effort + 2);
 	assert_true(kv_store_hash(bench.store) != hash);
 	assert_int_equal(kv_store_next_deadline(bench.store, 0), NOW + 71);
 	assert_int_equal(kv_store_level(bench.store), 5);
@@ -491,7 +493,8 @@ static void deadlines_after_a_move_are_exact_and_survive_a_snapshot(void **state
 	assert_int_equal(deadline_of(&bench, "new"), NOW + 25);
 	put(&bench, "new", "");
 	put(&bench, "last", "");
-	assert_int_equal(kv_store_level(bench.store), RAFT_LEVEL_MIN); /* the store drops its deadline offset once no key has a deadline */
+	/* once no key has a deadline, the store forgets that deadlines were shifted, and needs no higher feature level */
+	assert_int_equal(kv_store_level(bench.store), RAFT_LEVEL_MIN);
 	kv_store_load_free(loader);
 	free(bytes);
 	bench_free(&bench);

@@ -133,7 +133,7 @@ static void pages_have_all_keys_of_a_range(void **state)
 static void usage_follows_every_change(void **state)
 {
 	(void)state;
-	enum { N = 10000, RECORD = 32 /* bytes for a 4-byte key with an empty value */ };
+	enum { N = 10000, RECORD = 32 /* the store's bytes for a 4-byte key with an empty value */ };
 	static const char value[160];
 	static uint64_t bytes[N];
 	struct kv_store *store = kv_store_new();

@@ -78,7 +78,7 @@ static void repeated_transaction_gets_the_results_of_then(void **state)
 				     .value_size = (uint32_t)size};
 	assert_true(command.nonce != 0);
 	assert_int_equal(bench_apply(&bench, &command).status, KV_DONE);
-	assert_int_equal(bench.reply.revision, stats.applied); /* the revision of the original execution */
+	assert_int_equal(bench.reply.revision, stats.applied); /* a repeated transaction reports the revision of its first execution */
 	assert_true(kv_results_next(&bench.results, &result));
 	assert_int_equal(result.value_size, 3000);
 	assert_true(kv_results_next(&bench.results, &result));

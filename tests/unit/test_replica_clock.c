@@ -6,7 +6,7 @@
 #include <errno.h>
 
 #define HOUR_MS 3600000
-#define WRONG_MS (80ll * 365 * 24 * HOUR_MS) /* a clock in the next century */
+#define WRONG_MS (80ll * 365 * 24 * HOUR_MS) /* an offset that puts a wall clock into the next century */
 
 static struct replica_cluster *start_at(unsigned level_max)
 {
@@ -220,7 +220,7 @@ static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(v
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	cluster_run_ms(cluster, 20);
 	cluster_kill(cluster, 1);
-	/* The outage is short, because member 2 would forget the cluster's time on receiving an entry that is over 2 s old. */
+	/* Member 1 restarts soon, because member 2 would forget the cluster's time on receiving an entry that is over 2 s old. */
 	cluster_run_ms(cluster, 500);
 	assert_int_equal(cluster_start(cluster, 1), 0);
 	cluster_node(cluster, 2)->cut = false;
@@ -298,8 +298,8 @@ static int step(struct replica_cluster *cluster, unsigned id, int64_t step_ms)
 				 cluster->now_us, cluster_right_ms(cluster));
 }
 
-/* After 20 s without entries, the time is set back by 10 s, so the log's timestamps still increase. The leader dies before it announces
- * the new time. */
+/* After 20 s without entries, the leader sets the cluster's time back by only 10 s, so the log's timestamps still increase. The leader
+ * then dies before it announces the new time. */
 static void a_step_back_is_not_undone_by_the_next_leader(void **state)
 {
 	(void)state;
@@ -347,8 +347,8 @@ static void a_step_needs_level_5_and_a_date(void **state)
 	cluster_free(cluster);
 }
 
-/* Members of an older version cannot be asked for their wall clocks. The upgraded member wins the election because no other member has
- * the newest entry. */
+/* Only member 1 is upgraded, and it wins the election because no other member has the newest entry. It must use its own wall clock,
+ * because members of the older version cannot be asked for theirs. */
 static void among_older_members_a_leader_goes_by_its_own_clock(void **state)
 {
 	(void)state;

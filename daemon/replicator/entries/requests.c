@@ -51,7 +51,8 @@ int replica_admit(const struct replica *replica)
 	if (!replica_leads(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica_is_former(replica))
-		return REPLICATOR_E_NOT_LEADER; /* this member's data predate a recovery, so clients must look for the recovered cluster */
+		/* the cluster was recovered without this member, so clients must look for the recovered cluster */
+		return REPLICATOR_E_NOT_LEADER;
 	if (!storage_has_room(replica->storage))
 		return REPLICATOR_E_DISK_FULL;
 	if (replica->log_size != REPLICA_LOG_FITS)
@@ -114,7 +115,7 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 		return r;
 	r = replica_append_commands(replica, replica->entries, n);
 	if (r != 0)
-		replica->requests->runs.count--; /* removes the pending run again, because its commands were not appended */
+		replica->requests->runs.count--; /* removes the record of the pending proposal, because its commands were not appended */
 	return r;
 }
 
@@ -132,8 +133,8 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
-	/* A leader's appends carry no time until the entry at tell_index is committed. Set tell_index before proposing the clock step,
-	 * so that the append with this entry does not carry the time from before the step. */
+	/* A leader's appends tell followers the cluster's time only once the entry at tell_index is committed. tell_index is set before
+	 * the clock change is proposed, so that the append with that proposal does not carry the old time. */
 	uint64_t tell_index = replica->clock->tell_index;
 	replica->clock->tell_index = replica->status.last_index + 1;
 	int r = propose_at(replica, command, 1, ticket, time_ms);
@@ -238,9 +239,8 @@ void replica_release_reads(struct replica *replica)
 		struct pending_read read = *front;
 		if (!read.failed && read.read_index > replica->applied)
 			return;
-		/* The leader's lease was valid when the core confirmed the read, which is enough for safety. The read still fails if the
-		 * lease has expired since, for example during a pause of this process, because the client should then ask a possible new
-		 * leader. */
+		/* A read that was confirmed by the leader's lease fails if the lease has expired since, for example during a pause of
+		 * this process. Safety does not require this, but the client should then ask a possible new leader. */
 		if (read.leased && !raft_lease_holds(replica->core, replica->now_us))
 			read.failed = true;
 		replica->requests->n_leased_reads += read.leased && !read.failed;
@@ -304,7 +304,7 @@ static void apply_submitted(struct replica *replica, uint64_t index, const struc
 					replica_take_submitted_ticket(replica, index, entry));
 }
 
-/* Applies one batch of committed entries. Sets *ret_over if the state machine wants to end the turn. */
+/* Applies one batch of committed entries. Sets *ret_over if the state machine wants to end this turn of the event loop. */
 static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_over)
 {
 	uint64_t left = stop - replica->applied;

@@ -124,7 +124,8 @@ int replica_submit(struct replica *replica, const struct replicator_command *com
 		bytes += RAFT_ENTRY_TAG_SIZE + commands[k].size + COMMAND_OVERHEAD;
 	}
 	if (!storage_has_room(replica->storage))
-		return REPLICATOR_E_DISK_FULL; /* this member could not store the entry, so it would never apply it */
+		/* this member could not store the commands' log entries, so it would never apply the commands */
+		return REPLICATOR_E_DISK_FULL;
 	if (n_before > 0 && bytes > replica->options.raft.uncommitted_bytes_max)
 		return REPLICATOR_E_BUSY;
 	for (uint32_t k = 0; k < n; k++) {
@@ -240,8 +241,8 @@ void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 		drop_command(replica);
 }
 
-/* Handles the leader's refusal of commands. Each frame of commands carries the number of refusals that its sender has seen. The leader
- * will also refuse the frames that are still in flight, because their number is now outdated. */
+/* Handles the leader's refusal of commands. Each frame of commands carries a count of the refusals that its sender has seen. The leader
+ * will also refuse the frames that are still in flight, because they carry the old count. */
 void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -364,8 +365,8 @@ static uint64_t *refusals_of(struct replica *replica, uint64_t member)
 	return &replica->submitters->refusals[member % REPLICA_RUNS_MAX];
 }
 
-/* True if the frame was sent before its sender learned of the newest refusal. This never applies to the leader's own commands, because
- * they do not cross the network. */
+/* Returns true if the frame of commands was sent before its sender learned that the leader had refused an earlier frame. This never
+ * applies to the leader's own commands, because they do not cross the network. */
 static bool is_refused(struct replica *replica, const struct wire_message *wire)
 {
 	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
@@ -404,9 +405,9 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
-	/* An unknown sender may have been evicted from submitters->runs, so its commands may already be in the log, before
-	 * slot->last_index. The leader appends nothing until the sender has applied the log up to that index, because only then has the
-	 * sender seen any such commands. */
+	/* The leader may have forgotten this sender, whose commands may then already be in the log, before slot->last_index. To avoid
+	 * duplicates, the leader appends nothing until the sender has applied the log up to that index, and so has seen any such
+	 * commands. */
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
@@ -417,7 +418,7 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 	if (r != 0)
 		return refuse(replica, wire, next, r);
 	if (first.number > next)
-		return REPLICATOR_E_NOT_READY; /* an earlier frame is missing */
+		return REPLICATOR_E_NOT_READY; /* an earlier frame of commands from this sender has not arrived */
 	uint32_t n_old = (uint32_t)(next - first.number), n = wire->submit.n_entries - n_old;
 	struct raft_entry *entries = replica->entries + n_old;
 	uint64_t time_ms = replica_clock_now_ms(replica);
@@ -486,7 +487,8 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 		return;
 	}
 	replica_send_wire(replica, &wire);
-	add_reader(replica, asker.member); /* the member may not know yet that its read index is committed */
+	/* Send the asking member an append soon, because it may not know yet that its read index is committed. */
+	add_reader(replica, asker.member);
 }
 
 int replica_tell_submitters(struct replica *replica)

@@ -17,7 +17,8 @@ _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a c
 #define ANNOUNCE_US 1000000u
 #define TRY_US 5000000u /* how long one endpoint is tried; connecting and an election each take well under a second */
 #define CONNECT_AGAIN_US 10000000u /* retry delay after a connection could not be opened */
-/* How long an unknown sender may keep the one guest slot. A removed member sends several hellos in this time. */
+/* Senders that are not known members share one connection slot, the guest slot. One such sender may keep the slot for this long, which
+ * is enough for a removed member to send several hellos. */
 #define GUEST_US 3000000u
 #define CORRECT_US 50000u
 
@@ -34,7 +35,8 @@ static bool is_known(const struct replica *replica, uint64_t id)
 	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
 }
 
-/* Members that are only in the configuration file stay connected, so that they can be sent "not a member" when they return. */
+/* Returns true if the peer is no longer a member and may be disconnected. A peer that the configuration file still lists stays
+ * connected, so that it can be sent "not a member" when it returns. */
 static bool has_left(const struct replica *replica, const struct replica_peer *peer)
 {
 	return peer->id != 0 && peer->id != replica->connections->guest && !is_known(replica, peer->id);
@@ -46,7 +48,8 @@ static void disconnect(struct replica *replica, struct replica_peer *peer)
 	*peer = (struct replica_peer){0};
 }
 
-/* Finds or creates the slot of a known member or of the guest. If no slot is free, a removed peer is disconnected early. */
+/* Finds or creates the connection slot for `id`, which is a known member or the one admitted unknown sender (the guest). If no slot is
+ * free, a removed member is disconnected early. */
 static struct replica_peer *make_peer(struct replica *replica, uint64_t id)
 {
 	struct replica_peer *peer = replica_find_peer(replica, id);
@@ -80,7 +83,8 @@ static void connect_at(struct replica *replica, struct replica_peer *peer, enum 
 		connections->review_us = replica->now_us + CONNECT_AGAIN_US;
 }
 
-/* A member that was down for long replays many old configurations. So a peer is reconnected only if its endpoint has changed. */
+/* Connects to the members of `config`. A peer is reconnected only if its endpoint has changed, because a member that was down for long
+ * replays many old configurations. */
 void replica_connect_members(struct replica *replica, const struct raft_config *config,
 			     enum replica_endpoint_source source)
 {
@@ -128,8 +132,9 @@ static void dismiss_guest(struct replica *replica)
 		disconnect(replica, guest);
 }
 
-/* A guest is a sender that is in neither the configuration nor the file: a new leader or candidate, or a removed or former member.
- * Guests need answers. They take turns at one slot, so that forged ids cannot use up the members' slots. The leader keeps the slot. */
+/* Returns true if the sender `id` gets the connection slot for guests, which this member needs to answer it. A guest is listed in
+ * neither the cluster's configuration nor the configuration file: a new leader or candidate, or a removed or former member. Guests take
+ * turns at one slot, so that forged ids cannot use up the members' slots. A guest that leads keeps the slot. */
 static bool admit_guest(struct replica *replica, uint64_t id)
 {
 	struct replica_connections *connections = replica->connections;
@@ -160,7 +165,8 @@ static bool file_differs(const struct replica_peer *peer)
 	       strcmp(peer->endpoints[ENDPOINT_FILE], peer->endpoints[ENDPOINT_LOG]) != 0;
 }
 
-/* True if a configuration in the log has the peer at the file's endpoint. The file is then older than the log. */
+/* Returns true if the peer's endpoint from the configuration file appears in some configuration in the Raft log. The configuration file
+ * is then older than the log. */
 static bool was_file_logged(const struct replica *replica, const struct replica_peer *peer)
 {
 	for (uint64_t index = replica->status.last_index + 1; index > replica->status.base_index;) {
@@ -174,8 +180,8 @@ static bool was_file_logged(const struct replica *replica, const struct replica_
 	return false;
 }
 
-/* A new leader may have found the peer at the file's endpoint, through an announcement. The log's endpoint is tried all the same, because
- * an operator may be moving the peer there. */
+/* Reconnects to the peer at its endpoint from the Raft log. A new leader does so even if it already reaches the peer at the endpoint
+ * from the configuration file, because an operator may be moving the peer to the log's endpoint. */
 static void return_to_log(struct replica *replica, struct replica_peer *peer)
 {
 	bool answers_at_file = strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 &&
@@ -185,8 +191,11 @@ static void return_to_log(struct replica *replica, struct replica_peer *peer)
 	peer->answered_at_file = answers_at_file && replica_leads(replica) && !was_file_logged(replica, peer);
 }
 
-/* A member without a leader doubts the log if a peer stays unreachable and the file has another endpoint for it. A leader that lost its
- * quorum by return_to_log does not wait: it would be elected again, and never be without a leader for long. */
+/* Makes a member without a leader also try the endpoints from the configuration file, if a peer stays unreachable and the file has
+ * another endpoint for it than the Raft log.
+ *
+ * An ex-leader skips the wait if it lost its quorum by switching the peer from the file's endpoint to the log's. It would otherwise be
+ * elected again each time, and never be without a leader for long enough. */
 static void consider_file(struct replica *replica, const struct replica_peer *peer)
 {
 	struct replica_connections *connections = replica->connections;
@@ -201,7 +210,8 @@ static void consider_file(struct replica *replica, const struct replica_peer *pe
 		    "configuration file as well");
 }
 
-/* Returns the next endpoint to try. The file's endpoint is skipped unless the log's endpoint is missing or in doubt. */
+/* Returns the source of the peer's next endpoint to try. The configuration file is skipped, unless the Raft log has no endpoint for the
+ * peer or the log's endpoints are in doubt. */
 static enum replica_endpoint_source next_source(const struct replica *replica, const struct replica_peer *peer)
 {
 	for (unsigned k = 1; k < ENDPOINT_SOURCES; k++) {
@@ -216,8 +226,9 @@ static enum replica_endpoint_source next_source(const struct replica *replica, c
 }
 
 /*
- * Chooses the endpoint of a member of the configuration. The leader is reached at the endpoint that it announces, and other members at
- * the log's endpoint. Without a leader, a failing endpoint is replaced by the next in the list.
+ * Chooses the endpoint at which to connect to a member of the configuration. The leader is reached at the endpoint that it announces,
+ * and other members at their endpoints from the Raft log. Without a leader, a failing endpoint is replaced by the peer's next known
+ * endpoint.
  *
  * `announcement` is NULL, or a frame with the peer's endpoint. A peer sends that frame when it hears nothing from this member.
  */
@@ -234,8 +245,8 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 			return_to_log(replica, peer);
 		peer->endpoints[ENDPOINT_ANNOUNCED][0] = '\0';
 	} else if (announcement != NULL) {
-		/* If a peer that does not lead repeats the same announcement, try its next endpoint. It may have moved while it was
-		 * down, and still announce its old endpoint. */
+		/* If a peer that does not lead announces the same endpoint again, try the peer's next known endpoint. The peer may have
+		 * moved while it was down, and may still be announcing its old endpoint. */
 		bool leads =
 			leader == peer->id || (announcement->term != 0 && announcement->term >= replica_term(replica));
 		bool is_news = strcmp(peer->endpoints[ENDPOINT_ANNOUNCED], announcement->endpoint.peer) != 0;
@@ -307,7 +318,7 @@ static void announce_endpoint(struct replica *replica)
 		if (replica->now_us < status.peers[k].last_contact_us + replica->options.raft.election_timeout_max_us)
 			continue;
 		struct wire_message wire = replica_wire_message(replica, WIRE_ENDPOINT, status.peers[k].id);
-		/* a leader's term may be sent, because it is always durable */
+		/* Only a leader sends its term, because another member's newest term may not be on disk yet. */
 		wire.term = replica_leads(replica) ? replica_term(replica) : 0;
 		memcpy(wire.endpoint.peer, self->peer_endpoint, strlen(self->peer_endpoint) + 1);
 		replica_send_wire(replica, &wire);

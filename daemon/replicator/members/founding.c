@@ -16,8 +16,8 @@
 /* a member concludes that another cluster exists once two frames from that cluster have arrived at least this far apart */
 #define CERTAIN_US 1000000u
 #define OTHER_FOUNDING_KEPT_US 15000000u
-/* How long a member remembers that its cluster was replaced. The time is long, because the new cluster has only one connection slot for
- * answering all former members. */
+/* How long a member remembers that a recovered cluster has replaced its own. The time is long, because reminders are rare: the recovered
+ * cluster has only one connection slot for answering all former members. */
 #define SUCCESSOR_KEPT_US 60000000u
 #define LOOK_US 5000000u
 #define LOG_US 1000000u
@@ -59,9 +59,9 @@ void replica_number_hellos(struct replica *replica)
 		replica->founding_number += 2; /* the nonce stays odd, because 0 means none */
 }
 
-/* Only the member with the lowest id may found the cluster, and only when all other members are blank. So two members never found two
- * clusters, and a founder that loses its disk does not found a second one. A member that has set damaged files aside is not blank,
- * because an empty cluster must not replace data that still exists. */
+/* Only the member with the lowest id may found the cluster, and only when all other members are blank (have no data). So two members
+ * never found two clusters, and a founder that loses its disk does not found a second one. A member that has set damaged files aside is
+ * not blank, because an empty cluster must not replace data that still exists. */
 static bool may_found(const struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -175,8 +175,8 @@ void replica_look_for_other_clusters(struct replica *replica)
 		if (replica_find_member(replica, founders->members[k].id) != NULL)
 			continue;
 		replica_send_hello(replica, founders->members[k].id);
-		/* After a recovery, send "not a member" without waiting for a reply. Former members may be unable to reply, because they
-		 * lack this member's new endpoint or an accepted key. */
+		/* A cluster made by `raftctl recover` sends "not a member" to its former members unasked. They may be unable to reply to
+		 * a hello, because they lack this member's new endpoint or an accepted access key. */
 		if (replica->status.config_index >= RAFT_RECOVERY_GAP)
 			replica_tell_unasked(replica, founders->members[k].id);
 	}
@@ -226,7 +226,8 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 	if (frame->wire.type == WIRE_ENDPOINT)
 		/* connect to the announced endpoint, because replies to the sender need a connection */
 		replica_on_endpoint(replica, frame);
-	/* Send an index only if the receiver needs it to recognise a recovery (inference.c). */
+	/* The reply "not a member" carries a log index only if a former member needs that index to recognise that the cluster was
+	 * recovered without it (inference.c). */
 	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);
 	if (frame->wire.type != WIRE_NOT_A_MEMBER)
 		replica_tell_outsider(replica, frame,

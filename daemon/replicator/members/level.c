@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-/* While the cluster's feature level can still rise, followers report the level that they support at this interval. */
+/* The interval at which followers report their highest supported feature level, while the cluster's level can still rise. */
 #define LOOK_US 1000000u
 #define LOG_US 10000000u
 
@@ -56,7 +56,8 @@ static void report_level(struct replica *replica)
 
 /* Members with other levels --------------------------------------------------------------------------- */
 
-/* A member without a configuration believes every sender, because it has no data to lose. */
+/* Returns true if this member trusts the feature level in the frame. A member without a configuration trusts every sender, because it
+ * has no data to lose. */
 static bool is_believed(const struct replica *replica, const struct replica_frame *frame)
 {
 	return frame->sender == SENDER_MEMBER || replica->status.config_index == 0;
@@ -99,8 +100,8 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 		if (replica_is_repeated(replica, &replica->levels->newer, from))
 			replica_fail_level(replica, level);
 	} else if (replica_is_due(replica, &replica->levels->too_new_logged_us, LOG_US)) {
-		/* Log the ignored entries, because the sender may be a leader that the local log does not list yet. Nothing else would
-		 * show why this member lags. */
+		/* Warn that entries of an unsupported feature level were ignored, because their sender may be a leader that this
+		 * member's configuration does not list yet. Nothing else would show why this member lags. */
 		replica_log_lasting(replica, (struct replica_about){.peer = from}, 4, "too-old",
 				    "ignored entries of feature level %u from the unknown member %llu: this program, "
 				    "raft-kv " RAFT_KV_VERSION ", supports levels up to %u. If that member belongs to "
@@ -174,7 +175,8 @@ static int raise_level(struct replica *replica)
 	return r < 0 ? r : 0; /* if the proposal to raise the level was refused, the next periodic check repeats it */
 }
 
-/* Returns true if some member seems too old for the log. A leader asks such members again, because their hello may be stale. */
+/* Returns true if some member seems not to support the cluster's feature level. A leader asks each such member for a new hello, because
+ * the member's last hello may be out of date. */
 static bool ask_again(struct replica *replica)
 {
 	struct raft_status status;

@@ -28,7 +28,7 @@ struct replica_taking {
 	void *snapshot; /* the state machine's snapshot handle; NULL: no snapshot is being taken */
 	uint8_t *buf;	/* REPLICA_SNAPSHOT_SLICE bytes, allocated while a snapshot is being taken */
 	size_t filled, taken;
-	uint64_t next_us; /* when the next slice may be produced */
+	uint64_t next_us; /* when the next slice of the snapshot may be produced */
 	bool read_all;
 	bool finishing; /* the storage has received all bytes of the snapshot and is making them durable */
 	uint64_t retry_us;
@@ -60,7 +60,7 @@ struct replica_receiving {
 	uint64_t total;
 	uint64_t from;
 	uint64_t leader_term;
-	uint64_t requested; /* the pieces up to this offset were requested */
+	uint64_t requested; /* the snapshot's bytes up to this offset were requested */
 	uint64_t again_us;  /* when the request for pieces is retried */
 	bool in_vain;	    /* the last request for snapshot pieces got no answer */
 	uint64_t first_us;  /* when the snapshot's bytes were first requested; 0 once some bytes have arrived */
@@ -115,7 +115,8 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	__attribute__((warn_unused_result));
 int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message *wire)
 	__attribute__((warn_unused_result));
-/* Loads a snapshot from the disk synchronously, at the start. Results and message are as for replicator_new, or REPLICA_E_REFUSED. */
+/* Loads a snapshot from the disk synchronously, when the member starts. Errors are reported as by replicator_new. Returns
+ * REPLICA_E_REFUSED if the state machine rejects the snapshot's state. */
 int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_config *ret_config,
 			  uint64_t *ret_config_index, char *message) __attribute__((warn_unused_result));
 int replica_tend_installing(struct replica *replica) __attribute__((warn_unused_result));
