@@ -28,8 +28,9 @@ struct member {
 	const struct config_member *own;
 	uint64_t started_ms;
 	struct replicator *replicator;
-	struct replicator_status status; /* updated by member_refresh, once per turn and for operators' requests */
-	struct kv_store *store;		 /* replaced when a snapshot is installed */
+	/* a copy of the replicator's status; member_refresh updates it in each turn of the event loop, and for operators' requests */
+	struct replicator_status status;
+	struct kv_store *store;		 /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
 	bool has_data;			 /* cached result of member_has_data */
 	bool hands_over;		 /* the process is stopping, and exits once it no longer leads */
 	uint64_t work;			 /* work done in this turn of the event loop that kv_store_effort does not count */

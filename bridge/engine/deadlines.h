@@ -33,7 +33,7 @@ struct deadlines {
 
 void deadlines_init(struct deadlines *deadlines);
 void deadlines_set(struct deadlines *deadlines, struct deadline *deadline, uint64_t ms); /* the deadline must not be set yet */
-void deadlines_clear(struct deadlines *deadlines, struct deadline *deadline); /* accepts a deadline that is not set */
+void deadlines_clear(struct deadlines *deadlines, struct deadline *deadline); /* does nothing if the deadline is not set */
 /* Removes and returns a deadline that has passed, or returns NULL. */
 struct deadline *deadlines_take(struct deadlines *deadlines, uint64_t now_ms);
 /* Returns when deadlines_take must be called next, or UINT64_MAX if no deadline is set. The time may belong to a deadline that was

@@ -23,7 +23,9 @@ struct stream {
 	LIST_HEAD(, hold) holds;
 	struct watch *watch; /* the watch that the stream's oldest request has opened, or NULL */
 	size_t kept_bytes;
-	uint64_t room_since_ms; /* The time at which the connection last regained room for answers. No request's timeout starts earlier. */
+	/* The time at which the client's connection last regained room for answers. The timeouts of this stream's requests never start
+	 * before this time. */
+	uint64_t room_since_ms;
 	uint32_t estimate;	/* the expected size of the next value that this stream reads; 0: it has read no value yet */
 	uint16_t n_requests;
 	uint16_t n_writes, n_reads, n_stale; /* numbers of unanswered requests; n_reads includes the stale reads */
@@ -40,7 +42,7 @@ struct engine {
 	struct session *session;
 	struct watches *watches;
 	struct holds *holds; /* the keys that clients hold as locks; NULL until a client first asks to hold a key */
-	uint64_t now_ms;     /* the time passed in the latest call of the engine */
+	uint64_t now_ms;     /* the current time, as given by the caller in its latest call of the engine */
 	bool stopping;
 	bool wants_leader;
 
@@ -64,7 +66,8 @@ static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
 
 /* engine.c -------------------------------------------------------------------------------------------- */
 
-/* Takes the answer that is set in request->answer. A read is asked again if its answer cannot be handed out now. */
+/* Gives request->answer and its data to the request's stream. If the stream cannot take the answer to a read yet, the answer is dropped
+ * and the read is sent again later. */
 void stream_take_answer(struct request *request, const uint8_t *data, uint32_t size);
 /* Moves a write from the session back to its stream, together with all later requests of that stream. The write must not have a sequence
  * number yet. */
@@ -78,11 +81,11 @@ void session_free(struct session *session);	    /* NULL is fine */
 bool session_has_room(const struct session *session);
 /* Returns true if the session can take another write whose answer contains stored values. */
 bool session_has_room_for_values(const struct session *session);
-/* Takes a write, a read or a status request that arrived at read_ms. Its answer goes to stream_take_answer or holds_written. Returns
- * false without memory. */
+/* Submits a write, a read or a status request that arrived at read_ms. The answer is later passed to stream_take_answer or
+ * holds_written. Returns false if out of memory. */
 bool session_submit(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
 	__attribute__((warn_unused_result));
-/* Returns the time from which a write's timeout would count, if the write arrived at read_ms and were submitted now. */
+/* Returns the time at which the timeout would start for a write that arrived at read_ms and is submitted now. */
 uint64_t session_write_begins_ms(const struct session *session, uint64_t read_ms, uint64_t now_ms);
 /* Forgets a request as if it had not been submitted. It must be an unanswered read, or a write that has no sequence number yet. */
 void session_withdraw(struct session *session, struct request *request);
@@ -96,8 +99,8 @@ void session_get_stats(const struct session *session, struct engine_stats *stats
 
 struct holds *holds_new(struct engine *engine); /* NULL: no memory */
 void holds_free(struct holds *holds);		/* NULL is fine */
-/* Starts a request that takes or releases a key. It must be the first request of its stream, and is answered in a later call. Returns
- * false without memory, or if there are too many holds. */
+/* Starts a request that takes or releases a key as a lock. The request must be the first in its stream, and is never answered during
+ * this call. Returns false if out of memory, or if there are too many locks. */
 bool holds_submit(struct holds *holds, struct request *request, uint64_t since_ms);
 void holds_leave(struct holds *holds, struct stream *stream); /* releases the keys that the stream holds as locks */
 /* Takes the answer to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied

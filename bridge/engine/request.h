@@ -26,7 +26,8 @@ struct request {
 	struct request *next;	 /* in its stream */
 	/* the request queue of the client's connection; NULL if the connection is gone or no longer needs the answer */
 	struct stream *stream;
-	/* Set only for a write that the bridge itself makes for held keys. Such a write has no stream and no deadline. */
+	/* NULL unless the bridge itself makes this write to manage the keys that clients hold as locks. Such a write has no stream and
+	 * no deadline. */
 	struct holds_write *own;
 	union {
 		struct window_write write;
@@ -40,17 +41,20 @@ struct request {
 			uint32_t copies;	/* the number of times the read was sent, minus the number of refusals */
 		};
 	};
-	struct deadline deadline; /* the request's timeout; set from the submission to the session until the answer */
+	/* the timer for the request's timeout; it runs from when the session takes the request until the request is answered */
+	struct deadline deadline;
 	/* The time at which the request arrived. On submission, it becomes the time at which the timeout starts. */
 	uint64_t since_ms;
 	uint64_t expected;	  /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
-	uint64_t number;	  /* the revision in the answer */
+	/* the number that the answer to this request carries, usually a revision; its meaning depends on the kind of answer */
+	uint64_t number;
 	uint64_t total;		  /* the number of keys that a delete by prefix has removed so far */
 	struct line_problem problem;
 	uint8_t *kept; /* a copy of the answer's data, kept until all earlier requests are answered; allocated from the pool */
 	uint32_t kept_size, kept_capacity;
 	uint32_t key_hash;   /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
-	uint32_t asked_size; /* the size of the value, steps or range, which follow the key in bytes[] */
+	/* the size of the request's payload (a value, transaction steps or a range), which follows the key in bytes[] */
+	uint32_t asked_size;
 	uint32_t value_size; /* the number of bytes sent after the key: asked_size, or 0 once the write is replaced by a no-op */
 	uint32_t notes_size; /* the size of the codec's private data, which is stored at the end of bytes[] */
 	uint32_t capacity;   /* the allocated size of this object, which pool_put needs */
@@ -70,7 +74,8 @@ struct request {
 	bool lacks_time;
 	bool again;	    /* the read was withdrawn, and must be sent again */
 	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
-	/* The timeout started before the request was submitted, because other requests of the same kind were failing. */
+	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
+	 * failing, so that a whole pipeline fails at once. */
 	bool aged;
 	uint8_t bytes[];
 };
@@ -119,7 +124,7 @@ static inline void request_release(struct pool *pool, struct request *request)
 /* A request to a member has a 64-bit id, whose top three bits are one of these types. The other bits depend on the type. */
 enum request_id_type {
 	ID_MEMBERS = 0,	 /* questions of members.c */
-	ID_REGISTER = 1, /* the low bits of the id hold the session's incarnation */
+	ID_REGISTER = 1, /* a request that registers the bridge's session; the low bits of the id hold the session's incarnation */
 	ID_WRITE = 2,	 /* the id holds the session's incarnation (5 bits), an epoch (12 bits) and a sequence number (44 bits) */
 	ID_READ = 3,	 /* the id holds a counter (45 bits) and the read's slot (16 bits) */
 	ID_STATUS = 4,	 /* the low bits of the id count the rounds of status requests */

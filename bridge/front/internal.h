@@ -21,7 +21,8 @@
 /* The higher limit for unread answers, for a client that sends a huge pipeline before it reads. */
 #define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u)
 #define SHARED_SIZE (64u * 1024u)		    /* the size of the read buffer that all connections share */
-#define SHARED_REST_MAX (16u * 1024u)		    /* leftover input up to this size is copied to the shared buffer before a read */
+/* A connection's unparsed input up to this size is copied to the start of the shared read buffer, and the next read appends to it there. */
+#define SHARED_REST_MAX (16u * 1024u)
 /* The memory limit for the incomplete and the waiting requests of all connections together. */
 #define INPUT_BYTES_MAX (256u * 1024u * 1024u)
 /* Above this total of buffered input, the bridge stops reading from clients whose requests cannot be served yet. */
@@ -34,7 +35,7 @@
 #define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)
 /* Above this total of unread output, the limit for each connection drops to CLIENT_OUTPUT_MIN. */
 #define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)
-/* Published messages may exceed a connection's limit for unread answers by this much. */
+/* Published messages may raise a connection's unread output this far above its usual limit. */
 #define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)
 #define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* the limit for memory_used() */
 #define CLIENT_TURN_WORK 1024u /* after this much work for one connection, other connections are served */
@@ -75,16 +76,18 @@ struct client {
 	bool leaving : 1;  /* the bridge is stopping, and accepts no further input from this client */
 	bool closing : 1;  /* the bridge is stopping, and waits for the client to read its last answers */
 	bool dead : 1;	   /* the client will be freed at the end of this turn of the event loop */
-	/* Input arrived while the connection was blocked. read_ms holds that arrival time, so the next read must not overwrite read_ms. */
+	/* Input arrived while the connection was blocked, and is still in the socket. Reading that input must not update read_ms,
+	 * because read_ms already holds the input's time of arrival. */
 	bool late : 1;
 	bool drained : 1;  /* the connection was blocked by too many unread answers, and the client has now read enough of them */
-	/* The client sends more than can be buffered before it reads any answer, so its limit for unread answers is raised. */
+	/* The client has filled its input buffer without reading any answer. Its limit for unread answers is raised, so that the bridge
+	 * can go on serving its requests. */
 	bool stuffed : 1;
 	bool writing : 1;  /* a codec is appending to the output buffer right now */
 
 	struct buffer in;
-	/* The time at which the complete requests in `in` were read. If they waited for the client to read its answers, it is the time
-	 * at which that wait ended. */
+	/* The time at which the complete requests in the buffer `in` were read from the socket. If serving them was delayed until the
+	 * client had read earlier answers, this field is the end of that delay. */
 	uint64_t read_ms;
 	struct buffer out;
 };
@@ -95,11 +98,11 @@ struct notify {
 	struct watch *watch;   /* the watch that fetches the events; NULL if no client subscribes, or if the watch has ended */
 	uint64_t after;	       /* the log index after which the watch begins; RESP_AFTER_NOW lets the leader choose */
 	bool has_keys;	       /* the watch reports changes of keys, and not only published messages */
-	bool has_begun;	       /* the watch has reported an event or a log index */
+	bool has_begun;	       /* the watch that fetches events for subscribers has reported its first event or log index */
 	bool has_gap;	       /* events are missing */
-	uint64_t open_ms;      /* no watch is opened before this time */
+	uint64_t open_ms;      /* the watch that fetches events for subscribers is not opened before this time */
 	struct buffer backlog; /* the undelivered events; each is a struct kv_event followed by its key and value */
-	/* The time since which the unread output of all clients has exceeded CROWDED_BYTES; 0: it does not exceed it. */
+	/* The time at which the unread output of all clients rose above CROWDED_BYTES; 0 while the output is within that limit. */
 	uint64_t crowded_ms;
 	bool waits;	       /* delivery waits until the clients have read some of their output */
 };
@@ -122,7 +125,8 @@ struct clients {
 	bool holds_back; /* reading from some clients was paused because too much input is buffered */
 	size_t output_bytes;
 	bool scarce;	      /* the unread output was at least OUTPUT_BYTES_SCARCE in the last turn */
-	/* The memory of connections that were closed in this turn to save memory. It is freed at the end of the turn. */
+	/* The bytes still held by connections that were closed because memory is short. These bytes are freed at the end of this turn of
+	 * the event loop. */
 	size_t leaving_bytes;
 	uint64_t shed;	      /* the number of connections that were closed to save memory */
 	uint8_t *shared; /* the read buffer that all connections share, of SHARED_SIZE bytes */
@@ -130,13 +134,14 @@ struct clients {
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
-	struct reports refused; /* the combinations of user and socket for which a refusal was recently logged */
+	/* limits the journal lines about refused requests, by remembering each pair of user and socket that was logged recently */
+	struct reports refused;
 };
 
 /* listen.c */
 bool listeners_start(struct clients *clients); /* False: no memory */
 void listeners_stop(struct clients *clients);
-/* Sets a TCP timeout while the connection holds a key, so that the bridge soon notices a dead client host. */
+/* Sets a TCP timeout while the client holds a key as a lock, so that the bridge soon notices if the client's host dies. */
 void client_limit_silence(const struct client *client);
 
 /* socket.c */
@@ -187,8 +192,8 @@ static inline bool client_is_remote(const struct client *client) /* true for TCP
 	return client->clients->listeners[client->listener].place->redis;
 }
 
-/* Returns true if the end of input must be taken to mean that the client has left. As in Redis, that applies to a TCP client that waits
- * for a key or for changes, because TCP cannot tell a close from a half-close. */
+/* Returns true if the bridge treats the end of this client's input as a disconnection. As in Redis, it does so for a TCP client that
+ * waits for a lock or for changes of keys, because TCP cannot tell a close from a half-close. */
 static inline bool client_leaves_at_end(const struct client *client)
 {
 	return client_is_remote(client) && (stream_watches(client->stream) || stream_awaits_key(client->stream));

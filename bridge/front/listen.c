@@ -277,8 +277,8 @@ static void open_redis(struct sockets *sockets, const struct config *config, con
 	add_place(sockets, config, fd, NULL)->redis = true;
 }
 
-/* Tries again to open redis_listen, because another program may have freed its port. That socket is the last in `places`. Returns true
- * on success. */
+/* Tries again to listen at the address of the setting redis_listen, because another program may have freed the port. The Redis socket is
+ * the last element of sockets->places. Returns true on success. */
 static bool sockets_open_again(struct sockets *sockets)
 {
 	struct socket_place *place = &sockets->places[sockets->n - 1];
@@ -356,18 +356,19 @@ static void pause_accepting(struct clients *clients, int error)
 
 static void refuse(struct clients *clients, int fd, const char *text)
 {
-	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* the refusal is best effort */
+	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* errors are ignored, because the connection is closed anyway */
 	client_drop_input(clients, fd);
 	close(fd);
 }
 
-/* Errors are ignored, because the connection also works without these options. */
+/* Sets a socket option. Errors are ignored, because the connection also works without the option. */
 static void set_option(int fd, int level, int option, int value)
 {
 	(void)setsockopt(fd, level, option, &value, sizeof value);
 }
 
-/* Makes short replies leave at once, and detects a dead host after half a minute. */
+/* Disables Nagle's algorithm, so that short replies are sent at once. Enables keepalive probes, which detect a dead client host after
+ * half a minute. */
 static void set_tcp_options(int fd)
 {
 	set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -377,8 +378,9 @@ static void set_tcp_options(int fd)
 	set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 }
 
-/* The kernel sends no keepalive probes while sent data is unacknowledged, so TCP_USER_TIMEOUT covers that case. That option also ends
- * connections whose clients do not read, so it is set only while a connection holds a key. */
+/* Sets TCP_USER_TIMEOUT while the client holds a key as a lock, and clears it otherwise. Keepalive alone can miss a dead client host,
+ * because the kernel sends no probes while sent data is unacknowledged. The option is not always set, because it also disconnects live
+ * clients that do not read. */
 void client_limit_silence(const struct client *client)
 {
 	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000 : 0;

@@ -388,7 +388,8 @@ void resp_command_list(struct resp_call *call)
 			resp_put_text(&call->reply, resp_commands[k].name);
 }
 
-/* Lists the keys of a command whose argument `at` is the number of keys. The keys follow it, `step` words apart. */
+/* Replies with the keys of a command in which words[at] gives the number of keys. The first key is the next word, and the keys are
+ * `step` words apart. */
 static void write_counted_keys(struct resp_call *call, const struct line_word *words, uint32_t n, uint32_t at,
 			       uint32_t step)
 {

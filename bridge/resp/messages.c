@@ -216,7 +216,8 @@ static void tell_change(struct delivery *delivery, struct line_word key, const s
 	delivery->effort = change.effort;
 }
 
-/* A RENAME logs the new key first, but Redis reports the old key first. So "rename_to" is deferred until the delete event. */
+/* Sends the keyspace notifications for an event, except "rename_to". The caller sends "rename_to" after the old key's delete event,
+ * because Redis reports a RENAME's old key first, while the store reports the new key first. */
 static void tell_keyspace(struct delivery *delivery, struct line_word key, const struct kv_event *event)
 {
 	if (event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE)

@@ -20,8 +20,8 @@ struct reading {
 	struct keyring *ring;
 	unsigned line;
 	struct key_line noted; /* host and time from the last "#:added" line, which describes the key in the next line */
-	/* The first characters of the key, as quoted in the last "#:added" line. They differ from the next key if a user has deleted the
-	 * quoted key's line. */
+	/* The start of a key, as quoted in the last "#:added" line. It does not match the key in the next line if a user has deleted the
+	 * line that "#:added" described. */
 	struct key_span noted_prefix;
 };
 
@@ -129,7 +129,8 @@ static bool next_number(struct key_span *text, uint64_t *ret)
 	return config_parse_u64(digits, 0, UINT64_MAX, ret);
 }
 
-/* Parses the "#:copy" and "#:added" comments that raftctl writes. Older programs skip them. Malformed notes count as ordinary comments. */
+/* Parses the "#:copy" and "#:added" comments that raftctl writes into authorized_keys. Older releases skip these comments. A malformed
+ * one is treated as an ordinary comment. */
 static void read_note(struct reading *reading, struct key_span first, struct key_span rest)
 {
 	struct key_stamp stamp;

@@ -70,7 +70,8 @@ static bool decode_text(const uint8_t *bytes, size_t len, char ret[KEY_COMMENT_M
 	return true;
 }
 
-/* Returns the number of bytes consumed, or 0 if they are malformed. Values that authorized_keys could not express count as malformed. */
+/* Decodes one access key with its attributes. Returns the number of bytes consumed, or 0 if the bytes are malformed or hold a value that
+ * the file authorized_keys cannot express. */
 static size_t decode_line(const uint8_t *bytes, size_t len, struct key_line *ret)
 {
 	static const struct key zero;

@@ -35,7 +35,7 @@ struct replica_running_time {
 	uint64_t ms, at_us;
 };
 
-/* The hash of the state after an entry. */
+/* The hash of the state machine's state after the log entry `index` was applied. */
 struct replica_checkpoint {
 	uint64_t index; /* 0: none */
 	uint64_t hash;
@@ -45,7 +45,7 @@ enum replica_endpoint_source { ENDPOINT_ANNOUNCED, ENDPOINT_LOG, ENDPOINT_FILE, 
 
 /* The replicator's state for another member. The consensus core keeps separate state. */
 struct replica_peer {
-	uint64_t id;	/* 0: the slot is free */
+	uint64_t id;	/* the peer's member id; 0: this slot holds no peer */
 	unsigned level; /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
 	/* when the peer last sent a Raft message while using the data directory that the configuration records for it */
 	uint64_t named_us;
@@ -63,8 +63,8 @@ struct replica_peer {
 		bool blank;
 	} hello;
 
-	/* Describes a data directory that uses this peer's id, but is not the one in the configuration. The leader accepts the new
-	 * directory once the peer has answered an append of `term` and heartbeat round `round` from there. */
+	/* Used when the peer runs with another data directory than the one that the configuration records for it. The leader accepts the
+	 * new directory once the peer, using that directory, has answered an append with this `term` and heartbeat `round`. */
 	struct replica_returned {
 		uint64_t incarnation, term, round; /* all 0 if the leader is not waiting to accept a new data directory */
 		uint64_t numbered_us;		   /* when the leader began the heartbeat round `round` */
@@ -84,11 +84,13 @@ struct replica_peer {
 		struct replica_own_keys used;
 	} keys;
 
-	struct replica_checkpoint checkpoint; /* the peer's answer in the current comparison of states */
+	/* the state hash that the peer has reported for the current comparison of the members' states */
+	struct replica_checkpoint checkpoint;
 
 	enum replica_endpoint_source source; /* index of the entry of `endpoints` that is in use; members/connections.c chooses it */
 	uint64_t tried_us;		     /* when the endpoint in use was chosen or last checked */
-	/* This member, as leader, returned to the log's endpoint although the peer answered at a newer one from the file. */
+	/* The peer answered at its endpoint from the configuration file, which is newer than its endpoint in the log. This member, as
+	 * leader, has switched back to the log's endpoint nevertheless. */
 	bool answered_at_file;
 	char endpoints[ENDPOINT_SOURCES][RAFT_ENDPOINT_MAX + 1];
 };
@@ -97,10 +99,11 @@ struct replica_peer {
 struct replica_frame {
 	struct wire_message wire;
 	enum replica_sender sender;
-	struct replica_peer *peer; /* the slot of the sender's id, or NULL */
+	struct replica_peer *peer; /* this member's state for the peer with the sender's id; NULL if there is none */
 };
 
-/* Tracks a statement by another member, such as a very high term. The statement is believed only after it was repeated. */
+/* Tracks a claim that another member makes in its frames, such as a very high term. The claim is believed only once that member has
+ * repeated it. */
 struct replica_claim {
 	uint64_t from;
 	uint64_t first_us, last_us;
@@ -129,8 +132,8 @@ struct replica {
 	/* the id of this member's data directory */
 	uint64_t incarnation;
 	bool has_set_aside;	  /* damaged files were set aside, so this member must not found a cluster */
-	/* When the lease promises that this member made before its restart expire. The field is 0 unless those promises lasted longer
-	 * than the promises that the member makes now. */
+	/* For leader leases, a member promises not to help elect another leader for some time. This field is the time at which the
+	 * promises from before this member's restart expire. It is 0 unless the member now makes shorter promises. */
 	uint64_t promises_end_us;
 
 	uint64_t identity; /* the id of this member's cluster; 0 until a configuration with that id is known to be committed */
@@ -228,22 +231,24 @@ unsigned replica_agreed_level(const struct replica *replica);
 bool replica_meets(const struct replica *replica, const struct replica_meeting *meeting);
 /* True if this member has data from before a recovery or a restore. Such a member serves no requests. */
 bool replica_is_former(const struct replica *replica);
-/* True if this member must refuse reads and writes. That happens if a recovered cluster has replaced its cluster. It also happens if its
- * cluster lacks a majority and another cluster with the same name exists. */
+/* True if this member must refuse reads and writes, which it must in two cases. Either a recovered cluster has replaced this member's
+ * cluster, or this member's cluster lacks a majority while another cluster with the same name exists. */
 bool replica_yields(const struct replica *replica);
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
 
-/* Returns NULL if the id has no slot. This member's own id never has a slot. */
+/* Returns this member's state for the peer `id`, or NULL if there is none. The result is always NULL for this member's own id. */
 struct replica_peer *replica_find_peer(const struct replica *replica, uint64_t id);
 /* Returns false unless member `id` is known to support the cluster's feature level. After false, the member is sent no entries, no
  * snapshots and no cluster identity. */
 bool replica_knows_level(const struct replica *replica, uint64_t id);
-/* Fills in the header of a frame to another member. The term stays 0, because only the core knows whether the newest term is durable. */
+/* Fills in the header of a frame to another member. The term stays 0, because a term may be sent only once it is durable, and only the
+ * Raft core knows when it is. */
 struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to);
 void replica_send_wire(struct replica *replica, const struct wire_message *wire);
 void replica_send_hello(struct replica *replica, uint64_t to);
-/* Sends the peer a hello, at most once a second. The peer replies with its own hello, which refreshes what is known about it. */
+/* Sends the peer a hello, at most once a second. The peer replies with a hello, which refreshes this member's information about the
+ * peer. */
 void replica_greet(struct replica *replica, struct replica_peer *peer);
 
 /* The journal. The embedding program writes the lines -------------------------------------------------- */

@@ -12,7 +12,8 @@ void setup_options(const struct config *config, uint64_t id, struct replica_opti
 int setup_disk(const struct config_member *member, struct disk **ret_disk, char *message)
 	__attribute__((warn_unused_result));
 
-/* Like config_read, for a struct. Returns 0, or passes each error to `report` and returns nonzero. */
+/* Builds a configuration from the struct `given`, as config_read does from a file. Returns 0, or passes each error to `report` and
+ * returns nonzero. */
 int code_config_read(const struct replicator_config *given, struct config *ret_config,
 		     void (*report)(void *arg, const char *line), void *arg) __attribute__((warn_unused_result));
 /* Returns true if the directory or a file in it belongs to another user. ret_text then names the path, its owner, and the chown command

@@ -12,18 +12,19 @@
 #define LOOK_US 250000u
 /* a follower counts as silent if it has not answered for this time plus an election timeout; even a busy follower answers sooner */
 #define SILENT_US 1000000u
-/* a silent or lagging follower is logged after this time, which is longer than a restart or a burst of writes */
+/* The leader warns about a follower that is silent or lagging for this long. A restart or a burst of writes takes less time. */
 #define LASTING_US 5000000u
-/* two announcements of the leader's endpoint count as consecutive if the gap between them is less than this time plus an election
- * timeout */
+/* The leader announces its endpoint to members that it does not hear. Two announcements count as consecutive if they are less than this
+ * time plus an election timeout apart. */
 #define ANNOUNCED_US 2000000u
-/* announcements of the leader's endpoint that arrive within this time count as one, because they must have waited in a queue */
+/* Announcements of the leader's endpoint count as one if they arrive within this time. The leader sends them further apart, so they must
+ * have waited in a queue. */
 #define TOGETHER_US 500000u
 #define ROUND_MS 50u	      /* suggested timeouts are multiples of 50 ms */
 #define TRIP_US_MIN 10000u    /* the election timeouts that are suggested to the operator assume a round trip of at least this time */
 #define CONNECTIONS_MAX 4u    /* incoming connections remembered for each peer */
-/* Two connections from one member id reveal two processes only if both carry frames for this long. Queued frames from a closed
- * connection are processed sooner. */
+/* Two processes are assumed to run with the same member id only if two connections from that id both carry frames for this long. A
+ * shorter overlap may come from the queued frames of a closed connection. */
 #define OVERLAP_US 5000000u
 #define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
 #define DUPLICATE_LOG_US 1000000u
@@ -93,8 +94,8 @@ uint64_t replica_farthest_us(const struct raft_status *status)
 	return farthest_us;
 }
 
-/* Warns about a follower that is too far away. An election takes several round trips, so with short timeouts no new leader could be
- * elected. */
+/* Warns about a follower whose round trip takes most of the election timeout. An election takes several round trips, so it might always
+ * time out before a new leader is elected. */
 static void report_distance(const struct replica *replica, const struct raft_progress *progress,
 			    struct follower *follower)
 {
@@ -168,7 +169,7 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 	struct replicator_follower seen = replica_see_follower(replica, progress, replica->now_us);
 	bool is_silent = seen.state == REPLICATOR_FOLLOWER_SILENT;
 	uint64_t missing_us = is_silent ? seen.silence_us : seen.lag_us;
-	/* A new member may need long to copy the data. */
+	/* A lagging non-voter causes no warning, because a new member may need a long time to copy the cluster's data. */
 	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent;
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
@@ -232,8 +233,8 @@ static void look_at_followers(struct replica *replica)
 	}
 }
 
-/* A leader announces its endpoint only to members that it does not hear. One announcement is normal after a start or an election. Two in
- * a row mean that this member's replies get lost. */
+/* Records that the leader has announced its endpoint, which a leader does only to members that it does not hear. One announcement is
+ * normal after a start or an election. Two in a row mean that this member's replies get lost. */
 void replica_note_unheard(struct replica *replica, const struct wire_message *announcement)
 {
 	struct replica_warnings *warnings = replica->warnings;
@@ -263,8 +264,9 @@ bool replica_is_unheard(const struct replica *replica)
 
 /* Two processes as one member ------------------------------------------------------------------------- */
 
-/* A member opens a new connection only after closing the old one. So two connections that carry frames for several seconds together
- * belong to two processes. Both processes vote, which allows two leaders in one term and lost writes. */
+/* Returns true if two connections from one member id have both carried frames for several seconds. Two processes then run with that id,
+ * because one process closes its old connection before it opens a new one. Both processes vote, which can cause two leaders in one term
+ * and lost writes. */
 static bool are_both_in_use(const struct connection *a, const struct connection *b, uint64_t now_us)
 {
 	uint64_t seen_us = min_u64(a->seen_us, b->seen_us);

@@ -15,7 +15,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define MARGIN ((uint64_t)8 * 1024 * 1024) /* New files must leave this much space free for copy-on-write overwrites. */
+/* On a copy-on-write file system, a new file must leave this much space free, because even overwriting an existing file needs free
+ * blocks there. */
+#define MARGIN ((uint64_t)8 * 1024 * 1024)
 /* The check for shared blocks examines only this many extents of a file. A reserve file has a few MiB, and seldom more extents. */
 #define EXTENTS 16u
 

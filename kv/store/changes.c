@@ -45,8 +45,9 @@ struct note {
 };
 
 struct noted_event {
-	/* Offsets of the key and the value within the value of the logged command. NOT_IN_LOG means that the bytes follow this struct.
-	 * KEPT_APART means that a pointer to the value follows. */
+	/* The offsets of the event's key and value within the value field of the command in the log. The offset NOT_IN_LOG means that
+	 * the key or value is stored after this struct instead. KEPT_APART means that a pointer to the value is stored after this
+	 * struct. */
 	uint32_t key_at, value_at;
 	uint32_t value_size;
 	uint16_t key_size;
@@ -82,8 +83,8 @@ static void drop_oldest_value(struct kv_changes *changes)
 	free(value);
 }
 
-/* Shrinks the change history to KV_NOTES_SIZE_MAX. If the large values use more than half of that limit, the oldest of them are dropped.
- * Otherwise the oldest notes are dropped. Nothing that belongs to entry `index` is dropped. */
+/* Shrinks the change history to KV_NOTES_SIZE_MAX. The oldest of the separately allocated values are freed while those values use more
+ * than half of that limit. Otherwise the oldest blocks of the history are freed. The changes of log entry `index` are always kept. */
 static void make_room(struct kv_changes *changes, uint64_t index)
 {
 	while (changes->memory > (size_t)KV_NOTES_SIZE_MAX) {
@@ -152,8 +153,8 @@ static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
 	to->last_at = 0;
 	to->last_index = from->last_index;
 	from->size = from->last_at;
-	/* The result may exceed the log index of the last note that stays in `from`. That is harmless, because readers need only an
-	 * upper bound. */
+	/* After the decrement, last_index may still exceed the log index of the last note in the block `from`. That is harmless, because
+	 * readers need only an upper bound. */
 	from->last_index--;
 }
 
@@ -227,7 +228,8 @@ void kv_changes_note(struct kv_changes *changes, const struct kv_event *event)
 	uint8_t *at;
 
 	if (event->index <= changes->begin)
-		return; /* this entry's history was already discarded for lack of memory */
+		/* the earlier events of the same log entry were discarded for lack of memory, so this event is not recorded either */
+		return;
 	if (value_size > NOTED_VALUE_SIZE_MAX) {
 		kept = keep_value(changes, event);
 		noted.value_at = KEPT_APART;
@@ -340,8 +342,8 @@ static const uint8_t *decode_event(const struct kv_changes_reader *reader, const
 	return at + (noted.value_at == NOT_IN_LOG ? noted.value_size : 0);
 }
 
-/* Reports the change of an entry that has no note in the history. Such an entry is a successful put, cas or delete, whose command
- * describes the change. */
+/* Reports the change made by a successful put, cas or delete command. The change history stores nothing for such a log entry, because
+ * the command itself describes the change. */
 static bool tell_command(uint64_t index, const struct kv_command *command,
 			 bool (*visit)(void *arg, const struct kv_event *event), void *arg)
 {

@@ -20,7 +20,8 @@
 /* Total bytes of values that one transaction may read, write or remove. Without this limit, a short transaction could copy gigabytes and
  * stall all members. */
 #define KV_TOUCHED_SIZE_MAX (64u * 1024u * 1024u)
-/* Limits on the keys and value bytes that one entry removes by expiry or by prefix. They keep the event loop responsive. */
+/* One log entry removes at most this many keys by expiry or by prefix, so that applying the entry does not stall the event loop.
+ * KV_REMOVED_SIZE_MAX limits the bytes of their values for the same reason. */
 #define KV_REMOVED_KEYS_MAX 1000u
 #define KV_REMOVED_SIZE_MAX (16u * 1024u * 1024u)
 /* Memory limit, shared by all sessions, for the results kept to answer retried transactions. */

@@ -45,8 +45,8 @@ static bool is_shared(const struct kv_path *path)
 	return false;
 }
 
-/* Reallocates the tree nodes that begin with the path's current record. Also reallocates the separator key of each such node in its
- * parent. */
+/* Reallocates each tree node whose subtree begins with the record at `path`. Also reallocates the separator key that the node's parent
+ * holds for the node. */
 static void move_nodes(struct moves *moves, struct kv_tree *tree, struct kv_path *path)
 {
 	for (unsigned depth = path->height; depth-- > 0 && path->steps[depth].slot == 0;) {

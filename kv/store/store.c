@@ -103,7 +103,8 @@ void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t 
 {
 	struct kv_content shifted;
 
-	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES; /* the value counts twice, because it is copied and hashed */
+	/* the value's size is charged twice, because the value is both copied and hashed */
+	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES;
 	count_index_effort(store, key_size, content->deadline, content->lease);
 	if (path->found)
 		discount(store, kv_path_record(path));

@@ -27,7 +27,7 @@ struct world {
 	struct pool pool;
 	struct engine *engine;
 	struct client clients[CLIENTS];
-	struct request *writes[WRITES_MAX]; /* submitted, but not yet executed */
+	struct request *writes[WRITES_MAX]; /* the writes that the bridge has submitted, but that the store has not executed yet */
 	unsigned n_writes;
 	unsigned watched;
 	uint64_t remembered;
@@ -363,7 +363,7 @@ static void a_renewal_counts_from_when_it_was_handed_over(void **state)
 	world.now_ms = begun_ms + 3000;
 	turn(&world);
 	world.now_ms = begun_ms + 7000;
-	execute(&world); /* the answer to the renewal is late */
+	execute(&world); /* the bridge's request to renew its lease is answered four seconds after it was sent */
 	world.now_ms = begun_ms + 10999;
 	turn(&world);
 	assert_false(world.clients[0].lost);

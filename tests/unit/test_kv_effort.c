@@ -265,7 +265,8 @@ static void count_reads(struct trial *trial)
 			.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(&put)};
 		apply_entry(trial, &log_entries[k]);
 	}
-	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++) /* the prefixes differ from the keys only in their last bytes */
+	/* comparing is slow, because the watched prefixes differ from the written keys only in their last bytes */
+	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){(const uint8_t *)trial->keys[STEPS + k], key_size};
 	count(trial, "watch-nothing", read_changes, &watch);
 	watch.prefixes[KV_WATCH_PREFIXES_MAX - 1].size = 0;

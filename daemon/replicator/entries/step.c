@@ -57,7 +57,7 @@ static int replica_write(struct replica *replica, const struct raft_update *upda
 		replica_clock_entries(replica, write.first_index, write.entries, write.n_entries);
 	}
 	int r = storage_append(replica->storage, &write);
-	raft_assert(r != STORAGE_E_FULL); /* the caller checked for room before the step */
+	raft_assert(r != STORAGE_E_FULL); /* the caller checked for free disk space before it passed the event to the Raft core */
 	return r;
 }
 
@@ -71,7 +71,9 @@ int replica_note_durable(struct replica *replica)
 	replica->writes->is_stall_reported = false;
 	replica->writes->is_held = !replica_has_room(replica, &event);
 	if (replica->writes->is_held)
-		return 0; /* tell the Raft core of this durable write later, because the disk has no room for the core's next write */
+		/* The Raft core may react to a durable write with another write. The disk has no room for one, so the core is told
+		 * later. */
+		return 0;
 	replica->writes->durable_seq = durable;
 	return replica_tell_core(replica, &event);
 }
@@ -82,7 +84,8 @@ bool replica_has_durable_news(const struct replica *replica)
 	return storage_durable_seq(replica->storage) != writes->durable_seq && !writes->is_held;
 }
 
-/* A leader whose disk does not answer must step down, though its heartbeats would still arrive. */
+/* Tells the Raft core when a disk write takes longer than an election timeout. A leader must then step down, because its heartbeats
+ * would otherwise keep the followers from electing a leader that can write. */
 int replica_watch_disk(struct replica *replica)
 {
 	uint64_t age = storage_oldest_write_age_us(replica->storage);
@@ -97,9 +100,12 @@ int replica_watch_disk(struct replica *replica)
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
 
-/* Damaged entries that are already applied are replaced by a snapshot (daemon/README.md, rule 4). That snapshot is taken at once,
- * because a follower may need those entries before it can help form a quorum. Later entries may be damaged too, so a second snapshot
- * follows when the current log is fully applied. Damage in unapplied entries stops the member. */
+/* A snapshot replaces damaged log entries that are already applied (daemon/README.md, rule 4). The snapshot is taken at once, because a
+ * follower may need the data of those entries before it can help form a quorum.
+ *
+ * Later entries may be damaged too. So a second snapshot is taken once all entries that the log held at the time are applied.
+ *
+ * A damaged entry that is not applied yet stops the member. */
 
 static void stop_damaged(struct replica *replica, uint64_t index, int error)
 {
@@ -230,7 +236,8 @@ void replica_message_from_wire(const struct wire_message *wire, struct raft_mess
 	}
 }
 
-/* The log returns only contiguous entries, from memory or from one file. So one append of the core may become several frames. */
+/* Sends the entries of one append message. They may take several frames, because one read of the log returns only entries that are
+ * stored together, in memory or in one file. */
 static void replica_send_entries(struct replica *replica, struct wire_message *wire, uint32_t n_entries)
 {
 	while (n_entries > 0) {
@@ -274,7 +281,7 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 	if (n_peers == 0)
 		return;
 	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < replica->status.base_index)
-		return; /* the snapshot that precedes the log is damaged, so wait for its replacement */
+		return; /* the snapshot that precedes the log is damaged, so nothing is offered until a new snapshot exists */
 	for (size_t k = 0; k < n_peers; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
 		if (peer == NULL || replica->now_us < peer->snapshot_offered_us + replica->options.raft.heartbeat_us ||
@@ -292,7 +299,8 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 
 /* Journal lines for the core's events ----------------------------------------------------------------- */
 
-/* Logs changes of this member's own role. The leader logs the membership change itself. */
+/* Writes journal lines when this member starts to use a new configuration, and when its own role changes as a result. The leader
+ * announces the membership change elsewhere. */
 static void trace_config(struct replica *replica, unsigned long long index, unsigned long long n_voters)
 {
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
@@ -309,7 +317,7 @@ static void trace_config(struct replica *replica, unsigned long long index, unsi
 	replica->trace->own_role = role;
 }
 
-/* Logs one event of the core. raft.h explains a and b for each type. */
+/* Writes the journal line for one event of the Raft core. The meaning of `a` and `b` depends on `type` (see raft.h). */
 static void trace(struct replica *replica, enum raft_trace_type type, unsigned long long a, unsigned long long b)
 {
 	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
@@ -404,7 +412,8 @@ void replica_follow_configs(struct replica *replica)
 	uint64_t index;
 
 	if (replica->level != replica->status.level) {
-		/* Higher levels never get here: replica_may_take refuses them in entries, and the storage refuses them in files. */
+		/* The feature level cannot exceed level_max, because log entries with a higher level are refused by replica_may_take,
+		 * and files with a higher level are refused by the storage. */
 		raft_assert(replica->status.level <= replica->options.level_max);
 		replica->level = replica->status.level;
 		replica->level_look_us = replica->now_us;
@@ -440,7 +449,9 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 		raft_assert(r == 0);
 	}
 	if (update.write.truncate_from != 0 || update.write.reset_index != 0)
-		replica->followed_config_index = UINT64_MAX; /* the rewritten log may have a different configuration at the same index */
+		/* forces an update of the connections to peers, because the rewritten log may have a different configuration at the same
+		 * index */
+		replica->followed_config_index = UINT64_MAX;
 	replica->is_removed |= update.removed;
 	for (size_t k = 0; k < update.n_messages; k++)
 		replica_send(replica, &update.messages[k]);

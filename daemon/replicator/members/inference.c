@@ -4,11 +4,12 @@
  * `raftctl recover` and `restore` skip at least RAFT_RECOVERY_GAP indexes. So if the indexes of two logs are far apart, the higher ones
  * belong to the recovered cluster.
  *
- * Within one cluster a leader has all committed entries (paper, section 5.4), and one term has one leader (section 5.2). A frame that
- * contradicts either rule comes from a separately founded cluster.
+ * Within one cluster a leader has all committed entries (Raft paper, section 5.4), and one term has one leader (section 5.2). A frame
+ * that contradicts either rule comes from a separately founded cluster.
  *
- * The frame "not a member" lets its receiver apply these heuristics, too. It carries the index of the sender's configuration, or 0 after
- * such a contradiction. Its term field holds the incarnation of the sender's leader.
+ * The receiver of a "not a member" frame can apply these heuristics, too. That frame carries the log index of the sender's
+ * configuration, or 0 if the sender has seen one of the two rules contradicted. The frame's term field holds the id of the data
+ * directory of the sender's leader.
  */
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/members/members.h"
@@ -67,8 +68,11 @@ enum replica_sender replica_infer_sender(const struct replica *replica, const st
 	return is_far_behind(last_known(wire), replica->status.commit) ? SENDER_FORMER : frame->sender;
 }
 
-/* If a current member has the former member's id, the rejection may reach either. A current member would stop as removed if the index were
- * newer than its configuration. So the index then lies in the gap that the recovery skipped, but still far ahead of the former member. */
+/* Returns the configuration index to send in a "not a member" frame to a former member, whose data is from before a recovery.
+ *
+ * If a current member has the same id, the frame may reach the current member instead. An index newer than its configuration would make
+ * it stop as removed. So in that case the returned index lies in the range that the recovery skipped, but still far ahead of the former
+ * member's log. */
 uint64_t replica_index_for_former(const struct replica *replica, const struct wire_message *request)
 {
 	if (replica_find_member(replica, request->from) == NULL)
