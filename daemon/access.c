@@ -42,8 +42,8 @@ static void note_loopback(struct access *access, const char *endpoint, const str
 	endpoint_get_host(addresses->endpoints[0], access->loopback_address);
 }
 
-/* Resolves the name in another thread, with a timeout. An unreachable DNS server would otherwise block this thread until the watchdog
- * fires. */
+/* Resolves the endpoint's host name in another thread, with a timeout. An unreachable DNS server would otherwise block the calling
+ * thread until systemd's watchdog fires. */
 static int wait_for_name(const char *endpoint)
 {
 	struct lookup *lookup;
@@ -139,7 +139,7 @@ int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
 	const struct member *member = access->member;
 	struct transport_options options = {.use = TRANSPORT_SERVER, .listen = member->own->client};
-	/* member_keys_new fails only if the files have changed since the replicator read them. */
+	/* member_keys_new fails here only if the key files have changed since the replicator read them. */
 	int r = member_keys_new(member->config_path, member->config, member->own->id, CLIENT_ROLES, &access->keys,
 				message);
 	if (r != 0)
@@ -205,7 +205,8 @@ static void answer_view(const struct access *access, struct client *client, uint
 				.can_use_log = access->member->status.level >= RAFT_LEVEL_KEYS,
 				.is_current = keys->confirmed && !access->member->status.former,
 				.list = keys->list,
-				/* The array used_s borrows the reply buffer. The array fits, because it is smaller than the reply. */
+				/* The array used_s borrows the buffer that clients_page() returns. The array fits, because it is smaller
+				 * than a reply that lists the keys. */
 				.used_s = (uint64_t *)clients_page()};
 	for (size_t k = 0; k < keyring_size(keys->list); k++)
 		view.used_s[k] = key_guard_last_use_s(access->keys->guard, &keyring_at(keys->list, k)->key);
@@ -317,8 +318,9 @@ bool access_identify(struct access *access, const struct transport_event *event)
 	return event->type == TRANSPORT_FRAME;
 }
 
-/* Allows only a few requests, mainly status queries, until this member has caught up with a leader. Until then it may accept a key that
- * the cluster has removed. The member's own key is not restricted, because its host has the data anyway.
+/* Allows only a few requests, mainly status queries, until this member has caught up with a leader. Until then this member may accept an
+ * access key that the cluster has removed. A client with the member's own key is not restricted, because a host with that key has the
+ * store's data anyway.
  *
  * Returns false after replying to a refused request. */
 static bool may_ask_early(const struct access *access, struct client *client, const struct kv_frame_item *item)
@@ -333,7 +335,8 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_STORY:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_RELOAD:
-	case KV_REQUEST_BOOTSTRAP: /* safe to allow, because a member that has data refuses a bootstrap */
+	/* A bootstrap is safe to allow before this member has caught up, because a member that has data refuses it. */
+	case KV_REQUEST_BOOTSTRAP:
 		return true;
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:

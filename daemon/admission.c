@@ -80,8 +80,8 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 	return is_too_large(limit, &now) && !kv_store_has_applied(store, command);
 }
 
-/* Decides whether a write is accepted, must wait, or is refused for lack of room. `any` is the most that the write can add, whatever
- * effect the earlier writes in flight have. That amount must be reserved. */
+/* Decides whether a write is accepted, must wait, or is refused for lack of room. `any` is the room to reserve for the write: the most
+ * that it can add to the store, whatever the earlier writes in flight do. */
 static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit,
 				    const struct kv_store *store, const struct kv_command *command,
 				    const struct kv_growth *any)
@@ -98,9 +98,9 @@ static enum admission_verdict judge(const struct admission *admission, const str
 		return ADMISSION_FULL;
 	if (reservation_fits || is_nothing(&reserved))
 		return ADMISSION_ACCEPT;
-	/* A write that needs no room in the current store is safe to accept. If an earlier write in flight shrinks the same key, this
-	 * write only takes back the freed room, which it has reserved. But this write must wait if a KV_STEP_MOVE is in flight, because
-	 * a move removes its source key without freeing room. */
+	/* A write that needs no room in the current store is safe to accept. If an earlier write in flight shrinks the same key, the
+	 * later write only takes back the freed room, and has reserved that room. The write must still wait while a KV_STEP_MOVE is in
+	 * flight, because a move removes its source key without freeing room. */
 	return needs_no_room(limit, &now) && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 

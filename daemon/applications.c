@@ -7,8 +7,8 @@
 
 /* a bridge's usage report stays valid for 2.5 reporting intervals, so that one lost report does no harm */
 #define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS)
-/* Increments of stored numbers may exceed a quota by 1/20. Otherwise, near the quota, increments would be accepted only one at a time,
- * and would delay all writes from the same host. */
+/* Writes that increment a stored number may exceed a storage quota by 1/20. Without this margin, increments near the quota would be
+ * accepted only one at a time, and would delay all writes from the same host. */
 #define COUNTERS_PARTS 20U
 
 _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV_APPLICATION_NAME_SIZE &&

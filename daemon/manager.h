@@ -13,7 +13,7 @@
 struct wait {
 	uint64_t since_us;   /* time at which the first failed start attempt began; 0: no attempt has failed */
 	uint64_t attempt_us; /* time at which the last attempt began */
-	bool released;	     /* systemd was told not to wait for this start any longer */
+	bool released;	     /* raftd has reported READY while still retrying its start, so that systemd stops waiting */
 	char reason[512];
 };
 

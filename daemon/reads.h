@@ -30,7 +30,7 @@ struct reads {
 	struct timing timing;
 	struct read_count {
 		uint32_t n;
-		size_t size; /* bytes needed to copy the current frame's reads of this kind */
+		size_t size; /* bytes needed to copy the current frame's reads of one enum read_kind */
 	} frame[READ_KINDS];
 };
 

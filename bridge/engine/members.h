@@ -37,14 +37,15 @@ uint32_t members_take_lost(struct members *members); /* a bit for each member wh
 int members_leader(const struct members *members, uint64_t now_ms);
 /* Returns the id of the last known leader, or 0 if there is none. */
 uint64_t members_leader_id(const struct members *members);
-/* Returns a number that changes whenever a leader is found, even the same leader again. All unanswered requests must then be sent again. */
+/* Returns a number that changes whenever the bridge finds a leader, even the same leader again. After each change, the caller must
+ * resend all unanswered requests. */
 uint64_t members_generation(const struct members *members);
 bool members_orders_reads(const struct members *members); /* true if the last known leader supports KV_GET_ORDERED */
-/* Returns false until a newly found leader has reported the membership. Only that report shows whether the cluster was founded again, so
- * requests that depend on earlier requests must wait for it. */
+/* Returns false until a newly found leader has reported the membership. A request that depends on earlier requests must wait for that
+ * report, because only the report shows whether the cluster was bootstrapped again and has forgotten them. */
 bool members_is_confirmed(const struct members *members);
-/* Returns a number that changes when the cluster turns out to have been founded again, restored or recovered. Its store then knows
- * nothing of earlier requests. */
+/* Returns a number that changes when the bridge learns that the cluster was bootstrapped again, restored or recovered. The cluster's
+ * store then knows nothing of the bridge's earlier requests. */
 uint64_t members_founding(const struct members *members);
 /* Returns the endpoint of a leader that other members name, but that this host cannot reach. Returns NULL if there is no such leader. */
 const char *members_unreachable_leader(const struct members *members, uint64_t *ret_id);
@@ -73,7 +74,8 @@ bool members_read_frame(struct members *members, unsigned member, const uint8_t 
 /* Handles a member's answer to a request that this module sent itself. The ids of such requests have the type ID_MEMBERS. */
 void members_reply(struct members *members, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms);
-/* Connects to the members that the answers have named, and disconnects from the rest. Call it at the start of a turn. */
+/* Connects to the members in the latest membership that the cluster has reported, and disconnects from all others. Call this at the
+ * start of a turn of the event loop. */
 void members_follow(struct members *members, uint64_t now_ms);
 /* Asks who leads and who the members are, if those requests are due. `wanted` says that a client's request waits for a leader. */
 void members_tick(struct members *members, uint64_t now_ms, bool wanted);
@@ -83,7 +85,7 @@ uint64_t members_due_ms(const struct members *members, uint64_t now_ms, bool wan
 /* Returns the longest time that a healthy member takes to send some answer. */
 uint64_t members_silence_ms(const struct members *members);
 
-/* Sends a line to the owner's journal. `about` has further fields of the line, or is NULL. */
+/* Passes a log message to the program that runs the engine. `about` holds further journal fields for the message, or is NULL. */
 void members_log(const struct members *members, int level, const char *event, const struct engine_note *about,
 		 const char *format, ...) __attribute__((format(printf, 5, 6)));
 

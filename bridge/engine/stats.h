@@ -26,9 +26,10 @@ struct session_queues {
 #define HOLDS_MAX 65536u /* the limit on the locks that all clients together hold or wait for */
 
 struct holds_stats {
-	uint64_t held, waiting; /* the numbers of clients that hold a key, and that wait for a key */
+	uint64_t held, waiting; /* the numbers of clients that hold a lock, and that wait for a lock */
 	uint64_t lost;		/* the number of locks that clients have lost since the bridge started */
-	uint64_t renewed_ms;	/* when the last confirmed renewal was submitted; 0: there is no lease */
+	/* when the bridge submitted the last confirmed renewal of the lease for its clients' locks; 0: there is no lease */
+	uint64_t renewed_ms;
 };
 
 struct engine_stats {

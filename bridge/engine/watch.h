@@ -29,10 +29,11 @@ struct watch_events {
 	/* Reports a change to a key, in log order. The key includes the key prefix of the client's socket. If the watch was opened with
 	 * `list`, each existing key is reported first, as KV_EVENT_PUT. */
 	void (*event)(void *arg, const struct kv_event *event);
-	/* Reports that all changes up to this entry were delivered. It is called when the watch catches up, after changes, and every
-	 * five seconds while a leader with a majority confirms that nothing changed. */
+	/* Reports that all changes up to log entry `index` were delivered. This callback runs when the watch catches up, after delivered
+	 * changes, and every five seconds while a leader with a majority confirms that nothing changed. */
 	void (*at)(void *arg, uint64_t index);
-	/* Reports that the watch has ended and is freed. LINE_E_COMPACTED means that changes are missing. */
+	/* Reports that the watch has ended and is freed. The error LINE_E_COMPACTED in `why` means that the subscriber has missed
+	 * changes. */
 	void (*ended)(void *arg, const struct line_problem *why);
 	/* Returns false if the subscriber has no room for more events. Delivery then pauses until watch_resume is called, but one more
 	 * page of changes (256 KiB, or one change) may still arrive. */
@@ -57,7 +58,8 @@ struct watches *watches_free(struct watches *watches);			   /* NULL is fine; ret
  * that the leader confirms after this call, and the first call of `at` reports that entry. Earlier changes are not delivered, so a
  * subscriber that needs the keys' state reads them after that call. */
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms);
-/* Returns the entry up to which all changes were delivered, or 0 if the watch had not begun. `ended` is not called. */
+/* Closes the watch without calling its `ended` callback. Returns the log index up to which all changes were delivered, or 0 if the watch
+ * had not begun. */
 uint64_t watch_close(struct watches *watches, struct watch *watch);
 /* Sets the key prefix that selects the watch's undelivered changes. The watch must have been opened without `list`. If memory runs out,
  * returns false and keeps the old prefix. */
@@ -65,7 +67,7 @@ bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_
 /* Call this when the subscriber has room for events again. */
 void watch_resume(struct watches *watches, struct watch *watch);
 
-/* The engine calls the next four functions. It passes the replies whose id has the type ID_WATCH to watches_reply. */
+/* The engine calls this function for each reply whose id has the type ID_WATCH. */
 void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms);
 void watches_turn(struct watches *watches, uint64_t now_ms);

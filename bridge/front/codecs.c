@@ -126,12 +126,14 @@ void codecs_stop(struct clients *clients)
  * receives all changes of keys if a subscriber wants them. The events wait in a backlog. Each event loop iteration passes some of them
  * to the Redis codec, which knows the subscribers. */
 
-/* If more bytes of events wait for delivery, the subscribers' watch pauses. It later catches up from the members' logs. */
+/* The watch that serves Redis subscribers pauses when this many bytes of events wait for delivery. The watch later catches up from the
+ * members' logs. */
 #define BACKLOG_MAX (1024u * 1024u)
 #define TURN_EFFORT 1000000u	    /* approximate nanoseconds that one event loop iteration may spend on deliveries to subscribers */
 #define CROWDED_BYTES (OUTPUT_BYTES_MAX / 4)
-#define CROWDED_WAIT_MS 2000u /* delivery waits at most this long for clients to read their output */
-#define OPEN_AGAIN_MS 1000u   /* the pause after members have refused the watch */
+/* the longest time that delivery of events to Redis subscribers pauses so that clients can read their output */
+#define CROWDED_WAIT_MS 2000u
+#define OPEN_AGAIN_MS 1000u   /* the pause between attempts to open the watch that serves Redis subscribers */
 
 /* A watch needs a key prefix even if it wants only published messages, so it gets this prefix, which hardly any key has. The Redis codec
  * drops the changes of any key that does have it. */

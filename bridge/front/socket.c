@@ -13,8 +13,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* The most reads with which the bridge discards a client's input before closing the connection. These reads take far more bytes than a
- * Unix socket buffers. */
+/* Before closing a connection, the bridge discards the client's input with at most this many reads. That is far more data than a Unix
+ * socket buffers. */
 #define DROPPED_PIECES_MAX 64u
 #define LOOK_AGAIN_US 10000    /* the interval between checks whether closing clients have read their answers */
 #define REMOTE_READING_MS 500u /* the time that a TCP client gets to read an answer when the bridge stops */
@@ -127,8 +127,8 @@ void client_report_refused(struct clients *clients, int fd, const char *name, co
 
 /* The end of the bridge --------------------------------------------------------------------------------- */
 
-/* Shuts the connection's input down. Requests that were already sent are still read. Later sends fail with EPIPE, so the client knows
- * that they are not executed. */
+/* Shuts down the reading side of a client's connection. The bridge still reads the requests that the client has already sent. The
+ * client's later sends fail with EPIPE, so the client knows that those requests are not executed. */
 static void end_input(struct client *client)
 {
 	client->leaving = true;
@@ -143,7 +143,7 @@ static bool has_read_all(const struct client *client)
 	int unread = 0;
 	if (!client_is_remote(client))
 		return ioctl(client->fd, TIOCOUTQ, &unread) < 0 || unread == 0;
-	/* TCP does not show whether the client has read the data, so assume that it has after a fixed time. */
+	/* TCP does not show whether the client has read its answers, so they count as read a fixed time after the last send. */
 	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 ||
 	       info.tcpi_last_data_sent >= REMOTE_READING_MS;
 }
@@ -172,8 +172,8 @@ static void on_look_again(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
-/* Begins to end a client's connection. If the client's protocol sets `ends_quietly`, the connection is closed only while it is idle,
- * because such a client would resend a whole pipeline that was cut off. */
+/* Begins to end a client's connection. If the client's codec sets `ends_quietly`, the connection is closed only while it is idle,
+ * because clients of that protocol resend their whole pipeline if it is cut off. */
 void client_socket_leave(struct client *client)
 {
 	int unread = 0;
@@ -206,7 +206,7 @@ void clients_stop(struct clients *clients)
 	raft_assert(!clients->stopping);
 	listeners_stop(clients);
 	clients->stopping = true;
-	/* If the timer cannot be started, clients_hurry closes the connections later. */
+	/* If the timer for closing finished connections cannot be started, clients_hurry closes them later. */
 	if (event_assign(&clients->look_again, clients->options.base, -1, EV_PERSIST, on_look_again, clients) == 0)
 		(void)event_add(&clients->look_again, &interval);
 	engine_stop(clients->options.engine, clock_now_ms());

@@ -14,7 +14,7 @@ struct keyring {
 	struct key_line *lines; /* has room for n_slots / 2 lines */
 	size_t n_lines;
 	uint32_t *slots;
-	size_t n_slots; /* a power of two */
+	size_t n_slots; /* the length of `slots`; a power of two */
 	unsigned n_cluster_keys;
 	struct key_stamp stamp;
 	uint64_t file_time_s;

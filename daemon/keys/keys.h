@@ -76,8 +76,8 @@ struct keyring *keyring_free(struct keyring *ring); /* Accepts NULL. Always retu
 /* Returns an empty keyring, or NULL if out of memory. */
 struct keyring *keyring_new(struct key_stamp stamp);
 struct keyring *keyring_copy(const struct keyring *ring); /* Returns NULL if out of memory. */
-/* Appends a line, which invalidates earlier pointers to lines. Returns 0, -EEXIST for a duplicate key, -E2BIG for a third cluster key,
- * or -ENOMEM. */
+/* Appends a key to the keyring, which invalidates earlier pointers to the keyring's lines. Returns 0, -EEXIST for a duplicate key,
+ * -E2BIG for a third cluster key, or -ENOMEM. */
 int keyring_add(struct keyring *ring, const struct key_line *line) __attribute__((warn_unused_result));
 
 struct key_stamp keyring_stamp(const struct keyring *ring);

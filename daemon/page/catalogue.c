@@ -60,7 +60,7 @@ static const char *find_end(const char *text)
 
 void catalogue_explain(const struct kv_story_event *event, struct catalogue_entry *ret_entry)
 {
-	/* The string "over after " must match the prefix that daemon/service puts before its log message when a problem ends. */
+	/* When a problem ends, daemon/service begins its log message with "over after ". The string `over` must match that prefix. */
 	static const char subject[] = "Subject: ", over[] = "over after ";
 	char line[sizeof "\nEvent: \n" + KV_EVENT_NAME_MAX];
 	(void)snprintf(line, sizeof line, "\nEvent: %s\n", event->name);

@@ -1,7 +1,7 @@
 /*
  * The keys of one member: its private keys, the ports that use them, and the keys that it accepts. The replicator has one struct
- * member_keys for the members' port, and raftd has another for the clients' port. members/access_keys.c keeps the list in the cluster's
- * log.
+ * member_keys for the members' port, and raftd has another for the clients' port. members/access_keys.c stores the key list in the
+ * Raft log.
  */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBER_KEYS_H
 #define RAFT_KV_DAEMON_REPLICATOR_MEMBER_KEYS_H
@@ -32,7 +32,7 @@ struct replica_keys {
 	struct keyring *list;
 	struct keyring *accepted; /* the keys of the committed key list, plus the keys that an uncommitted change of that list adds */
 	uint64_t generation;	  /* incremented each time that the set of accepted keys is computed again */
-	/* the newest configuration in the log has a key list that is valid and not older than this member's own keys */
+	/* The newest configuration in the log has a valid key list, and that list does not predate this member's own keys. */
 	bool log_has_list;
 	uint64_t fitting_version; /* the version of the oldest key list that contains one of this member's keys; 0: no such list was seen */
 	/* this member's key list includes every key change that the cluster had committed when this member started */
@@ -55,10 +55,11 @@ struct replica_keys {
 /* Call this after the start and after rereading authorized_keys. Takes ownership of `file`. Returns 0 or -ENOMEM. */
 int replica_set_keys(struct replica *replica, struct keyring *file, const struct replica_own_keys *own)
 	__attribute__((warn_unused_result));
-/* Makes this member put the key list into the log when it leads, from feature level 5 on. */
+/* Makes this member store the list of access keys in the Raft log when it leads and the feature level is at least 5. */
 void replica_keep_keys_in_log(struct replica *replica);
 const struct replica_keys *replica_get_keys(const struct replica *replica);
-/* Returns false until a leader has confirmed the key list after the start. Until then this member may still accept removed keys. */
+/* Returns true once a leader has confirmed this member's list of access keys since this member started. Until then this member may
+ * accept keys that the cluster has removed. */
 bool replica_keys_are_current(const struct replica *replica);
 
 /* Replaces the key list. `next` must carry the stamp (cluster identity and version) of the list that it was derived from. That version
@@ -79,10 +80,11 @@ struct mistakes {
 void mistakes_add(void *arg, const char *line); /* `arg` is a struct mistakes */
 
 struct member_keys {
-	char *config_path; /* NULL: the program has given the keys as texts */
+	char *config_path; /* the path of the configuration file; NULL: the embedding program gave the keys as strings, not as files */
 	uint64_t id;
-	struct config config; /* the configuration at the start; ports never change later */
-	uint64_t generation;  /* the replica_keys.generation that the guard was last given; 0: the guard uses authorized_keys */
+	struct config config; /* the configuration that was read at startup; the ports never change later */
+	/* the value of replica_keys.generation when the key guard last got the accepted keys; 0: the key guard uses authorized_keys */
+	uint64_t generation;
 	struct replica_own_keys own;
 	struct key_guard *guard; /* NULL: no port uses keys */
 	struct transport_keys zmq;
@@ -93,7 +95,7 @@ struct member_keys {
 int member_keys_new(const char *config_path, const struct config *config, uint64_t id, unsigned roles,
 		    struct member_keys **ret, char *message) __attribute__((warn_unused_result));
 struct replicator_keys;
-/* Like member_keys_new, for a program that gives its keys as texts. Only members' keys are accepted. */
+/* Like member_keys_new, but takes the keys from strings instead of files. Only peers with a member's key are accepted. */
 int member_keys_from_texts(const struct replicator_keys *texts, const struct config *config, uint64_t id,
 			   struct member_keys **ret, char *message) __attribute__((warn_unused_result));
 /* Like member_keys_reload, for keys that are given as texts. */
@@ -108,8 +110,8 @@ void member_keys_fill(const struct member_keys *keys, struct transport_options *
 int member_keys_reload(struct member_keys *keys, struct keyring **ret_file, char *message)
 	__attribute__((warn_unused_result));
 
-/* Gives the replica's accepted keys to the guard. Returns true if they have changed; the caller then passes keys->zmq to its sockets. If
- * memory is short, the next call retries. */
+/* Passes the access keys that the replica accepts to keys->guard, which authenticates connections. Returns true if the accepted keys
+ * have changed; the caller must then pass keys->zmq to its sockets. If memory is short, the next call retries. */
 bool member_keys_follow(struct member_keys *keys, const struct replica_keys *in_force);
 
 /* Each replicator_*keys* function wraps the replica_*keys* function of the same name. Only raftd calls these wrappers, because other

@@ -43,7 +43,7 @@ static uint64_t read_limit(const char *hierarchy, const char *path, const char *
 	if (file == NULL)
 		return UINT64_MAX; /* The root cgroup has no limit files. */
 	if (fscanf(file, "%" SCNu64, &limit) != 1)
-		limit = UINT64_MAX; /* The file contains "max", which means unlimited. */
+		limit = UINT64_MAX; /* The cgroup's setting file contains "max", which means unlimited. */
 	(void)fclose(file);
 	return limit;
 }

@@ -3,7 +3,7 @@
 
 #include "daemon/base/assert.h"
 
-/* The state of one KV_EXPIRE command, including how much of its limits it has used. */
+/* The state of one running KV_EXPIRE command. The struct counts the removed keys and bytes against the command's limits. */
 struct removal {
 	struct kv_store *store;
 	uint64_t index;

@@ -20,8 +20,8 @@ struct brute_mark {
 	uint64_t revision;
 };
 
-/* A constraint on a write's revision. If `must` is false, the revision must differ from `revision`. If `must` is true, it must be equal
- * or unknown. */
+/* A constraint on the revision of a write. If `must` is true, the write's revision must equal `revision` or be unknown. If `must` is
+ * false, the write's revision must differ from `revision`. */
 struct brute_rule {
 	size_t write;
 	uint64_t revision;
@@ -94,7 +94,8 @@ static bool brute_check(struct brute *brute, const struct history_step *step, bo
 	return true;
 }
 
-/* Returns true if a condition on op->key can fail. A condition on the revision is decided when the order is complete. */
+/* Returns true if one of the operation's conditions on op->key can fail. A condition on the key's revision is checked later, when all
+ * operations have been put in order. */
 static bool brute_fails(struct brute *brute, const struct history_op *op)
 {
 	const struct brute_cell *cell = &brute->cells[op->key];

@@ -38,7 +38,7 @@ struct history_op {
 	uint64_t revision, number;
 	enum lin_outcome outcome;
 	unsigned client;
-	unsigned key; /* the key whose condition failed */
+	unsigned key; /* if a condition of the operation failed, the key that the condition tested */
 	bool more;
 	bool plain; /* a single-key operation, fed with lin_invoke() */
 };

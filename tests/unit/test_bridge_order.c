@@ -34,7 +34,7 @@ static void expect_status(struct fixture *f, int fd)
 	fixture_expect(f, fd, "OK");
 }
 
-/* The member answers the get first, but the client must receive the status first. */
+/* A client sends `status` and then `get`. The cluster answers `get` first, but the client must receive the status first. */
 static void an_empty_value_waits_for_its_turn(void **state)
 {
 	struct fixture *f = *state;
@@ -159,7 +159,8 @@ static void a_read_after_a_failed_one_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The old leader answers only the second read. A new leader then answers the first read, while the status request is still pending. */
+/* A client sends a read, `status` and a second read. The old leader answers only the second read. A new leader then answers the first
+ * read, while `status` is still pending. */
 static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -181,8 +182,8 @@ static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The leader answers the second read first, so the bridge repeats that read, which might otherwise show an older state than the first. A
- * write to another key follows. */
+/* The leader answers the second of two reads first. The bridge repeats the second read, because it might otherwise show an older state
+ * than the first read. The client then writes another key. */
 static void a_write_follows_a_read_that_is_asked_again(void **state)
 {
 	struct fixture *f = *state;
@@ -215,7 +216,7 @@ static void reads_and_writes_of_other_keys_are_under_way_together(void **state)
 	leader->loses_replies = true;
 	fixture_say(f, fd, "put b 1\nget a\nput c 1\nget b\nput d 1\nget c\nput a 2\n");
 	fixture_await_write(f, n_writes);
-	assert_int_equal(leader->n_writes, n_writes + 3); /* the last put waits for `get a` */
+	assert_int_equal(leader->n_writes, n_writes + 3); /* `put a 2` is not sent yet, because it waits for the earlier `get a` */
 	assert_int_equal(leader->n_ordered, 3);
 	assert_int_equal(f->index, index + 3);
 	leader->loses_replies = false;

@@ -62,7 +62,8 @@ static void test_after_an_entry_a_heartbeat_comes_as_usual(void **state)
 	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
 	assert_true(c.now_us <= sent_us + RC_HEARTBEAT_US);
 	assert_true(rc_take(&c, 1, 2, RAFT_MESSAGE_APPEND, &append));
-	assert_false(append.append.calm); /* The heartbeat must not announce an idle period, because the entry is still unacknowledged. */
+	/* The heartbeat must not announce an idle period, because the followers have not acknowledged the proposed entry. */
+	assert_false(append.append.calm);
 }
 
 static void test_leases_are_renewed_as_usual(void **state)

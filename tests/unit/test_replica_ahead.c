@@ -59,7 +59,8 @@ static void state_is_loaded_once(void **state)
 	cluster_free(cluster);
 }
 
-/* Leadership moves during the transfer. The new leader still has the whole log, so member 3 applies that instead of the snapshot. */
+/* Leadership moves while member 3 receives a snapshot. The new leader still has the whole log, so member 3 applies the log instead of
+ * the snapshot. */
 static void log_is_applied_instead(void **state)
 {
 	struct replica_cluster *cluster = one_is_empty();
@@ -74,7 +75,8 @@ static void log_is_applied_instead(void **state)
 	cluster_free(cluster);
 }
 
-/* The state machine refuses the snapshot during the transfer. The member logs this at installation and keeps its data directory. */
+/* The state machine rejects a snapshot that is still being received. The member logs the rejection when it tries to install the
+ * snapshot, and keeps its data directory. */
 static void refused_state_is_reported_once_it_is_there(void **state)
 {
 	struct replica_cluster *cluster = one_is_empty();

@@ -83,7 +83,7 @@ static struct replica_cluster *recovered_while_others_were_away(void)
 	recover(cluster, 1);
 	cluster_run_ms(cluster, 1000);
 	assert_int_equal(cluster_status(cluster, 1).role, RAFT_LEADER);
-	/* Meanwhile members 2 and 3 keep committing entries in the old cluster. */
+	/* While member 1 is cut off, members 2 and 3 keep committing entries in the old cluster. */
 	unsigned leader = cluster_status(cluster, 2).role == RAFT_LEADER ? 2 : 3;
 	assert_int_equal(cluster_propose(cluster, leader, 50, 100), 0);
 	cluster_run_ms(cluster, 1000);
@@ -247,8 +247,8 @@ static void distance_counts_only_without_an_identity(void **state)
 	cluster_free(cluster);
 }
 
-/* The old member 2, from before the recovery, asks for a vote. The rejection is delivered to the new member 2, which has missed a
- * configuration change, and must not stop it. */
+/* Member 2 is replaced after `raftctl recover`. The old member 2 then asks for a vote, but the leader's rejection reaches the new member
+ * 2. The new member 2 must keep running, although it has missed a configuration change. */
 static void rejection_of_a_former_member_does_not_remove_its_replacement(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
@@ -278,7 +278,8 @@ static void rejection_of_a_former_member_does_not_remove_its_replacement(void **
 	cluster_free(cluster);
 }
 
-/* Member 2 was replaced after the recovery. Then its host starts with the old directory again, while the leader is down. */
+/* Member 2 is replaced after `raftctl recover`. Its host then starts with the old data directory while the leader is down, and must
+ * still learn that this directory is obsolete. */
 static void former_directory_in_the_place_of_its_replacement_is_told(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();

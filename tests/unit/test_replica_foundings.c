@@ -42,7 +42,8 @@ static void restored_on_every_member(void **state)
 	connect_all(cluster);
 	cluster_run_ms(cluster, 5000);
 	expect_all_yield(cluster);
-	/* Member 2 restarts into a later term. The other members follow it, but cannot accept its log. */
+	/* Member 2 restarts and leads in a later term. The other members cannot accept its log, because each was bootstrapped
+	 * separately. */
 	cluster_kill(cluster, 2);
 	assert_int_equal(cluster_start(cluster, 2), 0);
 	cluster_run_ms(cluster, 20000);
@@ -58,7 +59,7 @@ static void restored_on_every_member(void **state)
 	cluster_free(cluster);
 }
 
-/* The majority keeps working, and reports that member 3 was bootstrapped separately. */
+/* Member 3 is wiped and bootstrapped separately. The other two members must keep working, and must report member 3's bootstrap. */
 static void founded_again_on_one_member(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);

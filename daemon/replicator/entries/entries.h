@@ -6,18 +6,19 @@
 
 /* step.c ---------------------------------------------------------------------------------------------- */
 
-/* This struct schedules the snapshots that replace damaged log entries which are already applied. Both fields are 0 if no entry is
- * damaged. */
+/* Schedules snapshots to replace log entries that were applied and later found damaged. Both fields are 0 if no entry is damaged. */
 struct replica_damage {
 	/* The index of a damaged log entry. A snapshot that includes this entry is due at once, because followers may need the entry. */
 	uint64_t at;
-	/* The last log index when the damage was found. A second snapshot is due once the entry at this index is applied. */
+	/* The last log index at the time when a damaged entry was found. Entries up to this index may be damaged too, so a snapshot is
+	 * due once they are applied. */
 	uint64_t until;
 };
 
 struct replica_writes {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	/* True if a newly durable write is not reported to the Raft core yet, because the disk lacks room for the core's next write. */
+	/* True if the Raft core has not yet been told that a write is durable, because the disk lacks room for the write that the core
+	 * would make in response. */
 	bool is_held;
 	bool is_stall_reported; /* the Raft core has been told that the disk does not answer */
 };
@@ -37,7 +38,8 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 		 uint64_t *ret_index) __attribute__((warn_unused_result));
 /* Like replica_step, for an event without entries. A refusal by the core is ignored. Returns 0 or a negative errno. */
 int replica_tell_core(struct replica *replica, const struct raft_event *event) __attribute__((warn_unused_result));
-/* Handles a failure of storage_read. Either a snapshot will replace the entry, or replica->failed is set. */
+/* Handles an error of storage_read for the log entry at `index`. If the entry is damaged, either a snapshot will replace it, or
+ * replica->failed is set. Otherwise the caller retries the read. */
 void replica_on_unreadable(struct replica *replica, uint64_t index, int error);
 int replica_note_durable(struct replica *replica) __attribute__((warn_unused_result));
 /* True if a write has become durable since the core was last told. */
@@ -56,7 +58,8 @@ struct replica_requests {
 	uint64_t n_leased_reads;
 	uint64_t n_applied_in_turn; /* entries applied in the current or last call of replica_process */
 	uint64_t apply_retry_us;    /* If reading a log entry fails for lack of memory, the member resumes applying entries at this time. */
-	struct replicator_member told_leader; /* the leader last reported to leader_changed; id 0: none */
+	/* the leader that was last passed to the state machine's leader_changed callback; id 0: none */
+	struct replicator_member told_leader;
 };
 
 void replica_requests_start(struct replica *replica);
@@ -89,12 +92,14 @@ struct replica_submitted {
 	uint64_t run;
 	uint64_t timeout_us; /* 0: none */
 	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
-	uint64_t refusals;   /* How often the leader has refused this member's commands, according to the leader's newest refusal. */
+	/* The number of times that the leader has refused this member's commands. The leader sends this count in each refusal. */
+	uint64_t refusals;
 
 	struct pending_queue commands;
 	uint64_t first_command; /* the sequence number of the oldest queued command */
 	uint64_t bytes;		/* the total size of the queued commands */
-	size_t n_exposed;	/* commands that were sent in this term and not refused, and so may be in the log */
+	/* the number of queued commands that may be in the leader's log, because they were sent in this term and not refused */
+	size_t n_exposed;
 	size_t n_sent;		/* the number of commands sent since the last retry began, including refused ones */
 	uint64_t sent_bytes;
 	uint64_t commands_retry_us;
@@ -117,8 +122,9 @@ struct replica_submitted {
 /* The leader's state for one run (one lifetime of a member's process) that submits commands. */
 struct replica_run {
 	uint64_t run, member;
-	uint64_t next;	     /* The leader no longer appends this run's commands whose sequence number is below `next`. */
-	uint64_t last_index; /* the log index of the newest command from this process; 0: the slot is free */
+	/* The leader does not append a command from the submitting process if the command's sequence number is below `next`. */
+	uint64_t next;
+	uint64_t last_index; /* the log index of the submitting process's newest command; 0: this struct is unused */
 	uint64_t told_index; /* The submitting member needs no notice of commits up to this log index. */
 };
 
@@ -127,9 +133,10 @@ struct replica_submitters {
 	struct replica_run runs[REPLICA_RUNS_MAX];
 	/* How often the leader has refused each member's commands in this term. The index is the member id modulo REPLICA_RUNS_MAX. */
 	uint64_t refusals[REPLICA_RUNS_MAX];
-	/* A queue of struct asker. It names the member behind each submitted read in replica_requests.reads, in the same order. */
+	/* A queue of struct asker, which names the member that submitted a read. The queue has the same order as the submitted reads in
+	 * replica_requests.reads. */
 	struct pending_queue askers;
-	bool some_wait;		     /* some member waits for a new commit index */
+	bool some_wait;		     /* a member that submitted a command or a read is waiting to learn a new commit index */
 	uint32_t n_readers;
 	/* The ids of members whose reads were confirmed, but who may not know yet that the read index is committed. */
 	uint64_t readers[RAFT_MEMBERS_MAX];
@@ -144,7 +151,8 @@ void replica_submitted_start(struct replica *replica);
 void replica_submitted_fini(struct replica *replica);
 /* Sends submitted requests to the leader. Call this in each turn before applying entries. */
 int replica_pass_on_submitted(struct replica *replica) __attribute__((warn_unused_result));
-/* Records a submitted entry that is about to be applied. Returns its ticket, or 0 if no local request waits for it. */
+/* Records that a submitted command is about to be applied. Returns the command's ticket, or 0 if no request on this member waits for the
+ * command. */
 uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, const struct raft_entry *entry);
 /* Answers the submitted commands that a newly installed snapshot contains. applied_before is the applied index from before the snapshot. */
 void replica_answer_installed(struct replica *replica, uint64_t applied_before);
@@ -177,14 +185,14 @@ struct replica_room {
 	/* The Raft core's ticks are delayed until this time, because the disk has no room for the writes that a tick may cause. */
 	uint64_t tick_held_us;
 	bool full;	       /* the last journal line about disk space said that the disk is full */
-	bool refused_entries;  /* the full disk has refused entries; smaller entries may still fit */
+	bool refused_entries;  /* A write of log entries was refused for lack of disk space. Smaller entries may still fit. */
 	uint64_t tried;	       /* the last voter to which leadership was offered */
 	uint64_t again_us;     /* The leader does not offer its leadership to another voter before this time. */
 
 	/* True from when a proposal is refused because of the disk's backlog until the disk makes progress. */
 	bool refused;
 	uint64_t refused_us;
-	uint64_t written_bytes; /* bytes written to the log when the proposal was refused */
+	uint64_t written_bytes; /* the total bytes written to the log when the Raft core refused a proposal as "busy" */
 };
 
 uint64_t replica_lost_clients(const struct replica *replica);
@@ -193,8 +201,8 @@ int replica_tend_reach(struct replica *replica) __attribute__((warn_unused_resul
 bool replica_has_room(struct replica *replica, const struct raft_event *event);
 uint64_t replica_tick_deadline_us(const struct replica *replica);
 int replica_tick(struct replica *replica) __attribute__((warn_unused_result));
-/* Hands over leadership if the disk is full or stuck. log_waits_in_vain is true if the log is too large for new entries, and the
- * snapshot that would shorten the log has stalled. */
+/* Hands over leadership if the disk is full or stuck. log_waits_in_vain is true if the Raft log has reached its size limit and the
+ * snapshot that would shorten it has stalled. */
 int replica_tend_room(struct replica *replica, bool log_waits_in_vain) __attribute__((warn_unused_result));
 /* Records that the core refused a proposal as "busy", and starts watching the disk for progress. */
 void replica_note_refusal(struct replica *replica);
@@ -208,7 +216,7 @@ struct replica_divergence {
 	struct replica_checkpoint ring[REPLICA_CHECKPOINTS];
 	uint64_t newest;
 
-	/* The log index for which the leader has requested the state hash, while this member has not applied that entry yet. */
+	/* The leader has asked for the state hash at this log index, but this member has not applied that entry yet. */
 	uint64_t wanted; /* 0: none */
 	uint64_t wanted_by, wanted_term;
 
@@ -221,7 +229,7 @@ struct replica_divergence {
 
 /* Records the state hash if the applied index is a checkpoint. Call this after each applied entry. */
 void replica_note_checkpoint(struct replica *replica);
-/* This function and replica_tend_divergence set replica->failed if this member's state has diverged. */
+/* replica_on_checkpoint and replica_tend_divergence set replica->failed if this member's state differs from the other members' state. */
 void replica_on_checkpoint(struct replica *replica, const struct wire_message *wire);
 void replica_tend_divergence(struct replica *replica);
 /* Records the state hash. Call this after each applied entry, but only if replica->every_entry is set. */
@@ -237,7 +245,8 @@ void replica_on_hashes(struct replica *replica, const struct wire_message *wire)
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
 
 enum replica_time_state {
-	/* The member uses the last log entry's time as the cluster's time. A leader in this state refuses commands. */
+	/* The member does not know the cluster's time, and uses the last log entry's time instead. A leader in this state refuses
+	 * commands. */
 	REPLICA_TIME_UNKNOWN,
 	/* The cluster's time runs on from the last log entry's time, until a majority of the members have reported their clocks. */
 	REPLICA_TIME_PROVISIONAL,
@@ -261,13 +270,13 @@ struct replica_clock {
 };
 
 struct replica_poll {
-	uint64_t term;	      /* the term in which this leader asks the members for their clocks; 0: it is not asking */
+	uint64_t term;	      /* the term in which this leader polls the members' clocks; 0: this member is not polling */
 	uint64_t began_us;    /* when the leader began to poll the members' clocks in the current term */
 	uint64_t asked_us;    /* when the leader last asked the members for their clocks; 0: never */
 	uint64_t due_us;      /* when the leader next asks the members for their clocks */
 	/* Since this time the leader has had clock readings from a majority of the members. 0: it has too few readings. */
 	uint64_t majority_us;
-	bool has_news;	      /* a clock reading has arrived since the last evaluation */
+	bool has_news;	      /* a member has reported its clock since the leader last evaluated the members' clocks */
 
 	/* The time that the leader found by polling the members' clocks. A follower copies this time from the leader's last clock
 	 * question. majority.at_us is 0 if too few members reported their clocks. */
@@ -303,11 +312,12 @@ void replica_tend_poll(struct replica *replica);
 uint64_t replica_poll_deadline_us(const struct replica *replica);
 void replica_on_clock_question(struct replica *replica, const struct wire_message *wire);
 void replica_on_clock_answer(struct replica *replica, const struct wire_message *wire);
-/* Stores the time that is nearest to the cluster's time, within the range that the wall clocks of a majority show. Returns false if too
- * few members have reported their clocks recently. */
+/* The wall clocks of a majority of the members span a range of times. Sets *ret_time_ms to the time in that range that is nearest to the
+ * cluster's time. Returns false if too few members have reported their clocks recently. */
 bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_ms);
-/* True if this member may write a configuration of `level` now. A level that starts the cluster's clock must wait until a majority has
- * reported its wall clocks. If the result is false, those clocks are being polled and the caller retries. */
+/* Returns true if this member may now write a configuration with feature level `level`. A level that starts the cluster's clock must
+ * wait until a majority of the members have reported their wall clocks. After a false result the members are being polled, and the
+ * caller should retry. */
 bool replica_poll_allows_level(struct replica *replica, unsigned level);
 
 #endif

@@ -144,9 +144,9 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 
 /* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */
 
-/* Records the sender's new data directory in the configuration. The same change demotes a voter to a joining member, so the new
- * directory never inherits a vote (../../raft/README.md, "Incarnations"). If the change is refused, it is retried after the sender's
- * next hello and append reply. */
+/* Proposes a cluster configuration that records the sender's new data directory. That configuration also demotes the sender from voter
+ * to joining member, so the new directory never inherits a vote (../../raft/README.md, "Incarnations"). A refused proposal is retried
+ * after the sender's next hello and append reply. */
 static int take_incarnation(struct replica *replica, const struct wire_message *wire)
 {
 	struct raft_config config = *replica_config(replica);
@@ -180,8 +180,8 @@ static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, ui
 	return peer->returned.incarnation == incarnation && peer->returned.term == term;
 }
 
-/* Returns true if the append reply answers the round that probes the sender's data directory. Replies from earlier terms do not count,
- * because that directory may have been replaced again since. */
+/* The leader begins a new round of appends to verify that a peer uses a new data directory. Returns true if `wire` is the peer's reply
+ * to that round. Replies from earlier terms do not count, because the directory may have been replaced again since. */
 static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
 {
 	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term &&
@@ -196,14 +196,14 @@ int replica_probe_directory(struct replica *replica, const struct replica_frame 
 
 	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
 		return 0;
-	/* Send a hello so that the peer answers with its own hello. A peer whose earlier data directory was restored may follow this
-	 * leader, and would then send no hello unasked. */
+	/* Send a hello so that the peer answers with its own hello. A peer that was restarted with an earlier data directory may already
+	 * follow this leader, and a member with a leader sends no hello unasked. */
 	replica_greet(replica, peer);
 	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
 	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
 		return 0;
-	/* The member may have gone back to its configured data directory while this reply was in flight. So start a new round of
-	 * appends, and wait for a reply to that round. */
+	/* The peer may have gone back to the data directory that the cluster's configuration records, while its append reply was in
+	 * flight. So start a new round of appends, and wait for a reply to that round. */
 	if (peer->named_us >= peer->returned.numbered_us ||
 	    replica->now_us >= peer->returned.numbered_us + timeout_us) {
 		expect_answer(replica, peer, wire->from_incarnation);
@@ -222,8 +222,8 @@ void replica_tell_outsider(struct replica *replica, const struct replica_frame *
 	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->told_us, TELL_US))
 		return;
 	if (frame->wire.identity != 0)
-		/* The reply may carry the cluster identity even if the sender sent no hello, because the sender's own frame had an
-		 * identity. */
+		/* The sender's frame had a cluster identity, so the reply may carry this cluster's identity even if the sender has sent
+		 * no hello. */
 		wire.identity = replica->identity;
 	wire.term = replica_leader_directory(replica);
 	wire.not_a_member.config_index = config_index;
@@ -254,9 +254,9 @@ const struct raft_config_member *replica_find_self(const struct replica *replica
 	return self;
 }
 
-/* Handles "not a member". This member concludes that it was removed if the sender's configuration is newer than the last one that
- * contains this member's data directory. A member whose directory was never in a configuration keeps running, because it may be about to
- * join. A member with a leader learns of its removal from the log instead. */
+/* Handles a "not a member" message. This member concludes that it was removed if the sender's configuration is newer than the last
+ * configuration that contains this member's data directory. A member whose directory was never in a configuration keeps running, because
+ * it may be about to join. A member that has a leader learns of its removal from the Raft log instead. */
 void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame)
 {
 	uint64_t named_index;
@@ -288,7 +288,7 @@ int replica_on_hello(struct replica *replica, const struct replica_frame *frame)
 	/* Connect at once, because the transport retries only rarely after a peer was down for long. */
 	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
 		replica->transport->ops->connect_now(replica->transport, wire->from);
-	replica_greet(replica, peer); /* The answering hello tells a peer with an outdated version the cluster's feature level. */
+	replica_greet(replica, peer); /* Reply with a hello, so that a peer with outdated software learns the cluster's feature level. */
 	bool works_together = replica_note_level(replica, frame);
 	bool is_outsider = frame->sender == SENDER_LISTED || frame->sender == SENDER_STRANGER;
 	if (is_outsider && replica->status.config_index != 0 && !replica->status.config_pending)
@@ -314,7 +314,8 @@ static void follow_config(struct replica *replica)
 	replica_connect_members(replica, replica_config(replica), ENDPOINT_LOG);
 	replica->membership->hello_us = 0; /* Check at once whether to send hellos, because the new configuration may lack this member. */
 	if (replica->level_look_us == UINT64_MAX)
-		replica->level_look_us = replica->now_us; /* Check feature levels now, because the leader may have to ask a new member. */
+		/* Check feature levels now, because the leader may have to ask a new member which levels it supports. */
+		replica->level_look_us = replica->now_us;
 }
 
 void replica_membership_start(struct replica *replica)
@@ -325,8 +326,8 @@ void replica_membership_start(struct replica *replica)
 	replica->connections->settled_us = replica->now_us;
 	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
 	follow_config(replica);
-	/* The only member of a cluster treats the endpoints in its log as outdated. Because that member can always lead, it replaces
-	 * them at once with the endpoints from its configuration file. */
+	/* The sole member of a one-member cluster treats the endpoints in its Raft log as outdated. That member can always lead, so it
+	 * at once replaces those endpoints with the ones in its configuration file. */
 	replica->connections->doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
 }
 

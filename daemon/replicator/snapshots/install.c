@@ -46,7 +46,7 @@ bool replica_is_restoring(const struct replica *replica)
  * the state machine at once. The installation later reads and verifies the whole file, but feeds only the remaining blocks to the state
  * machine. */
 
-/* Abandons loading a snapshot during its transfer. The machine keeps its present state. */
+/* Abandons loading a snapshot that is still being received. The state machine keeps its present state. */
 static void replica_ahead_drop(struct replica *replica)
 {
 	struct replica_ahead *ahead = &replica->installing->ahead;
@@ -129,8 +129,8 @@ static void ask(struct replica *replica, uint64_t offset)
 	replica_send_wire(replica, &wire);
 }
 
-/* Requests as many pieces as the buffer has room for, but at least one. More would be wasteful, because a piece that does not fit must
- * be sent again with all later pieces. */
+/* Requests as many pieces of the snapshot as fit in the receive buffer, but at least one. Requesting more would be wasteful, because the
+ * sender would have to repeat the first piece that does not fit and all later pieces. */
 static void ask_ahead(struct replica *replica)
 {
 	struct replica_receiving *receiving = &replica->installing->receiving;
@@ -218,14 +218,14 @@ static void restoring_close(struct replica *replica)
 	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
 }
 
-/* Abandons loading the snapshot. The machine keeps its present state. */
+/* Abandons loading a snapshot. The state machine keeps its present state. */
 static void restoring_drop(struct replica *replica)
 {
 	(void)replica->machine->restore_end(replica->machine_arg, false);
 	restoring_close(replica);
 }
 
-/* Ends the loading after the last block. On success the machine's state is the snapshot's. */
+/* Finishes loading a snapshot after its last block. On success the state machine holds the snapshot's state. */
 static int restoring_end(struct replica *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing->restoring;
@@ -281,7 +281,8 @@ static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 	return 0;
 }
 
-/* Returns 0, REPLICA_E_REFUSED or STORAGE_E_VERSION. The snapshot's configuration may need a higher level than the file's header says. */
+/* Decodes a snapshot's metadata. Returns 0, REPLICA_E_REFUSED or STORAGE_E_VERSION. The feature level is checked here, because the
+ * snapshot's configuration may need a higher level than the file's header says. */
 static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t len,
 		     struct replica_restoring *restoring)
 {
@@ -447,7 +448,7 @@ static int give_up(struct replica *replica, int r)
 	if (r == STORAGE_E_CORRUPT || r == -EIO) { /* the local copy is damaged, so it is received again */
 		(void)storage_snapshot_drop(replica->storage, received.index);
 		wait_after(replica, &received);
-		/* Only the first retry is immediate, because the disk may keep failing. */
+		/* Only the first damaged copy of a snapshot is replaced without a pause, because the disk may keep failing. */
 		if (replica->installing->refused.times == 1)
 			replica->installing->refused.after_us = replica->installing->receive_after_us = replica->now_us;
 	}
@@ -497,8 +498,8 @@ static int install(struct replica *replica, struct replica_receiving received)
 	return r;
 }
 
-/* Completes an installation after the last block. If the machine rejects the state, nothing changes. Otherwise the core must accept the
- * snapshot, too. */
+/* Completes a snapshot's installation after its last block was loaded. If the state machine rejects the snapshot, nothing changes.
+ * Otherwise the Raft core must accept the snapshot, too. */
 static int finish(struct replica *replica, const struct raft_event *event)
 {
 	uint64_t index = event->snapshot.index, applied_before = replica->applied;
@@ -512,7 +513,8 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	replica->applied = index;
 	replica->installing->refused = (struct replica_refused){0};
 	replica->installing->n_installed++;
-	/* Ignore offers for a while, because the leader does not know of the installation yet and may offer a newer snapshot. */
+	/* Ignore snapshot offers for a while. The leader may needlessly offer a newer snapshot, because it does not know yet that this
+	 * member has installed one. */
 	replica->installing->receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	replica_log_about(replica, (struct replica_about){.index = index}, 5, "snapshot-installed",
 			  "installed the snapshot of entry %llu, term %llu", (unsigned long long)index,
@@ -521,8 +523,8 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	return 0;
 }
 
-/* Loads one slice of the snapshot. Abandons the snapshot if the log has caught up meanwhile or this member leads, because the log is
- * then applied instead. */
+/* Loads the next part of a snapshot. Abandons the snapshot if this member's log has caught up meanwhile or this member leads, because
+ * the member can then apply its log instead. */
 static int restoring_go_on(struct replica *replica)
 {
 	struct raft_event event = installed_event(replica);
@@ -567,7 +569,8 @@ static bool is_refused(const struct replica *replica, const struct replica_recei
 	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
 }
 
-/* True if the current transfer makes progress. A leader answers within an election timeout, but stays silent if it has deleted the file. */
+/* Returns true if the current snapshot transfer makes progress. A leader sends a requested piece within an election timeout, but sends
+ * nothing if it has deleted the snapshot file. */
 static bool arrives(const struct replica *replica)
 {
 	const struct replica_receiving *receiving = &replica->installing->receiving;
@@ -587,14 +590,14 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
 		receiving->from = wire->from;
 		receiving->leader_term = wire->term;
-		/* Update the size, because the sender may have changed and its file of the same snapshot may differ. */
+		/* Update the snapshot's size, because the offer may come from a new sender whose file of the same snapshot differs. */
 		receiving->total = wire->snapshot_offer.size;
 		return 0; /* the offered snapshot is already being received, and lost pieces are requested again */
 	}
 	if (receiving->index > replica->status.commit && receiving->index < wire->snapshot_offer.index &&
 	    arrives(replica))
-		/* The newer snapshot is ignored until the running transfer ends, because frequent new snapshots would otherwise keep
-		 * restarting the transfer. */
+		/* An offer of a newer snapshot is ignored until the running transfer ends, because frequent new snapshots would
+		 * otherwise keep restarting the transfer. */
 		return 0;
 	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
 					    .term = wire->snapshot_offer.term,
@@ -648,7 +651,8 @@ int replica_tend_installing(struct replica *replica)
 		return 0;
 	}
 	if (progress.offset >= receiving->total) {
-		/* The present sender's file is shorter than the part that was received from an earlier sender. */
+		/* The snapshot transfer cannot continue, because the present sender's file is shorter than the part already received
+		 * from an earlier sender. */
 		storage_receive_abort(replica->storage);
 		receiving_end(replica);
 		return 0;
