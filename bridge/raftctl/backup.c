@@ -237,7 +237,7 @@ static bool is_stream(const char *path)
 	if (is_standard_output(path) || (stat(path, &status) == 0 && !S_ISREG(status.st_mode)))
 		return true;
 	if (strncmp(path, "/dev/shm/", 9) == 0)
-		return false; /* /dev/shm holds ordinary files. */
+		return false; /* A path in /dev/shm names an ordinary file, unlike the other paths in /dev. */
 	return (strncmp(path, "/dev/", 5) == 0 || strncmp(path, "/proc/", 6) == 0) && lstat(path, &status) == 0 &&
 	       S_ISLNK(status.st_mode);
 }

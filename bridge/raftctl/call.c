@@ -176,7 +176,7 @@ int ctl_call_find_leader(struct ctl_call *call, uint64_t not_id, uint64_t *ret_i
 /* Returns the time at which to stop waiting for the missing answers. */
 static uint64_t limit_us(const struct ctl_links *links, const struct ctl_round *round, const bool *answered)
 {
-	uint64_t limit = 0; /* The limit stays 0 if no answer is missing. */
+	uint64_t limit = 0; /* The time until which the round waits for missing answers. It stays 0 if no answer is missing. */
 	for (unsigned k = 0; k < links->n; k++) {
 		if (answered[k] || links->links[k].refused)
 			continue;

@@ -14,8 +14,8 @@
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/members/members.h"
 
-/* A recovery makes the log skip RAFT_RECOVERY_GAP indexes. A distance of half that gap already indicates a recovery, because the old
- * cluster's log may have grown since. */
+/* A recovery makes the log skip RAFT_RECOVERY_GAP indexes. The old cluster may have appended entries since, which brings the two logs
+ * closer. So two logs whose indexes differ by half that gap already indicate a recovery. */
 #define FAR (RAFT_RECOVERY_GAP / 2)
 
 static bool is_far_behind(uint64_t index, uint64_t other)

@@ -80,7 +80,7 @@ struct replica_connections {
 	uint64_t corrected_us; /* when endpoints in the log were last compared with the configuration file */
 	/* the endpoints in the Raft log may be outdated, so the endpoints in the configuration file are tried, too */
 	bool doubts_log;
-	bool has_strayed;      /* the connection to some peer may use another endpoint than the log records for that peer */
+	bool has_strayed;      /* some peer may be connected at an endpoint that is not in the Raft log */
 
 	uint64_t guest; /* the id of the one connected peer that neither the Raft configuration nor the configuration file lists; 0: none */
 	uint64_t guest_since_us, guest_heard_us;
