@@ -342,7 +342,7 @@ def test_messages_while_0_4_0_is_upgraded(env):
         paths = []
         for name in ("here", "there"):
             bridge, path = cluster.add_bridge(name)
-            bridge.stop()
+            bridge.kill()  # A bridge of 0.4 opens its socket before it handles SIGTERM.
             cluster.use(bridge, env.bin)
             bridge.start()
             paths.append(path)
