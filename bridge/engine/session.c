@@ -613,7 +613,7 @@ static size_t status_write(const struct status *status, const struct members *me
 		len += (size_t)n;
 	}
 	raft_assert(STATUS_TEXT_MAX - len > 3);
-	memcpy(text + len, "OK\n", 3);
+	memcpy(text + len, "OK\n", sizeof "OK\n");
 	return len + 3;
 }
 
