@@ -4,9 +4,9 @@
  */
 #include "bridge/engine/internal.h"
 
+#include "bridge/engine/status.h"
 #include "daemon/base/entry.h"
 #include "daemon/base/minmax.h"
-#include "daemon/base/role.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -22,8 +22,6 @@
 #define READS_MAX 65536u			 /* the limit for unanswered reads, because a read's id has 16 bits for its slot */
 /* No further read is sent while the answers to the reads in flight are expected to total this many bytes. */
 #define READS_EXPECTED_MAX (64u * 1024u * 1024u)
-#define STATUS_WAIT_MS 500u
-#define STATUS_TEXT_MAX (RAFT_MEMBERS_MAX * 512u)
 
 /* Recent successes and failures. Writes, reads and stale reads each have one such record. */
 struct record {
@@ -52,15 +50,6 @@ struct read_queue {
 	uint64_t pace_ms;   /* how long the reads will pause the next time that a member refuses a read */
 	uint64_t resend_ms; /* after this time without progress, all reads are sent again */
 	struct record record;
-};
-
-/* The state of a `status` request, which asks every member and waits up to STATUS_WAIT_MS. Further status requests that arrive meanwhile
- * get the same answer. */
-struct status {
-	struct request_list waiting; /* the `status` requests that wait for the members' answers; empty: the members are not being asked */
-	uint64_t round, deadline_ms;
-	bool answered[RAFT_MEMBERS_MAX];
-	struct kv_member_status members[RAFT_MEMBERS_MAX];
 };
 
 enum session_loss {
@@ -108,6 +97,8 @@ struct session {
 	struct read_queue reads;
 	struct read_queue stale;
 	struct status status;
+	struct request_list
+		status_requests; /* All waiting `status` requests share one round of questions to the members. */
 	struct session_counters counters;
 };
 
@@ -206,7 +197,7 @@ struct session *session_new(struct engine *engine)
 	session->write_resend_ms = session->reads.resend_ms = session->stale.resend_ms = RESEND_MS_MIN;
 	TAILQ_INIT(&session->reads.all);
 	TAILQ_INIT(&session->stale.all);
-	TAILQ_INIT(&session->status.waiting);
+	TAILQ_INIT(&session->status_requests);
 	window_init(&session->window);
 	deadlines_init(&session->deadlines);
 	return session;
@@ -233,8 +224,8 @@ void session_free(struct session *session)
 		window_remove(&session->window, write);
 		session_end(session, request_of_write(write));
 	}
-	while ((request = TAILQ_FIRST(&session->status.waiting)) != NULL) {
-		TAILQ_REMOVE(&session->status.waiting, request, entry);
+	while ((request = TAILQ_FIRST(&session->status_requests)) != NULL) {
+		TAILQ_REMOVE(&session->status_requests, request, entry);
 		session_end(session, request);
 	}
 	window_fini(&session->window);
@@ -572,65 +563,9 @@ static void expire(struct session *session, uint64_t now_ms)
 
 static void submit_status(struct session *session, struct request *request, uint64_t now_ms)
 {
-	struct status *status = &session->status;
-	bool is_under_way = !TAILQ_EMPTY(&status->waiting);
-	TAILQ_INSERT_TAIL(&status->waiting, request, entry);
-	if (is_under_way)
-		return;
-	status->round++;
-	status->deadline_ms = now_ms + STATUS_WAIT_MS;
-	memset(status->answered, 0, sizeof status->answered);
-	for (unsigned k = 0; k < members_count(session->members); k++)
-		/* A failure of members_ask is ignored, because the status then shows that member as unreachable or silent. */
-		if (members_id(session->members, k) != 0)
-			(void)members_ask(session->members, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS,
-					  NULL, 0, now_ms);
-}
-
-static int write_member(const struct kv_member_status *s, char *text, size_t size)
-{
-	return snprintf(text, size,
-			"member %llu %s term %llu leader %llu commit %llu applied %llu last %llu keys %llu "
-			"state_hash %016llx store_bytes %llu rss_bytes %llu pid %llu uptime_ms %llu\n",
-			(unsigned long long)s->id, raft_role_name(s->role), (unsigned long long)s->term,
-			(unsigned long long)s->leader, (unsigned long long)s->commit, (unsigned long long)s->applied,
-			(unsigned long long)s->last, (unsigned long long)s->keys, (unsigned long long)s->state_hash,
-			(unsigned long long)s->store_bytes, (unsigned long long)s->rss_bytes,
-			(unsigned long long)s->pid, (unsigned long long)s->uptime_ms);
-}
-
-static size_t status_write(const struct status *status, const struct members *members, char text[STATUS_TEXT_MAX])
-{
-	size_t len = 0;
-	for (unsigned k = 0; k < members_count(members); k++) {
-		if (members_id(members, k) == 0)
-			continue;
-		int n = status->answered[k] ? write_member(&status->members[k], text + len, STATUS_TEXT_MAX - len)
-					    : snprintf(text + len, STATUS_TEXT_MAX - len, "member %llu %s\n",
-						       (unsigned long long)members_id(members, k),
-						       members_is_up(members, k) ? "silent" : "unreachable");
-		raft_assert(n > 0 && (size_t)n < STATUS_TEXT_MAX - len);
-		len += (size_t)n;
-	}
-	raft_assert(STATUS_TEXT_MAX - len > 3);
-	memcpy(text + len, "OK\n", sizeof "OK\n");
-	return len + 3;
-}
-
-/* Returns the status of the leader, or else of the member that has applied most. Returns NULL if no member has answered. */
-static const struct kv_member_status *status_newest(const struct status *status)
-{
-	const struct kv_member_status *newest = NULL;
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		const struct kv_member_status *member = &status->members[k];
-		if (!status->answered[k])
-			continue;
-		if (member->role == RAFT_LEADER && member->leader == member->id)
-			return member;
-		if (newest == NULL || member->applied > newest->applied)
-			newest = member;
-	}
-	return newest;
+	if (TAILQ_EMPTY(&session->status_requests))
+		status_ask(&session->status, session->members, now_ms);
+	TAILQ_INSERT_TAIL(&session->status_requests, request, entry);
 }
 
 static void finish_status(struct session *session, uint64_t now_ms)
@@ -639,17 +574,14 @@ static void finish_status(struct session *session, uint64_t now_ms)
 	char text[STATUS_TEXT_MAX];
 	uint8_t facts[KV_STATUS_SIZE];
 	struct request *request;
-	if (TAILQ_EMPTY(&status->waiting))
+	if (TAILQ_EMPTY(&session->status_requests) || !status_is_complete(status, session->members, now_ms))
 		return;
-	for (unsigned k = 0; k < members_count(session->members); k++)
-		if (members_is_up(session->members, k) && !status->answered[k] && now_ms < status->deadline_ms)
-			return;
 	const struct kv_member_status *newest = status_newest(status);
 	if (newest != NULL)
 		kv_status_encode(facts, newest);
 	size_t size = status_write(status, session->members, text);
-	while ((request = TAILQ_FIRST(&status->waiting)) != NULL) {
-		TAILQ_REMOVE(&status->waiting, request, entry);
+	while ((request = TAILQ_FIRST(&session->status_requests)) != NULL) {
+		TAILQ_REMOVE(&session->status_requests, request, entry);
 		request->answer = ANSWER_TEXT;
 		if (request->type == STATUS_CALL_FACTS)
 			session_answer(session, request, facts, newest != NULL ? sizeof facts : 0);
@@ -1269,9 +1201,7 @@ void session_reply(struct session *session, unsigned member, uint64_t id, const 
 		take_read(session, member, id, answer, now_ms);
 		break;
 	case ID_STATUS:
-		if ((id & ID_REST_MASK) == session->status.round && answer->answer == KV_ANSWER_OK)
-			session->status.answered[member] |=
-				kv_status_decode(answer->data, answer->size, &session->status.members[member]);
+		status_note_answer(&session->status, member, id, answer);
 		break;
 	default:
 		break; /* the reply has a request id that this engine never issued */
@@ -1529,7 +1459,7 @@ uint64_t session_due_ms(struct session *session, uint64_t now_ms)
 	due = min_u64(due, deadlines_due_ms(&session->deadlines));
 	due = min_u64(due, queue_due_ms(&session->reads, poke_ms, now_ms));
 	due = min_u64(due, queue_due_ms(&session->stale, poke_ms, now_ms));
-	if (!TAILQ_EMPTY(&session->status.waiting))
+	if (!TAILQ_EMPTY(&session->status_requests))
 		due = min_u64(due, session->status.deadline_ms);
 	if (session->window.n_in_flight > 0 || session->registered_ms != 0) {
 		uint64_t progress = session->write_progress_ms + poke_ms;
