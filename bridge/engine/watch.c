@@ -27,7 +27,7 @@
 #define REACH_PARTS 4u
 
 enum watch_state {
-	WATCH_STARTING,	 /* the watch learns its starting log index from the leader's next majority-confirmed answer */
+	WATCH_STARTING,	 /* the watch waits for the leader to name the log index at which the watch begins */
 	WATCH_FOLLOWING, /* the watch is up to date, and gets changes from the one request that such watches share */
 	WATCH_BEHIND,	 /* the watch reads its changes from the members' logs */
 	/* The watch reads the existing keys page by page. Between pages, it reads the changes to the keys that it has already delivered. */

@@ -112,7 +112,7 @@ struct clients {
 	struct listener *listeners; /* an array with one element for each listening socket */
 	struct event accept_again;
 	struct event open_again; /* a timer that retries opening the address redis_listen */
-	struct event look_again; /* A timer that runs while the bridge stops. It checks whether the clients have read their last answers. */
+	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last answers. */
 	struct client_queue all;
 	struct client_queue ready;
 	STAILQ_HEAD(, client) dirty;

@@ -512,5 +512,5 @@ void listeners_stop(struct clients *clients)
 	event_del(&clients->accept_again);
 	event_del(&clients->open_again);
 	if (clients->stopping)
-		event_del(&clients->look_again);
+		event_del(&clients->drain_timer);
 }

@@ -159,7 +159,7 @@ static void begin_close(struct client *client)
 		client_watch(client, EV_READ);
 }
 
-static void on_look_again(evutil_socket_t fd, short what, void *arg)
+static void on_drain_timer(evutil_socket_t fd, short what, void *arg)
 {
 	struct clients *clients = arg;
 	struct client *client;
@@ -207,8 +207,8 @@ void clients_stop(struct clients *clients)
 	listeners_stop(clients);
 	clients->stopping = true;
 	/* If the timer for closing finished connections cannot be started, clients_hurry closes them later. */
-	if (event_assign(&clients->look_again, clients->options.base, -1, EV_PERSIST, on_look_again, clients) == 0)
-		(void)event_add(&clients->look_again, &interval);
+	if (event_assign(&clients->drain_timer, clients->options.base, -1, EV_PERSIST, on_drain_timer, clients) == 0)
+		(void)event_add(&clients->drain_timer, &interval);
 	engine_stop(clients->options.engine, clock_now_ms());
 	TAILQ_FOREACH(client, &clients->all, all)
 	{

@@ -272,7 +272,7 @@ struct resp_call {
 
 /* Adds a step on `key` to the command's transaction. The pointer is valid until the next step is added. */
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
-/* Like resp_step(), but for a key prefix, which may be empty. */
+/* Adds a step that works on a key prefix to the call. The prefix may be empty. */
 struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
 				 const struct line_word *prefix);
 void resp_check_key(struct resp_call *call, const struct line_word *key); /* Sets call->problem if the key is empty or too long. */

@@ -47,7 +47,7 @@ enum resp_verdict {
 	RESP_MORE = 0,	  /* the request is not complete */
 	RESP_REQUEST = 1, /* a complete request; an empty request gets no reply */
 	RESP_TOO_BIG = 2, /* an oversized request was discarded */
-	RESP_BROKEN = 3,  /* a protocol error; the connection must be closed */
+	RESP_BROKEN = 3,  /* the client has violated the protocol, so its connection must be closed */
 };
 /* The text of a protocol error, as Redis words it. */
 struct resp_problem {

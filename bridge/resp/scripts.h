@@ -17,8 +17,8 @@ enum script {
 	SCRIPT_RENEW_ALL,	   /* runs SET PX on all keys if every value is the lock token; returns the number of keys set */
 	SCRIPT_RELEASE,		   /* runs DEL if the key's value is the lock token */
 	SCRIPT_RELEASE_OR_MISSING, /* runs DEL if the key's value is the lock token; returns -1 for a missing key */
-	SCRIPT_RELEASE_EACH,	   /* runs DEL on each key whose value is the lock token; returns the number of those keys */
-	SCRIPT_RELEASE_ALL,	   /* runs DEL on all keys if every value is the lock token; returns OK or null */
+	SCRIPT_RELEASE_EACH,	   /* this script deletes each key that holds the lock token, and counts these keys */
+	SCRIPT_RELEASE_ALL,	   /* this script deletes all keys if each holds the lock token; it returns OK or null */
 	SCRIPT_SHORTEST_TTL,	   /* returns the lowest PTTL of the keys if every value is the lock token */
 	SCRIPT_TAKE_SECONDS,	   /* SETEX if the key is missing */
 	SCRIPT_TAKE_OR_EXTEND,	   /* runs SET PX if the value is the lock token, or if the key is missing and ARGV[3] is "yes" */

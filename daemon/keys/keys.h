@@ -68,7 +68,7 @@ struct keyring; /* a list of keys, from a file or from the log */
  * error is passed to `report` as "file:line: message". An unreadable file counts as one error. */
 int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
 	__attribute__((warn_unused_result));
-/* Like keyring_read, but parses a text in memory. Error messages use `name` as the file name. */
+/* Parses a list of access keys from a text in memory. Error messages use `name` as the file name. Results are as for keyring_read. */
 int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line),
 		  void *arg) __attribute__((warn_unused_result));
 struct keyring *keyring_free(struct keyring *ring); /* Accepts NULL. Always returns NULL. */

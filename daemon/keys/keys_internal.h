@@ -12,7 +12,7 @@
 
 void keyring_set_file_time(struct keyring *ring, uint64_t time_s);
 
-/* Like key_parse, but returns NULL on success and an error message otherwise. */
+/* Decodes a key from its text. Returns NULL on success, and an error message otherwise. */
 const char *key_decode(const char *text, size_t len, struct key *ret);
 
 /* A part of a file in memory. */

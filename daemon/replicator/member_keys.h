@@ -95,10 +95,10 @@ struct member_keys {
 int member_keys_new(const char *config_path, const struct config *config, uint64_t id, unsigned roles,
 		    struct member_keys **ret, char *message) __attribute__((warn_unused_result));
 struct replicator_keys;
-/* Like member_keys_new, but takes the keys from strings instead of files. Only peers with a member's key are accepted. */
+/* Loads a member's keys from strings instead of files. Only peers with a member's key are accepted. Results are as for member_keys_new. */
 int member_keys_from_texts(const struct replicator_keys *texts, const struct config *config, uint64_t id,
 			   struct member_keys **ret, char *message) __attribute__((warn_unused_result));
-/* Like member_keys_reload, for keys that are given as texts. */
+/* Replaces the private keys with those in `texts`, and parses the accepted keys into *ret_ring. Results are as for member_keys_new. */
 int member_keys_set_texts(struct member_keys *keys, const struct replicator_keys *texts, struct keyring **ret_ring,
 			  char *message) __attribute__((warn_unused_result));
 /* Frees `keys`, which may be NULL, and returns NULL. The caller must first close the transport that uses these keys. */

@@ -401,7 +401,7 @@ static uint8_t run_add_decimal(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-/* Writes the step's argument at offset `place` of the value. Pads with zeros if the offset is past the end. */
+/* For SETRANGE and APPEND: writes the client's bytes into the stored value at offset `place`. A gap before `place` is filled with zeros. */
 static uint8_t write_at(struct operation *operation, uint64_t place)
 {
 	const struct kv_step *step = operation->step;

@@ -18,8 +18,7 @@ struct kv_garbage {
 	unsigned n;
 };
 
-/* Like kv_snapshot_free() and kv_store_free(), but the trees are freed later by kv_garbage_collect(). Call these only on the store's
- * thread. */
+/* These two free a snapshot or a store, but leave its trees for kv_garbage_collect(). Call them only on the store's thread. */
 void kv_snapshot_discard(struct kv_snapshot *snapshot, struct kv_garbage *garbage);
 void kv_store_discard(struct kv_store *store, struct kv_garbage *garbage);
 

@@ -91,7 +91,7 @@ static bool add_value(struct estimate *estimate, const struct kv_record *record,
 	return record == NULL || value_size > value_size_of(record);
 }
 
-/* Like add_value(), for a value that the step computes. The total growth from such values is capped at KV_TOUCHED_SIZE_MAX. */
+/* Adds a value that a step computes to the estimate of growth. The total growth from such values is capped at KV_TOUCHED_SIZE_MAX. */
 static bool add_computed_value(struct estimate *estimate, const struct kv_record *record, size_t key_size,
 			       uint64_t value_size)
 {

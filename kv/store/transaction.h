@@ -122,7 +122,7 @@ struct kv_steps {
 	size_t size; /* bytes remaining at `cursor` */
 };
 bool kv_steps_valid(const uint8_t *bytes, size_t size);
-/* Like kv_steps_valid(), but also returns the minimum feature level that the steps need. */
+/* Returns whether the steps are valid, and sets *ret_level to the lowest feature level that they need. */
 bool kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level);
 bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step); /* returns false after the last step */
 /* Finds the key of the first step without validating the later steps. Returns false if that step is invalid or has no key. */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Like qsort(), but `base` may be NULL if `n` is 0. */
+/* Sorts an array. Unlike qsort(), this accepts a NULL `base` if `n` is 0. */
 static void sort(void *base, size_t n, size_t size, int (*compare)(const void *, const void *))
 {
 	if (n > 1)

@@ -112,7 +112,7 @@ static void ask(struct host *host, unsigned number, struct host_socket *socket)
 		host_connect(host, socket);
 	host_say(host, socket, "hold -w %" PRIu64 "%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", lock,
 		 host->number, number);
-	socket->heard_us = host->sim->now_us;
+	socket->waiting_since_us = host->sim->now_us;
 	*locker = (struct host_locker){
 		.phase = PHASE_ASKED, .lock = lock, .next_us = host->sim->now_us + host_below(host, 30000000)};
 }
@@ -139,7 +139,7 @@ static void go_on(struct host *host, struct host_locker *locker, struct host_soc
 	bool is_due = sim->silent || locker->next_us <= sim->now_us;
 	bool is_free = locker->phase == PHASE_HOLDS && !locker->writes;
 	if (is_free)
-		socket->heard_us = sim->now_us;
+		socket->waiting_since_us = sim->now_us;
 	else
 		host_check_patience(host, socket, locker->phase == PHASE_ASKED ? WAIT_MS_MAX : 0);
 	if (is_free && !sim->silent && host_below(host, 100) == 0)

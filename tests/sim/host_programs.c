@@ -267,7 +267,7 @@ static void ask(struct host *host, unsigned number, enum kind kind, unsigned key
 	if (program->end - program->first == HOST_OPS_MAX)
 		return;
 	if (program->first == program->end || program->listens)
-		socket->heard_us = host->sim->now_us;
+		socket->waiting_since_us = host->sim->now_us;
 	struct host_op *op = &program->ops[program->end++ % HOST_OPS_MAX];
 	unsigned other = (key + 1) % HOST_KEYS;
 	*op = (struct host_op){.kind = (uint8_t)kind, .floor = host->sim->hosts->seen};
@@ -404,7 +404,7 @@ void host_program_step(struct host *host, unsigned number)
 		return;
 	}
 	if (program->deaf_us + 100000 > sim->now_us)
-		socket->heard_us = sim->now_us;
+		socket->waiting_since_us = sim->now_us;
 	if (socket->client == NULL || (sim->silent && !waits))
 		host_close(host, socket);
 	else if (waits)

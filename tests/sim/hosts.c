@@ -184,7 +184,7 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 	}
 	at[-1] = '\0';
 	take_front(&socket->answers, (size_t)(at - text));
-	socket->heard_us = host->sim->now_us;
+	socket->waiting_since_us = host->sim->now_us;
 	sim_note(host->sim, "host %u: program %u hears %.60s", host->number, (unsigned)(socket - host->sockets), text);
 	return text;
 }
@@ -193,7 +193,7 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
  * request's timer once when other requests of the same kind begin to succeed again. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
 {
-	uint64_t waited_ms = (host->sim->now_us - socket->heard_us) / 1000;
+	uint64_t waited_ms = (host->sim->now_us - socket->waiting_since_us) / 1000;
 	if (waited_ms > 2 * host->timeout_ms + more_ms + 1000)
 		sim_fail(host->sim, "liveness: program %u of host %u has waited for an answer for %" PRIu64 " ms",
 			 (unsigned)(socket - host->sockets), host->number, waited_ms);
@@ -315,7 +315,7 @@ static void run(struct host *host)
 {
 	uint64_t now_us = host->sim->now_us, now_ms = host_now_ms(host);
 	for (unsigned k = 0; host->paused_us != 0 && k < HOST_SOCKETS; k++)
-		host->sockets[k].heard_us = now_us;
+		host->sockets[k].waiting_since_us = now_us;
 	host->paused_us = 0;
 	for (unsigned n = 0; turn(host); n++)
 		if (n == TURNS_MAX)

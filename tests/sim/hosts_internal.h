@@ -22,7 +22,7 @@ struct host_socket {
 	bool open;	       /* false once the program has closed the connection */
 	size_t capacity;       /* size of the simulated kernel buffer for replies */
 	struct buffer requests, answers;
-	uint64_t heard_us; /* when the program started waiting for its next reply */
+	uint64_t waiting_since_us; /* the simulated client has waited for its next reply since this time */
 };
 
 /* A frame in flight, or a request that a member has accepted but not yet answered. */
@@ -133,7 +133,7 @@ struct sim_hosts {
 
 	struct {
 		uint64_t revision; /* the revision of the lock's key; 0: the key does not exist */
-		uint64_t token;	   /* highest fencing token granted so far */
+		uint64_t token;	   /* the highest fencing token that a holder of this lock has received */
 		uint64_t written;  /* highest fencing token used in a successful write */
 		uint64_t spoilt;   /* log index of the last write to the key that bypassed the lock protocol */
 	} locks[HOST_LOCKS];

@@ -36,7 +36,8 @@ void replica_follow_configs(struct replica *replica);
  * gets the first appended index. Returns the core's result or a negative errno. A disk error also sets replica->failed. */
 int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
 		 uint64_t *ret_index) __attribute__((warn_unused_result));
-/* Like replica_step, for an event without entries. A refusal by the core is ignored. Returns 0 or a negative errno. */
+/* Passes an event without entries to the consensus core, and carries out the result. A refusal by the core is ignored. Returns 0 or a
+ * negative errno. */
 int replica_tell_core(struct replica *replica, const struct raft_event *event) __attribute__((warn_unused_result));
 /* Handles an error of storage_read for the log entry at `index`. If the entry is damaged, either a snapshot will replace it, or
  * replica->failed is set. Otherwise the caller retries the read. */
@@ -178,7 +179,8 @@ struct replica_reach {
 	unsigned n_served; /* clients that use this leader */
 	unsigned n_lost;   /* the number of clients that cannot reach the leader, and keep asking this follower who leads */
 	uint64_t counted_us;
-	uint64_t look_us; /* time of the leader's next check whether a follower could serve more clients */
+	/* At this time the leader checks again whether it should hand over because most clients cannot connect to it. */
+	uint64_t next_check_us;
 };
 
 struct replica_room {

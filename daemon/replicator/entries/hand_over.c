@@ -184,9 +184,9 @@ int replica_tend_reach(struct replica *replica)
 {
 	struct replica_reach *reach = replica->reach;
 	struct raft_status status;
-	if (replica->now_us < reach->look_us)
+	if (replica->now_us < reach->next_check_us)
 		return 0;
-	reach->look_us = replica->now_us + LOOK_US;
+	reach->next_check_us = replica->now_us + LOOK_US;
 	raft_get_status(replica->core, &status);
 	if (status.role != RAFT_LEADER || status.transferring)
 		return 0;
@@ -201,6 +201,6 @@ int replica_tend_reach(struct replica *replica)
 		"clients cannot connect to the client endpoint of this leader (%llu ask member %llu instead, %llu are "
 		"connected here): handing leadership over. Open its port to the other hosts",
 		(unsigned long long)target->lost_clients, (unsigned long long)target->id, (unsigned long long)served);
-	reach->look_us = replica->now_us + AGAIN_US;
+	reach->next_check_us = replica->now_us + AGAIN_US;
 	return replica_tell_core(replica, &event);
 }
