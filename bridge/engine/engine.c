@@ -717,10 +717,20 @@ void engine_stop(struct engine *engine, uint64_t now_ms)
 
 /* What comes from members ------------------------------------------------------------------------------ */
 
+static void send_question(struct engine *engine, unsigned member)
+{
+	const struct question *question = &engine->questions[member];
+	if (question->type != 0 && members_is_up(engine->members, member))
+		(void)engine_ask(engine, member, question->id, question->type, question->body, question->size,
+				 engine->now_ms);
+}
+
 void engine_link(struct engine *engine, unsigned member, enum engine_link link, uint64_t now_ms)
 {
 	engine->now_ms = now_ms;
 	members_link(engine->members, member, link, now_ms);
+	if (link == ENGINE_LINK_UP)
+		send_question(engine, member);
 }
 
 static void take_reply(struct engine *engine, unsigned member, const struct kv_frame_item *item)
@@ -738,6 +748,8 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 		watches_reply(engine->watches, member, item->id, &answer, engine->now_ms);
 		break;
 	case ID_OWNER:
+		if (engine->questions[member].id == (item->id & ID_REST_MASK))
+			engine->questions[member].type = 0;
 		if (answer.answer == KV_ANSWER_NOT_LEADER || answer.answer == KV_ANSWER_UNKNOWN ||
 		    answer.answer == KV_ANSWER_LOST)
 			members_deny(engine->members, member, engine->now_ms);
@@ -794,9 +806,10 @@ struct engine_member engine_get_member(const struct engine *engine, unsigned mem
 	return members_describe(engine->members, member, now_ms);
 }
 
-void engine_want_leader(struct engine *engine)
+void engine_want_leader(struct engine *engine, uint64_t not_id)
 {
 	engine->wants_leader = true;
+	members_pass_over(engine->members, not_id, engine->now_ms);
 }
 
 uint64_t engine_leader_id(const struct engine *engine)
@@ -808,6 +821,14 @@ bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t typ
 		uint64_t now_ms)
 {
 	return members_ask(engine->members, member, request_id(ID_OWNER, id), type, body, size, now_ms);
+}
+
+void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
+			uint32_t size, uint64_t now_ms)
+{
+	engine->now_ms = now_ms;
+	engine->questions[member] = (struct question){.id = id, .body = body, .size = size, .type = type};
+	send_question(engine, member);
 }
 
 void engine_probe(struct engine *engine, uint64_t now_ms)

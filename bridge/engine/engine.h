@@ -151,11 +151,17 @@ struct engine_member {
 };
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms);
 uint64_t engine_leader_id(const struct engine *engine); /* returns 0 if no leader is known */
-void engine_want_leader(struct engine *engine);		/* from now on the engine looks for a leader, also without requests */
+/* From now on the engine looks for a leader, also without requests. Member `not_id` no longer counts as leader, whatever it says, so
+ * that requests wait for its successor. 0: any member may lead. */
+void engine_want_leader(struct engine *engine, uint64_t not_id);
 /* Sends one request at once, and does not repeat it. `id` must be below 2^61, and is passed to `replied`. Returns false if nothing was
  * sent. */
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
 		uint64_t now_ms);
+/* Works like engine_ask, but sends the request when the member is connected, and again on each new connection until the member has replied.
+ * `body` must stay valid until then. The request replaces the member's earlier one. */
+void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
+			uint32_t size, uint64_t now_ms);
 /* Asks the leader for a sign of life. While no requests are sent, this is the only way to notice that the leader has stopped answering. */
 void engine_probe(struct engine *engine, uint64_t now_ms);
 

@@ -45,6 +45,12 @@ struct engine {
 	uint64_t now_ms;     /* the current time, as given by the caller in its latest call of the engine */
 	bool stopping;
 	bool wants_leader;
+	struct question {
+		uint64_t id;
+		const uint8_t *body;
+		uint32_t size;
+		uint8_t type;	       /* 0: the member has replied */
+	} questions[RAFT_MEMBERS_MAX]; /* of engine_keep_asking */
 
 	struct stream_list resumed;   /* streams that got an answer, and may now be able to send their next request */
 	struct stream_list starved;   /* streams that wait for room in the session */

@@ -66,6 +66,7 @@ struct members {
 	/* Who leads */
 	struct leader_search search;
 	uint64_t generation;
+	uint64_t passed_over_id;      /* this member's claims to lead are ignored; 0: none */
 	bool orders_reads;	      /* the leader supports the read flag KV_GET_ORDERED */
 	uint64_t leaderless_since_ms; /* the time since which the bridge has known no leader; 0 while it knows a leader */
 	bool leaderless_logged;
@@ -420,6 +421,13 @@ void members_deny(struct members *members, unsigned member, uint64_t now_ms)
 	leader_search_deny(&members->search, member, now_ms);
 }
 
+void members_pass_over(struct members *members, uint64_t id, uint64_t now_ms)
+{
+	members->passed_over_id = id;
+	if (id != 0 && members_leader_id(members) == id)
+		members_deny(members, (unsigned)members->search.leader, now_ms);
+}
+
 static void note_new_leader(struct members *members, uint64_t term_before)
 {
 	const struct member *leader = &members->members[members->search.leader];
@@ -440,7 +448,7 @@ static void take_claim(struct members *members, unsigned k, const struct kv_answ
 {
 	struct member *member = &members->members[k];
 	uint64_t term = members->search.term;
-	if (!member->up)
+	if (!member->up || member->id == members->passed_over_id)
 		return;
 	member->follows = answer->answer == KV_ANSWER_NOT_LEADER ? answer->number : 0;
 	if (!leader_search_take(&members->search, k, answer, now_ms))

@@ -57,6 +57,8 @@ int members_any(const struct members *members, uint64_t now_ms);
 void members_note_without_data(struct members *members, unsigned member, uint64_t now_ms);
 /* Notes that the member has answered that it does not lead. */
 void members_deny(struct members *members, unsigned member, uint64_t now_ms);
+/* From now on, the member with this id does not count as leader. 0: any member may lead. */
+void members_pass_over(struct members *members, uint64_t id, uint64_t now_ms);
 /* Asks the member for a sign of life, at most twice in silence_ms. */
 void members_poke(struct members *members, unsigned member, uint64_t now_ms);
 

@@ -135,7 +135,7 @@ static int ask(struct ctl_call *call, enum request_kind kind, const struct ctl_q
 
 int ctl_call_leader(struct ctl_call *call, const struct ctl_question *question, struct kv_answer_body *ret_answer)
 {
-	engine_want_leader(call->links->engine);
+	engine_want_leader(call->links->engine, 0);
 	return ask(call, REQUEST_READ, question, ret_answer);
 }
 
@@ -191,7 +191,7 @@ int ctl_call_all(struct ctl_links *links, const struct ctl_round *round)
 {
 	bool answered[RAFT_MEMBERS_MAX] = {false};
 	if (round->leader_will_do)
-		engine_want_leader(links->engine); /* The engine then looks for the leader as soon as a member connects. */
+		engine_want_leader(links->engine, 0); /* The engine then looks for the leader as soon as a member connects. */
 	for (unsigned k = 0; k < links->n; k++)
 		(void)ctl_links_ask(links, k, round->type, NULL,
 				    0); /* If the member is not connected yet, the loop below asks it later. */
