@@ -152,7 +152,7 @@ $(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(OUT)/libengine.a $(OUT)/libclients.a
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
 # raftctl reads and makes data directories of stopped members, hence the storage and the codec of configurations.
 $(OUT)/raftctl: $(call obj,$(RAFTCTL) $(wildcard bridge/line/*.c)) $(OUT)/libengine.a $(OUT)/libclients.a $(OUT)/libstorage.a \
-		$(OUT)/libreplicator.a $(OUT)/libraft.a $(OUT)/libtransport.a $(OUT)/libkeys.a $(OUT)/libconfig.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
+		$(OUT)/libraft.a $(OUT)/libtransport.a $(OUT)/libkeys.a $(OUT)/libconfig.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
 	$(call say,LINK $@)
 	$(Q)$(CC) $(ALL_LDFLAGS) $^ $(ZMQ_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread -o $@
 $(OUT)/raft-bench: $(call obj,$(BENCH)) $(OUT)/libkv.a

@@ -1,7 +1,7 @@
 #include "daemon/reload.h"
 
 #include "daemon/base/clock.h"
-#include "daemon/replicator/member_keys.h"
+#include "daemon/transport/member_keys.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -260,9 +260,9 @@ static bool can_start(const struct reload *reload, struct attempt *attempt)
 		keep_mistake(attempt, "raft.conf has no section for it");
 		return false;
 	}
-	int r = member_keys_new(reload->member->config_path, &attempt->config, reload->member->own->id,
-				1u << KEY_MEMBER, &keys, attempt->why);
-	(void)member_keys_free(keys); /* always returns NULL */
+	const struct member_key_source files = {.config_path = reload->member->config_path};
+	int r = member_keys_new(&files, &attempt->config, reload->member->own->id, 1u << KEY_MEMBER, &keys, attempt->why);
+	member_keys_free(keys);
 	return r == 0;
 }
 

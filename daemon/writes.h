@@ -9,7 +9,7 @@
 #include "daemon/clients.h"
 #include "daemon/expiry.h"
 #include "daemon/limit.h"
-#include "daemon/replicator/pending.h"
+#include "daemon/base/pending.h"
 
 /* maximum number of writes in one replicator_propose call, which accepts all of them or none; a frame may need several calls */
 #define WRITES_AT_ONCE 8192U

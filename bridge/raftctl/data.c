@@ -4,7 +4,7 @@
 #include "bridge/raftctl/links.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 #include "kv/store/snapshot_stream.h"
 

@@ -12,7 +12,7 @@
 #include "bridge/raftctl/replace.h"
 #include "daemon/base/minmax.h"
 #include "daemon/base/untagged.h"
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 #include "kv/store/snapshot_stream.h"
 

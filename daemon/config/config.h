@@ -161,7 +161,11 @@ struct config {
 int config_read(const char *path, struct config *ret_config, void (*report)(void *arg, const char *line), void *arg)
 	__attribute__((warn_unused_result));
 
-/* The same for the text that libreplicator makes of a program's configuration. Members need no client endpoint there. Mistakes name no file. */
+/* A `report` that appends each line to a text of CONFIG_MESSAGE_SIZE bytes, as far as it fits. */
+#define CONFIG_MESSAGE_SIZE 8192u
+void config_collect(void *message, const char *line);
+
+/* As config_read, for the text that libreplicator makes of a program's configuration. Members need no client endpoint there. Mistakes name no file. */
 int config_read_text(const char *text, struct config *ret_config, void (*report)(void *arg, const char *line),
 		     void *arg) __attribute__((warn_unused_result));
 

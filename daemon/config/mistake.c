@@ -4,10 +4,12 @@
 #include "daemon/config/mistake.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/config/config.h"
 
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <string.h>
 
 #define MISTAKE_LINE_MAX 2048
 
@@ -58,4 +60,11 @@ const char *config_quote(const char *text, char ret[CONFIG_QUOTED_MAX])
 	raft_assert(len < CONFIG_QUOTED_MAX);
 	ret[len] = '\0';
 	return ret;
+}
+
+void config_collect(void *message, const char *line)
+{
+	size_t len = strlen(message);
+
+	(void)snprintf((char *)message + len, CONFIG_MESSAGE_SIZE - len, "%s%s", len > 0 ? "\n" : "", line);
 }

@@ -39,6 +39,7 @@
 #ifndef RAFT_KV_RAFT_H
 #define RAFT_KV_RAFT_H
 
+#include "daemon/base/message.h"
 #include "daemon/base/role.h"
 #include "daemon/raft/config_codec.h"
 
@@ -127,40 +128,11 @@ struct raft_message {
 	uint64_t to;
 	uint64_t term; /* the sender's term; for a pre-vote request the term it would campaign in */
 	union {
-		struct {
-			uint64_t last_index;
-			uint64_t last_term;
-			bool pre_vote; /* dissertation, section 9.6: changes nothing at the receiver */
-			bool transfer; /* asked for by the leader: not refused for leader stickiness */
-		} vote_request;
-		struct {
-			bool granted;
-			bool pre_vote;
-			uint64_t request_term; /* the term of the request that this answers */
-		} vote_reply;
-		struct {
-			uint64_t prev_index;
-			uint64_t prev_term;
-			uint64_t commit;
-			uint64_t round;	    /* ReadIndex and CheckQuorum round, never reused within a term */
-			uint32_t n_entries; /* entries prev_index + 1 .. prev_index + n_entries */
-			bool calm;	    /* the next append may come later: calm.c */
-			/* In an event: the entries, owned by the caller.  In an update: NULL; the caller takes
-			 * them from its log, where they are still unchanged. */
-			const struct raft_entry *entries;
-		} append;
-		struct {
-			bool rejected;
-			uint64_t match; /* accepted: durable at the follower and verified against the leader's log */
-			uint64_t round; /* highest round seen from this leader */
-			uint64_t prev_index;	 /* rejected: the prev_index of the request that this answers */
-			uint64_t conflict_index; /* rejected: where the leader should look next … */
-			uint64_t conflict_term;	 /* … and the follower's term there, 0 if its log is shorter */
-			/* Accepted: for so long, counted from when an append of that round arrived, the follower helps
-			 * nobody to become leader whom the leader did not ask to; 0: no promise. */
-			uint64_t promise_us;
-			uint64_t patience_us; /* accepted: how much longer the follower waits after a calm append */
-		} append_reply;
+		union raft_body body;
+		struct raft_vote_request vote_request;
+		struct raft_vote_reply vote_reply;
+		struct raft_append append;
+		struct raft_append_reply append_reply;
 	};
 };
 

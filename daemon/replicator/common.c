@@ -180,51 +180,26 @@ void replica_greet(struct replica *replica, struct replica_peer *peer)
 
 /* The journal ----------------------------------------------------------------------------------------- */
 
-__attribute__((format(printf, 3, 0))) static void
-log_event(const struct replica *replica, struct replicator_event event, const char *format, va_list arguments)
+void replica_log_event(const struct replica *replica, struct replica_about about, bool lasts, int level,
+		       const char *name, const char *format, ...)
 {
 	char text[LOG_TEXT_MAX];
+	va_list arguments;
+	const struct replicator_event event = {.level = level,
+					       .name = name,
+					       .text = text,
+					       .term = replica_term(replica),
+					       .role = (unsigned)replica->status.role,
+					       .leader = replica->status.leader,
+					       .index = about.index,
+					       .peer = about.peer,
+					       .lasts = lasts};
 
+	va_start(arguments, format);
 	(void)vsnprintf(text, sizeof text, format, arguments); /* a long text is truncated */
-	event.text = text;
-	event.term = replica_term(replica);
-	event.role = (unsigned)replica->status.role;
-	event.leader = replica->status.leader;
+	va_end(arguments);
 	if (replica->options.log_0_1 != NULL)
-		replica->options.log_0_1(replica->machine_arg, event.level, event.name, text);
+		replica->options.log_0_1(replica->machine_arg, level, name, text);
 	else
 		replica->machine->log(replica->machine_arg, &event);
-}
-
-void replica_log(const struct replica *replica, int level, const char *event, const char *format, ...)
-{
-	struct replicator_event told = {.level = level, .name = event};
-	va_list arguments;
-
-	va_start(arguments, format);
-	log_event(replica, told, format, arguments);
-	va_end(arguments);
-}
-
-void replica_log_about(const struct replica *replica, struct replica_about about, int level, const char *event,
-		       const char *format, ...)
-{
-	struct replicator_event told = {.level = level, .name = event, .index = about.index, .peer = about.peer};
-	va_list arguments;
-
-	va_start(arguments, format);
-	log_event(replica, told, format, arguments);
-	va_end(arguments);
-}
-
-void replica_log_lasting(const struct replica *replica, struct replica_about about, int level, const char *event,
-			 const char *format, ...)
-{
-	struct replicator_event told = {
-		.level = level, .name = event, .index = about.index, .peer = about.peer, .lasts = true};
-	va_list arguments;
-
-	va_start(arguments, format);
-	log_event(replica, told, format, arguments);
-	va_end(arguments);
 }

@@ -6,12 +6,11 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 #define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 
-#include "daemon/replicator/member_keys.h"
+#include "daemon/raft/snapshot_meta.h"
 #include "daemon/replicator/observer.h"
-#include "daemon/replicator/pending.h"
 #include "daemon/replicator/replica.h"
-#include "daemon/replicator/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
+#include "daemon/transport/member_keys.h"
 #include "daemon/transport/wire.h"
 
 #define REPLICA_RETRY_US 1000000u /* retry delay after ENOSPC or ENOMEM */
@@ -81,7 +80,7 @@ struct replica_peer {
 	struct replica_peer_keys {
 		uint64_t question;
 		uint64_t file_digest;
-		struct replica_own_keys used;
+		struct member_public_keys used;
 	} keys;
 
 	/* the state hash that the peer has reported for the current comparison of the members' states */
@@ -255,17 +254,18 @@ void replica_greet(struct replica *replica, struct replica_peer *peer);
 
 /* The entry and the member that a journal line is about. Each is 0 if there is none. */
 struct replica_about {
-	uint64_t index; /* the log index of an entry or a snapshot */
-	uint64_t peer;
+	uint64_t index, peer;
 };
+#define ABOUT(index, peer) ((struct replica_about){index, peer})
+#define ABOUT_ENTRY(index) ABOUT(index, 0)
+#define ABOUT_PEER(peer) ABOUT(0, peer)
+#define ABOUT_NOTHING ABOUT(0, 0)
 
-/* `level` is a syslog(3) priority, and `event` is a name from raft.catalog. */
-void replica_log(const struct replica *replica, int level, const char *event, const char *format, ...)
-	__attribute__((format(printf, 4, 5)));
-void replica_log_about(const struct replica *replica, struct replica_about about, int level, const char *event,
-		       const char *format, ...) __attribute__((format(printf, 5, 6)));
-/* Logs a condition that is noticed repeatedly. The embedding program limits the rate of these lines. */
-void replica_log_lasting(const struct replica *replica, struct replica_about about, int level, const char *event,
-			 const char *format, ...) __attribute__((format(printf, 5, 6)));
+/* `level` is a syslog(3) priority, and `name` is from raft.catalog. The embedding program limits the rate of lines that last. */
+void replica_log_event(const struct replica *replica, struct replica_about about, bool lasts, int level,
+		       const char *name, const char *format, ...) __attribute__((format(printf, 6, 7)));
+#define replica_log(replica, ...) replica_log_event(replica, ABOUT_NOTHING, false, __VA_ARGS__)
+#define replica_log_about(replica, about, ...) replica_log_event(replica, about, false, __VA_ARGS__)
+#define replica_log_lasting(replica, about, ...) replica_log_event(replica, about, true, __VA_ARGS__)
 
 #endif

@@ -92,7 +92,7 @@ static bool decode(struct replica *replica, const struct transport_event *arrive
 {
 	int r = wire_decode(arrived->data, arrived->len, replica->entries, WIRE_ENTRIES_MAX, ret_wire);
 	struct replica_about about = {.peer = r == WIRE_OK ? ret_wire->from : 0};
-	unsigned long long from = about.peer, self = replica->options.raft.id;
+	uint64_t from = about.peer, self = replica->options.raft.id;
 
 	if (r != WIRE_OK)
 		replica_log_lasting(replica, about, 4, "bad-frame", "ignored a frame of %zu bytes: %s", arrived->len,
@@ -100,22 +100,22 @@ static bool decode(struct replica *replica, const struct transport_event *arrive
 	else if (ret_wire->cluster != replica->options.cluster)
 		replica_log_lasting(
 			replica, about, 4, "bad-frame",
-			"ignored member %llu of another cluster: its raft.conf has the address of this member", from);
+			"ignored member %ju of another cluster: its raft.conf has the address of this member", from);
 	else if (from == self)
 		replica_log_lasting(replica, about, 3, "bad-frame",
-				    "another process runs as member %llu, too: stop one of them. A copied machine "
+				    "another process runs as member %ju, too: stop one of them. A copied machine "
 				    "needs an id of its own",
 				    from);
 	else if (ret_wire->to != self || from == RAFT_NO_MEMBER)
 		replica_log_lasting(replica, about, 4, "bad-frame",
-				    "ignored a frame from member %llu to member %llu: raft.conf on its host has the "
-				    "address of this member, %llu, for that one",
-				    from, (unsigned long long)ret_wire->to, self);
+				    "ignored a frame from member %ju to member %ju: raft.conf on its host has the "
+				    "address of this member, %ju, for that one",
+				    from, ret_wire->to, self);
 	else if (arrived->sender != 0 && arrived->sender != from)
-		replica_log_about(replica, (struct replica_about){.peer = arrived->sender}, 3, "wrong-sender",
-				  "ignored a message from %s: it names member %llu as its sender, and came with the "
-				  "key of member %llu",
-				  arrived->address, from, (unsigned long long)arrived->sender);
+		replica_log_about(replica, ABOUT_PEER(arrived->sender), 3, "wrong-sender",
+				  "ignored a message from %s: it names member %ju as its sender, and came with the "
+				  "key of member %ju",
+				  arrived->address, from, arrived->sender);
 	else
 		return true;
 	replica->door->n_bad++;
@@ -157,8 +157,8 @@ static bool is_impossible(const struct replica *replica, const struct wire_messa
 
 static void log_impossible(const struct replica *replica, uint64_t from)
 {
-	replica_log_lasting(replica, (struct replica_about){.peer = from}, 4, "bad-message",
-			    "ignored an impossible message from member %llu", (unsigned long long)from);
+	replica_log_lasting(replica, ABOUT_PEER(from), 4, "bad-message",
+			    "ignored an impossible message from member %ju", from);
 }
 
 /* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
@@ -174,20 +174,20 @@ static void note_refusal(struct replica *replica, struct replica_frame *frame, c
 		replica_meet_other_cluster(replica, frame);
 	else if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
 		 replica_is_repeated(replica, &replica->door->contradiction, wire->from))
-		replica_log_lasting(replica, (struct replica_about){.peer = wire->from}, 2, "bad-message",
-				    "member %llu leads this cluster with entries that contradict committed ones: data "
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), 2, "bad-message",
+				    "member %ju leads this cluster with entries that contradict committed ones: data "
 				    "directories were copied or rolled back, or a member is faulty. Stop the member "
 				    "that the others do not follow, put its data directory away and start it again",
-				    (unsigned long long)wire->from);
+				    wire->from);
 	else if (result == RAFT_E_INVALID)
 		log_impossible(replica, wire->from);
 	else if (replica_is_due(replica, &replica->door->far_term_logged_us, FAR_TERM_LOG_US))
-		replica_log_lasting(replica, (struct replica_about){.peer = wire->from}, 3, "far-term",
-				    "ignored member %llu: it is at term %llu, this member at term %llu, and no "
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), 3, "far-term",
+				    "ignored member %ju: it is at term %ju, this member at term %ju, and no "
 				    "elections lead from one to the other. Stop the one that the other members do not "
 				    "follow, put its data directory away and start it again",
-				    (unsigned long long)wire->from, (unsigned long long)wire->term,
-				    (unsigned long long)replica_term(replica));
+				    wire->from, wire->term,
+				    replica_term(replica));
 }
 
 /* Handling admitted frames ---------------------------------------------------------------------------- */
@@ -207,7 +207,7 @@ static int replica_take_message(struct replica *replica, struct replica_frame *f
 {
 	const struct wire_message *wire = &frame->wire;
 	bool is_append = wire->type == WIRE_APPEND, has_entries = is_append && wire->append.n_entries > 0;
-	struct raft_message message;
+	struct raft_message message = replica_message_of(wire);
 	struct raft_event event = {.type = RAFT_EVENT_MESSAGE, .now_us = replica->now_us, .message = &message};
 
 	if (is_append && (!replica_may_take(replica, frame) || doubts_term(replica, wire)))
@@ -219,7 +219,6 @@ static int replica_take_message(struct replica *replica, struct replica_frame *f
 	}
 	if (is_append)
 		replica->leader_commit = wire->append.commit;
-	replica_message_from_wire(wire, &message);
 	if (!replica_has_room(replica, &event) || (has_entries && replica->log_size == REPLICA_LOG_LIMIT))
 		return 0;
 	int r = replica_step(replica, &event, has_entries ? wire->append.entries : NULL, NULL);
@@ -332,13 +331,13 @@ static int take_news(struct replica *replica, const struct transport_event *news
 	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .now_us = replica->now_us, .peer = news->peer};
 	const struct replica_about about = {.peer = news->peer};
 	struct replica_peer *peer = replica_find_peer(replica, news->peer);
-	unsigned long long id = news->peer;
+	uint64_t id = news->peer;
 
 	switch (news->type) {
 	case TRANSPORT_FRAME:
 		break;
 	case TRANSPORT_PEER_UP:
-		replica_log_about(replica, about, 7, "peer-up", "connected to member %llu", id);
+		replica_log_about(replica, about, 7, "peer-up", "connected to member %ju", id);
 		replica_send_hello(replica, id);
 		/* Tell a removed member of its removal now. If its key was removed too, it cannot connect to ask, but it still accepts
 		 * connections. */
@@ -347,17 +346,17 @@ static int take_news(struct replica *replica, const struct transport_event *news
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)
 			peer->level = 0; /* forget the peer's feature level, because the peer may restart with another version */
-		replica_log_about(replica, about, 6, "peer-down", "the connection to member %llu closed", id);
+		replica_log_about(replica, about, 6, "peer-down", "the connection to member %ju closed", id);
 		return replica_tell_core(replica, &down);
 	case TRANSPORT_PEER_UNKNOWN_HOST:
 		replica_log_lasting(
 			replica, about, 4, "unreachable",
-			"cannot connect to member %llu at %s: its host's name cannot be looked up; trying again", id,
+			"cannot connect to member %ju at %s: its host's name cannot be looked up; trying again", id,
 			peer != NULL ? peer->endpoints[peer->source] : "its endpoint");
 		break;
 	case TRANSPORT_PEER_REFUSED:
 		replica_log_lasting(
-			replica, about, 4, "refused-by-member", "member %llu refuses the connection: %s", id,
+			replica, about, 4, "refused-by-member", "member %ju refuses the connection: %s", id,
 			news->refusal == TRANSPORT_REFUSAL_KEY
 				? "it does not accept this member's key. Run 'raftctl member list' on its host. If "
 				  "this member is not in the list, it was removed: disable its unit. Otherwise make "

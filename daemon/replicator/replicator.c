@@ -1,12 +1,11 @@
-/*
- * The library's interface: descriptors, clocks and callers in a real process around a replica. What a member does is in replica.c.
- */
+/* The library's interface: configuration, descriptors, clocks and callers in a real process around a replica. */
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/hash.h"
+#include "daemon/replicator/members/access_keys.h"
 #include "daemon/replicator/replica.h"
-#include "daemon/replicator/replicator.h"
-#include "daemon/replicator/setup.h"
 #include "daemon/transport/curve.h"
+#include "daemon/transport/endpoint.h"
 #include "daemon/transport/wire.h"
 
 #include <errno.h>
@@ -15,9 +14,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/random.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+/* A batch is small enough for one frame and one disk flush. The window of bytes in flight to a follower is large enough for 10 Gbit/s at
+ * a round trip of 5 ms. The limit for uncommitted entries bounds a leader's memory when the quorum is slow. */
+#define BATCH_BYTES_MAX (512u * 1024u)
+#define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
+#define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
 #define REMINDER_US 50000u
 
 /* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
@@ -34,6 +39,7 @@ _Static_assert(CONFIG_ENDPOINT_MAX <= RAFT_ENDPOINT_MAX && RAFT_ENDPOINT_MAX <= 
 	       "an endpoint of the file fits everywhere");
 
 _Static_assert(REPLICATOR_COMMANDS_MAX == WIRE_ENTRIES_MAX, "commands of one call go into one frame");
+_Static_assert(REPLICATOR_MESSAGE_MAX == CONFIG_MESSAGE_SIZE, "mistakes are collected in the message");
 _Static_assert(REPLICATOR_KEY_SIZE == KEY_TEXT_SIZE, "a key is the same text as in files");
 
 struct replicator {
@@ -47,6 +53,7 @@ struct replicator {
 	uint64_t armed_us;    /* when the timer fires or has fired; UINT64_MAX: it is not armed */
 	uint64_t patience_us; /* the longest election timeout */
 	uint64_t reminder_us; /* the timer fires then at the latest, if that is in the future: see end_request */
+	uint64_t now_us;      /* when the present call began */
 	bool is_in_call;      /* a call that finds this set comes from a function of the machine */
 };
 
@@ -65,49 +72,226 @@ static void watch_forks(void)
 
 const char *replicator_result_name(int result)
 {
-	switch ((enum replicator_result)result) {
-	case REPLICATOR_OK:
-		return "ok";
-	case REPLICATOR_E_NOT_LEADER:
-		return "not the leader";
-	case REPLICATOR_E_BUSY:
-		return "busy";
-	case REPLICATOR_E_NOT_READY:
-		return "not ready";
-	case REPLICATOR_E_DISK_FULL:
-		return "disk full";
-	case REPLICATOR_E_UNKNOWN:
-		return "outcome unknown";
-	case REPLICATOR_E_LOST:
-		return "leadership lost";
-	case REPLICATOR_E_TARGET:
-		return "no such voter";
-	case REPLICATOR_E_CONFIG:
-		return "wrong configuration";
-	case REPLICATOR_E_DAMAGED:
-		return "damaged data";
-	case REPLICATOR_E_CLUSTER:
-		return "wrong cluster";
-	case REPLICATOR_E_PENDING:
-		return "another change is under way";
-	case REPLICATOR_E_MEMBERSHIP:
-		return "impossible change of the membership";
-	case REPLICATOR_E_STALE:
-		return "the membership has changed meanwhile";
-	case REPLICATOR_E_REMOVED:
-		return "removed from the cluster";
-	case REPLICATOR_E_DIVERGED:
-		return "diverged state";
-	case REPLICATOR_E_LEVEL:
-		return "a newer version is needed";
-	case REPLICATOR_E_APPLIED:
-		return "applied within a snapshot";
-	case REPLICATOR_E_TIMEOUT:
-		return "no leader served it in time";
-	}
+	static const char *const names[] = {
+		[REPLICATOR_OK] = "ok",
+		[REPLICATOR_E_NOT_LEADER] = "not the leader",
+		[REPLICATOR_E_BUSY] = "busy",
+		[REPLICATOR_E_NOT_READY] = "not ready",
+		[REPLICATOR_E_DISK_FULL] = "disk full",
+		[REPLICATOR_E_UNKNOWN] = "outcome unknown",
+		[REPLICATOR_E_LOST] = "leadership lost",
+		[REPLICATOR_E_TARGET] = "no such voter",
+		[REPLICATOR_E_CONFIG] = "wrong configuration",
+		[REPLICATOR_E_DAMAGED] = "damaged data",
+		[REPLICATOR_E_CLUSTER] = "wrong cluster",
+		[REPLICATOR_E_PENDING] = "another change is under way",
+		[REPLICATOR_E_MEMBERSHIP] = "impossible change of the membership",
+		[REPLICATOR_E_STALE] = "the membership has changed meanwhile",
+		[REPLICATOR_E_REMOVED] = "removed from the cluster",
+		[REPLICATOR_E_DIVERGED] = "diverged state",
+		[REPLICATOR_E_LEVEL] = "a newer version is needed",
+		[REPLICATOR_E_APPLIED] = "applied within a snapshot",
+		[REPLICATOR_E_TIMEOUT] = "no leader served it in time",
+	};
+
 	if (result == -EDEADLK)
 		return "called from a function of the state machine";
-	return result < 0 ? strerror(-result) : "unknown result";
+	if (result < 0)
+		return strerror(-result);
+	return (size_t)result < sizeof names / sizeof *names ? names[result] : "unknown result";
+}
+
+static int fail_with(int result, const char *mistake, char *message)
+{
+	(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s", mistake);
+	return result;
+}
+
+/* The configuration ----------------------------------------------------------------------------------- */
+
+/* Strips the file name and line number from an error, because the caller passed a struct and not a file. */
+static void collect_without_place(void *message, const char *line)
+{
+	config_collect(message, line + strspn(line, ":0123456789 "));
+}
+
+static bool is_value(const char *text)
+{
+	return text != NULL && strpbrk(text, "\"\r\n") == NULL;
+}
+
+/* Returns an error message, or NULL. */
+static const char *check_struct(const struct replicator_config *given)
+{
+	bool is_member = false;
+	if (given->size != sizeof *given)
+		return "size: set it to sizeof(struct replicator_config), and use a library that is not older than the "
+		       "header";
+	if (!is_value(given->cluster))
+		return "cluster: wanted is a name of letters, digits, '-', '_' and '.'";
+	if (given->directory == NULL || given->directory[0] == '\0' || strlen(given->directory) > CONFIG_PATH_MAX)
+		return "directory: wanted is the path of this member's data directory";
+	if (given->members == NULL || given->n_members == 0 || given->n_members > RAFT_MEMBERS_MAX)
+		return "members: wanted are 1 to 15";
+	for (unsigned k = 0; k < given->n_members; k++) {
+		const struct replicator_address *member = &given->members[k];
+		if (!is_value(member->peer) || (member->client != NULL && !is_value(member->client)))
+			return "members: an endpoint is missing or has quotes or line ends; wanted is one like "
+			       "tcp://host:7401";
+		is_member |= member->id == given->id;
+	}
+	return is_member ? NULL : "id: none of the members has this id";
+}
+
+/* Returns the configuration as raft.conf text, which the caller frees. Returns NULL without memory. */
+static char *write_text(const struct replicator_config *given)
+{
+	char *text = NULL;
+	size_t len = 0;
+	FILE *file = open_memstream(&text, &len);
+	if (file == NULL)
+		return NULL;
+	(void)fprintf(file, "[cluster]\nname = \"%s\"\nkeyed_ports = %s\n", given->cluster,
+		      given->keys != NULL ? "all" : "none");
+	for (unsigned k = 0; k < given->n_members; k++) {
+		const struct replicator_address *member = &given->members[k];
+		(void)fprintf(file, "[member %ju]\npeer = \"%s\"\n", member->id, member->peer);
+		if (member->client != NULL && member->client[0] != '\0')
+			(void)fprintf(file, "client = \"%s\"\n", member->client);
+	}
+	(void)fprintf(file, "[raft]\n%s\n", given->settings != NULL ? given->settings : "");
+	bool failed = ferror(file) != 0;
+	if (fclose(file) == 0 && !failed)
+		return text;
+	free(text);
+	return NULL;
+}
+
+static bool is_on_this_host(const struct config *config)
+{
+	char host[ENDPOINT_TEXT_SIZE];
+	for (unsigned k = 0; k < config->n_members; k++) {
+		endpoint_get_host(config->members[k].peer, host);
+		if (!endpoint_host_is_loopback(host))
+			return false;
+	}
+	return true;
+}
+
+/* The struct is converted to raft.conf text, so that one parser serves both. */
+static int read_struct(const struct replicator_config *given, struct config *ret_config, char *message)
+{
+	const char *mistake = check_struct(given);
+	if (mistake != NULL)
+		return fail_with(REPLICATOR_E_CONFIG, mistake, message);
+	char *text = write_text(given);
+	if (text == NULL)
+		return fail_with(REPLICATOR_E_CONFIG, "not enough memory to read the configuration", message);
+	int n_mistakes = config_read_text(text, ret_config, collect_without_place, message);
+	free(text);
+	if (n_mistakes != 0)
+		return REPLICATOR_E_CONFIG;
+	if (given->keys == NULL && !given->open_to_network && !is_on_this_host(ret_config))
+		return fail_with(REPLICATOR_E_CONFIG,
+				 "keys: members on other hosts need keys. To let everybody who reaches the "
+				 "endpoints act as a member, set open_to_network",
+				 message);
+	for (unsigned k = 0; k < ret_config->n_members; k++)
+		if (ret_config->members[k].id == given->id)
+			memcpy(ret_config->members[k].data, given->directory, strlen(given->directory) + 1);
+	return 0;
+}
+
+static int read_file(const char *path, uint64_t id, struct config *ret_config, char *message)
+{
+	if (config_read(path, ret_config, config_collect, message) != 0)
+		return REPLICATOR_E_CONFIG;
+	if (config_find_member(ret_config, id) != NULL)
+		return 0;
+	(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s: there is no section [member %ju]", path, id);
+	return REPLICATOR_E_CONFIG;
+}
+
+static struct member_key_source key_source(const char *config_path, const struct replicator_keys *texts)
+{
+	if (texts == NULL)
+		return (struct member_key_source){.config_path = config_path};
+	return (struct member_key_source){NULL, texts->cluster_private, texts->member_private, texts->authorized};
+}
+
+static uint64_t random_u64(void)
+{
+	uint64_t value = 0;
+	while (value == 0) {
+		ssize_t n = getrandom(&value, sizeof value, 0);
+		raft_assert(n == (ssize_t)sizeof value || (n < 0 && errno == EINTR));
+	}
+	return value;
+}
+
+static void make_founders(const struct config *config, struct raft_config *ret)
+{
+	*ret = (struct raft_config){0};
+	for (unsigned k = 0; k < config->n_members; k++) {
+		const struct config_member *from = &config->members[k];
+		struct raft_config_member *to = &ret->members[ret->n_members++];
+		*to = (struct raft_config_member){.id = from->id, .role = RAFT_MEMBER_JOINING};
+		memcpy(to->peer_endpoint, from->peer, strlen(from->peer) + 1);
+		memcpy(to->client_endpoint, from->client, strlen(from->client) + 1);
+	}
+}
+
+static void make_options(const struct config *config, uint64_t id, struct replica_options *ret)
+{
+	uint64_t cluster = hash_bytes(config->cluster_name, strlen(config->cluster_name));
+	*ret = (struct replica_options){
+		.cluster = cluster != 0 ? cluster : 1,
+		.seed = random_u64(),
+		.snapshot_log_bytes = config->snapshot_log_size,
+		.snapshot_log_percent = config->snapshot_log_percent,
+		.level_limit = config->feature_level_max,
+		.heal = true,
+	};
+	make_founders(config, &ret->founders);
+	ret->raft = (struct raft_options){
+		.id = id,
+		.heartbeat_us = (uint64_t)config->heartbeat_ms * 1000u,
+		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
+		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
+		.batch_bytes_max = BATCH_BYTES_MAX,
+		.window_bytes_max = WINDOW_BYTES_MAX,
+		.uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX,
+		.lease = config->read_mode == CONFIG_READ_LEASE,
+		.clock_drift_ppm = config->clock_drift_percent * 10000u,
+	};
+	ret->raft.promise_us = ret->raft.lease ? ret->raft.election_timeout_min_us : 0;
+	ret->storage = (struct storage_options){
+		.cluster_id = ret->cluster,
+		.member_id = id,
+		.incarnation = random_u64(),
+		.segment_size = config->segment_size,
+		.cache_bytes_max = config->log_cache_size,
+	};
+}
+
+/* Opening and closing --------------------------------------------------------------------------------- */
+
+static int open_disk(const struct config_member *member, struct disk **ret_disk, char *message)
+{
+	int r = disk_posix_open(member->data, ret_disk);
+	if (r == -EWOULDBLOCK)
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
+			       "%s is in use by another process: is member %ju running already?", member->data,
+			       member->id);
+	else if (r == -ENOENT)
+		(void)snprintf(
+			message, REPLICATOR_MESSAGE_MAX,
+			"the data directory %s does not exist: create it, owned by the user that runs this member",
+			member->data);
+	else if (r < 0)
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot open the data directory %s: %s", member->data,
+			       strerror(-r));
+	return r;
 }
 
 static int open_transport(struct replicator *replicator, const struct config *config, uint64_t id, char *message)
@@ -132,7 +316,7 @@ static int watch(int epoll_fd, int fd)
 	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
 }
 
-static int open_descriptors(struct replicator *replicator, int transport_fd)
+static int open_descriptors(struct replicator *replicator)
 {
 	replicator->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (replicator->epoll_fd < 0)
@@ -142,34 +326,42 @@ static int open_descriptors(struct replicator *replicator, int transport_fd)
 		return -errno;
 	int r = watch(replicator->epoll_fd, replicator->timer_fd);
 	if (r == 0)
-		r = watch(replicator->epoll_fd, transport_fd);
+		r = watch(replicator->epoll_fd, replicator->transport->ops->fd(replicator->transport));
 	if (r == 0)
 		r = watch(replicator->epoll_fd, storage_fd(replica_storage(replicator->replica)));
 	return r;
 }
 
-/* Setting a timer is expensive, above all on a virtual machine. A timer that fires too early only costs a turn, so it is moved only if
+/* Makes the descriptor readable at deadline_us at the latest; 0: at once.
+ *
+ * Setting a timer is expensive, above all on a virtual machine. A timer that fires too early only costs a turn, so it is moved only if
  * that would be soon. A timer that has fired stays readable while each turn leaves work for the next. */
-static int arm_timer(struct replicator *replicator, uint64_t deadline_us, uint64_t now_us)
+static void arm_timer(struct replicator *replicator, uint64_t deadline_us)
 {
+	uint64_t now_us = replicator->now_us;
 	bool fired = replicator->armed_us <= now_us;
 	bool fires_too_early = !fired && replicator->armed_us - now_us < (deadline_us - now_us) / 4;
 	if (fired ? deadline_us <= now_us : deadline_us >= replicator->armed_us && !fires_too_early)
-		return 0;
-	struct itimerspec when = {0};
+		return;
 	if (deadline_us == 0)
 		deadline_us = 1; /* in the past: fires at once; zero would disarm */
-	when.it_value.tv_sec = (time_t)(deadline_us / 1000000u);
-	when.it_value.tv_nsec = (long)(deadline_us % 1000000u) * 1000;
-	if (timerfd_settime(replicator->timer_fd, TFD_TIMER_ABSTIME, &when, NULL) < 0)
-		return -errno;
+	struct itimerspec when = {
+		.it_value = {(time_t)(deadline_us / 1000000u), (long)(deadline_us % 1000000u) * 1000}};
+	int r = timerfd_settime(replicator->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
+	raft_assert(r == 0);		    /* it fails only for a bad descriptor */
 	replicator->armed_us = deadline_us; /* setting the timer has cleared its earlier expiry */
-	return 0;
 }
 
-/* What is wrong with a table of a known size; NULL: nothing. A machine may load snapshots without writing any. */
-static const char *find_mistake(const struct replicator_machine *machine)
+/* Copies the table. Returns what is wrong with it, or NULL.
+ *
+ * A program that was compiled with an older header has a smaller table. A larger table is refused, because the program would expect its
+ * unknown functions to be called. A machine may load snapshots without writing any. */
+static const char *copy_machine(struct replicator_machine *machine, const struct replicator_machine *given)
 {
+	if (given->size < MACHINE_SIZE_0_1 || given->size > sizeof *machine)
+		return "the state machine's size is none of this library: set it to sizeof(struct "
+		       "replicator_machine), and use a library that is not older than the header";
+	memcpy(machine, given, given->size);
 	int n_writing = !!machine->snapshot_take + !!machine->snapshot_read + !!machine->snapshot_free;
 	int n_loading = !!machine->restore_begin + !!machine->restore_feed + !!machine->restore_end;
 	if (!machine->apply || !machine->dropped || !machine->readable || !machine->unreadable || !machine->log)
@@ -177,61 +369,17 @@ static const char *find_mistake(const struct replicator_machine *machine)
 		       "unreadable, log";
 	if (n_writing % 3 != 0)
 		return "the state machine has only some of snapshot_take, snapshot_read and snapshot_free: it needs "
-		       "all "
-		       "or none";
+		       "all or none";
 	if (n_loading % 3 != 0 || n_loading < n_writing)
 		return "the state machine lacks restore_begin, restore_feed or restore_end: it could not start from a "
 		       "snapshot";
 	return NULL;
 }
 
-/* A program that was compiled with an older header has a smaller table. One compiled with a newer header may have
- * functions that this library does not know: it must not be used, since they would be expected to be called. */
-static int copy_machine(struct replicator *replicator, const struct replicator_machine *machine, char *message)
-{
-	const char *mistake = "the state machine's size is none of this library: set it to sizeof(struct "
-			      "replicator_machine), and use a library that is not older than the header";
-	if (machine->size >= MACHINE_SIZE_0_1 && machine->size <= sizeof replicator->machine) {
-		memcpy(&replicator->machine, machine, machine->size);
-		mistake = find_mistake(&replicator->machine);
-	}
-	if (mistake == NULL)
-		return 0;
-	(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s", mistake);
-	return -EINVAL;
-}
-
-/* Tells the owner the progress of a long start. */
-struct start {
-	const struct replicator_machine *machine;
-	void *arg;
-	uint64_t read_bytes, bytes_max;
-};
-
-static void count_bytes(void *arg, const char *name, uint64_t size)
-{
-	struct start *start = arg;
-	(void)name;
-	if (size != DISK_NO_FILE)
-		start->bytes_max += 2 * size; /* each file is read once to verify it, and once to load it */
-}
-
-static void on_read(void *arg, size_t bytes)
-{
-	struct start *start = arg;
-	start->read_bytes += bytes;
-	start->machine->starting(start->arg, start->read_bytes, start->bytes_max);
-}
-
-static void watch_start(struct disk *disk, struct start *start)
-{
-	if (start->machine->starting != NULL && disk->ops->list(disk, count_bytes, start) == 0)
-		disk_posix_watch_reads(disk, on_read, start);
-}
-
 static void follow_keys(struct replicator *replicator)
 {
-	if (replicator->keys != NULL && member_keys_follow(replicator->keys, replica_get_keys(replicator->replica)))
+	const struct replica_keys *keys = replica_get_keys(replicator->replica);
+	if (replicator->keys != NULL && member_keys_follow(replicator->keys, keys->accepted, keys->generation))
 		transport_set_keys(replicator->transport, &replicator->keys->zmq);
 }
 
@@ -250,11 +398,11 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 	struct replica_options options;
 	struct disk *disk = NULL;
 
-	setup_options(config, id, &options);
+	make_options(config, id, &options);
 	if (replicator->machine.size == MACHINE_SIZE_0_1)
 		memcpy((void *)&options.log_0_1, (const void *)&replicator->machine.log, sizeof options.log_0_1);
 	replicator->patience_us = options.raft.election_timeout_max_us;
-	int r = setup_disk(config_find_member(config, id), &disk, message);
+	int r = open_disk(config_find_member(config, id), &disk, message);
 	if (r < 0)
 		return r;
 	r = open_transport(replicator, config, id, message);
@@ -262,47 +410,20 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 		disk->ops->close(disk);
 		return r;
 	}
-	int transport_fd = replicator->transport->ops->fd(replicator->transport);
-	struct start start = {.machine = &replicator->machine, .arg = arg};
-	watch_start(disk, &start);
+	disk_posix_watch_reads(disk, replicator->machine.starting, arg);
 	r = replica_open(&options, disk, replicator->transport, &replicator->machine, arg, clock_us(CLOCK_BOOTTIME),
 			 &replicator->replica, message);
 	if (r != 0)
 		return r;
 	disk_posix_watch_reads(disk, NULL, NULL);
-	r = open_descriptors(replicator, transport_fd);
+	r = open_descriptors(replicator);
 	if (r == 0 && replicator->keys != NULL)
 		r = set_keys(replicator, keyring_copy(key_guard_ring(replicator->keys->guard)));
 	if (r == 0)
-		r = arm_timer(replicator, 0, 0);
-	if (r < 0)
+		arm_timer(replicator, 0);
+	else
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot set up descriptors: %s", strerror(-r));
 	return r;
-}
-
-static int read_file(struct replicator *replicator, const char *path, uint64_t id, struct config *ret_config,
-		     char *message)
-{
-	struct mistakes mistakes = {message, 0};
-	if (config_read(path, ret_config, mistakes_add, &mistakes) != 0)
-		return REPLICATOR_E_CONFIG;
-	if (config_find_member(ret_config, id) == NULL) {
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s: there is no section [member %llu]", path,
-			       (unsigned long long)id);
-		return REPLICATOR_E_CONFIG;
-	}
-	return member_keys_new(path, ret_config, id, 1u << KEY_MEMBER, &replicator->keys, message);
-}
-
-static int read_struct(struct replicator *replicator, const struct replicator_config *given, struct config *ret_config,
-		       char *message)
-{
-	struct mistakes mistakes = {message, 0};
-	if (code_config_read(given, ret_config, mistakes_add, &mistakes) != 0)
-		return REPLICATOR_E_CONFIG;
-	if (given->keys == NULL)
-		return 0;
-	return member_keys_from_texts(given->keys, ret_config, given->id, &replicator->keys, message);
 }
 
 /* The configuration is `given`, or if that is NULL in the file. */
@@ -310,37 +431,37 @@ static int create(uint64_t id, const char *config_path, const struct replicator_
 		  const struct replicator_machine *machine, void *arg, struct replicator **ret_replicator,
 		  char *message)
 {
-	message[0] = '\0';
-	struct config *config = calloc(1, sizeof *config);
-	struct replicator *replicator = calloc(1, sizeof *replicator);
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	int r = -ENOMEM;
+	struct replicator *replicator = malloc(sizeof *replicator);
+	struct config *config = calloc(1, sizeof *config);
 
-	if (config == NULL || replicator == NULL)
-		goto out;
+	if (config == NULL || replicator == NULL) {
+		free(config);
+		free(replicator);
+		return fail_with(-ENOMEM, strerror(ENOMEM), message);
+	}
 	(void)pthread_once(&once, watch_forks);
-	replicator->forks = n_forks;
-	replicator->epoll_fd = replicator->timer_fd = -1;
-	replicator->armed_us = UINT64_MAX;
-	r = copy_machine(replicator, machine, message);
-	if (r != 0)
-		goto out;
-	r = given != NULL ? read_struct(replicator, given, config, message)
-			  : read_file(replicator, config_path, id, config, message);
+	*replicator = (struct replicator){.forks = n_forks, .epoll_fd = -1, .timer_fd = -1, .armed_us = UINT64_MAX};
+	message[0] = '\0';
+	const char *mistake = copy_machine(&replicator->machine, machine);
+	int r = mistake != NULL ? fail_with(-EINVAL, mistake, message) : 0;
+	if (r == 0)
+		r = given != NULL ? read_struct(given, config, message) : read_file(config_path, id, config, message);
+	if (r == 0) {
+		struct member_key_source source = key_source(config_path, given != NULL ? given->keys : NULL);
+		r = member_keys_new(&source, config, id, 1u << KEY_MEMBER, &replicator->keys, message);
+		r = r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
+	}
 	if (r == 0)
 		r = open_replica(replicator, config, id, arg, message);
 	if (r == -EACCES || r == -EPERM)
-		(void)owner_explain(config_find_member(config, id)->data, message, REPLICATOR_MESSAGE_MAX);
-out:
+		(void)disk_posix_explain_owner(config_find_member(config, id)->data, message, REPLICATOR_MESSAGE_MAX);
 	free(config);
-	if (r != 0) {
+	if (r == 0)
+		*ret_replicator = replicator;
+	else
 		replicator_free(replicator);
-		if (message[0] == '\0')
-			(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s", replicator_result_name(r));
-		return r;
-	}
-	*ret_replicator = replicator;
-	return 0;
+	return r != 0 && message[0] == '\0' ? fail_with(r, replicator_result_name(r), message) : r;
 }
 
 int replicator_new(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
@@ -368,7 +489,7 @@ struct replicator *replicator_free(struct replicator *replicator)
 		if (replicator->replica != NULL)
 			replica_end_promises(replicator->replica, clock_us(CLOCK_BOOTTIME));
 		replica_free(replicator->replica);
-		(void)member_keys_free(replicator->keys); /* always NULL */
+		member_keys_free(replicator->keys);
 	}
 	free(replicator);
 	return NULL;
@@ -379,23 +500,23 @@ int replicator_fd(const struct replicator *replicator)
 	return replicator->epoll_fd;
 }
 
-/* Calls ------------------------------------------------------------------------------------------------ */
+struct replica *replicator_replica(const struct replicator *replicator)
+{
+	return replicator->replica;
+}
 
-/* 0: the member may be asked for something now. */
-static int check_caller(const struct replicator *replicator)
+/* Calls ----------------------------------------------------------------------------------------------- */
+
+/* Begins a call that asks the member for something. If this returns 0, one of the end_ functions must follow. */
+static int begin_call(struct replicator *replicator)
 {
 	if (replicator->forks != n_forks)
 		return -ECHILD;
-	return replicator->is_in_call ? -EDEADLK : 0;
-}
-
-/* Begins a call in which functions of the machine may run. If it returns 0, end_request or end_call must follow. */
-static int begin_call(struct replicator *replicator)
-{
-	int r = check_caller(replicator);
-	if (r == 0)
-		replicator->is_in_call = true;
-	return r;
+	if (replicator->is_in_call)
+		return -EDEADLK;
+	replicator->is_in_call = true;
+	replicator->now_us = clock_us(CLOCK_BOOTTIME);
+	return 0;
 }
 
 static int end_call(struct replicator *replicator, int result)
@@ -404,20 +525,21 @@ static int end_call(struct replicator *replicator, int result)
 	return result;
 }
 
-/* Makes the descriptor readable at that time at the latest; 0: at once. */
-static void wake_at(struct replicator *replicator, uint64_t time_us, uint64_t now_us)
+/* Ends a call whose work is done in the next turn. */
+static int end_and_wake(struct replicator *replicator, int result)
 {
-	int r = arm_timer(replicator, time_us, now_us);
-	raft_assert(r == 0); /* it fails only for a bad descriptor */
+	if (result == 0)
+		arm_timer(replicator, 0);
+	return end_call(replicator, result);
 }
 
 /* The program may forget to call replicator_process after a request. With other members the next heartbeat wakes it. A member that is
  * alone gets a reminder. Later turns leave that in place, so a busy program does not pay for a timer with each request. */
-static int end_request(struct replicator *replicator, int result, uint64_t now_us)
+static int end_request(struct replicator *replicator, int result)
 {
-	if (result == 0 && replicator->armed_us > now_us + replicator->patience_us) {
-		replicator->reminder_us = now_us + REMINDER_US;
-		wake_at(replicator, replicator->reminder_us, now_us);
+	if (result == 0 && replicator->armed_us > replicator->now_us + replicator->patience_us) {
+		replicator->reminder_us = replicator->now_us + REMINDER_US;
+		arm_timer(replicator, replicator->reminder_us);
 	}
 	return end_call(replicator, result);
 }
@@ -425,7 +547,7 @@ static int end_request(struct replicator *replicator, int result, uint64_t now_u
 static int take_turn(struct replicator *replicator)
 {
 	struct key_refused refused;
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
+	uint64_t now = replicator->now_us;
 	if (replicator->keys != NULL && key_guard_take_refused(replicator->keys->guard, now, &refused))
 		replica_note_stranger(replicator->replica, &refused);
 	int r = replica_process(replicator->replica, now, clock_ms(CLOCK_REALTIME));
@@ -439,7 +561,8 @@ static int take_turn(struct replicator *replicator)
 	uint64_t deadline = replica_deadline_us(replicator->replica);
 	if (replicator->reminder_us > now && replicator->reminder_us < deadline)
 		deadline = replicator->reminder_us;
-	return arm_timer(replicator, deadline, now);
+	arm_timer(replicator, deadline);
+	return 0;
 }
 
 int replicator_process(struct replicator *replicator)
@@ -451,42 +574,36 @@ int replicator_process(struct replicator *replicator)
 /* Ticket 0 stands for "none" in apply. */
 static bool has_tickets(uint32_t n, uint64_t first_ticket)
 {
-	return first_ticket != 0 && first_ticket <= UINT64_MAX - (n - 1);
+	return n == 0 || (first_ticket != 0 && first_ticket <= UINT64_MAX - (n - 1));
 }
 
 int replicator_submit(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
 		      uint64_t first_ticket)
 {
-	int r = check_caller(replicator);
-	if (r != 0 || n == 0)
+	int r = has_tickets(n, first_ticket) ? begin_call(replicator) : -EINVAL;
+	if (r != 0)
 		return r;
-	if (!has_tickets(n, first_ticket))
-		return -EINVAL;
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	wake_at(replicator, 0, now);
-	return replica_submit(replicator->replica, commands, n, first_ticket, now);
+	r = n > 0 ? replica_submit(replicator->replica, commands, n, first_ticket, replicator->now_us) : 0;
+	return end_and_wake(replicator, r);
 }
 
 int replicator_submit_read(struct replicator *replicator, uint64_t ticket)
 {
-	int r = check_caller(replicator);
-	if (r != 0)
-		return r;
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	wake_at(replicator, 0, now);
-	return replica_submit_read(replicator->replica, ticket, now);
+	int r = begin_call(replicator);
+	return r != 0 ? r
+		      : end_and_wake(replicator, replica_submit_read(replicator->replica, ticket, replicator->now_us));
 }
 
 void replicator_set_submit_timeout(struct replicator *replicator, uint32_t timeout_ms)
 {
 	replica_set_submit_timeout(replicator->replica, (uint64_t)timeout_ms * 1000u);
-	wake_at(replicator, 0, clock_us(CLOCK_BOOTTIME));
+	arm_timer(replicator, 0);
 }
 
 int replicator_compare_every_entry(struct replicator *replicator)
 {
-	int r = check_caller(replicator);
-	return r != 0 ? r : replica_compare_every_entry(replicator->replica);
+	int r = begin_call(replicator);
+	return r != 0 ? r : end_call(replicator, replica_compare_every_entry(replicator->replica));
 }
 
 int replicator_propose(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
@@ -497,9 +614,9 @@ int replicator_propose(struct replicator *replicator, const struct replicator_co
 	int r = has_tickets(n, first_ticket) ? begin_call(replicator) : -EINVAL;
 	if (r != 0)
 		return r;
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_propose(replicator->replica, commands, n, first_ticket, now, clock_ms(CLOCK_REALTIME));
-	return end_request(replicator, r, now);
+	r = replica_propose(replicator->replica, commands, n, first_ticket, replicator->now_us,
+			    clock_ms(CLOCK_REALTIME));
+	return end_request(replicator, r);
 }
 
 int replicator_step_time(struct replicator *replicator, int64_t step_ms, const struct replicator_command *command,
@@ -508,9 +625,9 @@ int replicator_step_time(struct replicator *replicator, int64_t step_ms, const s
 	int r = has_tickets(1, ticket) ? begin_call(replicator) : -EINVAL;
 	if (r != 0)
 		return r;
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_step_time(replicator->replica, step_ms, command, ticket, now, clock_ms(CLOCK_REALTIME));
-	return end_request(replicator, r, now);
+	r = replica_step_time(replicator->replica, step_ms, command, ticket, replicator->now_us,
+			      clock_ms(CLOCK_REALTIME));
+	return end_request(replicator, r);
 }
 
 uint64_t replicator_time_ms(struct replicator *replicator)
@@ -520,33 +637,25 @@ uint64_t replicator_time_ms(struct replicator *replicator)
 
 int replicator_read(struct replicator *replicator, uint64_t ticket)
 {
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
 	int r = begin_call(replicator);
-	return r != 0 ? r : end_request(replicator, replica_read(replicator->replica, ticket, now), now);
+	return r != 0 ? r : end_request(replicator, replica_read(replicator->replica, ticket, replicator->now_us));
 }
 
 int replicator_transfer(struct replicator *replicator, uint64_t target)
 {
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
 	int r = begin_call(replicator);
-	return r != 0 ? r : end_request(replicator, replica_transfer(replicator->replica, target, now), now);
+	return r != 0 ? r : end_request(replicator, replica_transfer(replicator->replica, target, replicator->now_us));
 }
 
 /* Ids and endpoints follow the rules of raft.conf. The endpoint for clients may be empty. */
 static bool is_possible(const struct replicator_change *change)
 {
 	const char *why;
-	switch (change->type) {
-	case REPLICATOR_REMOVE:
-	case REPLICATOR_PROMOTE:
-		return true;
-	case REPLICATOR_ADD:
-	case REPLICATOR_MOVE:
-		return change->id <= INT64_MAX && change->peer != NULL && change->client != NULL &&
-		       config_parse_endpoint(change->peer, &why) &&
-		       (change->client[0] == '\0' || config_parse_endpoint(change->client, &why));
-	}
-	return false;
+	if (change->type != REPLICATOR_ADD && change->type != REPLICATOR_MOVE)
+		return change->type == REPLICATOR_REMOVE || change->type == REPLICATOR_PROMOTE;
+	return change->id <= INT64_MAX && change->peer != NULL && change->client != NULL &&
+	       config_parse_endpoint(change->peer, &why) &&
+	       (change->client[0] == '\0' || config_parse_endpoint(change->client, &why));
 }
 
 int replicator_change(struct replicator *replicator, const struct replicator_change *change, uint64_t *ret_index)
@@ -554,9 +663,8 @@ int replicator_change(struct replicator *replicator, const struct replicator_cha
 	int r = is_possible(change) ? begin_call(replicator) : -EINVAL;
 	if (r != 0)
 		return r;
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_change(replicator->replica, change, now, clock_ms(CLOCK_REALTIME), ret_index);
-	return end_request(replicator, r, now);
+	r = replica_change(replicator->replica, change, replicator->now_us, clock_ms(CLOCK_REALTIME), ret_index);
+	return end_request(replicator, r);
 }
 
 int replicator_bootstrap(struct replicator *replicator)
@@ -564,93 +672,62 @@ int replicator_bootstrap(struct replicator *replicator)
 	int r = begin_call(replicator);
 	if (r != 0)
 		return r;
-	uint64_t now = clock_us(CLOCK_BOOTTIME);
-	r = replica_bootstrap(replicator->replica, now, clock_ms(CLOCK_REALTIME));
-	return end_request(replicator, r, now);
+	r = replica_bootstrap(replicator->replica, replicator->now_us, clock_ms(CLOCK_REALTIME));
+	return end_request(replicator, r);
 }
 
 int replicator_snapshot(struct replicator *replicator)
 {
-	int r = check_caller(replicator);
-	if (r == 0)
-		r = replica_snapshot(replicator->replica);
-	return r == 0 ? arm_timer(replicator, 0, 0) : r;
-}
-
-static void ignore_line(void *arg, const char *line)
-{
-	(void)arg;
-	(void)line;
+	int r = begin_call(replicator);
+	return r != 0 ? r : end_and_wake(replicator, replica_snapshot(replicator->replica));
 }
 
 static int reload_members(struct replicator *replicator, const char *config_path)
 {
+	char ignored[CONFIG_MESSAGE_SIZE] = "";
 	struct raft_config founders;
 	struct config *config = calloc(1, sizeof *config);
 	if (config == NULL)
 		return -ENOMEM;
-	int r = config_read(config_path, config, ignore_line, NULL) == 0 ? 0 : REPLICATOR_E_CONFIG;
-	if (r == 0) {
-		setup_founders(config, &founders);
-		r = replica_set_founders(replicator->replica, &founders, clock_us(CLOCK_BOOTTIME));
-	}
+	int r = config_read(config_path, config, config_collect, ignored) == 0 ? 0 : REPLICATOR_E_CONFIG;
+	make_founders(config, &founders);
 	free(config);
-	return r == 0 ? arm_timer(replicator, 0, 0) : r;
+	return r != 0 ? r : replica_set_founders(replicator->replica, &founders, replicator->now_us);
 }
 
 int replicator_reload_members(struct replicator *replicator, const char *config_path)
 {
 	int r = begin_call(replicator);
-	return r != 0 ? r : end_call(replicator, reload_members(replicator, config_path));
+	return r != 0 ? r : end_and_wake(replicator, reload_members(replicator, config_path));
 }
 
-int replicator_reload_keys(struct replicator *replicator, char *message)
+/* `texts` is NULL for keys in files. */
+static int replace_keys(struct replicator *replicator, const struct replicator_keys *texts, char *message)
 {
-	message[0] = '\0';
-	int r = check_caller(replicator);
-	if (r != 0 || replicator->keys == NULL || replicator->keys->config_path == NULL)
-		return r;
-	struct keyring *file = NULL;
-	r = member_keys_reload(replicator->keys, &file, message);
-	if (r == 0)
-		r = set_keys(replicator, file);
-	return r == 0 ? arm_timer(replicator, 0, 0) : r;
-}
+	struct member_keys *keys = replicator->keys;
+	struct keyring *ring;
 
-void replicator_keep_keys_in_log(struct replicator *replicator)
-{
-	replica_keep_keys_in_log(replicator->replica);
-}
-
-const struct replica_keys *replicator_get_keys(const struct replicator *replicator)
-{
-	return replica_get_keys(replicator->replica);
-}
-
-bool replicator_keys_are_current(const struct replicator *replicator)
-{
-	return replica_keys_are_current(replicator->replica);
-}
-
-int replicator_change_keys(struct replicator *replicator, const struct keyring *next, char why[KEY_WHY_SIZE])
-{
-	return replica_change_keys(replicator->replica, next, clock_us(CLOCK_BOOTTIME), clock_ms(CLOCK_REALTIME), why);
+	if (texts != NULL && (keys == NULL || keys->config_path != NULL))
+		return fail_with(-EINVAL, "this member did not get its keys from replicator_open", message);
+	if (texts == NULL && (keys == NULL || keys->config_path == NULL))
+		return 0;
+	struct member_key_source source = key_source(keys->config_path, texts);
+	int r = member_keys_read(keys, &source, &ring, message);
+	if (r != 0)
+		return r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
+	return set_keys(replicator, ring);
 }
 
 int replicator_set_keys(struct replicator *replicator, const struct replicator_keys *keys, char *message)
 {
 	message[0] = '\0';
-	int r = check_caller(replicator);
-	if (r != 0)
-		return r;
-	if (replicator->keys == NULL || replicator->keys->config_path != NULL) {
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
-			       "this member did not get its keys from replicator_open");
-		return -EINVAL;
-	}
-	struct keyring *ring = NULL;
-	r = member_keys_set_texts(replicator->keys, keys, &ring, message);
-	return r == 0 ? set_keys(replicator, ring) : r;
+	int r = begin_call(replicator);
+	return r != 0 ? r : end_and_wake(replicator, replace_keys(replicator, keys, message));
+}
+
+int replicator_reload_keys(struct replicator *replicator, char *message)
+{
+	return replicator_set_keys(replicator, NULL, message);
 }
 
 int replicator_make_key(char ret_private[REPLICATOR_KEY_SIZE], char ret_public[REPLICATOR_KEY_SIZE])
@@ -679,6 +756,8 @@ void replicator_set_clients(struct replicator *replicator, unsigned n_reaching, 
 {
 	replica_set_clients(replicator->replica, n_reaching, n_lost, clock_us(CLOCK_BOOTTIME));
 }
+
+/* Status ---------------------------------------------------------------------------------------------- */
 
 void replicator_get_membership(const struct replicator *replicator, struct replicator_membership *ret_membership)
 {
@@ -722,25 +801,15 @@ static void fill_0_1(const struct replicator_status *status, void *ret_old)
 	memcpy(ret_old, &old, sizeof old);
 }
 
-/* If size is that of one of these layouts, fills ret_old in it and returns true. */
-static bool old_status_fill(const struct replicator_status *status, void *ret_old, size_t size)
-{
-	if (size == sizeof(struct status_0_1)) {
-		fill_0_1(status, ret_old);
-		return true;
-	}
-	if (size != LEASED_READS_0_2 + sizeof status->leased_reads)
-		return false;
-	memcpy(ret_old, status, LEASED_READS_0_2);
-	memcpy((char *)ret_old + LEASED_READS_0_2, &status->leased_reads, sizeof status->leased_reads);
-	return true;
-}
-
 void replicator_get_status(const struct replicator *replicator, struct replicator_status *ret_status, size_t size)
 {
 	struct replicator_status status;
 	replica_get_status(replicator->replica, &status);
-	if (!old_status_fill(&status, ret_status, size))
+	if (size == LEASED_READS_0_2 + sizeof status.leased_reads)
+		status.late_vote_us = status.leased_reads;
+	if (size == sizeof(struct status_0_1))
+		fill_0_1(&status, ret_status);
+	else
 		copy_known(ret_status, size, &status, sizeof status);
 }
 
@@ -760,9 +829,11 @@ void replicator_get_metrics(const struct replicator *replicator, struct replicat
 int replicator_read_log(struct replicator *replicator, uint64_t first_index, struct raft_entry *ret_entries,
 			uint32_t max_entries, uint64_t bytes_max, uint32_t *ret_n)
 {
-	int r = check_caller(replicator); /* the entries that are being applied may lie in the same buffer */
-	return r != 0 ? r
-		      : replica_read_log(replicator->replica, first_index, ret_entries, max_entries, bytes_max, ret_n);
+	int r = begin_call(replicator); /* the entries that are being applied may lie in the same buffer */
+	if (r != 0)
+		return r;
+	r = replica_read_log(replicator->replica, first_index, ret_entries, max_entries, bytes_max, ret_n);
+	return end_call(replicator, r);
 }
 
 uint64_t replicator_failed_checks(const struct replicator *replicator)

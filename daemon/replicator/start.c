@@ -2,12 +2,11 @@
  * From a data directory to a member that can take its first step: the snapshot is loaded, and the core knows every entry behind it.
  */
 #include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/snapshots/snapshots.h"
 #include "daemon/replicator/turn.h"
+#include "daemon/storage/promise.h"
 
-#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,10 +16,6 @@
 #define PROMISE_REMEDY                                                                                                 \
 	"Remove the file when the member has been stopped for longer than the longest election_timeout_min_ms that "   \
 	"it ever had"
-
-#define TEMPORARY_FILE PROMISE_FILE DISK_TEMPORARY_SUFFIX /* the next start removes what a crash leaves */
-#define FILE_SIZE 32u
-#define CHECKED_SIZE 24u
 
 /* A program that knows no leases ignores the file. That is safe, because no leader counts on its promises (../raft/lease.c). */
 static int begin_promises(struct replica *replica, char *message)
@@ -135,8 +130,8 @@ static int replica_recover_entries(struct replica *replica, const struct storage
 		if (r == 0)
 			r = replica_recover_run(replica, index, replica->entries, n);
 		if (r != 0) {
-			(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot read entry %llu of the log: %s",
-				       (unsigned long long)index,
+			(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot read entry %ju of the log: %s",
+				       index,
 				       r == STORAGE_E_VERSION ? "a newer version wrote it; install that version again"
 				       : r > 0		      ? "it is damaged"
 							      : strerror(-r));
@@ -161,8 +156,8 @@ static void log_healed(const struct replica *replica, const struct storage_state
 static void log_repairs(const struct replica *replica, const struct storage_state *state)
 {
 	if (state->torn_bytes > 0)
-		replica_log(replica, 4, "torn-tail", "cut off %llu bytes of an incomplete write: %s",
-			    (unsigned long long)state->torn_bytes, state->torn_where);
+		replica_log(replica, 4, "torn-tail", "cut off %ju bytes of an incomplete write: %s",
+			    state->torn_bytes, state->torn_where);
 	log_healed(replica, state);
 }
 
@@ -174,12 +169,12 @@ static void log_recovery(const struct replica *replica, const struct storage_sta
 	if (state->blank)
 		replica_log(replica, 5, "blank", "starting with an empty log");
 	else if (state->base_index == state->last_index)
-		replica_log(replica, 6, "recovered", "recovered the state of entry %llu, term %llu; no entries follow",
-			    (unsigned long long)state->last_index, (unsigned long long)state->term);
+		replica_log(replica, 6, "recovered", "recovered the state of entry %ju, term %ju; no entries follow",
+			    state->last_index, state->term);
 	else
-		replica_log(replica, 6, "recovered", "recovered entries %llu to %llu, term %llu",
-			    (unsigned long long)state->base_index + 1, (unsigned long long)state->last_index,
-			    (unsigned long long)state->term);
+		replica_log(replica, 6, "recovered", "recovered entries %ju to %ju, term %ju",
+			    state->base_index + 1, state->last_index,
+			    state->term);
 }
 
 /* The log begins anew after the snapshot when what it holds does not lead to it. */
@@ -290,81 +285,4 @@ int replica_start(struct replica *replica, char *message)
 	if (r == 0)
 		log_recovery(replica, &state);
 	return r;
-}
-
-/* The file of promises -------------------------------------------------------------------------------- */
-
-static const uint8_t head[16] = {'R', 'A', 'F', 'T', 'K', 'V', 'P', 'M', 1}; /* magic, version, zeros */
-
-static void encode_promise(uint8_t bytes[FILE_SIZE], uint64_t promise_us)
-{
-	uint64_t number = htole64(promise_us);
-	memcpy(bytes, head, sizeof head);
-	memcpy(bytes + sizeof head, &number, sizeof number);
-	uint64_t checksum = htole64(hash_bytes(bytes, CHECKED_SIZE));
-	memcpy(bytes + CHECKED_SIZE, &checksum, sizeof checksum);
-}
-
-static bool decode_promise(const uint8_t bytes[FILE_SIZE], uint64_t *ret_promise_us)
-{
-	uint8_t expected[FILE_SIZE];
-	uint64_t number;
-	memcpy(&number, bytes + sizeof head, sizeof number);
-	encode_promise(expected, le64toh(number));
-	if (memcmp(bytes, expected, FILE_SIZE) != 0)
-		return false;
-	*ret_promise_us = le64toh(number);
-	return true;
-}
-
-static int read_promise(struct disk *disk, uint64_t *ret_promise_us)
-{
-	uint8_t bytes[FILE_SIZE + 1];
-	int64_t n = disk->ops->read(disk, PROMISE_FILE, 0, bytes, sizeof bytes);
-	if (n == -ENOENT) {
-		*ret_promise_us = 0;
-		return 0;
-	}
-	if (n < 0)
-		return (int)n;
-	return n == FILE_SIZE && decode_promise(bytes, ret_promise_us) ? 0 : -EBADMSG;
-}
-
-/* The new file is synced before it replaces the old one. */
-static int write_promise(struct disk *disk, uint64_t promise_us)
-{
-	uint8_t bytes[FILE_SIZE];
-	struct disk_job job = {.type = DISK_JOB_STREAM,
-			       .lane = DISK_LANE_BACKGROUND,
-			       .name = TEMPORARY_FILE,
-			       .new_name = PROMISE_FILE,
-			       .size = sizeof bytes,
-			       .buf = bytes};
-	encode_promise(bytes, promise_us);
-	int r = disk->ops->run(disk, &job);
-	job.type = DISK_JOB_SYNC;
-	if (r == 0)
-		r = disk->ops->run(disk, &job);
-	job.type = DISK_JOB_RENAME;
-	if (r == 0)
-		r = disk->ops->run(disk, &job);
-	return r;
-}
-
-int promise_begin(struct disk *disk, uint64_t promise_us, uint64_t *ret_promised_us)
-{
-	uint64_t promised_us = 0;
-	int r = read_promise(disk, &promised_us);
-	if (r == 0 && promise_us > promised_us)
-		r = write_promise(disk, promise_us);
-	if (r == 0)
-		*ret_promised_us = promised_us;
-	return r;
-}
-
-int promise_end(struct disk *disk, uint64_t promise_us)
-{
-	uint64_t promised_us = 0;
-	int r = read_promise(disk, &promised_us);
-	return r == 0 && promised_us > promise_us ? write_promise(disk, promise_us) : r;
 }

@@ -22,19 +22,9 @@ int replica_receive(struct replica *replica) __attribute__((warn_unused_result))
 
 /* start.c --------------------------------------------------------------------------------------------- */
 
-#define PROMISE_FILE "promise"
-
 /* Opens the storage and repairs a damaged directory. Loads the newest snapshot that the state machine accepts, creates the core, and
  * gives it the log. Results and message are as for replicator_new. */
 int replica_start(struct replica *replica, char *message) __attribute__((warn_unused_result));
-/* Records in PROMISE_FILE that this member's promises for a leader's lease may last up to promise_us (0: no promises). A longer duration
- * that is already in the file is kept. Stores the file's previous duration in *ret_promised_us. Returns 0, -EBADMSG if the file is
- * damaged, or another negative errno. */
-int promise_begin(struct disk *disk, uint64_t promise_us, uint64_t *ret_promised_us)
-	__attribute__((warn_unused_result));
-/* Lowers the duration in PROMISE_FILE to promise_us, after this member's longer promises for a leader's lease have expired. Returns 0 or
- * a negative errno. A failure only makes the member wait longer after its next start. */
-int promise_end(struct disk *disk, uint64_t promise_us);
 
 /* warnings.c. Its state is private, and only status.c asks for its findings --------------------------- */
 

@@ -70,7 +70,7 @@ struct replica_warnings *replica_warnings_new(void)
 
 /* Members that are too far apart for the election timeouts -------------------------------------------- */
 
-static unsigned long long suggest_ms(uint64_t trip_us, unsigned times)
+static uint64_t suggest_ms(uint64_t trip_us, unsigned times)
 {
 	return (trip_us * times / 1000u / ROUND_MS + 1) * ROUND_MS;
 }
@@ -80,7 +80,7 @@ void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR
 	uint64_t trip_us = round_trip_us > TRIP_US_MIN ? round_trip_us : TRIP_US_MIN;
 	(void)snprintf(
 		ret_text, REPLICATOR_ADVICE_MAX,
-		"Set heartbeat_ms = %llu, election_timeout_min_ms = %llu and election_timeout_max_ms = %llu on all "
+		"Set heartbeat_ms = %ju, election_timeout_min_ms = %ju and election_timeout_max_ms = %ju on all "
 		"members, and restart them one after another",
 		suggest_ms(trip_us, 2), suggest_ms(trip_us, 10), suggest_ms(trip_us, 20));
 }
@@ -108,11 +108,11 @@ static void report_distance(const struct replica *replica, const struct raft_pro
 		return;
 	follower->far_logged = true;
 	replicator_advise_timeouts(progress->trip_us, advice);
-	replica_log_about(replica, (struct replica_about){.peer = progress->id}, 4, "member-far",
-			  "member %llu answers after %llu ms: with election_timeout_min_ms = %llu no other leader may "
+	replica_log_about(replica, ABOUT_PEER(progress->id), 4, "member-far",
+			  "member %ju answers after %ju ms: with election_timeout_min_ms = %ju no other leader may "
 			  "be elected when this one fails. %s",
-			  (unsigned long long)progress->id, (unsigned long long)(progress->trip_us / 1000u),
-			  (unsigned long long)(timeout_us / 1000u), advice);
+			  progress->id, progress->trip_us / 1000u,
+			  timeout_us / 1000u, advice);
 }
 
 /* Followers that are silent or behind. README.md has the rules ------------------------------------------ */
@@ -173,18 +173,18 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent;
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
-		replica_log_about(replica, about, 4, "follower-missing", "member %llu has %s for %llu s%s. %s",
-				  (unsigned long long)progress->id,
+		replica_log_about(replica, about, 4, "follower-missing", "member %ju has %s for %ju s%s. %s",
+				  progress->id,
 				  is_silent ? "not answered the leader" : "lacked committed entries",
-				  (unsigned long long)(missing_us / 1000000u),
+				  missing_us / 1000000u,
 				  is_silent ? "" : ": its disk is slow or full, or large packets get lost (MTU)",
 				  describe_margin(replica, status));
 	}
 	if (follower->warned_term != 0 && seen.state == REPLICATOR_FOLLOWER_CURRENT &&
 	    progress->match >= follower->due_index && progress->match > 0) {
 		follower->warned_term = 0;
-		replica_log_about(replica, about, 4, "follower-back", "member %llu answers and is up to date again. %s",
-				  (unsigned long long)progress->id, describe_margin(replica, status));
+		replica_log_about(replica, about, 4, "follower-back", "member %ju answers and is up to date again. %s",
+				  progress->id, describe_margin(replica, status));
 	}
 }
 
@@ -198,9 +198,9 @@ static void forget_removed(struct replica *replica, const struct raft_status *st
 		if (is_member)
 			continue;
 		if (follower->warned_term != 0)
-			replica_log_about(replica, (struct replica_about){.peer = follower->id}, 4, "follower-back",
-					  "member %llu, which was missing, was removed. %s",
-					  (unsigned long long)follower->id, describe_margin(replica, status));
+			replica_log_about(replica, ABOUT_PEER(follower->id), 4, "follower-back",
+					  "member %ju, which was missing, was removed. %s",
+					  follower->id, describe_margin(replica, status));
 		*follower = (struct follower){0};
 	}
 }
@@ -247,11 +247,11 @@ void replica_note_unheard(struct replica *replica, const struct wire_message *an
 	warnings->unheard_before_us = warnings->unheard_us;
 	warnings->unheard_us = replica->now_us;
 	if (replica_is_unheard(replica))
-		replica_log_lasting(replica, (struct replica_about){.peer = leader}, 4, "not-heard",
-				    "the leader, member %llu, gets no answers from this member. Check that this host "
+		replica_log_lasting(replica, ABOUT_PEER(leader), 4, "not-heard",
+				    "the leader, member %ju, gets no answers from this member. Check that this host "
 				    "can connect to the peer ports of the others, and that they accept its key. If it "
 				    "began with a large write, large packets get lost (MTU)",
-				    (unsigned long long)leader);
+				    leader);
 }
 
 bool replica_is_unheard(const struct replica *replica)
@@ -296,10 +296,10 @@ void replica_note_connection(struct replica *replica, uint64_t from, const struc
 		    !replica_is_due(replica, &warnings->duplicate_logged_us, DUPLICATE_LOG_US))
 			continue;
 		warnings->duplicate = from;
-		replica_log_lasting(replica, (struct replica_about){.peer = from}, 2, "duplicate-member",
-				    "two processes run as member %llu, at %s and %s. Stop one of them at once: writes "
+		replica_log_lasting(replica, ABOUT_PEER(from), 2, "duplicate-member",
+				    "two processes run as member %ju, at %s and %s. Stop one of them at once: writes "
 				    "can be lost. A copied machine needs an id of its own and an empty data directory",
-				    (unsigned long long)from, all[k].address, used->address);
+				    from, all[k].address, used->address);
 	}
 }
 
@@ -323,9 +323,9 @@ static void report_own_difference(struct replica *replica, const struct raft_con
 		"this member listens at %s and %s, as its configuration file says, but the cluster looks for it at %s "
 		"and %s. To take the addresses of the cluster, run 'raftctl init --from-cluster' and restart the "
 		"member. "
-		"Only if the file is right, and no other process runs as member %llu: raftctl member move %llu %s %s",
+		"Only if the file is right, and no other process runs as member %ju: raftctl member move %ju %s %s",
 		listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint,
-		(unsigned long long)member->id, (unsigned long long)member->id, listed->peer_endpoint,
+		member->id, member->id, listed->peer_endpoint,
 		listed->client_endpoint);
 }
 
@@ -339,17 +339,17 @@ static void report_difference(struct replica *replica, const struct raft_config 
 			report_own_difference(replica, member, other);
 		else if (other == NULL || strcmp(other->peer_endpoint, member->peer_endpoint) != 0)
 			replica_log(replica, 5, "configuration-differs",
-				    "the cluster has member %llu at %s, the configuration file has it at %s: the "
+				    "the cluster has member %ju at %s, the configuration file has it at %s: the "
 				    "cluster decides",
-				    (unsigned long long)member->id, member->peer_endpoint,
+				    member->id, member->peer_endpoint,
 				    other != NULL ? other->peer_endpoint : "no address");
 	}
 	for (unsigned k = 0; k < file->n_members; k++)
 		if (raft_config_find(config, file->members[k].id) == NULL)
 			replica_log(replica, 5, "configuration-differs",
-				    "the configuration file has a member %llu, and the cluster has none: the cluster "
+				    "the configuration file has a member %ju, and the cluster has none: the cluster "
 				    "decides",
-				    (unsigned long long)file->members[k].id);
+				    file->members[k].id);
 }
 
 void replica_tend_warnings(struct replica *replica)

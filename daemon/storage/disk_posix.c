@@ -334,13 +334,24 @@ static int64_t posix_read(struct disk *base, const char *name, uint64_t offset, 
 		(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* so that the disk itself is asked */
 		got = read_once(fd, offset, buf, len);
 	}
-	if (disk->watch && got >= 0)
-		disk->watch(disk->watch_arg, (size_t)got);
+	if (disk->watch && got >= 0) {
+		disk->watched_bytes += (uint64_t)got;
+		disk->watch(disk->watch_arg, disk->watched_bytes, disk->watched_bytes_max);
+	}
 	return got;
 }
 
-void disk_posix_watch_reads(struct disk *base, void (*watch)(void *arg, size_t bytes), void *arg)
+static void expect_reads(void *disk, const char *name, uint64_t size)
 {
+	(void)name;
+	if (size != DISK_NO_FILE) /* each file is read once to verify it, and once to load it */
+		posix_of(disk)->watched_bytes_max += 2 * size;
+}
+
+void disk_posix_watch_reads(struct disk *base, void (*watch)(void *arg, uint64_t bytes, uint64_t bytes_max), void *arg)
+{
+	if (watch != NULL && base->ops->list(base, expect_reads, base) != 0)
+		return;
 	posix_of(base)->watch = watch;
 	posix_of(base)->watch_arg = arg;
 }

@@ -82,8 +82,9 @@ struct posix_disk {
 	uint64_t read_generation;
 	uint64_t n_reads;
 	unsigned n_read_pauses;			/* after reads that failed */
-	void (*watch)(void *arg, size_t bytes); /* NULL: nobody watches */
+	void (*watch)(void *arg, uint64_t bytes, uint64_t bytes_max); /* NULL: nobody watches */
 	void *watch_arg;
+	uint64_t watched_bytes, watched_bytes_max;
 };
 
 void disk_posix_lock(struct posix_disk *disk);

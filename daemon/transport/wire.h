@@ -4,13 +4,11 @@
  * A frame is a header (magic, version, type, cluster, sender, receiver, term, checksum), a fixed body for its
  * type, and for appends the entries. README.md has the byte table. A decoder trusts nothing: every length is
  * checked before use, every reserved byte must be zero, the checksum is verified before any field is believed.
- *
- * This mirrors the messages of daemon/raft without including it: the replicator translates.
  */
 #ifndef RAFT_KV_WIRE_H
 #define RAFT_KV_WIRE_H
 
-#include "daemon/base/entry.h"
+#include "daemon/base/message.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -57,30 +55,11 @@ struct wire_message {
 	uint64_t to;
 	uint64_t term; /* of a hello: a number that asks for an answer, or the one that it answers; 0: neither */
 	union {
-		struct {
-			uint64_t last_index, last_term;
-			bool pre_vote, transfer;
-		} vote_request;
-		struct {
-			bool granted, pre_vote;
-			uint64_t request_term;
-		} vote_reply;
-		struct {
-			uint64_t prev_index, prev_term, commit, round;
-			uint64_t time_ms; /* the cluster's, at the leader; 0: it does not say */
-			bool calm;	  /* the next append may come later: ../raft/calm.c */
-			uint32_t n_entries;
-			const struct raft_entry *entries; /* encode: the entries. decode: the array given to
-							   * wire_decode; data point into the frame */
-		} append;
-		struct {
-			bool rejected;
-			uint64_t match, round;
-			uint64_t prev_index, conflict_index, conflict_term; /* only if rejected … */
-			uint64_t promise_us;				    /* … and these only if not */
-			uint64_t lost_clients; /* that ask the sender for a leader and cannot reach it */
-			uint64_t patience_us;  /* the sender waits so much longer after a calm append */
-		} append_reply;
+		union raft_body body;
+		struct raft_vote_request vote_request;
+		struct raft_vote_reply vote_reply;
+		struct raft_append append;
+		struct raft_append_reply append_reply;
 		struct {
 			uint16_t version_min, version_max;
 			bool blank;

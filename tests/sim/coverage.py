@@ -114,7 +114,7 @@ REASONS += [
     (READ_FAILS, "daemon/replicator/snapshots/install.c", "restoring_feed|replica_load_snapshot|restoring_begin|install", "snapshot-unreadable|restoring->index|snapshot_reader_free|result_from_storage|at the next offer"),
     (READ_FAILS, "daemon/replicator/snapshots/take.c", "sending_open|replica_on_snapshot_request", "return|snapshot-unreadable|sending->index"),
     (NONSENSE, "daemon/storage/snapshot.c", "parse_header|parse_block|snapshot_parse", "SNAPSHOT_BAD"),
-    (NONSENSE, "daemon/replicator/snapshot_meta.c", "snapshot_meta_decode_with_runs|take_runs", "return false"),
+    (NONSENSE, "daemon/raft/snapshot_meta.c", "snapshot_meta_decode_with_runs|take_runs", "return false"),
     (NONSENSE, "daemon/replicator/snapshots/install.c", "read_meta", "EBADMSG|E_VERSION"),
     (NONSENSE, "daemon/replicator/start.c", "may_give_up|replica_recover_config|replica_recover_run", "return (false|STORAGE_E_VERSION|r);"),
     ("damage that could cost the cluster its data is not drawn", "daemon/replicator/start.c", "may_give_up", "return false"),
@@ -124,7 +124,6 @@ REASONS += [
     (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_question", "other checkpoints"),
     (NEVER_BROKEN, "daemon/replicator/members/membership.c", "result_from_change", "E_NOT_LEADER|E_STALE|return r;"),  # replica_change looks first
     (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "replica_propose_step|replica_propose", "EINVAL"),  # of its size
-    (NEVER_BROKEN, "daemon/replicator/entries/step.c", "replica_message_from_wire", "default|raft_assert"),
     (NEVER_BROKEN, "daemon/replicator/door.c", "replica_take_message|admit|take_news", "return 0;"),
     (NEVER_BROKEN, "daemon/replicator/", "replica_find_read", "return NULL"),
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "failed = r|return r;"),  # the disk fails between two writes

@@ -6,7 +6,7 @@
 #include "tests/sim/disk_internal.h"
 #include "tests/sim/durable.h"
 
-#include "daemon/replicator/turn.h"
+#include "daemon/storage/promise.h"
 #include "daemon/storage/format.h"
 #include "daemon/storage/snapshot.h"
 

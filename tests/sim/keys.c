@@ -13,7 +13,7 @@
 #include "tests/sim/fault_steps.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/replicator/member_keys.h"
+#include "daemon/replicator/members/access_keys.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,8 +24,8 @@
 
 struct host {
 	struct keyring *file;		 /* contents of the host's authorized_keys file */
-	struct replica_own_keys on_disk; /* the keys that the member will use after its next start */
-	struct replica_own_keys in_use;	 /* the keys of the running process, or of the last process if the member is down */
+	struct member_public_keys on_disk; /* the keys that the member will use after its next start */
+	struct member_public_keys in_use;	 /* the keys of the running process, or of the last process if the member is down */
 	uint64_t version_at_start;	 /* version of the committed key list when the member started */
 	uint64_t generation;		 /* generation of the member's key list at the last check */
 	bool current;			 /* the member reported its key list as current at the last check */
@@ -75,7 +75,7 @@ void sim_keys_new(struct sim *sim)
 	struct key cluster = add_key(keys, keys->committed, KEY_CLUSTER, 0);
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		keys->hosts[k].on_disk =
-			(struct replica_own_keys){add_key(keys, keys->committed, KEY_MEMBER, k + 1), cluster};
+			(struct member_public_keys){add_key(keys, keys->committed, KEY_MEMBER, k + 1), cluster};
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		keys->hosts[k].file = copy(keys->committed);
 }
@@ -130,7 +130,7 @@ bool sim_keys_pass(const struct sim *sim, unsigned from, unsigned to)
 	       (!sim->members[from].up || trusts(sim, from, &sim->keys->hosts[to].in_use.cluster));
 }
 
-static bool has_both(const struct keyring *ring, const struct replica_own_keys *own)
+static bool has_both(const struct keyring *ring, const struct member_public_keys *own)
 {
 	return keyring_find(ring, &own->member) != NULL && keyring_find(ring, &own->cluster) != NULL;
 }
@@ -277,7 +277,7 @@ static bool switch_keys(struct sim *sim, unsigned member, uint64_t down_us)
 	if (!new_cluster && !new_own)
 		return false;
 	save_list(sim, new_cluster || member == 0 || !can_learn_from_first(sim) ? sim_members(sim) : 1);
-	host->on_disk = (struct replica_own_keys){new_own ? *own : host->on_disk.member, *cluster};
+	host->on_disk = (struct member_public_keys){new_own ? *own : host->on_disk.member, *cluster};
 	sim_note(sim, "%u gets new keys", member + 1);
 	sim->counts.key_switches++;
 	if (sim->members[member].up) {

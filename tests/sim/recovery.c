@@ -8,7 +8,7 @@
 #include "tests/sim/copy_disk.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 
 #include <errno.h>

@@ -15,7 +15,7 @@
 #include "tests/sim/cluster_internal.h"
 #include "tests/sim/fault_steps.h"
 
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Claims about the file that says for how long a voter may have promised not to vote. */
-#include "daemon/replicator/turn.h"
+#include "daemon/storage/promise.h"
 
 #include <errno.h>
 #include <fcntl.h>

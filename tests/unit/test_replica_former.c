@@ -1,7 +1,7 @@
 /* Tests members that return with their data from before `raftctl recover` and form a majority of the old cluster. */
 #include "tests/unit/replica_cluster.h"
 
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /*
  * The feature level of whole members of different versions: what raises it, what keeps it down, who is refused.
  */
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 #include "tests/unit/replica_cluster.h"
 

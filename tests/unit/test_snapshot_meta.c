@@ -1,7 +1,7 @@
 /*
- * What the replica keeps in a snapshot (daemon/replicator/snapshot_meta.h): read back, cut, too long.
+ * What the replica keeps in a snapshot (daemon/raft/snapshot_meta.h): read back, cut, too long.
  */
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

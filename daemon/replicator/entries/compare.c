@@ -11,7 +11,6 @@
 
 #include <endian.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -80,7 +79,7 @@ static void on_verdict(struct replica *replica, const struct wire_message *wire)
 	if (!recall(replica, wire->checkpoint.index, &hash) || hash == wire->checkpoint.hash)
 		return;
 	replica_log(replica, 2, "diverged",
-		    "the state after entry %" PRIu64 " has hash %016" PRIx64 " here, but %016" PRIx64
+		    "the state after entry %ju has hash %016jx here, but %016jx"
 		    " %s. This member stops and serves nothing. If the others have a leader, put the data directory of "
 		    "this member away and start it: it copies the data from them",
 		    wire->checkpoint.index, hash, wire->checkpoint.hash,
@@ -168,8 +167,8 @@ static void tell(struct replica *replica, const struct raft_status *status, cons
 		wire.checkpoint.undecided = !majority;
 		if (replica->divergence->reported != replica->divergence->asked)
 			replica_log(replica, 2, "diverged",
-				    "the state of member %" PRIu64 " after entry %" PRIu64 " has hash %016" PRIx64
-				    " instead of %016" PRIx64,
+				    "the state of member %ju after entry %ju has hash %016jx"
+				    " instead of %016jx",
 				    status->peers[k].id, wire.checkpoint.index, *hash, tally->hash);
 		replica_send_wire(replica, &wire);
 	}
@@ -191,7 +190,7 @@ static void judge(struct replica *replica, const struct raft_status *status, con
 	if (majority && tally->hash == divergence->asked_hash)
 		return;
 	replica_log(replica, 2, "diverged",
-		    "this leader's state after entry %" PRIu64 " has hash %016" PRIx64 "; %s%016" PRIx64
+		    "this leader's state after entry %ju has hash %016jx; %s%016jx"
 		    ". This member stops and serves nothing. If the others have a leader, put the data directory of "
 		    "this member away and start it: it copies the data from them",
 		    divergence->asked, divergence->asked_hash,
@@ -347,9 +346,9 @@ void replica_on_hashes(struct replica *replica, const struct wire_message *wire)
 		memcpy(&other_le, wire->hashes.data + k * sizeof other_le, sizeof other_le);
 		if (index < kept->first || index >= kept->end || other_le == kept->hashes_le[index % HASHES_KEPT])
 			continue;
-		replica_log_about(replica, (struct replica_about){.index = index, .peer = wire->from}, 2, "diverged",
-				  "the state after entry %" PRIu64 " has hash %016" PRIx64 " here, but %016" PRIx64
-				  " on member %" PRIu64 ". This member stops, because it compares after every entry",
+		replica_log_about(replica, ABOUT(index, wire->from), 2, "diverged",
+				  "the state after entry %ju has hash %016jx here, but %016jx"
+				  " on member %ju. This member stops, because it compares after every entry",
 				  index, le64toh(kept->hashes_le[index % HASHES_KEPT]), le64toh(other_le), wire->from);
 		replica->failed = REPLICATOR_E_DIVERGED;
 		return;

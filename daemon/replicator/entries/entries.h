@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
 #define RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
 
+#include "daemon/base/pending.h"
 #include "daemon/replicator/common.h"
 
 /* step.c ---------------------------------------------------------------------------------------------- */
@@ -47,9 +48,26 @@ int replica_note_durable(struct replica *replica) __attribute__((warn_unused_res
 bool replica_has_durable_news(const struct replica *replica);
 int replica_watch_disk(struct replica *replica) __attribute__((warn_unused_result));
 /* Converts a frame of one of the five types that carry Raft messages. */
-void replica_message_from_wire(const struct wire_message *wire, struct raft_message *ret);
+struct raft_message replica_message_of(const struct wire_message *wire);
 
 /* requests.c ------------------------------------------------------------------------------------------ */
+
+/* Consecutive entries proposed together: index first_index + k has ticket first_ticket + k. */
+struct pending_run {
+	uint64_t first_index;
+	uint64_t n;
+	uint64_t term;
+	uint64_t first_ticket;
+};
+
+struct pending_read {
+	uint64_t read_id;
+	uint64_t read_index; /* UINT64_MAX while leadership is not confirmed */
+	uint64_t ticket;
+	bool failed;	/* leadership was lost first */
+	bool leased;	/* a lease has confirmed the read, not a round */
+	bool submitted; /* a member has submitted the read, so it has no ticket */
+};
 
 struct replica_requests {
 	struct pending_queue runs;  /* struct pending_run */

@@ -197,10 +197,10 @@ int replica_tend_reach(struct replica *replica)
 	struct raft_event event = {
 		.type = RAFT_EVENT_TRANSFER, .now_us = replica->now_us, .transfer_target = target->id};
 	replica_log_about(
-		replica, (struct replica_about){.peer = target->id}, 4, "leader-unreachable",
-		"clients cannot connect to the client endpoint of this leader (%llu ask member %llu instead, %llu are "
+		replica, ABOUT_PEER(target->id), 4, "leader-unreachable",
+		"clients cannot connect to the client endpoint of this leader (%ju ask member %ju instead, %ju are "
 		"connected here): handing leadership over. Open its port to the other hosts",
-		(unsigned long long)target->lost_clients, (unsigned long long)target->id, (unsigned long long)served);
+		target->lost_clients, target->id, served);
 	reach->next_check_us = replica->now_us + AGAIN_US;
 	return replica_tell_core(replica, &event);
 }

@@ -361,16 +361,16 @@ int replica_apply(struct replica *replica)
 void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
 {
 	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
-	unsigned long long tenths = (took_us + 50000) / 100000, last = replica->applied;
+	uint64_t tenths = (took_us + 50000) / 100000, last = replica->applied;
 	if (replica->requests->n_applied_in_turn > 0)
 		replica_log_lasting(
-			replica, (struct replica_about){.index = last}, 4, "slow-turn",
-			"apply took %llu.%llu s for entries %llu to %llu, together with the rest of one call "
+			replica, ABOUT_ENTRY(last), 4, "slow-turn",
+			"apply took %ju.%ju s for entries %ju to %ju, together with the rest of one call "
 			"of replicator_process. %s",
 			tenths / 10, tenths % 10, last - replica->requests->n_applied_in_turn + 1, last, advice);
 	else
-		replica_log_lasting(replica, (struct replica_about){0}, 4, "slow-turn",
-				    "one call of replicator_process took %llu.%llu s, and applied nothing. %s",
+		replica_log_lasting(replica, ABOUT_NOTHING, 4, "slow-turn",
+				    "one call of replicator_process took %ju.%ju s, and applied nothing. %s",
 				    tenths / 10, tenths % 10, advice);
 }
 

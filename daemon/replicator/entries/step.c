@@ -92,8 +92,8 @@ int replica_watch_disk(struct replica *replica)
 	if (age <= replica->options.raft.election_timeout_max_us || replica->writes->is_stall_reported)
 		return 0;
 	replica->writes->is_stall_reported = true;
-	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %llu ms",
-		    (unsigned long long)(age / 1000));
+	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %ju ms",
+		    age / 1000);
 	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED, .now_us = replica->now_us};
 	return replica_tell_core(replica, &stalled);
 }
@@ -110,17 +110,17 @@ int replica_watch_disk(struct replica *replica)
 static void stop_damaged(struct replica *replica, uint64_t index, int error)
 {
 	replica_log(replica, 2, "damaged",
-		    "cannot read entry %llu, which is not applied yet: %s. This member stops; after a restart it gets "
+		    "cannot read entry %ju, which is not applied yet: %s. This member stops; after a restart it gets "
 		    "the lost entries from the other members",
-		    (unsigned long long)index, storage_damage(replica->storage));
+		    index, storage_damage(replica->storage));
 	replica->failed = error == STORAGE_E_CORRUPT ? REPLICATOR_E_DAMAGED : error;
 }
 
 void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 {
 	if (error != STORAGE_E_CORRUPT && error != -EIO) {
-		replica_log_lasting(replica, (struct replica_about){0}, 3, "log-unreadable",
-				    "cannot read entry %llu: %s; retrying", (unsigned long long)index,
+		replica_log_lasting(replica, ABOUT_NOTHING, 3, "log-unreadable",
+				    "cannot read entry %ju: %s; retrying", index,
 				    error > 0 ? storage_result_name(error) : strerror(-error));
 		return; /* the entry is not damaged (memory may have been short), so the caller retries the read */
 	}
@@ -134,106 +134,22 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 		return;
 	replica->damage->until = replica->status.last_index;
 	replica_log(replica, 2, "damaged",
-		    "cannot read entry %llu: %s. The state already contains this entry; a new snapshot will replace "
-		    "the log up to entry %llu",
-		    (unsigned long long)index, storage_damage(replica->storage),
-		    (unsigned long long)replica->damage->until);
+		    "cannot read entry %ju: %s. The state already contains this entry; a new snapshot will replace "
+		    "the log up to entry %ju",
+		    index, storage_damage(replica->storage),
+		    replica->damage->until);
 }
 
 /* The core's messages as frames ----------------------------------------------------------------------- */
 
-static void wire_from_message(struct replica *replica, const struct raft_message *message, struct wire_message *ret)
-{
-	*ret = replica_wire_message(replica, WIRE_TIMEOUT_NOW, message->to);
-	ret->term = message->term;
-	switch (message->type) {
-	case RAFT_MESSAGE_VOTE_REQUEST:
-		ret->type = WIRE_VOTE_REQUEST;
-		ret->vote_request.last_index = message->vote_request.last_index;
-		ret->vote_request.last_term = message->vote_request.last_term;
-		ret->vote_request.pre_vote = message->vote_request.pre_vote;
-		ret->vote_request.transfer = message->vote_request.transfer;
-		break;
-	case RAFT_MESSAGE_VOTE_REPLY:
-		ret->type = WIRE_VOTE_REPLY;
-		ret->vote_reply.granted = message->vote_reply.granted;
-		ret->vote_reply.pre_vote = message->vote_reply.pre_vote;
-		ret->vote_reply.request_term = message->vote_reply.request_term;
-		break;
-	case RAFT_MESSAGE_APPEND:
-		ret->type = WIRE_APPEND;
-		ret->append.prev_index = message->append.prev_index;
-		ret->append.prev_term = message->append.prev_term;
-		ret->append.commit = message->append.commit;
-		ret->append.round = message->append.round;
-		ret->append.calm = message->append.calm;
-		ret->append.time_ms = replica_clock_tell(replica, message->append.commit);
-		break;
-	case RAFT_MESSAGE_APPEND_REPLY:
-		ret->type = WIRE_APPEND_REPLY;
-		ret->append_reply.rejected = message->append_reply.rejected;
-		ret->append_reply.match = message->append_reply.match;
-		ret->append_reply.round = message->append_reply.round;
-		ret->append_reply.prev_index = message->append_reply.prev_index;
-		ret->append_reply.conflict_index = message->append_reply.conflict_index;
-		ret->append_reply.conflict_term = message->append_reply.conflict_term;
-		ret->append_reply.promise_us = message->append_reply.promise_us;
-		ret->append_reply.patience_us = message->append_reply.patience_us;
-		ret->append_reply.lost_clients = replica_lost_clients(replica);
-		break;
-	case RAFT_MESSAGE_TIMEOUT_NOW:
-		ret->type = WIRE_TIMEOUT_NOW;
-		break;
-	}
-}
+_Static_assert((int)WIRE_VOTE_REQUEST == RAFT_MESSAGE_VOTE_REQUEST && (int)WIRE_VOTE_REPLY == RAFT_MESSAGE_VOTE_REPLY &&
+		       (int)WIRE_APPEND == RAFT_MESSAGE_APPEND && (int)WIRE_APPEND_REPLY == RAFT_MESSAGE_APPEND_REPLY &&
+		       (int)WIRE_TIMEOUT_NOW == RAFT_MESSAGE_TIMEOUT_NOW,
+	       "a message and its frame have the same type");
 
-void replica_message_from_wire(const struct wire_message *wire, struct raft_message *ret)
+struct raft_message replica_message_of(const struct wire_message *wire)
 {
-	memset(ret, 0, sizeof *ret);
-	ret->from = wire->from;
-	ret->to = wire->to;
-	ret->term = wire->term;
-	switch (wire->type) {
-	case WIRE_VOTE_REQUEST:
-		ret->type = RAFT_MESSAGE_VOTE_REQUEST;
-		ret->vote_request.last_index = wire->vote_request.last_index;
-		ret->vote_request.last_term = wire->vote_request.last_term;
-		ret->vote_request.pre_vote = wire->vote_request.pre_vote;
-		ret->vote_request.transfer = wire->vote_request.transfer;
-		break;
-	case WIRE_VOTE_REPLY:
-		ret->type = RAFT_MESSAGE_VOTE_REPLY;
-		ret->vote_reply.granted = wire->vote_reply.granted;
-		ret->vote_reply.pre_vote = wire->vote_reply.pre_vote;
-		ret->vote_reply.request_term = wire->vote_reply.request_term;
-		break;
-	case WIRE_APPEND:
-		ret->type = RAFT_MESSAGE_APPEND;
-		ret->append.prev_index = wire->append.prev_index;
-		ret->append.prev_term = wire->append.prev_term;
-		ret->append.commit = wire->append.commit;
-		ret->append.round = wire->append.round;
-		ret->append.calm = wire->append.calm;
-		ret->append.n_entries = wire->append.n_entries;
-		ret->append.entries = wire->append.entries;
-		break;
-	case WIRE_APPEND_REPLY:
-		ret->type = RAFT_MESSAGE_APPEND_REPLY;
-		ret->append_reply.rejected = wire->append_reply.rejected;
-		ret->append_reply.match = wire->append_reply.match;
-		ret->append_reply.round = wire->append_reply.round;
-		ret->append_reply.prev_index = wire->append_reply.prev_index;
-		ret->append_reply.conflict_index = wire->append_reply.conflict_index;
-		ret->append_reply.conflict_term = wire->append_reply.conflict_term;
-		ret->append_reply.promise_us = wire->append_reply.promise_us;
-		ret->append_reply.patience_us = wire->append_reply.patience_us;
-		break;
-	case WIRE_TIMEOUT_NOW:
-		ret->type = RAFT_MESSAGE_TIMEOUT_NOW;
-		break;
-	default:
-		raft_assert(false);
-	}
+	return (struct raft_message){wire->type, wire->from, wire->to, wire->term, {.body = wire->body}};
 }
 
 /* Sends the entries of one append message. They may take several frames, because one read of the log returns only entries that are
@@ -262,14 +178,18 @@ static void replica_send_entries(struct replica *replica, struct wire_message *w
 
 static void replica_send(struct replica *replica, const struct raft_message *message)
 {
-	struct wire_message wire;
+	bool is_append = message->type == RAFT_MESSAGE_APPEND;
 
-	if (replica_is_former(replica))
+	if (replica_is_former(replica) || (is_append && !replica_knows_level(replica, message->to)))
 		return;
-	if (message->type == RAFT_MESSAGE_APPEND && !replica_knows_level(replica, message->to))
-		return;
-	wire_from_message(replica, message, &wire);
-	if (message->type == RAFT_MESSAGE_APPEND && message->append.n_entries > 0)
+	struct wire_message wire = replica_wire_message(replica, (uint8_t)message->type, message->to);
+	wire.term = message->term;
+	wire.body = message->body;
+	if (is_append)
+		wire.append.time_ms = replica_clock_tell(replica, message->append.commit);
+	if (message->type == RAFT_MESSAGE_APPEND_REPLY)
+		wire.append_reply.lost_clients = replica_lost_clients(replica);
+	if (is_append && message->append.n_entries > 0)
 		replica_send_entries(replica, &wire, message->append.n_entries);
 	else
 		replica_send_wire(replica, &wire);
@@ -301,106 +221,106 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 
 /* Writes journal lines when this member starts to use a new configuration, and when its own role changes as a result. The leader
  * announces the membership change elsewhere. */
-static void trace_config(struct replica *replica, unsigned long long index, unsigned long long n_voters)
+static void trace_config(struct replica *replica, uint64_t index, uint64_t n_voters)
 {
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
 	unsigned role = self != NULL ? (unsigned)self->role : 0;
 	struct replica_about about = {.index = index};
 
-	replica_log_about(replica, about, 7, "membership", "using the membership from entry %llu, voters: %llu", index,
+	replica_log_about(replica, about, 7, "membership", "using the membership from entry %ju, voters: %ju", index,
 			  n_voters);
 	if (role != replica->trace->own_role && role == REPLICATOR_VOTER && n_voters > 1)
-		replica_log_about(replica, about, 5, "voter", "became a voter with entry %llu", index);
+		replica_log_about(replica, about, 5, "voter", "became a voter with entry %ju", index);
 	else if (role != replica->trace->own_role && role == REPLICATOR_LEARNER)
-		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %llu",
+		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %ju",
 				  index);
 	replica->trace->own_role = role;
 }
 
 /* Writes the journal line for one event of the Raft core. The meaning of `a` and `b` depends on `type` (see raft.h). */
-static void trace(struct replica *replica, enum raft_trace_type type, unsigned long long a, unsigned long long b)
+static void trace(struct replica *replica, enum raft_trace_type type, uint64_t a, uint64_t b)
 {
 	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
 
 	switch (type) {
 	case RAFT_TRACE_TERM:
-		replica_log_about(replica, member, 7, "term", "saw term %llu from member %llu", a, b);
+		replica_log_about(replica, member, 7, "term", "saw term %ju from member %ju", a, b);
 		break;
 	/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
 	case RAFT_TRACE_PRE_CANDIDATE:
 		replica_log(replica, replica->trace->leaderless_logged ? 7 : 6, "pre-candidate",
-			    "no leader; starting pre-vote for term %llu", a);
+			    "no leader; starting pre-vote for term %ju", a);
 		replica->trace->leaderless_logged = true;
 		break;
 	case RAFT_TRACE_CANDIDATE:
 		replica->trace->n_elections++;
-		replica_log(replica, 6, "candidate", "became a candidate in term %llu", a);
+		replica_log(replica, 6, "candidate", "became a candidate in term %ju", a);
 		break;
 	case RAFT_TRACE_LEADER:
 		replica->trace->n_leader_changes++;
 		replica->trace->leaderless_logged = false;
-		replica_log(replica, 5, "leader", "became leader of term %llu, votes: %llu", a, b);
+		replica_log(replica, 5, "leader", "became leader of term %ju, votes: %ju", a, b);
 		break;
 	case RAFT_TRACE_FOLLOWER:
 		replica->trace->n_leader_changes++;
 		replica->trace->leaderless_logged = false;
-		replica_log_about(replica, member, 6, "follower", "follows member %llu in term %llu", b, a);
+		replica_log_about(replica, member, 6, "follower", "follows member %ju in term %ju", b, a);
 		break;
 	case RAFT_TRACE_STEP_DOWN:
 		if (a == b)
 			replica_log(replica, 4, "step-down",
-				    "stepped down as leader of term %llu: no quorum answers, the disk hangs, or this "
+				    "stepped down as leader of term %ju: no quorum answers, the disk hangs, or this "
 				    "member is no longer a voter",
 				    a);
 		else
-			replica_log(replica, 5, "step-down", "stepped down as leader of term %llu: saw term %llu", a,
+			replica_log(replica, 5, "step-down", "stepped down as leader of term %ju: saw term %ju", a,
 				    b);
 		break;
 	case RAFT_TRACE_VOTE_GRANTED:
-		replica_log_about(replica, member, 6, "vote-granted", "voted for member %llu in term %llu", b, a);
+		replica_log_about(replica, member, 6, "vote-granted", "voted for member %ju in term %ju", b, a);
 		break;
 	case RAFT_TRACE_VOTE_REFUSED:
-		replica_log_about(replica, member, 7, "vote-refused", "refused to vote for member %llu in term %llu", b,
+		replica_log_about(replica, member, 7, "vote-refused", "refused to vote for member %ju in term %ju", b,
 				  a);
 		break;
 	case RAFT_TRACE_TRANSFER:
-		replica_log_about(replica, member, 5, "transfer", "transferring leadership to member %llu in term %llu",
+		replica_log_about(replica, member, 5, "transfer", "transferring leadership to member %ju in term %ju",
 				  b, a);
 		break;
 	case RAFT_TRACE_TRANSFER_ABORTED:
 		replica_log_about(replica, member, 4, "transfer-aborted",
-				  "leadership transfer to member %llu timed out; this member still leads term %llu", b,
+				  "leadership transfer to member %ju timed out; this member still leads term %ju", b,
 				  a);
 		break;
 	case RAFT_TRACE_TRUNCATE:
 		replica_log_about(replica, entry, 6, "truncate",
-				  "truncated entries %llu to %llu: they conflict with the leader's log", a, b);
+				  "truncated entries %ju to %ju: they conflict with the leader's log", a, b);
 		break;
 	case RAFT_TRACE_CONFIG:
 		trace_config(replica, a, b);
 		break;
 	case RAFT_TRACE_PROMOTE:
 		replica_log_about(replica, both, 5, "promoted",
-				  "member %llu has caught up and becomes a voter with entry %llu", b, a);
+				  "member %ju has caught up and becomes a voter with entry %ju", b, a);
 		break;
 	case RAFT_TRACE_REMOVED:
-		replica_log_about(replica, entry, 4, "removed", "entry %llu removed this member from the cluster", a);
+		replica_log_about(replica, entry, 4, "removed", "entry %ju removed this member from the cluster", a);
 		break;
 	case RAFT_TRACE_SNAPSHOT_NEEDED:
-		replica_log_about(replica, (struct replica_about){b, a}, 6, "snapshot-needed",
-				  "sending a snapshot to member %llu: it needs entries that were compacted; the log "
-				  "begins after entry %llu",
+		replica_log_about(replica, ABOUT(b, a), 6, "snapshot-needed",
+				  "sending a snapshot to member %ju: it needs entries that were compacted; the log "
+				  "begins after entry %ju",
 				  a, b);
 		break;
 	case RAFT_TRACE_LOST:
 		replica_log_about(replica, both, 3, "lost-entries",
-				  "member %llu has lost entry %llu, which it had acknowledged. Sending it the entries "
+				  "member %ju has lost entry %ju, which it had acknowledged. Sending it the entries "
 				  "again; check its disk",
 				  b, a);
 		break;
 	case RAFT_TRACE_RESET:
 		replica_log_about(replica, entry, 5, "log-reset",
-				  "discarded the log; it continues after the snapshot of entry %llu, term %llu", a, b);
+				  "discarded the log; it continues after the snapshot of entry %ju, term %ju", a, b);
 		break;
 	}
 }

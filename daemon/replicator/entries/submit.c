@@ -280,7 +280,7 @@ static uint64_t end_us(const struct replica_submitted *submitted, uint64_t submi
 static void explain_timeout(const struct replica *replica)
 {
 	if (replica->status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
-		replica_log_lasting(replica, (struct replica_about){0}, 4, "submit-level",
+		replica_log_lasting(replica, ABOUT_NOTHING, 4, "submit-level",
 				    "submitted requests time out: they need feature level %u, and the cluster is at "
 				    "level %u. Upgrade and start all members, and remove feature_level_max",
 				    RAFT_LEVEL_SUBMIT, replica->level);

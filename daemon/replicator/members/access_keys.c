@@ -6,7 +6,6 @@
 #include "daemon/replicator/members/members.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -79,7 +78,7 @@ static void report_list(const struct replica *replica, const struct keyring *lis
 	if (before == NULL || version_of(list) == 0 || version_of(list) == version_of(before))
 		return;
 	replica_log(replica, 5, "keys-changed",
-		    "version %" PRIu64 " of the list of access keys is in force: %zu keys%s", version_of(list),
+		    "version %ju of the list of access keys is in force: %zu keys%s", version_of(list),
 		    keyring_size(list),
 		    version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
 }
@@ -166,7 +165,7 @@ bool replica_keys_are_current(const struct replica *replica)
 	return keys->confirmed || (replica->level < RAFT_LEVEL_KEYS && version_of(keys->list) == 0);
 }
 
-int replica_set_keys(struct replica *replica, struct keyring *file, const struct replica_own_keys *own)
+int replica_set_keys(struct replica *replica, struct keyring *file, const struct member_public_keys *own)
 {
 	struct replica_keys *keys = replica->keys;
 	(void)keyring_free(keys->file);
@@ -389,7 +388,7 @@ static int check_member(struct replica *replica, const struct raft_config *confi
 		problem = "uses this key. First restart it with the new one";
 	if (problem == NULL)
 		return 0;
-	(void)snprintf(why, KEY_WHY_SIZE, "member %" PRIu64 " %s", id, problem);
+	(void)snprintf(why, KEY_WHY_SIZE, "member %ju %s", id, problem);
 	return REPLICATOR_E_MEMBERSHIP;
 }
 
@@ -471,8 +470,8 @@ static bool files_agree(struct replica *replica, const struct raft_config *confi
 		bool answered = find_answer(replica, member->id, &answer);
 		bool differs = answered && answer.file_digest != replica->keys->file_digest;
 		if (differs)
-			replica_log_lasting(replica, (struct replica_about){.peer = member->id}, 4, "keys-differ",
-					    "member %" PRIu64 " has another authorized_keys than this one, so the list "
+			replica_log_lasting(replica, ABOUT_PEER(member->id), 4, "keys-differ",
+					    "member %ju has another authorized_keys than this one, so the list "
 					    "cannot move into the log. 'raftctl key show' prints what differs",
 					    member->id);
 		agree = agree && answered && !differs;
@@ -486,7 +485,7 @@ static int adopt_file(struct replica *replica, const struct raft_config *config)
 	size_t size = keyring_encoded_size(keys->file);
 	if (size > KEYRING_BYTES_MAX) {
 		replica_log_lasting(
-			replica, (struct replica_about){0}, 4, "keys-differ",
+			replica, ABOUT_NOTHING, 4, "keys-differ",
 			"authorized_keys cannot move into the log: its keys take %zu bytes, and the limit is %zu", size,
 			KEYRING_BYTES_MAX);
 		return 0;

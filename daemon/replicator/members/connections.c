@@ -76,8 +76,8 @@ static void connect_at(struct replica *replica, struct replica_peer *peer, enum 
 	int r = endpoint[0] != '\0' ? replica->transport->ops->set_peer(replica->transport, peer->id, endpoint) : 0;
 	if (r == 0)
 		return;
-	replica_log_lasting(replica, (struct replica_about){.peer = peer->id}, source == ENDPOINT_ANNOUNCED ? 4 : 3,
-			    "unreachable", "cannot connect to member %llu at %s: %s", (unsigned long long)peer->id,
+	replica_log_lasting(replica, ABOUT_PEER(peer->id), source == ENDPOINT_ANNOUNCED ? 4 : 3,
+			    "unreachable", "cannot connect to member %ju at %s: %s", peer->id,
 			    endpoint, strerror(-r));
 	if (connections->review_us == UINT64_MAX)
 		connections->review_us = replica->now_us + CONNECT_AGAIN_US;
@@ -352,10 +352,10 @@ static int correct_log(struct replica *replica)
 		return 0;
 	int r = replica_propose_config(replica, &config, &index);
 	if (r == 0)
-		replica_log_about(replica, (struct replica_about){.index = index}, 5, "membership-change",
-				  "entry %llu changes the membership: %u members have the addresses of the "
+		replica_log_about(replica, ABOUT_ENTRY(index), 5, "membership-change",
+				  "entry %ju changes the membership: %u members have the addresses of the "
 				  "configuration file, where they answer",
-				  (unsigned long long)index, n_found);
+				  index, n_found);
 	return r < 0 ? r : 0;
 }
 

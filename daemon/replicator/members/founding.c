@@ -139,10 +139,10 @@ static void name_missing(struct replica *replica)
 	for (const struct raft_config_member *member = founders->members;
 	     member < founders->members + founders->n_members; member++)
 		if (is_missing(replica, member->id))
-			replica_log_lasting(replica, (struct replica_about){.peer = member->id}, 4, "member-missing",
-					    "waits for a cluster to be founded, or to be added to one: member %llu at "
+			replica_log_lasting(replica, ABOUT_PEER(member->id), 4, "member-missing",
+					    "waits for a cluster to be founded, or to be added to one: member %ju at "
 					    "%s was not heard",
-					    (unsigned long long)member->id, member->peer_endpoint);
+					    member->id, member->peer_endpoint);
 }
 
 int replica_tend_founding(struct replica *replica)
@@ -213,15 +213,15 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 	bool is_former = frame->sender == SENDER_FORMER;
 	if (is_former && replica_is_due(replica, &replica->membership->former_logged_us, LOG_US))
 		replica_log_lasting(replica, about, 4, "former-data",
-				    "ignored member %llu: it has the data from before this cluster was recovered. Stop "
+				    "ignored member %ju: it has the data from before this cluster was recovered. Stop "
 				    "it, put its data directory away and start it again",
-				    (unsigned long long)about.peer);
+				    about.peer);
 	if (!is_former &&
 	    note_meeting(replica, &replica->other_founding, about.peer, election_us, OTHER_FOUNDING_KEPT_US))
 		replica_log_about(replica, about, 2, "other-founding",
-				  "member %llu belongs to another cluster with the same name and different data. %sSee "
+				  "member %ju belongs to another cluster with the same name and different data. %sSee "
 				  "\"Repair a cluster that was begun twice\" in raft-kv(7)",
-				  (unsigned long long)about.peer,
+				  about.peer,
 				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
 		/* connect to the announced endpoint, because replies to the sender need a connection */

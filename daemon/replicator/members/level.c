@@ -102,11 +102,11 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 	} else if (replica_is_due(replica, &replica->levels->too_new_logged_us, LOG_US)) {
 		/* Warn that entries of an unsupported feature level were ignored, because their sender may be a leader that this
 		 * member's configuration does not list yet. Nothing else would show why this member lags. */
-		replica_log_lasting(replica, (struct replica_about){.peer = from}, 4, "too-old",
-				    "ignored entries of feature level %u from the unknown member %llu: this program, "
+		replica_log_lasting(replica, ABOUT_PEER(from), 4, "too-old",
+				    "ignored entries of feature level %u from the unknown member %ju: this program, "
 				    "raft-kv " RAFT_KV_VERSION ", supports levels up to %u. If that member belongs to "
 				    "this cluster, install the version that it runs",
-				    level, (unsigned long long)from, replica->options.level_max);
+				    level, from, replica->options.level_max);
 	}
 	return false;
 }
@@ -132,10 +132,10 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 		return true;
 	if (replica_is_due(replica, &replica->levels->too_old_logged_us, LOG_US))
 		replica_log_lasting(
-			replica, (struct replica_about){.peer = wire->from}, 4, "member-too-old",
-			"sending nothing to member %llu: it supports feature levels up to %u, and the cluster is at "
+			replica, ABOUT_PEER(wire->from), 4, "member-too-old",
+			"sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "
 			"%u. Install the version of the other members there; this one runs raft-kv " RAFT_KV_VERSION,
-			(unsigned long long)wire->from, (unsigned)wire->hello.version_max, replica->level);
+			wire->from, (unsigned)wire->hello.version_max, replica->level);
 	return false;
 }
 

@@ -3,6 +3,7 @@
 #define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
 
 #include "daemon/replicator/common.h"
+#include "daemon/replicator/members/access_keys.h"
 
 /* membership.c ---------------------------------------------------------------------------------------- */
 
@@ -114,7 +115,7 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 unsigned replica_level_of_all(const struct replica *replica, const struct raft_config *config);
 int replica_tend_level(struct replica *replica) __attribute__((warn_unused_result));
 
-/* access_keys.c. Its public functions are in member_keys.h --------------------------------------------- */
+/* access_keys.c. Its public functions are in access_keys.h --------------------------------------------- */
 
 int replica_tend_keys(struct replica *replica) __attribute__((warn_unused_result));
 uint64_t replica_keys_deadline_us(const struct replica *replica);

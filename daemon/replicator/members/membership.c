@@ -135,9 +135,9 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 	if (r == 0)
 		r = replica_propose_config(replica, &config, ret_index);
 	if (r == 0)
-		replica_log_about(replica, (struct replica_about){*ret_index, change->id}, 5, "membership-change",
-				  "entry %llu changes the membership: member %llu is %s",
-				  (unsigned long long)*ret_index, (unsigned long long)change->id,
+		replica_log_about(replica, ABOUT(*ret_index, change->id), 5, "membership-change",
+				  "entry %ju changes the membership: member %ju is %s",
+				  *ret_index, change->id,
 				  outcomes[change->type]);
 	return r;
 }
@@ -160,9 +160,9 @@ static int take_incarnation(struct replica *replica, const struct wire_message *
 	raft_assert(set); /* raft_config_set() cannot fail, because replacing a member needs no free slot. */
 	int r = replica_propose_config(replica, &config, NULL);
 	if (r == 0 && before != 0)
-		replica_log_about(replica, (struct replica_about){.peer = wire->from}, 4, "incarnation-changed",
-				  "member %llu came back with another data directory: it rejoins as a learner",
-				  (unsigned long long)wire->from);
+		replica_log_about(replica, ABOUT_PEER(wire->from), 4, "incarnation-changed",
+				  "member %ju came back with another data directory: it rejoins as a learner",
+				  wire->from);
 	return r < 0 ? r : 0;
 }
 
@@ -263,10 +263,10 @@ void replica_on_not_a_member(struct replica *replica, const struct replica_frame
 	const struct raft_config_member *self = replica_find_self(replica, &named_index);
 
 	if (replica_config(replica) == NULL)
-		replica_log_lasting(replica, (struct replica_about){.peer = frame->wire.from}, 4, "not-a-member",
-				    "member %llu belongs to a cluster that this one is not part of: 'raftctl member "
+		replica_log_lasting(replica, ABOUT_PEER(frame->wire.from), 4, "not-a-member",
+				    "member %ju belongs to a cluster that this one is not part of: 'raftctl member "
 				    "add' makes it a member",
-				    (unsigned long long)frame->wire.from);
+				    frame->wire.from);
 	else if (frame->sender == SENDER_MEMBER && replica->status.leader == RAFT_NO_MEMBER && self != NULL &&
 		 self->incarnation == replica->incarnation && frame->wire.not_a_member.config_index > named_index)
 		replica->is_removed = true;

@@ -178,9 +178,9 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 		return 0;
 	}
 	if (r > 0)
-		replica_log_lasting(replica, (struct replica_about){receiving->index, wire->from}, 4,
-				    "snapshot-refused", "discarded the snapshot of entry %llu from member %llu: %s",
-				    (unsigned long long)receiving->index, (unsigned long long)wire->from,
+		replica_log_lasting(replica, ABOUT(receiving->index, wire->from), 4,
+				    "snapshot-refused", "discarded the snapshot of entry %ju from member %ju: %s",
+				    receiving->index, wire->from,
 				    storage_result_name(r));
 	if (r == STORAGE_E_VERSION) {
 		replica_fail_level(replica, 0);
@@ -354,8 +354,8 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_c
 	if (r == 0)
 		r = load_whole(replica);
 	if (r != 0)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %llu: %s",
-			       (unsigned long long)index, load_result_name(r));
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s",
+			       index, load_result_name(r));
 	if (r != 0)
 		return r == REPLICA_E_REFUSED ? r : replica_result_from_storage(r);
 	*ret_config = replica->installing->restoring.config;
@@ -415,17 +415,17 @@ static void wait_after(struct replica *replica, const struct replica_receiving *
 /* Handles a snapshot that the state machine has rejected. The log and the state are unchanged. */
 static void refuse(struct replica *replica, const struct replica_receiving *received)
 {
-	unsigned long long from = received->from;
+	uint64_t from = received->from;
 	wait_after(replica, received);
 	(void)storage_snapshot_distrust(replica->storage,
 					received->index); /* if this call fails, the rejected snapshot is loaded again at the next retry */
 	replica_log_lasting(
-		replica, (struct replica_about){received->index, from}, 2, "snapshot-refused",
-		"the snapshot of entry %llu from member %llu arrived intact, but the state machine rejects the state "
-		"in it. This member's data is unchanged, and it requests a snapshot again in %llu s. Member %llu may "
+		replica, ABOUT(received->index, from), 2, "snapshot-refused",
+		"the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the state "
+		"in it. This member's data is unchanged, and it requests a snapshot again in %ju s. Member %ju may "
 		"have faulty memory: restart that member, and test its memory if this happens again",
-		(unsigned long long)received->index, from,
-		(unsigned long long)((replica->installing->refused.after_us - replica->now_us) / 1000000u), from);
+		received->index, from,
+		(replica->installing->refused.after_us - replica->now_us) / 1000000u, from);
 }
 
 /* Handles a snapshot that could not be opened or loaded, and is already closed. Returns a fatal error, or 0. */
@@ -438,8 +438,8 @@ static int give_up(struct replica *replica, int r)
 		refuse(replica, &received);
 		return 0;
 	}
-	replica_log_lasting(replica, (struct replica_about){received.index, received.from}, 4, "snapshot-refused",
-			    "cannot install the snapshot of entry %llu: %s", (unsigned long long)received.index,
+	replica_log_lasting(replica, ABOUT(received.index, received.from), 4, "snapshot-refused",
+			    "cannot install the snapshot of entry %ju: %s", received.index,
 			    load_result_name(r));
 	if (r == -ENOMEM)
 		wait_after(replica, &received);
@@ -516,9 +516,9 @@ static int finish(struct replica *replica, const struct raft_event *event)
 	/* Ignore snapshot offers for a while. The leader may needlessly offer a newer snapshot, because it does not know yet that this
 	 * member has installed one. */
 	replica->installing->receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
-	replica_log_about(replica, (struct replica_about){.index = index}, 5, "snapshot-installed",
-			  "installed the snapshot of entry %llu, term %llu", (unsigned long long)index,
-			  (unsigned long long)event->snapshot.term);
+	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed",
+			  "installed the snapshot of entry %ju, term %ju", index,
+			  event->snapshot.term);
 	replica_answer_installed(replica, applied_before);
 	return 0;
 }
@@ -619,10 +619,10 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 	offered.requested = wanted;
 	offered.first_us = wanted == 0 ? replica->now_us : 0;
 	*receiving = offered;
-	replica_log_about(replica, (struct replica_about){receiving->index, receiving->from}, 6, "snapshot-receive",
-			  "receiving the snapshot of entry %llu, %llu bytes, from member %llu, starting at byte %llu",
-			  (unsigned long long)receiving->index, (unsigned long long)receiving->total,
-			  (unsigned long long)receiving->from, (unsigned long long)wanted);
+	replica_log_about(replica, ABOUT(receiving->index, receiving->from), 6, "snapshot-receive",
+			  "receiving the snapshot of entry %ju, %ju bytes, from member %ju, starting at byte %ju",
+			  receiving->index, receiving->total,
+			  receiving->from, wanted);
 	ask_ahead(replica);
 	return 0;
 }

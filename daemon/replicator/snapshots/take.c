@@ -169,8 +169,8 @@ static int taking_begin(struct replica *replica)
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
 	taking->read_all = taking->wanted = false;
-	replica_log_about(replica, (struct replica_about){.index = begin.index}, taking->no_room ? 7 : 6, "snapshot",
-			  "writing a snapshot of the state after entry %llu", (unsigned long long)begin.index);
+	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_room ? 7 : 6, "snapshot",
+			  "writing a snapshot of the state after entry %ju", begin.index);
 	return 0;
 }
 
@@ -275,8 +275,8 @@ static int compact(struct replica *replica)
 		replica->damage->until = replica->damage->at = 0;
 	raft_compact(replica->core, index);
 	raft_get_own_status(replica->core, &replica->status);
-	replica_log_about(replica, (struct replica_about){.index = index}, 7, "compacted",
-			  "compacted the log; it begins after entry %llu", (unsigned long long)index);
+	replica_log_about(replica, ABOUT_ENTRY(index), 7, "compacted",
+			  "compacted the log; it begins after entry %ju", index);
 	return 0;
 }
 
@@ -286,7 +286,7 @@ static void note_given_up(struct replica *replica, const struct storage_snapshot
 		return; /* this member's snapshot was given up because the leader sent a newer snapshot, so no retry is needed */
 	replica->taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	if (!replica->taking->no_room)
-		replica_log_lasting(replica, (struct replica_about){0}, 4, "snapshot-no-room",
+		replica_log_lasting(replica, ABOUT_NOTHING, 4, "snapshot-no-room",
 				    "the disk has no room for a snapshot; retrying every second. Free some space");
 	/* `wanted` forces a retry of the snapshot, because the log may be too small to make a snapshot due */
 	replica->taking->no_room = replica->taking->wanted = true;
@@ -307,9 +307,9 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 	replica->taking->no_room = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
 	replica->taking->retry_us = replica->now_us;
-	replica_log_about(replica, (struct replica_about){.index = newest.index}, 6, "snapshot-durable",
-			  "wrote the snapshot of entry %llu, %llu bytes", (unsigned long long)newest.index,
-			  (unsigned long long)newest.file_bytes);
+	replica_log_about(replica, ABOUT_ENTRY(newest.index), 6, "snapshot-durable",
+			  "wrote the snapshot of entry %ju, %ju bytes", newest.index,
+			  newest.file_bytes);
 }
 
 int replica_tend_taking(struct replica *replica)
@@ -364,10 +364,10 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 		/* The damaged file stays, because another reader has it open. The next request for the snapshot will find the damage
 		 * again. */
 		return;
-	replica_log_about(replica, (struct replica_about){.index = index}, 2, "damaged",
-			  "the file snapshot-%016llx is damaged or unreadable at offset %llu. This member sends it to "
+	replica_log_about(replica, ABOUT_ENTRY(index), 2, "damaged",
+			  "the file snapshot-%016jx is damaged or unreadable at offset %ju. This member sends it to "
 			  "nobody and writes a new snapshot",
-			  (unsigned long long)index, (unsigned long long)offset);
+			  index, offset);
 	replica_want_snapshot(replica);
 }
 
@@ -391,8 +391,8 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 	}
 	if (r != 0) {
 		sending_end(replica);
-		replica_log(replica, 6, "snapshot-gone", "cannot send the snapshot of entry %llu: %s",
-			    (unsigned long long)index, r > 0 ? storage_result_name(r) : strerror(-r));
+		replica_log(replica, 6, "snapshot-gone", "cannot send the snapshot of entry %ju: %s",
+			    index, r > 0 ? storage_result_name(r) : strerror(-r));
 		return false;
 	}
 	sending->index = info.index;
@@ -436,9 +436,9 @@ void replica_on_snapshot_request(struct replica *replica, const struct wire_mess
 		return;
 	}
 	if (r != 0 || n == 0) {
-		replica_log_lasting(replica, (struct replica_about){0}, 3, "snapshot-unreadable",
-				    "cannot read the snapshot of entry %llu at offset %llu: %s",
-				    (unsigned long long)sending->index, (unsigned long long)offset, strerror(-r));
+		replica_log_lasting(replica, ABOUT_NOTHING, 3, "snapshot-unreadable",
+				    "cannot read the snapshot of entry %ju at offset %ju: %s",
+				    sending->index, offset, strerror(-r));
 		return;
 	}
 	struct wire_message chunk = replica_wire_message(replica, WIRE_SNAPSHOT_CHUNK, wire->from);

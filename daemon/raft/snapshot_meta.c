@@ -1,5 +1,5 @@
 /* See snapshot_meta.h. */
-#include "daemon/replicator/snapshot_meta.h"
+#include "daemon/raft/snapshot_meta.h"
 
 #include "daemon/base/bytes.h"
 

@@ -1,5 +1,5 @@
 /*
- * What the replica itself keeps in a snapshot, in the storage's eyes the configuration: the time of its last entry, in
+ * What Raft itself keeps in a snapshot, in the storage's eyes the configuration: the time of its last entry, in
  * milliseconds since 1970, u64 little-endian, then the runs, if there are any, then the encoded configuration, if there is one.
  *
  * The runs are a zero byte, with which no configuration begins, a byte with their count, and three u64 for each. They need feature
@@ -7,8 +7,8 @@
  *
  * Pure functions over bytes, shared with raftctl, which makes data directories.
  */
-#ifndef RAFT_KV_REPLICATOR_SNAPSHOT_META_H
-#define RAFT_KV_REPLICATOR_SNAPSHOT_META_H
+#ifndef RAFT_KV_DAEMON_RAFT_SNAPSHOT_META_H
+#define RAFT_KV_DAEMON_RAFT_SNAPSHOT_META_H
 
 #include "daemon/raft/config_codec.h"
 
@@ -16,7 +16,7 @@
 #define SNAPSHOT_META_SIZE_MAX (SNAPSHOT_META_HEADER_SIZE + RAFT_CONFIG_SIZE_MAX) /* without access keys and runs */
 #define SNAPSHOT_RUNS_MAX 64u
 
-/* The newest applied command of one start of one member (entries/submit.c). */
+/* The newest applied command of one start of one member (../replicator/entries/submit.c). */
 struct snapshot_run {
 	uint64_t run, number, index;
 };

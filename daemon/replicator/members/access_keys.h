@@ -1,0 +1,54 @@
+/* The list of access keys in the cluster's log, for the program that embeds a replica. */
+#ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBERS_ACCESS_KEYS_H
+#define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_ACCESS_KEYS_H
+
+#include "daemon/transport/member_keys.h"
+
+#define RAFT_LEVEL_KEYS 5u /* the first feature level whose configurations can have a list of access keys */
+
+struct replica;
+struct replicator;
+
+struct replica_keys {
+	struct keyring *file; /* authorized_keys; NULL: this member has no keys, and the other fields are unused */
+	uint64_t file_digest;
+	struct member_public_keys own;
+	bool uses_log;
+
+	struct keyring *heard;	  /* the newest committed list that another member has sent; NULL: none */
+	struct keyring *list;	  /* the newest committed list; with version 0, a copy of authorized_keys */
+	struct keyring *accepted; /* `list`, and the keys that an uncommitted change adds */
+	uint64_t generation;	  /* counts the computations of `accepted` */
+	bool log_has_list;	  /* the newest configuration has a valid list, not older than this member's keys */
+	uint64_t fitting_version; /* of the oldest list with one of this member's keys; 0: none was seen */
+
+	bool confirmed; /* `list` has every change that was committed when this member started */
+	bool leader_answered;
+	uint64_t confirm_us; /* when the leader may be asked for its list again */
+
+	bool outdated; /* `accepted` must be computed again, even if the configurations are unchanged */
+	uint64_t newest_index, newest_term, committed_index; /* the configurations behind `accepted` */
+
+	uint64_t question; /* the number of the leader's poll of the keys in use; 0: no poll is open */
+	uint64_t n_questions, asked_us;
+	uint64_t due_us; /* when replica_tend_keys next has work; UINT64_MAX: never */
+};
+
+/* Only raftd needs the replica itself. Other programs cannot edit a list in the log, and so keep using authorized_keys. */
+struct replica *replicator_replica(const struct replicator *replicator);
+
+/* Call this after the start and after rereading authorized_keys. Takes ownership of `file`. Returns 0 or -ENOMEM. */
+int replica_set_keys(struct replica *replica, struct keyring *file, const struct member_public_keys *own)
+	__attribute__((warn_unused_result));
+void replica_keep_keys_in_log(struct replica *replica);
+const struct replica_keys *replica_get_keys(const struct replica *replica);
+/* False until a leader has confirmed this member's list. Until then this member may accept keys that the cluster has removed. */
+bool replica_keys_are_current(const struct replica *replica);
+
+/* Replaces the list. `next` must carry the stamp of the list that it was derived from, with version 0 while the log has no list. Results
+ * are as for replicator_change. With REPLICATOR_E_MEMBERSHIP, `why` has the reason. After REPLICATOR_E_NOT_READY the members are being
+ * asked which keys they use, and the caller should retry soon. */
+int replica_change_keys(struct replica *replica, const struct keyring *next, uint64_t now_us, uint64_t wall_ms,
+			char why[KEY_WHY_SIZE]) __attribute__((warn_unused_result));
+
+#endif
