@@ -8,27 +8,15 @@
 #define MARGIN_PARTS 20U
 #define MARGIN_MAX (2 * (uint64_t)KV_VALUE_SIZE_MAX)
 
-static struct kv_amount sum(struct kv_amount a, struct kv_amount b)
-{
-	return (struct kv_amount){.keys = a.keys + b.keys, .bytes = a.bytes + b.bytes, .memory = a.memory + b.memory};
-}
-
 static bool is_nothing(const struct kv_growth *growth)
 {
-	return growth->most.memory == 0 && !growth->moves;
+	return growth->bytes == 0 && !growth->moves;
 }
 
-/* Returns true if the write's growth, added to the used and the reserved amounts, stays within the limit. The limits on keys, bytes and
- * memory each apply only if the write increases that amount. */
-static bool fits(const struct admission_limit *limit, const struct kv_growth *reserved, const struct kv_growth *growth)
+/* A write that adds nothing fits even into a store that is above its limit. */
+static bool fits(const struct admission_limit *limit, uint64_t reserved, const struct kv_growth *growth)
 {
-	const struct kv_amount *added = &growth->most;
-	struct kv_amount total = sum(sum(limit->used, reserved->most), *added);
-
-	total.memory += kv_split_memory(limit->used_slots, reserved->slots + growth->slots);
-	return (added->keys == 0 || total.keys <= limit->max.keys) &&
-	       (added->bytes == 0 || total.bytes <= limit->max.bytes) &&
-	       (added->memory == 0 || total.memory <= limit->max.memory);
+	return growth->bytes == 0 || limit->used + reserved + growth->bytes <= limit->max;
 }
 
 void admission_update(struct admission *admission, uint64_t term, uint64_t last_index, uint64_t applied)
@@ -37,6 +25,7 @@ void admission_update(struct admission *admission, uint64_t term, uint64_t last_
 		*admission = (struct admission){.term = term, .inherited = last_index};
 	if (applied >= admission->inherited)
 		admission->inherited = 0;
+	admission->unapplied = last_index - applied;
 	if (applied < admission->older_until)
 		return;
 	admission->older = applied < last_index ? admission->newer : (struct kv_growth){.moves = false};
@@ -62,14 +51,14 @@ static enum admission_verdict let_wait(struct admission *admission, const struct
  * limit->counters_below. `now` is what the write would add to the current store. */
 static bool needs_no_room(const struct admission_limit *limit, const struct kv_growth *now)
 {
-	return now->most.memory == 0 || (!now->enlarges && limit->used.bytes < limit->counters_below);
+	return now->bytes == 0 || (!now->enlarges && limit->used < limit->counters_below);
 }
 
 static bool is_too_large(const struct admission_limit *limit, const struct kv_growth *growth)
 {
 	if (needs_no_room(limit, growth))
 		return false;
-	return (limit->full && growth->enlarges) || !fits(limit, &(struct kv_growth){.slots = 0}, growth);
+	return (limit->full && growth->enlarges) || !fits(limit, 0, growth);
 }
 
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
@@ -86,10 +75,9 @@ static enum admission_verdict judge(const struct admission *admission, const str
 				    const struct kv_store *store, const struct kv_command *command,
 				    const struct kv_growth *any)
 {
-	const struct kv_growth reserved = {.most = sum(admission->older.most, admission->newer.most),
-					   .slots = admission->older.slots + admission->newer.slots,
+	const struct kv_growth reserved = {.bytes = admission->older.bytes + admission->newer.bytes,
 					   .moves = admission->older.moves || admission->newer.moves};
-	bool reservation_fits = fits(limit, &reserved, any);
+	bool reservation_fits = fits(limit, reserved.bytes, any);
 
 	if ((reservation_fits && !limit->full) || kv_store_has_applied(store, command))
 		return ADMISSION_ACCEPT;
@@ -110,7 +98,8 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 	uint64_t largest = max_u64(admission->older.largest, admission->newer.largest);
 	struct kv_growth any = kv_command_growth_after(store, largest, command, limit->prefix, limit->prefix_size);
 
-	if (limit->sessions_full && command->sequence >= command->acknowledged + KV_RING_CAPACITY_MIN)
+	if (limit->kept_replies + admission->unapplied++ >= KV_KEPT_REPLIES_MAX &&
+	    command->sequence >= command->acknowledged + KV_RING_CAPACITY_MIN)
 		return ADMISSION_WAIT; /* the write must wait until its client has acknowledged earlier replies */
 	if (is_nothing(&any))
 		return ADMISSION_ACCEPT;
@@ -122,8 +111,7 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 		return let_wait(admission, command, now_us);
 	admission->priority_until_us = 0;
 	if (verdict == ADMISSION_ACCEPT) {
-		admission->newer.most = sum(admission->newer.most, any.most);
-		admission->newer.slots += any.slots;
+		admission->newer.bytes += any.bytes;
 		admission->newer.moves |= any.moves;
 		admission->newer.largest = max_u64(admission->newer.largest, any.largest);
 	}
@@ -140,10 +128,9 @@ struct admission_limit admission_store_limit(const struct kv_store *store, uint6
 	uint64_t memory = kv_store_memory(store);
 
 	return (struct admission_limit){
-		.used = {.memory = memory},
-		.max = {.keys = ADMISSION_UNLIMITED, .bytes = ADMISSION_UNLIMITED, .memory = store_max},
-		.used_slots = kv_store_slots(store),
-		.sessions_full = kv_store_kept_memory(store) >= ADMISSION_KEPT_MAX,
+		.used = memory,
+		.max = store_max,
+		.kept_replies = kv_store_kept_replies(store),
 		.full = memory >= admission_full_from(store_max),
 	};
 }

@@ -20,25 +20,18 @@
 
 #include "kv/store/growth.h"
 
-/* A limit for the keys that have a given prefix, and the amount that these keys use now. */
+/* A limit for the whole store, or for the keys that have a given prefix. */
 struct admission_limit {
-	const uint8_t *prefix;
+	const uint8_t *prefix; /* NULL: the whole store */
 	size_t prefix_size;
-	struct kv_amount used;
-	struct kv_amount max; /* the limits; a field that is ADMISSION_UNLIMITED sets no limit */
-	uint64_t used_slots;  /* the result of kv_store_slots(); needed only if `max` limits memory */
-	bool sessions_full;   /* the replies stored for retried requests take ADMISSION_KEPT_MAX bytes or more */
+	uint64_t used, max;    /* bytes, counted as by kv_command_growth */
+	uint64_t kept_replies; /* the result of kv_store_kept_replies; 0 for a prefix */
 	/* if true, every write that enlarges the stored data is refused, even a write that would stay within the limit */
 	bool full;
-	/* While used.bytes is below counters_below, an increment that adds digits to a stored number is accepted even if the increment
+	/* While `used` is below counters_below, an increment that adds digits to a stored number is accepted even if the increment
 	 * exceeds the size limit. */
 	uint64_t counters_below;
 };
-#define ADMISSION_UNLIMITED UINT64_MAX
-
-/* Memory limit for the replies and transaction results that are stored for retried requests (kv_store_kept_memory). The transaction
- * results alone are limited to KV_KEPT_RESULTS_SIZE_MAX. */
-#define ADMISSION_KEPT_MAX ((uint64_t)128 * 1024 * 1024)
 
 #define ADMISSION_WAITED_SLOTS 64U
 /* A session whose write was told to wait twice goes before other sessions for this long. The time is double the longest pause before a
@@ -54,6 +47,7 @@ struct admission {
 	 * is released and `newer` takes its place. */
 	struct kv_growth older, newer;
 	uint64_t older_until;
+	uint64_t unapplied; /* at least the number of entries that are not applied yet; each may add a reply to a session */
 	uint64_t waited[ADMISSION_WAITED_SLOTS]; /* hashes of requests that were told to wait */
 	uint64_t priority_session;
 	uint64_t priority_until_us; /* the time at which the priority of priority_session ends; 0 if no session has priority */
@@ -76,7 +70,7 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 			    const struct kv_command *command);
 
 /* Returns the memory usage at which a store counts as full, a little below store_max. The margin leaves room for the last accepted
- * writes, for numbers that get longer when incremented, and for tree nodes of keys that get a new deadline or name. */
+ * writes, and for numbers that get longer when incremented. */
 uint64_t admission_full_from(uint64_t store_max);
 /* Returns the limit on the memory of the whole store. */
 struct admission_limit admission_store_limit(const struct kv_store *store, uint64_t store_max);

@@ -32,7 +32,7 @@ static void set_quota(struct quota *quota, const struct config_socket *socket, c
 	quota->limit = (struct admission_limit){
 		.prefix = (const uint8_t *)quota->prefix,
 		.prefix_size = strlen(quota->prefix),
-		.max = {.keys = ADMISSION_UNLIMITED, .bytes = socket->max, .memory = ADMISSION_UNLIMITED},
+		.max = socket->max,
 		.counters_below = socket->max + (socket->max / COUNTERS_PARTS)};
 }
 
@@ -72,7 +72,7 @@ static void count(struct quota *quota, const struct kv_store *store)
 	if (quota->counted_at == stats.applied + 1)
 		return;
 	quota->counted_at = stats.applied + 1;
-	quota->limit.used.bytes = kv_prefix_usage(store, quota->limit.prefix, quota->limit.prefix_size).bytes;
+	quota->limit.used = kv_prefix_usage(store, quota->limit.prefix, quota->limit.prefix_size).bytes;
 }
 
 static enum admission_verdict judge(struct quota *quota, const struct kv_store *store, const struct kv_command *command,
@@ -80,7 +80,7 @@ static enum admission_verdict judge(struct quota *quota, const struct kv_store *
 {
 	const struct admission_limit *limit = &quota->limit;
 	struct kv_growth growth = kv_command_growth(NULL, command, limit->prefix, limit->prefix_size);
-	if (growth.most.bytes == 0 && !growth.moves)
+	if (growth.bytes == 0 && !growth.moves)
 		return ADMISSION_ACCEPT;
 	count(quota, store);
 	if (!waits)

@@ -101,7 +101,7 @@ static uint64_t expect_growth(struct limit *limit)
 		for (uint32_t k = 0; k < n; k++)
 			if (entries[k].type == RAFT_ENTRY_COMMAND &&
 			    kv_command_decode(entries[k].data, entries[k].size, &command) == KV_DECODE_OK)
-				bytes += kv_command_growth(NULL, &command, NULL, 0).most.memory;
+				bytes += kv_command_growth(NULL, &command, NULL, 0).bytes;
 	return bytes;
 }
 
@@ -117,7 +117,7 @@ static void stop_for_memory(struct limit *limit, uint64_t data_bytes, uint64_t n
 
 void limit_judge_store(struct limit *limit)
 {
-	uint64_t bytes = kv_store_memory(limit->member->store);
+	uint64_t bytes = kv_store_heap(limit->member->store);
 
 	if (bytes <= min_u64(limit->store_max, limit->bearable_bytes) || bytes < limit->checked_bytes + MIB)
 		return;
@@ -240,7 +240,7 @@ static bool release_some(struct limit *limit)
 /* Returns how much of the process's resident memory is not used by the store. Sets *ret_taken to the total resident memory. */
 static uint64_t unused_bytes(const struct limit *limit, uint64_t *ret_taken)
 {
-	uint64_t resident = metrics_resident_bytes(), bytes = kv_store_memory(limit->member->store);
+	uint64_t resident = metrics_resident_bytes(), bytes = kv_store_heap(limit->member->store);
 	*ret_taken = resident != 0 ? resident : heap_end - heap_begin;
 	return *ret_taken > bytes ? *ret_taken - bytes : 0;
 }

@@ -205,7 +205,7 @@ static void render_queues(const struct view *view)
 	labelled(view, "queue", "reads", CLIENTS_WAITING_MAX);
 	begin(view, METRICS_GAUGE, "raftkv_queue_bytes",
 	      "Bytes of entries that are uncommitted, wait to be written or are cached; of clients' requests and "
-	      "replies that wait; of replies that sessions keep.");
+	      "replies that wait; of replies and changes that the store keeps.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes);
 	labelled(view, "queue", "log_writes", view->more.write_queue_bytes);
 	labelled(view, "queue", "log_cache", view->status->log_cache_bytes);
@@ -217,7 +217,7 @@ static void render_queues(const struct view *view)
 	labelled(view, "queue", "log_cache", view->more.log_cache_bytes_max);
 	labelled(view, "queue", "clients",
 		 ACCOUNT_SHARED_MAX + (CLIENTS_MAX + (CLIENTS_MAX + CHANGES_WAITS_MAX) / 2) * ACCOUNT_ASSURED);
-	labelled(view, "queue", "sessions", ADMISSION_KEPT_MAX);
+	labelled(view, "queue", "sessions", KV_KEPT_MEMORY_MAX);
 }
 
 static void render_syncs(const struct view *view)
@@ -280,7 +280,7 @@ static void render_applications(const struct view *view)
 	begin(view, METRICS_GAUGE, "raftkv_application_limit_bytes",
 	      "Limit of raftkv_application_bytes: max in raft.conf.");
 	for (unsigned k = 0; k < applications->n_quotas; k++)
-		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].limit.max.bytes);
+		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].limit.max);
 	begin(view, METRICS_COUNTER, "raftkv_application_refused_total",
 	      "Writes that did not fit the limit of a socket.");
 	for (unsigned k = 0; k < applications->n_quotas; k++)

@@ -48,12 +48,13 @@ uint64_t kv_garbage_collect(struct kv_garbage *garbage, uint64_t effort_max)
 			continue;
 		}
 		effort += node->count / RECORDS_PER_EFFORT;
-		for (unsigned i = 0; i < node->count; i++)
+		for (unsigned i = 0; i < node->count && node->level == 0; i++)
 			__builtin_prefetch(node->records[i], 1);
 		for (; node->count > 0; node->count--) {
-			kv_record_unref(node->records[node->count - 1]);
 			if (node->level > 0)
 				add(garbage, &node->children[node->count - 1]);
+			else
+				kv_record_unref(node->records[node->count - 1]);
 		}
 		kv_node_free_empty(node);
 	}

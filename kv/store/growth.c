@@ -15,15 +15,6 @@
 #define ROUNDING 15U
 /* Upper bound for the bytes of a record other than its key and value. */
 #define RECORD_OVERHEAD 41U
-#define LEAF_MEMORY                                                                                                    \
-	(sizeof(struct kv_node) + 16 + RECORD_OVERHEAD + KV_RECORD_NUMBER_SIZE +                                       \
-	 KV_KEY_SIZE_MAX) /* the memory of a leaf node and its separator key */
-#define INNER_MEMORY (sizeof(struct kv_node) + 16 + KV_NODE_SLOTS * sizeof(struct kv_node *))
-/* The memory for tree nodes that is charged to each new key. After a split or merge, a node needs at least KV_NODE_SLOTS_MIN insertions
- * before it splits again. So the cost of a new node is divided among that many keys. */
-#define GROWTH_PER_SLOT ((LEAF_MEMORY + INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
-#define TREES 3U
-#define INNER_LEVELS_MAX 8U /* a tree with this many levels of inner nodes holds 64 billion keys */
 
 struct estimate {
 	const struct kv_store *store; /* the store in which written keys are looked up; NULL: every written key counts as new */
@@ -66,27 +57,21 @@ static uint64_t source_size(const struct estimate *estimate, const struct kv_ste
 	return value_size_of(kv_tree_find(store->tree.root, step->argument, step->argument_size));
 }
 
-static void add_slot(struct estimate *estimate)
+/* Adds memory of nodes or indexes, which the quota of a prefix does not count. */
+static void add_overhead(struct estimate *estimate, uint64_t bytes)
 {
-	estimate->growth.slots++;
-	estimate->growth.most.memory += GROWTH_PER_SLOT;
-}
-
-static void add_bytes(struct estimate *estimate, uint64_t bytes)
-{
-	estimate->growth.most.bytes += bytes;
-	estimate->growth.most.memory += bytes;
+	if (estimate->prefix == NULL)
+		estimate->growth.bytes += bytes;
 }
 
 /* Adds a written value to the estimate. Returns true if the write creates the key or enlarges its value. */
 static bool add_value(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint64_t value_size)
 {
 	if (record == NULL) {
-		estimate->growth.most.keys++;
-		add_slot(estimate);
-		add_bytes(estimate, RECORD_OVERHEAD + key_size + value_size);
+		estimate->growth.bytes += RECORD_OVERHEAD + key_size + value_size;
+		add_overhead(estimate, KV_SLOT_MEMORY);
 	} else if (value_size > value_size_of(record)) {
-		add_bytes(estimate, value_size - value_size_of(record) + ROUNDING);
+		estimate->growth.bytes += value_size - value_size_of(record) + ROUNDING;
 	}
 	return record == NULL || value_size > value_size_of(record);
 }
@@ -106,13 +91,10 @@ static bool add_computed_value(struct estimate *estimate, const struct kv_record
 /* Adds the cost of a deadline or lease: a field in the record, and an index entry. Returns false if the record already has that field. */
 static bool add_number(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint16_t flag)
 {
-	size_t index_key_size = KV_RECORD_NUMBER_SIZE + key_size;
-
 	if (record != NULL && (kv_record_flags(record) & flag) != 0)
 		return false;
-	add_bytes(estimate, KV_RECORD_NUMBER_SIZE + ROUNDING);
-	estimate->growth.most.memory += RECORD_OVERHEAD + index_key_size;
-	add_slot(estimate);
+	estimate->growth.bytes += KV_RECORD_NUMBER_SIZE + ROUNDING;
+	add_overhead(estimate, RECORD_OVERHEAD + KV_RECORD_NUMBER_SIZE + key_size + KV_SLOT_MEMORY);
 	return true;
 }
 
@@ -149,10 +131,8 @@ static bool add_longer_name(struct estimate *estimate, const struct kv_step *ste
 	if (step->key_size <= step->argument_size)
 		return false;
 	gain = step->key_size - step->argument_size + ROUNDING;
-	add_bytes(estimate, gain);
-	estimate->growth.most.memory += gain;
-	add_slot(estimate);
-	add_slot(estimate);
+	estimate->growth.bytes += gain;
+	add_overhead(estimate, gain);
 	return true;
 }
 
@@ -247,22 +227,6 @@ struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t 
 		.sources = store, .prefix = prefix, .prefix_size = prefix_size, .largest = largest_before};
 
 	return add_command(&estimate, command);
-}
-
-uint64_t kv_store_slots(const struct kv_store *store)
-{
-	return store->keys + store->deadlines.count + store->leases.keys.count;
-}
-
-/* Each new key is charged GROWTH_PER_SLOT bytes toward a new tree node. A node that is more than three quarters full can split before
- * these charges cover the new node. So this function counts one split for each node that can be so full, and a new root for each tree. */
-uint64_t kv_split_memory(uint64_t used_slots, uint64_t new_slots)
-{
-	uint64_t full_leaves = used_slots / (KV_NODE_SLOTS - KV_NODE_SLOTS_MIN);
-	uint64_t full_inner = used_slots / ((uint64_t)(KV_NODE_SLOTS_MIN - 1) * (KV_NODE_SLOTS - KV_NODE_SLOTS_MIN));
-
-	return (min_u64(new_slots, full_leaves + TREES) * LEAF_MEMORY) +
-	       (min_u64(new_slots * INNER_LEVELS_MAX, full_inner + TREES) * INNER_MEMORY);
 }
 
 bool kv_store_has_applied(const struct kv_store *store, const struct kv_command *command)

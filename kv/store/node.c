@@ -112,12 +112,6 @@ struct kv_record *kv_record_new(const uint8_t *key, size_t key_size, const struc
 	return record;
 }
 
-struct kv_record *kv_record_ref(struct kv_record *record)
-{
-	kv_take_reference(&record->references);
-	return record;
-}
-
 void kv_record_unref(struct kv_record *record)
 {
 	if (record != NULL && kv_drop_reference(&record->references))
@@ -174,17 +168,14 @@ int kv_record_compare(const struct kv_record *record, const uint8_t *key, size_t
 
 /* Nodes ----------------------------------------------------------------------------------------------- */
 
-static size_t node_size(uint8_t level)
-{
-	return offsetof(struct kv_node, children) + (level > 0 ? KV_NODE_SLOTS * sizeof(struct kv_node *) : 0);
-}
+_Static_assert(KV_LEAF_MEMORY % CHUNK_STEP == 0 && KV_INNER_MEMORY % CHUNK_STEP == 0, "malloc adds no padding to nodes");
 
 struct kv_node *kv_node_alloc(uint8_t level, uint16_t skip)
 {
 	struct kv_node *node;
 
 	raft_assert(level < KV_LEVELS_MAX);
-	node = malloc(chunk_usable(node_size(level))); /* pack.c copies all of it */
+	node = malloc((level > 0 ? KV_INNER_MEMORY : KV_LEAF_MEMORY) - KV_BLOCK_OVERHEAD);
 	if (node == NULL)
 		return NULL;
 	atomic_init(&node->references, 1);
@@ -207,11 +198,6 @@ struct kv_node *kv_node_ref(struct kv_node *node)
 {
 	kv_take_reference(&node->references);
 	return node;
-}
-
-size_t kv_node_memory(const struct kv_node *node)
-{
-	return chunk_usable(node_size(node->level)) + KV_BLOCK_OVERHEAD;
 }
 
 void kv_node_free_empty(struct kv_node *node)
@@ -241,8 +227,9 @@ void kv_node_unref(struct kv_node *node)
 			continue;
 		}
 		slot = --top->count;
-		kv_record_unref(top->records[slot]);
-		if (top->level > 0 && kv_drop_reference(&top->children[slot]->references)) {
+		if (top->level == 0) {
+			kv_record_unref(top->records[slot]);
+		} else if (kv_drop_reference(&top->children[slot]->references)) {
 			raft_assert(depth < KV_LEVELS_MAX);
 			raft_assert(top->children[slot]->level + 1 == top->level);
 			stack[depth++] = top->children[slot];
@@ -261,16 +248,15 @@ struct kv_node *kv_node_own(struct kv_node *node)
 	copy->sum = node->sum;
 	memcpy(copy->prefixes, node->prefixes, node->count * sizeof(node->prefixes[0]));
 	memcpy(copy->records, node->records, node->count * sizeof(node->records[0]));
-	/* The counts lie in as many cache lines as there are slots: fetch them together. */
-	for (unsigned i = 0; i < copy->count; i++)
-		__builtin_prefetch(copy->records[i], 1);
-	for (unsigned i = 0; i < copy->count; i++)
-		if (copy->records[i] != NULL)
-			kv_record_ref(copy->records[i]);
 	if (copy->level > 0) {
-		memcpy(copy->children, node->children, node->count * sizeof(node->children[0]));
 		for (unsigned i = 0; i < copy->count; i++)
-			kv_node_ref(copy->children[i]);
+			copy->children[i] = kv_node_ref(node->children[i]);
+	} else {
+		/* The counts lie in as many cache lines as there are slots: fetch them together. */
+		for (unsigned i = 0; i < copy->count; i++)
+			__builtin_prefetch(copy->records[i], 1);
+		for (unsigned i = 0; i < copy->count; i++)
+			kv_take_reference(&copy->records[i]->references);
 	}
 	kv_node_unref(node);
 	return copy;
@@ -290,10 +276,8 @@ struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned e
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record)
 {
 	raft_assert(slot < KV_NODE_SLOTS);
-	raft_assert(record != NULL || (slot == 0 && node->level > 0));
 	node->records[slot] = record;
-	node->prefixes[slot] =
-		record == NULL ? 0 : kv_prefix(kv_record_key(record), kv_record_key_size(record), node->skip);
+	node->prefixes[slot] = kv_prefix(kv_record_key(record), kv_record_key_size(record), node->skip);
 }
 
 /* Copies within and between nodes: n slots. */

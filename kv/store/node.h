@@ -17,16 +17,16 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Slots of a node. 64: the prefixes fill eight cache lines, a leaf is about 1 KiB. A multiple of 4; tests that want
+/* Slots of a node. 64: the prefixes fill eight cache lines, a leaf is about 1 KiB. Tests that want
  * a high tree of few keys compile it smaller. */
 #ifndef KV_NODE_SLOTS
 #define KV_NODE_SLOTS 64u
 #endif
-/* Every node but the root has at least so many slots in use. */
-#define KV_NODE_SLOTS_MIN (KV_NODE_SLOTS / 4)
-_Static_assert(KV_NODE_SLOTS % 4 == 0 && KV_NODE_SLOTS >= 8, "a split leaves both halves more than the minimum");
+/* Every node but the root has at least this many slots in use. A higher minimum lowers KV_SLOT_MEMORY, but needs more merges. */
+#define KV_NODE_SLOTS_MIN (KV_NODE_SLOTS * 3 / 8)
+_Static_assert(KV_NODE_SLOTS % 8 == 0, "the fractions of a node are exact");
 
-/* More levels than a tree of KV_NODE_SLOTS_MIN = 16 can have keys in an address space. */
+/* More levels than a tree of KV_NODE_SLOTS_MIN = 24 can have keys in an address space. */
 #define KV_LEVELS_MAX 24u
 
 /* What the allocator takes for itself of kv_record_memory and kv_node_memory. */
@@ -101,7 +101,6 @@ struct kv_content {
 struct kv_record *kv_record_new(const uint8_t *key, size_t key_size, const struct kv_content *content);
 /* A record whose bytes are still to be filled in. NULL: no memory. */
 struct kv_record *kv_record_alloc(size_t key_size, uint32_t value_size, uint64_t revision, uint16_t flags);
-struct kv_record *kv_record_ref(struct kv_record *record);
 void kv_record_unref(struct kv_record *record); /* NULL is fine */
 /* Gives the record another content in place, if nobody else holds it and the content fits. The value may be the record's own. */
 bool kv_record_overwrite(struct kv_record *record, const struct kv_content *content);
@@ -118,9 +117,9 @@ struct kv_sum {
 	uint64_t bytes;
 };
 
-/* A leaf (level 0) has a record in each slot. An inner node has a child in each slot and, but for slot 0, a separator:
- * all keys below children[i] are >= records[i] and < records[i + 1]. A separator is a record without a value, as short
- * as it can be.
+/* A leaf (level 0) holds a reference to a record in each slot. An inner node holds a reference to a child in each slot, and
+ * records[i] points to the first record below children[i]. That record is the separator of children[i - 1] and children[i],
+ * so separators take no memory.
  *
  * prefixes[i] are eight bytes of the key of records[i], big-endian, so that comparing them as numbers is comparing
  * bytes, padded with zeros: mostly they decide, and the record, which is a cache miss away, is not looked at. They begin
@@ -137,6 +136,11 @@ struct kv_node {
 	struct kv_node *children[]; /* KV_NODE_SLOTS of them, in an inner node only */
 };
 
+#define KV_LEAF_MEMORY (sizeof(struct kv_node) + 2 * KV_BLOCK_OVERHEAD)
+#define KV_INNER_MEMORY (KV_LEAF_MEMORY + KV_NODE_SLOTS * sizeof(struct kv_node *))
+/* A record's share of all nodes but the root, in a tree whose nodes are as empty as they may be. */
+#define KV_SLOT_MEMORY ((KV_LEAF_MEMORY + KV_INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)
+
 struct kv_node *kv_node_new(uint8_t level, uint16_t skip);
 struct kv_node *kv_node_alloc(uint8_t level, uint16_t skip); /* NULL: no memory */
 struct kv_node *kv_node_ref(struct kv_node *node);
@@ -146,7 +150,10 @@ void kv_node_unref(struct kv_node *node);
 void kv_node_free_empty(struct kv_node *node);
 /* Takes a reference to a node and returns one to a node with the same content that nobody else holds. */
 struct kv_node *kv_node_own(struct kv_node *node);
-size_t kv_node_memory(const struct kv_node *node);
+static inline size_t kv_node_memory(const struct kv_node *node)
+{
+	return node->level > 0 ? KV_INNER_MEMORY : KV_LEAF_MEMORY;
+}
 
 /* The sum of the records in or below the slots [begin, end). */
 struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned end);
@@ -175,7 +182,7 @@ static inline uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t ski
 	return number;
 }
 
-/* Sets prefix and record of a slot. The record may be NULL in slot 0 of an inner node. */
+/* Sets prefix and record of a slot. */
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record);
 /* Makes room for one slot / closes the gap of one. The references are the caller's business. */
 void kv_node_open_slot(struct kv_node *node, unsigned slot);

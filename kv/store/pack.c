@@ -14,7 +14,7 @@
 #define BLOCKS_PER_EFFORT 2U
 
 struct moves {
-	void *old_blocks[BLOCKS_MAX + (2 * KV_LEVELS_MAX)];
+	void *old_blocks[BLOCKS_MAX + KV_LEVELS_MAX];
 	unsigned n;
 	size_t bytes;
 };
@@ -31,10 +31,14 @@ static void *move_block(struct moves *moves, void *block, size_t size)
 	return memcpy(copy, block, size);
 }
 
-static void move_record(struct moves *moves, struct kv_record **place)
+static void move_record(struct moves *moves, const struct kv_path *path)
 {
-	if (*place != NULL && kv_is_only_reference(&(*place)->references))
-		*place = move_block(moves, *place, kv_record_memory(*place) - KV_BLOCK_OVERHEAD);
+	struct kv_record **place = &path->steps[path->height - 1].node->records[path->steps[path->height - 1].slot];
+
+	if (!kv_is_only_reference(&(*place)->references))
+		return;
+	*place = move_block(moves, *place, kv_record_memory(*place) - KV_BLOCK_OVERHEAD);
+	kv_path_note_record(path, *place);
 }
 
 static bool is_shared(const struct kv_path *path)
@@ -45,20 +49,17 @@ static bool is_shared(const struct kv_path *path)
 	return false;
 }
 
-/* Reallocates each tree node whose subtree begins with the record at `path`. Also reallocates the separator key that the node's parent
- * holds for the node. */
+/* Reallocates each tree node whose subtree begins with the record at `path`. */
 static void move_nodes(struct moves *moves, struct kv_tree *tree, struct kv_path *path)
 {
 	for (unsigned depth = path->height; depth-- > 0 && path->steps[depth].slot == 0;) {
 		struct kv_node *node = path->steps[depth].node;
 
 		node = path->steps[depth].node = move_block(moves, node, kv_node_memory(node) - KV_BLOCK_OVERHEAD);
-		if (depth == 0) {
+		if (depth == 0)
 			tree->root = node;
-			return;
-		}
-		path->steps[depth - 1].node->children[path->steps[depth - 1].slot] = node;
-		move_record(moves, &path->steps[depth - 1].node->records[path->steps[depth - 1].slot]);
+		else
+			path->steps[depth - 1].node->children[path->steps[depth - 1].slot] = node;
 	}
 }
 
@@ -74,8 +75,7 @@ static bool move_some(struct moves *moves, struct kv_tree *tree, struct kv_pack 
 	     seen++) {
 		if (!is_shared(&path)) {
 			move_nodes(moves, tree, &path);
-			move_record(moves,
-				    &path.steps[path.height - 1].node->records[path.steps[path.height - 1].slot]);
+			move_record(moves, &path);
 		}
 		more = kv_path_next(&path);
 	}

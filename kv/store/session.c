@@ -76,6 +76,7 @@ static void keep_reply(struct kv_sessions *sessions, struct kv_session *session,
 	else if (!kv_is_only_reference(&session->ring->references))
 		replace_ring(sessions, session, capacity);
 	session->last++;
+	sessions->replies++;
 	*kv_ring_at(session->ring, session->last) = kv_kept_pack(reply);
 	if (kv_has_results(reply->status)) {
 		session->transactions++;
@@ -121,8 +122,9 @@ static void release_replies(struct kv_sessions *sessions, struct kv_session *ses
 	if (acknowledged <= session->acknowledged)
 		return;
 	release_results(sessions, session, acknowledged);
+	sessions->replies -= acknowledged - session->acknowledged;
 	session->acknowledged = acknowledged;
-	while (capacity > KV_RING_CAPACITY_MIN && kept_replies(session) <= capacity / 8)
+	while (capacity > KV_RING_CAPACITY_MIN && kept_replies(session) <= capacity / 4)
 		capacity /= 2;
 	if (capacity < ring_capacity(session))
 		replace_ring(sessions, session, capacity);
@@ -195,6 +197,7 @@ static struct kv_session *find(const struct kv_sessions *sessions, uint64_t id)
 
 static void session_free(struct kv_sessions *sessions, struct kv_session *session)
 {
+	sessions->replies -= kept_replies(session);
 	sessions->memory -= sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
 	kv_ring_unref(session->ring);
 	free(session);
@@ -275,6 +278,7 @@ bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session_i
 				       .nonce = image->nonce,
 				       .transactions = image->transactions,
 				       .ring = image->ring};
+	sessions->replies += kept_replies(session);
 	sessions->memory += sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
 	memmove(sessions->slots + slot + 1, sessions->slots + slot,
 		(sessions->count - slot) * sizeof(sessions->slots[0]));
@@ -388,7 +392,7 @@ bool kv_sessions_need_results(const struct kv_sessions *sessions)
 
 void kv_sessions_check(const struct kv_sessions *sessions)
 {
-	uint64_t hash = 0, memory = sessions->capacity * sizeof(sessions->slots[0]);
+	uint64_t hash = 0, replies = 0, memory = sessions->capacity * sizeof(sessions->slots[0]);
 	uint32_t by_use = 0;
 
 	for (uint32_t i = 0; i < sessions->count; i++) {
@@ -401,6 +405,8 @@ void kv_sessions_check(const struct kv_sessions *sessions)
 		raft_assert(i == 0 || sessions->slots[i - 1].id < session->id);
 		raft_assert(session->used >= session->id);
 		raft_assert(kept_replies(session) <= ring_capacity(session));
+		raft_assert(ring_capacity(session) <= KV_RING_CAPACITY_MIN || ring_capacity(session) < 4 * kept_replies(session));
+		replies += kept_replies(session);
 		hash += session_hash(session);
 		memory += sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
 	}
@@ -410,7 +416,7 @@ void kv_sessions_check(const struct kv_sessions *sessions)
 	}
 	raft_assert(by_use == sessions->count && sessions->count <= KV_SESSIONS_MAX);
 	raft_assert(hash == sessions->hash);
-	raft_assert(memory == sessions->memory);
+	raft_assert(memory == sessions->memory && replies == sessions->replies);
 	kv_tree_check(&sessions->results.tree);
 	raft_assert(kv_sessions_need_results(sessions));
 	raft_assert(kv_kept_results_fit(sessions->results.count, sessions->results.bytes));

@@ -35,6 +35,7 @@ struct kv_sessions {
 	uint32_t capacity;
 	struct kv_session *oldest, *newest; /* by use */
 	uint64_t hash;			    /* sum over the sessions */
+	uint64_t replies;		    /* that all sessions keep */
 	uint64_t memory;		    /* bytes of the heap, without the kept results */
 	struct kv_kept_results results;	    /* of transactions */
 };

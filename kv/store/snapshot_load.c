@@ -19,10 +19,8 @@
 
 _Static_assert(KV_REVISION_MAX < KV_TREE_BUILD_KEYS_MAX, "so many keys as there can be revisions can be built");
 
-/* The next three constants estimate the memory that a loaded key needs in addition to its record. They assume tree nodes that are three
- * quarters full. */
-#define SLOTS_PER_SEPARATOR (KV_NODE_SLOTS * 3 / 4)
-#define SLOT_MEMORY (sizeof(struct kv_node) / SLOTS_PER_SEPARATOR + 3)
+/* A loaded record's share of the nodes, which are three quarters full. */
+#define SLOT_MEMORY (KV_SLOT_MEMORY / 2)
 /* the memory for one record of the deadline or lease index, without the key, plus the space to sort the record */
 #define INDEX_MEMORY (48 + 2 * sizeof(struct kv_due))
 
@@ -399,9 +397,8 @@ static int take_record_bytes(struct kv_store_loader *loader)
 	    !kv_leases_know(&loader->store->leases, kv_record_lease(record)))
 		return KV_LOAD_LEASE;
 	uint64_t indexes = kv_record_numbers_size(kv_record_flags(record)) / KV_RECORD_NUMBER_SIZE;
-	uint64_t slot_memory = SLOT_MEMORY + kv_record_key_size(record) / SLOTS_PER_SEPARATOR;
-	loader->key_memory += kv_record_memory(record) + slot_memory +
-			      indexes * (INDEX_MEMORY + kv_record_key_size(record) + slot_memory);
+	loader->key_memory += kv_record_memory(record) + SLOT_MEMORY +
+			      indexes * (INDEX_MEMORY + kv_record_key_size(record) + SLOT_MEMORY);
 	kv_store_count(loader->store, record);
 	loader->record = NULL;
 	loader->last = record;

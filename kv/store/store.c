@@ -247,7 +247,7 @@ void kv_store_expect_keys(const struct kv_store *store, const struct kv_expected
 	struct kv_prefetch_key wanted[KV_EXPECTED_MAX];
 
 	raft_assert(n <= KV_EXPECTED_MAX);
-	if (store->tree.memory < TREE_TO_FETCH_MIN)
+	if (kv_tree_heap(&store->tree) < TREE_TO_FETCH_MIN)
 		return;
 	for (unsigned i = 0; i < n; i++)
 		wanted[i] = (struct kv_prefetch_key){keys[i].bytes, keys[i].size};
@@ -261,7 +261,7 @@ void kv_store_expect(const struct kv_store *store, const struct kv_expected *com
 
 	_Static_assert(KV_EXPECTED_MAX <= KV_PREFETCH_KEYS_MAX, "one call fetches them");
 	raft_assert(n <= KV_EXPECTED_MAX);
-	if (store->tree.memory < TREE_TO_FETCH_MIN)
+	if (kv_tree_heap(&store->tree) < TREE_TO_FETCH_MIN)
 		return;
 	for (unsigned i = 0; i < n; i++) {
 		uint16_t size = 0;
@@ -297,15 +297,30 @@ uint64_t kv_store_hash(const struct kv_store *store)
 	return hash + (store->deadlines.shift.exists ? hash_seeded(shift, sizeof(shift), SHIFT_HASH_SEED) : 0);
 }
 
-uint64_t kv_store_kept_memory(const struct kv_store *store)
-{
-	return store->sessions.memory + store->sessions.results.tree.memory +
-	       store->leases.capacity * sizeof(store->leases.slots[0]);
-}
-
 uint64_t kv_store_memory(const struct kv_store *store)
 {
-	return sizeof(*store) + store->tree.memory + store->deadlines.tree.memory + store->leases.keys.tree.memory;
+	const uint64_t roots = 3 * KV_INNER_MEMORY;
+
+	return sizeof(*store) + roots + kv_tree_memory(&store->tree) + kv_tree_memory(&store->deadlines.tree) +
+	       kv_tree_memory(&store->leases.keys.tree);
+}
+
+uint64_t kv_store_heap(const struct kv_store *store)
+{
+	return sizeof(*store) + kv_tree_heap(&store->tree) + kv_tree_heap(&store->deadlines.tree) +
+	       kv_tree_heap(&store->leases.keys.tree);
+}
+
+uint64_t kv_store_kept_memory(const struct kv_store *store)
+{
+	return store->sessions.memory + kv_tree_heap(&store->sessions.results.tree) + store->changes.memory +
+	       (store->leases.capacity * sizeof(store->leases.slots[0])) + store->results.capacity +
+	       store->value.capacity;
+}
+
+uint64_t kv_store_kept_replies(const struct kv_store *store)
+{
+	return store->sessions.replies;
 }
 
 unsigned kv_store_level(const struct kv_store *store)
@@ -338,7 +353,6 @@ void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats)
 		.key_bytes = store->key_bytes,
 		.value_bytes = store->value_bytes,
 		.memory_bytes = kv_store_memory(store),
-		.nodes = store->tree.nodes,
 		.sessions = store->sessions.count,
 		.deadlines = store->deadlines.count,
 		.leases = store->leases.count,

@@ -12,8 +12,8 @@
  *
  * The revision of a key is the log index of its last change.
  */
-#ifndef KV_STORE_H
-#define KV_STORE_H
+#ifndef RAFT_KV_KV_STORE_STORE_H
+#define RAFT_KV_KV_STORE_STORE_H
 
 #include "kv/store/command.h"
 
@@ -103,8 +103,7 @@ struct kv_stats {
 	uint64_t keys;
 	uint64_t key_bytes;
 	uint64_t value_bytes;
-	uint64_t memory_bytes; /* of keys, values and their indexes; the allocator's overhead is estimated */
-	uint64_t nodes;
+	uint64_t memory_bytes; /* kv_store_memory */
 	uint64_t sessions;
 	uint64_t deadlines; /* keys that have one */
 	uint64_t leases;
@@ -115,10 +114,23 @@ struct kv_stats {
 };
 void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats);
 
-/* kv_stats.memory_bytes, for frequent use. */
+/* The most memory that the keys, values and indexes can take, whatever shape their trees have. This is what store_max limits. It depends
+ * only on the state, so it is equal on all members, and it grows only when a key or value grows or a key gets a deadline or lease. */
 uint64_t kv_store_memory(const struct kv_store *store);
-/* The memory of leases and sessions, with the replies and results that are kept for repeated requests. It comes on top of kv_store_memory. */
+/* The part of kv_store_memory that this member has allocated. */
+uint64_t kv_store_heap(const struct kv_store *store);
+
+/* All other memory of the store: the replies and results of sessions, leases, the change history, and scratch buffers. */
 uint64_t kv_store_kept_memory(const struct kv_store *store);
+/* The number of replies that all sessions keep. The leader holds it below KV_KEPT_REPLIES_MAX (daemon/admission.h). */
+uint64_t kv_store_kept_replies(const struct kv_store *store);
+#define KV_KEPT_REPLIES_MAX (UINT64_C(4) << 20)
+/* No member's kv_store_kept_memory passes this sum of limits:
+ *     130 MiB  sessions, whose rings are at least a quarter full
+ *      86 MiB  KV_KEPT_RESULTS_SIZE_MAX with its tree
+ *      96 MiB  KV_NOTES_SIZE_MAX, and KV_TOUCHED_SIZE_MAX of the newest entry
+ *       8 MiB  scratch buffers and leases */
+#define KV_KEPT_MEMORY_MAX (UINT64_C(320) << 20)
 
 /* How many bytes of values the answer to the command would have now, or a few more. */
 uint64_t kv_store_answer_size(const struct kv_store *store, const struct kv_command *command);

@@ -13,7 +13,7 @@
 #define SKIP_GAIN_MIN 4u
 
 /* Two neighbours become one when together they fill no more than this, so that the next key does not split them. */
-#define MERGE_SLOTS_MAX (KV_NODE_SLOTS * 3 / 4)
+#define MERGE_SLOTS_MAX (KV_NODE_SLOTS * 7 / 8)
 
 #define CACHE_LINE_SIZE 64u
 
@@ -259,45 +259,20 @@ static struct kv_node *node_new(struct kv_tree *tree, uint8_t level, uint16_t sk
 {
 	struct kv_node *node = kv_node_new(level, skip);
 
-	tree->nodes++;
-	tree->memory += kv_node_memory(node);
+	tree->node_bytes += kv_node_memory(node);
 	return node;
 }
 
 static void node_drop(struct kv_tree *tree, struct kv_node *node)
 {
-	raft_assert(tree->nodes > 0);
-	tree->nodes--;
-	tree->memory -= kv_node_memory(node);
+	tree->node_bytes -= kv_node_memory(node);
 	kv_node_free_empty(node);
 }
 
-static void record_drop(struct kv_tree *tree, struct kv_record *record)
+void kv_path_note_record(const struct kv_path *path, struct kv_record *record)
 {
-	tree->memory -= kv_record_memory(record);
-	kv_record_unref(record);
-}
-
-size_t kv_separator_size(const struct kv_record *left, const struct kv_record *right)
-{
-	const uint8_t *left_key = kv_record_key(left), *right_key = kv_record_key(right);
-	size_t left_size = kv_record_key_size(left), right_size = kv_record_key_size(right), common = 0;
-
-	while (common < left_size && common < right_size && left_key[common] == right_key[common])
-		common++;
-	raft_assert(common < right_size);
-	raft_assert(common == left_size || left_key[common] < right_key[common]);
-	return common + 1;
-}
-
-static struct kv_record *separator_new(struct kv_tree *tree, const struct kv_record *left,
-				       const struct kv_record *right)
-{
-	struct kv_record *separator = kv_record_new(kv_record_key(right), kv_separator_size(left, right),
-						    &(struct kv_content){.value = NULL});
-
-	tree->memory += kv_record_memory(separator);
-	return separator;
+	for (unsigned depth = path->height; depth > 1 && path->steps[depth - 1].slot == 0; depth--)
+		kv_node_set_record(path->steps[depth - 2].node, path->steps[depth - 2].slot, record);
 }
 
 const struct kv_record *kv_path_bound_below(const struct kv_path *path, unsigned depth)
@@ -351,27 +326,26 @@ static void fill_slot(struct kv_node *node, unsigned slot, struct kv_record *rec
 		node->children[slot] = child;
 }
 
-/* How many slots stay in the left half. Keys that come in order leave three quarters full behind them instead of one
- * half; either way both halves keep the minimum. */
+/* How many slots stay in the left half. Keys that come in order leave behind them as full a node as they can, because both
+ * halves must keep the minimum. */
 static unsigned split_point(unsigned slot)
 {
 	if (slot == KV_NODE_SLOTS)
-		return KV_NODE_SLOTS * 3 / 4;
+		return KV_NODE_SLOTS - KV_NODE_SLOTS_MIN;
 	if (slot == 0)
 		return KV_NODE_SLOTS_MIN;
 	return KV_NODE_SLOTS / 2;
 }
 
-/* Splits the full node steps[depth] while inserting into it. Returns the new right half, and what separates it. */
+/* Splits the full node steps[depth] while inserting into it. Returns the new right half. */
 static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path *path, unsigned depth,
-				      struct kv_record *record, struct kv_node *child, struct kv_record **ret_separator)
+				      struct kv_record *record, struct kv_node *child)
 {
 	struct kv_node *left = path->steps[depth].node;
 	/* In an inner node the new child goes to the right of the one that was split. */
 	unsigned slot = path->steps[depth].slot + (child != NULL);
 	unsigned kept = split_point(slot);
 	struct kv_node *right = node_new(tree, left->level, left->skip);
-	struct kv_record *separator;
 
 	raft_assert(left->count == KV_NODE_SLOTS);
 	kv_node_shift_right(left, right, left->count - kept);
@@ -382,15 +356,8 @@ static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path
 		fill_slot(right, slot - kept, record, child);
 		kv_node_move_sum(right, left, kv_node_sum(right, slot - kept, slot - kept + 1));
 	}
-	if (left->level == 0) {
-		separator = separator_new(tree, left->records[left->count - 1], right->records[0]);
-	} else {
-		separator = right->records[0];
-		kv_node_set_record(right, 0, NULL);
-	}
-	narrow(left, kv_path_bound_below(path, depth), separator);
-	narrow(right, separator, kv_path_bound_above(path, depth));
-	*ret_separator = separator;
+	narrow(left, kv_path_bound_below(path, depth), right->records[0]);
+	narrow(right, right->records[0], kv_path_bound_above(path, depth));
 	return right;
 }
 
@@ -406,12 +373,13 @@ static void insert(struct kv_tree *tree, const struct kv_path *path, struct kv_r
 			fill_slot(node, path->steps[depth].slot + (child != NULL), record, child);
 			return;
 		}
-		child = split_and_fill(tree, path, depth, record, child, &record);
+		child = split_and_fill(tree, path, depth, record, child);
+		record = child->records[0];
 	}
 	/* The root was split, or there was none. */
 	root = node_new(tree, child == NULL ? 0 : (uint8_t)(child->level + 1), 0);
 	if (child != NULL) {
-		fill_slot(root, 0, NULL, tree->root);
+		fill_slot(root, 0, tree->root->records[0], tree->root);
 		fill_slot(root, 1, record, child);
 	} else {
 		fill_slot(root, 0, record, NULL);
@@ -432,7 +400,7 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 	if (old != NULL && kv_record_overwrite(old, content))
 		return old; /* which takes as much memory as before */
 	record = kv_record_new(key, key_size, content);
-	tree->memory += kv_record_memory(record);
+	kv_path_note_record(path, record);
 	if (old == NULL) {
 		add_to_sums(path, 1, kv_record_memory(record));
 		insert(tree, path, record);
@@ -442,7 +410,7 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 	leaf = path->steps[path->height - 1].node;
 	leaf->records[path->steps[path->height - 1].slot] = record;
 	add_to_sums(path, 0, (uint64_t)kv_record_memory(record) - kv_record_memory(old));
-	record_drop(tree, old);
+	kv_record_unref(old);
 	return record;
 }
 
@@ -472,47 +440,26 @@ static struct pair pair_of(const struct kv_path *path, unsigned depth)
 	return pair;
 }
 
-/* Takes the separator of the pair out of the parent. Between inner nodes it comes down to where right begins. */
-static void lower_separator(struct kv_tree *tree, const struct pair *pair)
-{
-	struct kv_record *separator = pair->parent->records[pair->slot + 1];
-
-	if (pair->left->level == 0)
-		record_drop(tree, separator);
-	else
-		pair->right->records[0] = separator;
-	pair->parent->records[pair->slot + 1] = NULL;
-}
-
 static void merge(struct kv_tree *tree, const struct pair *pair)
 {
 	raft_assert(pair->left->count + pair->right->count <= KV_NODE_SLOTS);
-	lower_separator(tree, pair);
 	kv_node_shift_left(pair->left, pair->right, pair->right->count);
 	kv_node_close_slot(pair->parent, pair->slot + 1);
 	node_drop(tree, pair->right);
 	kv_node_set_skip(pair->left, kv_bounds_common(pair->below, pair->above));
 }
 
-static void even_out(struct kv_tree *tree, const struct pair *pair)
+static void even_out(const struct pair *pair)
 {
 	struct kv_node *left = pair->left, *right = pair->right;
-	struct kv_record *separator;
 
-	lower_separator(tree, pair);
 	if (left->count < right->count)
 		kv_node_shift_left(left, right, (right->count - left->count) / 2u);
 	else
 		kv_node_shift_right(left, right, (left->count - right->count) / 2u);
-	if (left->level == 0) {
-		separator = separator_new(tree, left->records[left->count - 1], right->records[0]);
-	} else {
-		separator = right->records[0];
-		right->records[0] = NULL;
-	}
-	kv_node_set_record(pair->parent, pair->slot + 1, separator);
-	kv_node_set_skip(left, kv_bounds_common(pair->below, separator));
-	kv_node_set_skip(right, kv_bounds_common(separator, pair->above));
+	kv_node_set_record(pair->parent, pair->slot + 1, right->records[0]);
+	kv_node_set_skip(left, kv_bounds_common(pair->below, right->records[0]));
+	kv_node_set_skip(right, kv_bounds_common(right->records[0], pair->above));
 	raft_assert(left->count >= KV_NODE_SLOTS_MIN && right->count >= KV_NODE_SLOTS_MIN);
 }
 
@@ -528,6 +475,27 @@ static void lower_root(struct kv_tree *tree)
 	node_drop(tree, root);
 }
 
+/* Prepares the removal of a leaf's first record. Its successor becomes the separator, so the nodes to the left of the leaf get a wider
+ * range, whose keys may have fewer bytes in common. */
+static void widen_left(const struct kv_path *path)
+{
+	unsigned depth = path->height - 1;
+	const struct kv_node *leaf = path->steps[depth].node;
+
+	while (depth > 0 && path->steps[depth].slot == 0)
+		depth--;
+	if (path->steps[depth].slot == 0)
+		return;
+	size_t common = kv_bounds_common(leaf->records[0], leaf->records[1]);
+	struct kv_node *node = path->steps[depth].node;
+	for (unsigned slot = path->steps[depth].slot - 1; node->level > 0; slot = node->count - 1U) {
+		node->children[slot] = kv_node_own(node->children[slot]);
+		node = node->children[slot];
+		if (node->skip > common)
+			kv_node_set_skip(node, common);
+	}
+}
+
 void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 {
 	struct kv_node *leaf;
@@ -539,7 +507,11 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 	leaf = path->steps[path->height - 1].node;
 	slot = path->steps[path->height - 1].slot;
 	add_to_sums(path, -UINT64_C(1), -(uint64_t)kv_record_memory(leaf->records[slot]));
-	record_drop(tree, leaf->records[slot]);
+	if (slot == 0 && path->height > 1) {
+		widen_left(path);
+		kv_path_note_record(path, leaf->records[1]);
+	}
+	kv_record_unref(leaf->records[slot]);
 	kv_node_close_slot(leaf, slot);
 	for (unsigned depth = path->height - 1; depth > 0; depth--) {
 		struct pair pair;
@@ -550,7 +522,7 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 		if (pair.left->count + pair.right->count <= MERGE_SLOTS_MAX)
 			merge(tree, &pair);
 		else
-			even_out(tree, &pair);
+			even_out(&pair);
 	}
 	lower_root(tree);
 }

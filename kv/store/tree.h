@@ -14,9 +14,20 @@
 
 struct kv_tree {
 	struct kv_node *root; /* NULL when empty */
-	uint64_t nodes;	      /* reachable from the root */
-	uint64_t memory;      /* bytes of nodes, records and separators reachable from the root */
+	uint64_t node_bytes;  /* the memory of all nodes that are reachable from the root */
 };
+
+/* The memory that the tree's records and nodes take now. */
+static inline uint64_t kv_tree_heap(const struct kv_tree *tree)
+{
+	return tree->root != NULL ? tree->root->sum.bytes + tree->node_bytes : 0;
+}
+
+/* The most memory that any tree with the same records can take, apart from its root. */
+static inline uint64_t kv_tree_memory(const struct kv_tree *tree)
+{
+	return tree->root != NULL ? tree->root->sum.bytes + (tree->root->sum.keys * KV_SLOT_MEMORY) : 0;
+}
 
 /* The way from the root to a slot of a leaf. */
 struct kv_path {
@@ -56,9 +67,9 @@ const struct kv_record *kv_path_bound_above(const struct kv_path *path, unsigned
 /* How many bytes all keys between the two have in common: the most that a node's skip can be. */
 size_t kv_bounds_common(const struct kv_record *below, const struct kv_record *above);
 
-/* How many bytes of the key of right are the shortest key that is above left and not above right: the separator of two
- * leaves of which these are the last and the first record. */
-size_t kv_separator_size(const struct kv_record *left, const struct kv_record *right);
+/* Call this when `record` takes the place of the path. If that is the first of its leaf, the inner nodes must point to the record too.
+ * No node of the path may be shared. */
+void kv_path_note_record(const struct kv_path *path, struct kv_record *record);
 
 /* These use the path of the last seek up; the tree must not have changed since. */
 const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, const uint8_t *key, size_t key_size,

@@ -7,9 +7,8 @@
 #include "kv/store/tree_build.h"
 
 #include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
 
-/* As full as a split of keys in order leaves them: room for some keys before a node is split. */
+/* Nodes keep room for some keys, so that the first writes do not split them. */
 #define SLOTS_FILLED (KV_NODE_SLOTS * 3 / 4)
 _Static_assert((SLOTS_FILLED + 1) / 2 >= KV_NODE_SLOTS_MIN, "the slots of one node too many are enough for two");
 
@@ -47,14 +46,18 @@ void kv_tree_builder_fini(struct kv_tree_builder *builder)
 	*builder = (struct kv_tree_builder){.keys = 0};
 }
 
+static bool is_full(const struct kv_tree_builder *builder, unsigned level)
+{
+	raft_assert(level < builder->height);
+	return builder->levels[level].node->count == builder->levels[level].slots;
+}
+
 static void close_node(struct kv_tree_builder *builder, unsigned level, const struct kv_record *above)
 {
 	struct kv_node *node = builder->levels[level].node;
-	const struct kv_record *below = NULL;
+	const struct kv_record *below = node->records[0] != builder->tree.root->records[0] ? node->records[0] : NULL;
 
-	for (unsigned i = level + 1; i < builder->height && below == NULL; i++)
-		below = builder->levels[i].node->records[builder->levels[i].node->count - 1];
-	raft_assert(node->count == builder->levels[level].slots);
+	raft_assert(is_full(builder, level));
 	kv_node_set_skip(node, kv_bounds_common(below, above));
 	node->sum = kv_node_sum(node, 0, node->count); /* the nodes below were closed first */
 }
@@ -69,82 +72,43 @@ static void append_slot(struct kv_node *node, struct kv_record *record, struct k
 	node->count++;
 }
 
-/* New nodes for the levels below `levels`, each the only child of the next. False: no memory. */
-static bool alloc_branch(struct kv_node **nodes, unsigned levels)
+/* Opens a new leaf for the record, and new nodes above it up to the first level that has room. Returns false if out of memory. */
+static bool open_branch(struct kv_tree_builder *builder, struct kv_record *first)
 {
-	for (unsigned i = 0; i < levels; i++) {
-		nodes[i] = kv_node_alloc((uint8_t)i, 0);
-		if (nodes[i] == NULL) {
-			kv_node_unref(i > 0 ? nodes[i - 1] : NULL);
+	struct kv_node *nodes[KV_LEVELS_MAX];
+	bool is_empty = builder->tree.root == NULL;
+	unsigned top = 0;
+
+	do {
+		nodes[top] = kv_node_alloc((uint8_t)top, 0);
+		if (nodes[top] == NULL) {
+			kv_node_unref(top > 0 ? nodes[top - 1] : NULL);
 			return false;
 		}
-		if (i > 0)
-			append_slot(nodes[i], NULL, nodes[i - 1]);
-	}
-	return true;
-}
-
-static void open_branch(struct kv_tree_builder *builder, struct kv_node **nodes, unsigned levels)
-{
-	for (unsigned i = 0; i < levels; i++) {
+		if (top > 0)
+			append_slot(nodes[top], first, nodes[top - 1]);
+		top++;
+	} while (is_empty ? top < builder->height : is_full(builder, top));
+	for (unsigned i = 0; i < top; i++) {
+		if (!is_empty)
+			close_node(builder, i, first);
 		builder->levels[i].node = nodes[i];
 		builder->levels[i].slots = next_share(builder, i);
-		builder->tree.nodes++;
-		builder->tree.memory += kv_node_memory(nodes[i]);
+		builder->tree.node_bytes += kv_node_memory(nodes[i]);
 	}
-}
-
-static bool begin(struct kv_tree_builder *builder)
-{
-	struct kv_node *nodes[KV_LEVELS_MAX];
-
-	if (!alloc_branch(nodes, builder->height))
-		return false;
-	open_branch(builder, nodes, builder->height);
-	builder->tree.root = nodes[builder->height - 1];
-	return true;
-}
-
-/* Opens nodes to the right of the full leaf, which the record is to be the first of. */
-static bool open_leaf(struct kv_tree_builder *builder, const struct kv_record *record)
-{
-	struct kv_node *nodes[KV_LEVELS_MAX];
-	const struct kv_node *leaf = builder->levels[0].node;
-	size_t size = kv_separator_size(leaf->records[leaf->count - 1], record);
-	struct kv_record *separator;
-	unsigned top = 1;
-
-	while (builder->levels[top].node->count == builder->levels[top].slots)
-		top++;
-	raft_assert(top < builder->height);
-	separator = kv_record_alloc(size, 0, 0, 0);
-	if (separator == NULL)
-		return false;
-	put_bytes(separator->bytes, kv_record_key(record), size);
-	if (!alloc_branch(nodes, top)) {
-		kv_record_unref(separator);
-		return false;
-	}
-	for (unsigned i = 0; i < top; i++)
-		close_node(builder, i, separator);
-	open_branch(builder, nodes, top);
-	append_slot(builder->levels[top].node, separator, nodes[top - 1]);
-	builder->tree.memory += kv_record_memory(separator);
+	if (is_empty)
+		builder->tree.root = nodes[top - 1];
+	else
+		append_slot(builder->levels[top].node, first, nodes[top - 1]);
 	return true;
 }
 
 bool kv_tree_builder_append(struct kv_tree_builder *builder, struct kv_record *record)
 {
 	raft_assert(builder->keys > 0);
-	if (builder->tree.root == NULL) {
-		if (!begin(builder))
-			return false;
-	} else if (builder->levels[0].node->count == builder->levels[0].slots) {
-		if (!open_leaf(builder, record))
-			return false;
-	}
+	if ((builder->tree.root == NULL || is_full(builder, 0)) && !open_branch(builder, record))
+		return false;
 	append_slot(builder->levels[0].node, record, NULL);
-	builder->tree.memory += kv_record_memory(record);
 	builder->keys--;
 	return true;
 }

@@ -8,37 +8,27 @@
 #include "daemon/base/assert.h"
 
 /* above > below, where NULL is no bound. */
-static void check_order(const struct kv_record *below, const struct kv_record *above, bool may_be_equal)
+static void check_order(const struct kv_record *below, const struct kv_record *above)
 {
-	int order;
-
-	if (below == NULL || above == NULL)
-		return;
-	order = kv_record_compare(above, kv_record_key(below), kv_record_key_size(below), 0);
-	raft_assert(order > 0 || (may_be_equal && order == 0));
+	raft_assert(below == NULL || above == NULL ||
+		    kv_record_compare(above, kv_record_key(below), kv_record_key_size(below), 0) > 0);
 }
 
-static void check_records(const struct kv_node *node, const struct kv_record *below, const struct kv_record *above)
+static void check_records(const struct kv_node *node, const struct kv_record *above)
 {
-	const struct kv_record *previous = below;
+	const struct kv_record *previous = NULL;
 
 	for (unsigned i = 0; i < node->count; i++) {
 		const struct kv_record *record = node->records[i];
 
-		if (node->level > 0 && i == 0) {
-			raft_assert(record == NULL && node->prefixes[i] == 0);
-			continue;
-		}
-		raft_assert(record != NULL);
 		raft_assert(atomic_load(&record->references) > 0);
-		raft_assert(node->level == 0 || kv_record_value_size(record) == 0);
+		raft_assert(node->level == 0 || record == node->children[i]->records[0]);
 		raft_assert(node->prefixes[i] ==
 			    kv_prefix(kv_record_key(record), kv_record_key_size(record), node->skip));
-		/* A leaf's first key may be the very separator. */
-		check_order(previous, record, i == 0);
+		check_order(previous, record);
 		previous = record;
 	}
-	check_order(previous, above, false);
+	check_order(previous, above);
 }
 
 static void check_node(const struct kv_path *path, unsigned depth)
@@ -57,23 +47,13 @@ static void check_node(const struct kv_path *path, unsigned depth)
 		raft_assert(node->count >= (node->level > 0 ? 2 : 1));
 	}
 	raft_assert(node->skip <= kv_bounds_common(below, above));
-	check_records(node, below, above);
-}
-
-static uint64_t memory_of(const struct kv_node *node)
-{
-	uint64_t memory = kv_node_memory(node);
-
-	for (unsigned i = 0; i < node->count; i++)
-		if (node->records[i] != NULL)
-			memory += kv_record_memory(node->records[i]);
-	return memory;
+	check_records(node, above);
 }
 
 void kv_tree_check(const struct kv_tree *tree)
 {
 	struct kv_path path = {.height = 0};
-	uint64_t nodes = 0, memory = 0;
+	uint64_t node_bytes = 0;
 	unsigned depth = 0;
 
 	if (tree->root != NULL) {
@@ -88,8 +68,7 @@ void kv_tree_check(const struct kv_tree *tree)
 		node = path.steps[depth].node;
 		if (path.steps[depth].slot == 0) {
 			check_node(&path, depth);
-			nodes++;
-			memory += memory_of(node);
+			node_bytes += kv_node_memory(node);
 		}
 		/* Down into the next child; when there is none left, up to the next sibling. */
 		if (node->level > 0 && path.steps[depth].slot < node->count) {
@@ -103,6 +82,6 @@ void kv_tree_check(const struct kv_tree *tree)
 		if (path.height > 0)
 			path.steps[path.height - 1].slot++;
 	}
-	raft_assert(nodes == tree->nodes);
-	raft_assert(memory == tree->memory);
+	raft_assert(node_bytes == tree->node_bytes);
+	raft_assert(kv_tree_heap(tree) <= kv_tree_memory(tree) + KV_INNER_MEMORY);
 }

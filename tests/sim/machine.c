@@ -44,7 +44,6 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	if (kv_store_effort(member->store) - member->effort > EFFORT_MAX)
 		sim_fail(sim, "member %u applies entry %llu although the work of its turn is spent", machine->member + 1,
 			 (unsigned long long)index);
-	uint64_t memory = kv_store_memory(member->store);
 	struct kv_reply reply = kv_store_apply(member->store, index, time_ms, data, size);
 	struct raft_entry entry = {.term = raft_term_at(replica_core(member->replica), index),
 				   .time_ms = time_ms,
@@ -53,7 +52,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 				   .size = size};
 	sim_check_applied(sim, machine->member, index, &entry);
 	sim_sessions_applied(sim, machine->member, index, time_ms, data, size, reply);
-	sim_member_check_memory(sim, machine->member, ticket != 0 && kv_store_memory(member->store) > memory);
+	sim_member_check_memory(sim, machine->member);
 	sim_snapshots_applied(sim, machine->member);
 	if (sim_submitters_applied(sim, machine->member, index, data, size, ticket))
 		return;

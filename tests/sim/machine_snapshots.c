@@ -107,6 +107,7 @@ int sim_machine_restore_end(void *arg, bool success)
 		kv_store_free(member->store);
 		member->store = store;
 		member->effort = kv_store_effort(store);
+		sim_member_check_memory(machine->sim, machine->member);
 		sim_check_restored(machine->sim, machine->member, machine->restored);
 	}
 	return r;

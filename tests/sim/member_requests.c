@@ -5,6 +5,8 @@
 
 #include "kv/store/range.h"
 
+#define EMPTY_STORE_BYTES 5600u /* about kv_store_memory of a store without keys, and its margin */
+
 void sim_member_transfer(struct sim *sim, unsigned number, uint64_t target)
 {
 	int r = replica_transfer(sim->members[number].replica, target, sim_clock_us(sim, number));
@@ -72,28 +74,26 @@ void sim_member_snapshot(struct sim *sim, unsigned number)
 	sim_member_go_on(sim, number, r);
 }
 
-/* Returns the store's size limit. Half of the runs limit memory, as raftd does. The other half limit the bytes of the records, because
- * the store can reach such a limit exactly. */
+/* Returns the store's size limit. Half of the runs limit memory, as store_max does. The other half have a quota for all keys, because the
+ * store can reach a quota exactly. */
 static struct admission_limit limit_of(const struct sim *sim, const struct kv_store *store)
 {
 	if (sim->plan.store_bytes % 2 == 0)
-		return admission_store_limit(store, sim->plan.store_bytes + kv_split_memory(0, UINT32_MAX));
-	return (struct admission_limit){.used = {.bytes = kv_prefix_usage(store, NULL, 0).bytes},
-					.max = {ADMISSION_UNLIMITED, sim->plan.store_bytes / 8, ADMISSION_UNLIMITED}};
+		return admission_store_limit(store, EMPTY_STORE_BYTES + (sim->plan.store_bytes / 4));
+	return (struct admission_limit){.prefix = (const uint8_t *)"",
+					.used = kv_prefix_usage(store, NULL, 0).bytes,
+					.max = sim->plan.store_bytes / 8};
 }
 
-/* Checks that the store is within its size limit. The memory of tree nodes counts only on the leader that accepted the write, because
- * another member may have loaded its tree from a snapshot and then has different nodes. */
-void sim_member_check_memory(struct sim *sim, unsigned number, bool grew_as_leader)
+void sim_member_check_memory(struct sim *sim, unsigned number)
 {
 	const struct kv_store *store = sim->members[number].store;
 	if (sim->plan.store_bytes == 0 || sim->calm)
 		return;
 	struct admission_limit limit = limit_of(sim, store);
-	uint64_t bytes = grew_as_leader && limit.used.memory > 0 ? limit.used.memory : kv_prefix_usage(store, NULL, 0).bytes;
-	if (bytes > limit.max.bytes || bytes > limit.max.memory)
-		sim_fail(sim, "member %u runs out of memory: its keys take %llu bytes", number + 1,
-			 (unsigned long long)bytes);
+	if (limit.used > limit.max || kv_store_heap(store) > kv_store_memory(store))
+		sim_fail(sim, "member %u runs out of memory: its keys take %llu bytes, and %llu of the heap", number + 1,
+			 (unsigned long long)limit.used, (unsigned long long)kv_store_heap(store));
 }
 
 /* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a refused command are refused
@@ -121,7 +121,7 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 			return k;
 		if (status.applied < status.last_index &&
 		    raft_term_at(replica_core(member->replica), status.applied + 1) != status.term &&
-		    kv_command_growth(NULL, &command, NULL, 0).most.memory > 0)
+		    kv_command_growth(NULL, &command, NULL, 0).bytes > 0)
 			sim_fail(sim, "member %u gives away room before it knows what the entries of earlier terms take",
 				 number + 1);
 	}

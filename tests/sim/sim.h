@@ -420,7 +420,7 @@ struct sim_answer {
 void sim_member_write(struct sim *sim, unsigned member, uint64_t first_ticket,
 		      const struct replicator_command *commands, uint32_t n);
 /* After an entry was applied: a member has no memory beyond the limit of the store. */
-void sim_member_check_memory(struct sim *sim, unsigned number, bool grew_as_leader);
+void sim_member_check_memory(struct sim *sim, unsigned number);
 void sim_member_read(struct sim *sim, unsigned member, uint64_t ticket);
 
 /* The same from a client, in a frame that may be damaged on its way: protocol.c. Whoever does not listen is not asked. */

@@ -11,9 +11,6 @@
 #define MIB (UINT64_C(1) << 20)
 #define IN_FLIGHT_MAX 64U
 #define STEPS_MAX 5U
-/* Extra memory allowed for one node split in the key tree and one in the deadline index, because the estimate kv_amount.memory leaves
- * out single splits. */
-#define TWO_NODES (2 * (sizeof(struct kv_node) + 16))
 
 static uint64_t random_state = 1;
 
@@ -81,13 +78,15 @@ static struct kv_command pick_command(void)
 	return command_of(steps, n);
 }
 
-static struct kv_amount amount_of(const struct kv_store *store, size_t prefix_size)
+/* Returns a limit for the whole store, or for the keys that begin with "a". */
+static struct admission_limit limit_of(const struct kv_store *store, bool has_prefix, uint64_t max)
 {
-	struct kv_usage usage = kv_prefix_usage(store, (const uint8_t *)"a", prefix_size);
-	struct kv_stats stats;
+	const uint8_t *prefix = (const uint8_t *)"a";
 
-	kv_store_stats(store, &stats);
-	return (struct kv_amount){usage.keys, usage.bytes, stats.memory_bytes - stats.nodes * (TWO_NODES / 2)};
+	if (!has_prefix)
+		return (struct admission_limit){.used = kv_store_memory(store), .max = max};
+	return (struct admission_limit){
+		.prefix = prefix, .prefix_size = 1, .used = kv_prefix_usage(store, prefix, 1).bytes, .max = max};
 }
 
 static void no_command_adds_more_than_its_growth(void **state)
@@ -97,16 +96,13 @@ static void no_command_adds_more_than_its_growth(void **state)
 	(void)state;
 	for (unsigned round = 0; round < 200000; round++) {
 		struct kv_command command = pick_command();
-		size_t prefix_size = pick(2);
+		bool has_prefix = pick(2) == 0;
 		const struct kv_store *known = pick(2) == 0 ? bench.store : NULL;
-		struct kv_growth growth = kv_command_growth(known, &command, (const uint8_t *)"a", prefix_size);
-		struct kv_amount most = sum(amount_of(bench.store, prefix_size), growth.most);
+		struct admission_limit before = limit_of(bench.store, has_prefix, 0);
+		struct kv_growth growth = kv_command_growth(known, &command, before.prefix, before.prefix_size);
 
 		assert_int_equal(bench_apply(&bench, &command).status, KV_DONE);
-		struct kv_amount after = amount_of(bench.store, prefix_size);
-		assert_true(after.keys <= most.keys);
-		assert_true(after.bytes <= most.bytes);
-		assert_true(prefix_size > 0 || after.memory <= most.memory + TWO_NODES / 2);
+		assert_true(limit_of(bench.store, has_prefix, 0).used <= before.used + growth.bytes);
 		free_command(&command);
 	}
 	bench_free(&bench);
@@ -116,7 +112,7 @@ static void no_command_adds_more_than_its_growth(void **state)
 static void new_keys_pay_for_their_nodes(void **state)
 {
 	struct bench bench = bench_new();
-	uint64_t most = kv_store_memory(bench.store) + TWO_NODES;
+	uint64_t most = kv_store_memory(bench.store);
 	char key[KV_KEY_SIZE_MAX + 1];
 
 	(void)state;
@@ -124,12 +120,12 @@ static void new_keys_pay_for_their_nodes(void **state)
 		(void)snprintf(key, sizeof key, "%01024u", k);
 		struct kv_command command =
 			command_of(&STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = 1), 1);
-		most += kv_command_growth(NULL, &command, NULL, 0).most.memory;
+		most += kv_command_growth(NULL, &command, NULL, 0).bytes;
 		(void)bench_apply(&bench, &command);
 		assert_true(kv_store_memory(bench.store) <= most);
 		free_command(&command);
 	}
-	assert_true(most < kv_store_memory(bench.store) / 10 * 12);
+	assert_true(most < kv_store_heap(bench.store) / 10 * 12);
 	bench_free(&bench);
 }
 
@@ -147,7 +143,7 @@ static bool reads_other_prefix(const struct kv_command *command)
 }
 
 /* Admits and applies random writes in a random interleaving, with occasional new terms. The store must stay within `max`. */
-static void write_within(size_t prefix_size, struct kv_amount max)
+static void write_within(bool has_prefix, uint64_t max)
 {
 	struct bench bench = bench_new();
 	struct admission admission = {.term = 0};
@@ -156,12 +152,9 @@ static void write_within(size_t prefix_size, struct kv_amount max)
 	unsigned verdicts[ADMISSION_FULL + 1] = {0};
 
 	for (unsigned round = 0; round < 300000; round++) {
-		struct admission_limit limit = {.prefix = (const uint8_t *)"a",
-						.prefix_size = prefix_size,
-						.used = amount_of(bench.store, prefix_size),
-						.max = max};
+		struct admission_limit limit = limit_of(bench.store, has_prefix, max);
 
-		assert_true(limit.used.keys <= limit.max.keys && limit.used.bytes <= limit.max.bytes);
+		assert_true(limit.used <= limit.max);
 		term += pick(100) == 0;
 		admission_update(&admission, term, last, bench.index);
 		if (last > bench.index && (last - bench.index == IN_FLIGHT_MAX || pick(4) == 0)) {
@@ -171,7 +164,7 @@ static void write_within(size_t prefix_size, struct kv_amount max)
 			continue;
 		}
 		struct kv_command command = pick_command();
-		if (prefix_size > 0 && reads_other_prefix(&command)) {
+		if (has_prefix && reads_other_prefix(&command)) {
 			free_command(&command);
 			continue;
 		}
@@ -186,15 +179,108 @@ static void write_within(size_t prefix_size, struct kv_amount max)
 	for (uint64_t k = bench.index; k < last; k++)
 		free_command(&log[k % IN_FLIGHT_MAX]);
 	for (unsigned k = 0; k <= ADMISSION_FULL; k++)
-		assert_true(verdicts[k] > (prefix_size == 0 ? 10000 : 1000));
+		assert_true(verdicts[k] > (has_prefix ? 1000 : 10000));
 	bench_free(&bench);
 }
 
 static void accepted_writes_never_pass_the_limit(void **state)
 {
 	(void)state;
-	write_within(0, (struct kv_amount){5, 6000, ADMISSION_UNLIMITED});
-	write_within(1, (struct kv_amount){ADMISSION_UNLIMITED, 1500, ADMISSION_UNLIMITED});
+	write_within(false, 10000);
+	write_within(true, 1500);
+}
+
+/* Returns the store as a member has it after a restart. */
+static struct kv_store *reloaded(struct kv_store *store)
+{
+	struct kv_snapshot *snapshot = kv_store_snapshot(store);
+	struct kv_snapshot_stream *stream = kv_snapshot_stream_new(snapshot);
+	struct kv_store_loader *loader = kv_store_load_new();
+	uint8_t bytes[4096];
+
+	kv_store_free(store);
+	for (size_t size; (size = kv_snapshot_stream_read(stream, bytes, sizeof bytes)) > 0;)
+		assert_int_equal(kv_store_load_feed(loader, bytes, size), KV_LOAD_OK);
+	assert_int_equal(kv_store_load_finish(loader, &store), KV_LOAD_OK);
+	kv_store_load_free(loader);
+	kv_snapshot_stream_free(stream);
+	kv_snapshot_free(snapshot);
+	return store;
+}
+
+/* Two members with the same log. Their trees differ in shape, because they load snapshots at different times. */
+struct members {
+	struct bench benches[2];
+	unsigned leader;
+	uint64_t store_max;
+};
+
+/* Applies the step on both members if the leader accepts it, and returns whether it did. */
+static bool commit(struct members *members, struct kv_step step)
+{
+	const struct kv_store *store = members->benches[members->leader].store;
+	struct admission_limit limit = admission_store_limit(store, members->store_max);
+	struct kv_command command = command_of(&step, 1);
+	bool accepted = admission_judge(&(struct admission){.term = 1}, &limit, store, &command, 1) == ADMISSION_ACCEPT;
+
+	for (unsigned k = 0; accepted && k < 2; k++) {
+		(void)bench_apply(&members->benches[k], &command);
+		assert_in_range(kv_store_memory(members->benches[k].store), 0, members->store_max);
+	}
+	free_command(&command);
+	return accepted;
+}
+
+/* Walks over the keys of one letter in a random order, and does the same to a random share of them. That leaves nodes as empty or as
+ * full as they can be. Only new keys and first deadlines may be refused. */
+static void sweep(struct members *members, int digits, uint8_t operation)
+{
+	enum { KEYS = 4999 };
+	static const unsigned strides[] = {1, KEYS - 1, 1237};
+	unsigned stride = strides[pick(3)], share = 8 + pick(9), from = 'a' + pick(3), to = 'a' + pick(3);
+	unsigned times = pick(2) == 0 ? 1 : 100000;
+	char key[KV_KEY_SIZE_MAX + 1], other[KV_KEY_SIZE_MAX + 1];
+
+	for (unsigned k = 0; k < KEYS; k++) {
+		(void)snprintf(key, sizeof key, "%c%0*u", from, digits, k * stride % KEYS);
+		(void)snprintf(other, sizeof other, "%c%0*u", to, digits, k * stride % KEYS);
+		struct kv_result found = run(&members->benches[0], STEP(KV_STEP_GET, key));
+		members->benches[1].index++;
+		struct kv_step step = operation == KV_STEP_MOVE ? STEP(operation, other, ARGUMENT(key)) : STEP(operation, key);
+		if (operation == KV_STEP_EXPIRE)
+			step = STEP(operation, key, .deadline = KV_DEADLINE_AFTER, .time = 1 + pick(times));
+		bool adds = operation == KV_STEP_PUT ? found.status != KV_STEP_OK
+						     : operation == KV_STEP_EXPIRE && found.number == 0;
+		if (k % 16 < share)
+			assert_true(commit(members, step) || adds);
+	}
+}
+
+/* kv_store_check() compares kv_store_memory() with the blocks that the trees really have. */
+static void no_member_passes_store_max_whatever_shape_its_trees_take(void **state)
+{
+	static const uint8_t operations[] = {KV_STEP_PUT,  KV_STEP_PUT,	   KV_STEP_PUT,	  KV_STEP_MOVE,
+					     KV_STEP_MOVE, KV_STEP_EXPIRE, KV_STEP_DELETE};
+
+	(void)state;
+	for (uint64_t seed = 1; seed <= 8; seed++) {
+		struct members members = {.benches = {bench_new(), bench_new()}, .store_max = 200000 + (20000 * seed)};
+		int digits = seed % 4 == 0 ? (int)KV_KEY_SIZE_MAX - 1 : 4;
+
+		random_state = seed;
+		for (unsigned round = 0; round < 30; round++) {
+			sweep(&members, digits, operations[pick(sizeof operations)]);
+			kv_store_check(members.benches[0].store);
+			kv_store_check(members.benches[1].store);
+			struct bench *restarted = &members.benches[pick(2)];
+			if (pick(4) == 0)
+				restarted->store = reloaded(restarted->store);
+			assert_in_range(kv_store_memory(restarted->store), 0, members.store_max);
+			members.leader = pick(2);
+		}
+		bench_free(&members.benches[0]);
+		bench_free(&members.benches[1]);
+	}
 }
 
 struct leader {
@@ -251,7 +337,7 @@ static void copies_of_small_values_do_not_wait(void **state)
 	put(&leader.bench, "a", "1");
 	for (unsigned k = 0; k < 1000; k++)
 		assert_int_equal(offer(&leader, 1, copy), ADMISSION_ACCEPT);
-	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "a", .first = 400000, ARGUMENT("x"))),
+	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "a", .first = 500000, ARGUMENT("x"))),
 			 ADMISSION_ACCEPT);
 	assert_int_equal(offer(&leader, 1, copy), ADMISSION_WAIT);
 	bench_free(&leader.bench);
@@ -260,7 +346,7 @@ static void copies_of_small_values_do_not_wait(void **state)
 /* Every leaf of the tree is full, and one transaction puts a key into each leaf. */
 static void nodes_that_split_stay_within_the_limit(void **state)
 {
-	enum { LEAVES = 200, IN_ORDER = KV_NODE_SLOTS * 3 / 4 };
+	enum { LEAVES = 200, IN_ORDER = KV_NODE_SLOTS - KV_NODE_SLOTS_MIN };
 	static char keys[LEAVES][16];
 	struct kv_step steps[LEAVES];
 	struct bench bench = bench_new();
@@ -268,7 +354,9 @@ static void nodes_that_split_stay_within_the_limit(void **state)
 
 	(void)state;
 	for (unsigned pass = 0; pass < 2; pass++)
-		for (unsigned k = 0; k < LEAVES * IN_ORDER; k += pass == 0 ? 1 : 3) {
+		for (unsigned k = 0; k < LEAVES * IN_ORDER; k++) {
+			if (pass == 1 && k % IN_ORDER >= KV_NODE_SLOTS_MIN)
+				continue;
 			(void)snprintf(keys[0], sizeof keys[0], "%06u%s", k, pass == 0 ? "" : "a");
 			put(&bench, keys[0], "");
 		}
@@ -279,11 +367,12 @@ static void nodes_that_split_stay_within_the_limit(void **state)
 	struct kv_command command = command_of(steps, LEAVES);
 	uint64_t before = kv_store_memory(bench.store);
 	struct admission_limit limit = admission_store_limit(bench.store, before);
+	uint64_t heap_before = kv_store_heap(bench.store);
 	limit.full = false;
 	while (admission_judge(&admission, &limit, bench.store, &command, 1) != ADMISSION_ACCEPT)
-		limit.max.memory += 1000;
+		limit.max += 1000;
 	(void)bench_apply(&bench, &command);
-	assert_in_range(kv_store_memory(bench.store), before + (LEAVES / 2 * sizeof(struct kv_node)), limit.max.memory);
+	assert_in_range(kv_store_heap(bench.store), heap_before + (LEAVES / 2 * sizeof(struct kv_node)), limit.max);
 	free_command(&command);
 	bench_free(&bench);
 }
@@ -300,12 +389,15 @@ static void what_sessions_keep_has_a_limit_of_its_own(void **state)
 	get.session = bench_apply(&leader.bench, &(struct kv_command){.operation = KV_REGISTER}).revision;
 	for (get.sequence = get.acknowledged = 1; get.sequence < 100; get.sequence++)
 		assert_int_equal(bench_apply(&leader.bench, &get).status, KV_DONE);
-	assert_in_range(kv_store_kept_memory(leader.bench.store), 60 * MIB, ADMISSION_KEPT_MAX - 1);
+	assert_in_range(kv_store_kept_memory(leader.bench.store), 60 * MIB, 70 * MIB);
 	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_PUT, "new", ARGUMENT(""))), ADMISSION_ACCEPT);
 
 	struct admission_limit limit = admission_store_limit(leader.bench.store, leader.store_max);
 	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
-	limit.sessions_full = true;
+	assert_int_equal(limit.kept_replies, 99);
+	admission_update(&leader.admission, 1, 200, 190);
+	limit.kept_replies = KV_KEPT_REPLIES_MAX - 11; /* ten entries are in flight, so one more reply has room */
+	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
 	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_WAIT);
 	get.acknowledged = get.sequence;
 	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
@@ -342,6 +434,7 @@ int main(void)
 		cmocka_unit_test(no_command_adds_more_than_its_growth),
 		cmocka_unit_test(new_keys_pay_for_their_nodes),
 		cmocka_unit_test(accepted_writes_never_pass_the_limit),
+		cmocka_unit_test(no_member_passes_store_max_whatever_shape_its_trees_take),
 		cmocka_unit_test(a_full_store_takes_what_enlarges_nothing),
 		cmocka_unit_test(copies_of_small_values_do_not_wait),
 		cmocka_unit_test(nodes_that_split_stay_within_the_limit),

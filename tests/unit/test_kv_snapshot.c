@@ -15,7 +15,6 @@ static void compare_stats(const struct world *world)
 
 	for (unsigned i = 0; i < 2; i++) {
 		kv_store_stats(world->stores[i], &stats[i]);
-		stats[i].memory_bytes = stats[i].nodes = 0;   /* the loaded tree is packed differently */
 		stats[i].expired = stats[i].transactions = 0; /* counted since each store was made */
 	}
 	assert_memory_equal(&stats[0], &stats[1], sizeof(stats[0]));

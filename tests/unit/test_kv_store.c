@@ -246,21 +246,21 @@ static void empty_store_is_tiny_and_statistics_follow(void **state)
 
 	(void)state;
 	kv_store_stats(log.store, &stats);
-	assert_true(stats.memory_bytes < 4096);
-	assert_int_equal(stats.nodes, 0);
+	uint64_t empty = kv_store_heap(log.store), empty_memory = stats.memory_bytes;
+	assert_true(empty < 4096);
 	(void)put_text(&log, "key", "value");
 	kv_store_stats(log.store, &stats);
 	assert_int_equal(stats.keys, 1);
 	assert_int_equal(stats.key_bytes, 3);
 	assert_int_equal(stats.value_bytes, 5);
-	assert_int_equal(stats.nodes, 1);
 	(void)put_text(&log, "key", "a longer value than before");
 	kv_store_stats(log.store, &stats);
 	assert_int_equal(stats.value_bytes, strlen("a longer value than before"));
 	(void)remove_key(&log, "key", 3);
 	kv_store_stats(log.store, &stats);
-	assert_int_equal(stats.keys + stats.key_bytes + stats.value_bytes + stats.nodes, 0);
-	assert_true(stats.memory_bytes < 4096);
+	assert_int_equal(stats.keys + stats.key_bytes + stats.value_bytes, 0);
+	assert_int_equal(kv_store_heap(log.store), empty);
+	assert_int_equal(stats.memory_bytes, empty_memory);
 	log_free(&log);
 }
 
@@ -278,7 +278,7 @@ static void a_key_of_16_and_256_bytes_costs_at_most_a_third_more(void **state)
 	}
 	kv_store_stats(log.store, &stats);
 	assert_int_equal(stats.keys, 20000);
-	assert_true(stats.memory_bytes * 100 <= (stats.key_bytes + stats.value_bytes) * 135);
+	assert_true(kv_store_heap(log.store) * 100 <= (stats.key_bytes + stats.value_bytes) * 135);
 	log_free(&log);
 }
 
@@ -508,7 +508,8 @@ static void keys_in_order_go_in_and_out_from_either_end(void **state)
 				kv_store_check(log.store);
 		}
 		kv_store_stats(log.store, &stats);
-		assert_int_equal(stats.nodes, 0);
+		assert_int_equal(stats.keys, 0);
+		assert_true(kv_store_heap(log.store) < KV_KEY_SIZE_MAX); /* no node is left */
 		log_free(&log);
 	}
 }
