@@ -28,7 +28,7 @@ static unsigned first_not_below(const uint64_t *prefixes, unsigned slot, unsigne
 	while (n > 0) {
 		unsigned half = (n + 1) / 2;
 
-		slot += prefixes[slot + half - 1] < prefix ? half : 0;
+		slot += half & -(unsigned)(prefixes[slot + half - 1] < prefix); /* gcc compiles "?:" to a branch */
 		n -= half;
 	}
 	return slot;
