@@ -47,6 +47,7 @@ struct raft_peer {
 	uint64_t losses;      /* how often that was so */
 	uint64_t round;	      /* highest round this peer has answered */
 	bool confirmed_reads; /* it was in the quorum that answered the last round for reads first */
+	bool is_spare;	      /* the last commit did not need this voter */
 	uint64_t last_sent_us;
 	uint64_t patience_us; /* what it said that it waits longer after a calm append (calm.c) */
 	uint64_t calm_us;     /* the next heartbeat may come so much later than usual */

@@ -7,6 +7,9 @@
  * heartbeats included, does not fit: the peer refuses it, and is probed again from where it says. A peer that
  * needs what is compacted away gets heartbeats only, until it has a snapshot (snapshot.c).
  *
+ * A commit needs only a quorum. Voters outside the last quorum therefore get new entries together, at most once in spare_pause_us, which
+ * saves frames and syncs. When a voter of the quorum fails, one commit waits that long, and the next quorum is another.
+ *
  * Must not know: how a follower stores entries, and what is in them.
  */
 #include "daemon/raft/internal.h"
@@ -43,6 +46,7 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	peer->next = next;
 	peer->round = 0;
 	peer->confirmed_reads = false;
+	peer->is_spare = false;
 	peer->lease_us = 0;
 	peer->trip_us = 0;
 	peer->n_trips = 0;
@@ -105,8 +109,11 @@ void raft_advance_commit(struct raft *core)
 
 	raft_assert(core->role == RAFT_LEADER);
 	raft_assert(index <= core->log.last_index);
-	if (index > core->commit && raft_log_term_at(&core->log, index) == core->hard.term)
-		core->commit = index;
+	if (index <= core->commit || raft_log_term_at(&core->log, index) != core->hard.term)
+		return;
+	core->commit = index;
+	for (unsigned i = 0; i < core->n_peers; i++)
+		core->peers[i].is_spare = core->peers[i].voter && core->peers[i].match < index;
 }
 
 /* Paper, end of section 5.3: skip the whole conflicting term instead of one entry at a time. */
@@ -293,8 +300,18 @@ static uint32_t next_batch(const struct raft *core, const struct raft_peer *peer
 	return (uint32_t)(last - peer->next + 1);
 }
 
+/* Whether the peer's next entries wait for more. Full batches never wait, so a peer that is behind catches up at full speed. */
+static bool gathers_entries(const struct raft *core, const struct raft_peer *peer)
+{
+	return peer->is_spare && core->now_us < peer->last_sent_us + core->options.spare_pause_us &&
+	       !peer->heartbeat_due && !peer->probing && !peer->snapshot && peer->next <= core->log.last_index &&
+	       raft_log_bytes(&core->log, peer->next - 1, core->log.last_index) < core->options.batch_bytes_max;
+}
+
 static void replicate(struct raft *core, struct raft_peer *peer)
 {
+	if (gathers_entries(core, peer))
+		return;
 	for (unsigned sent = 0; sent < RAFT_APPENDS_PER_STEP; sent++) {
 		uint32_t n = next_batch(core, peer);
 
@@ -354,9 +371,11 @@ uint64_t raft_leader_deadline(const struct raft *core)
 	if (raft_reads_deadline(core) < deadline)
 		deadline = raft_reads_deadline(core);
 	for (unsigned i = 0; i < core->n_peers; i++) {
-		uint64_t due = heartbeat_deadline(core, &core->peers[i]);
+		const struct raft_peer *peer = &core->peers[i];
+		uint64_t due = gathers_entries(core, peer) ? peer->last_sent_us + core->options.spare_pause_us
+							   : heartbeat_deadline(core, peer);
 
-		if (raft_peer_replicates(&core->peers[i]) && due < deadline)
+		if (raft_peer_replicates(peer) && due < deadline)
 			deadline = due;
 	}
 	if (core->transfer.target != RAFT_NO_MEMBER && core->transfer.deadline_us < deadline)
