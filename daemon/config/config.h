@@ -47,7 +47,7 @@
  * segment_size = 16MiB           ; 4MiB … 1GiB, multiple of 4096
  * log_cache_size = 16MiB         ; 1MiB … 64GiB
  * store_max = 4GiB               ; 1MiB … 64TiB; by default a share of the memory
- * snapshot_log_size = 32MiB      ; 64KiB … 64GiB
+ * snapshot_log_size = 64MiB      ; 64KiB … 64GiB
  * snapshot_log_percent = 100     ; 10 … 10000
  * feature_level_max = 2          ; 1 … the newest that this version knows; by default none
  * log_level = info               ; error, warning, notice, info, debug
