@@ -80,8 +80,8 @@ static void name_sender(const struct replica *replica, struct replica_frame *fra
 	else if (generation == own && wire->identity != replica->identity)
 		frame->sender = SENDER_OTHER_FOUNDING;
 	/* A configured member stays a member even if its frame has an older cluster identity, because after a restore a member keeps the
-	 * old identity until it installs a snapshot. */
-	else if (generation < own && frame->sender != SENDER_MEMBER)
+	 * old identity until it installs a snapshot. But if it sends entries, it leads the old cluster. */
+	else if (generation < own && (frame->sender != SENDER_MEMBER || wire->type == WIRE_APPEND))
 		frame->sender = SENDER_FORMER;
 }
 

@@ -161,6 +161,19 @@ int replica_tend_founding(struct replica *replica)
 
 /* Other clusters with this name ----------------------------------------------------------------------- */
 
+/* After `raftctl restore` the configuration names members before they are heard. Such a member may still run with its old data, and may
+ * not know the restored leader's endpoint. It is sent "not a member", or the old cluster would go on serving. The index in that frame is
+ * rounded down to a multiple of the gap, so that a member of this cluster that is being added again does not take it for its removal. */
+static void tell_unheard(struct replica *replica, const struct raft_config_member *member)
+{
+	const struct replica_frame unasked = {.wire.from = member->id, .peer = replica_find_peer(replica, member->id)};
+	uint64_t index = replica->status.config_index / RAFT_RECOVERY_GAP * RAFT_RECOVERY_GAP;
+
+	if (index != 0 && replica_leads(replica) && member->incarnation == 0 && unasked.peer != NULL &&
+	    unasked.peer->hello.heard_us == 0)
+		replica_tell_outsider(replica, &unasked, index);
+}
+
 /* Sends a hello to members that are only in the configuration file, in order to detect another cluster with the same name. Two clusters
  * that have no common member would otherwise never exchange a frame. A member of the other cluster replies with a hello or "not a
  * member", so both sides notice. */
@@ -172,8 +185,11 @@ void replica_look_for_other_clusters(struct replica *replica)
 	    !replica_is_due(replica, &replica->membership->unlisted_greeted_us, LOOK_US))
 		return;
 	for (unsigned k = 0; k < founders->n_members; k++) {
-		if (replica_find_member(replica, founders->members[k].id) != NULL)
+		const struct raft_config_member *member = replica_find_member(replica, founders->members[k].id);
+		if (member != NULL) {
+			tell_unheard(replica, member);
 			continue;
+		}
 		replica_send_hello(replica, founders->members[k].id);
 		/* A cluster made by `raftctl recover` sends "not a member" to its former members unasked. They may be unable to reply to
 		 * a hello, because they lack this member's new endpoint or an accepted access key. */

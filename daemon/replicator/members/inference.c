@@ -63,7 +63,9 @@ enum replica_sender replica_infer_sender(const struct replica *replica, const st
 
 	if (wire->type == WIRE_NOT_A_MEMBER && replica->status.config_index != 0)
 		return infer_from_not_a_member(replica, frame);
-	if (frame->sender == SENDER_MEMBER || (wire->type != WIRE_VOTE_REQUEST && wire->type != WIRE_APPEND))
+	/* A member that was away may campaign with a short log. But a member that leads with such a log leads the cluster from before a
+	 * restore. */
+	if (wire->type != WIRE_APPEND && (wire->type != WIRE_VOTE_REQUEST || frame->sender == SENDER_MEMBER))
 		return frame->sender;
 	return is_far_behind(last_known(wire), replica->status.commit) ? SENDER_FORMER : frame->sender;
 }
