@@ -358,7 +358,7 @@ $(BUILD)/fuzz/%: tests/fuzz/%.c $(KV) $(CONFIG) $(KEYS_SRC) daemon/transport/wir
 # make mutants [MUTANT='name …'] [MUTANT_OPTIONS='--jobs 2 --max-seconds 60']
 .PHONY: mutants mutants-check coverage
 mutants mutants-check: export MUTANT_COMPILE = $(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS)
-mutants: export MUTANT_LINK = $(CC) $(ALL_LDFLAGS)
+mutants: export MUTANT_LINK = $(CC) $(ALL_LDFLAGS) $(FAST_LINKER)
 mutants: export MUTANT_LIBS = $(SIM_PARTS) $(ZMQ_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread
 mutants: $(OUT)/raft-sim
 	python3 tests/sim/mutants/run.py --build $(OUT)/mutants --original $< $(MUTANT_OPTIONS) $(MUTANT)

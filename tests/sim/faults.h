@@ -64,7 +64,7 @@
 	X(spoilt_states)  /* that were written into snapshots */                                                       \
 	X(states_refused) /* by members that received them, or started with them */                                    \
 	X(returns)	  /* of directories that were put away */                                                      \
-	X(recoveries)	  /* after which the others came back with their data */                                       \
+	X(epilogues)	  /* recoveries, restores and moves after a run */                                             \
 	X(old_answers)	  /* of directories that are gone, to the leader that they followed */
 
 enum sim_crash {

@@ -36,7 +36,10 @@ struct campaign {
 
 void sim_options_plan(const struct sim_options *options, uint64_t seed, struct sim_plan *ret_plan)
 {
-	sim_plan_draw(ret_plan, seed, options->span_us);
+	if (options->scene == NULL)
+		sim_plan_draw(ret_plan, seed, options->span_us);
+	else /* the scene was checked when the options were read */
+		(void)sim_plan_draw_scene(ret_plan, seed, options->span_us, options->scene);
 	if (options->members != 0)
 		ret_plan->members = options->members;
 	ret_plan->reaching = options->goals.reaching;
@@ -85,6 +88,8 @@ static void print_failed(const struct sim_options *options, const struct sim_pla
 	       options->span_us / 1000000);
 	if (options->members != 0)
 		printf(" --members %" PRIu64, options->members);
+	if (options->scene != NULL)
+		printf(" --scene '%s'", options->scene);
 	print_goals(plan);
 	printf(" --trace\n");
 }

@@ -16,6 +16,7 @@ struct sim_options {
 	uint64_t hang_ms; /* of real time in which a run's virtual time may stand still */
 	uint64_t span_us;
 	uint64_t members;      /* 0: the seed decides */
+	const char *scene;     /* see sim_plan_draw_scene; NULL: the seed decides everything */
 	struct sim_plan goals; /* only what it is to reach */
 	unsigned jobs;
 	bool quiet;

@@ -34,6 +34,7 @@ static int usage(void)
 	      "  --history FILE       one run: what clients asked and were told, for raft-linearizability\n"
 	      "  --seconds T          of simulated time with faults (default 60)\n"
 	      "  --members N          instead of what the seed says\n"
+	      "  --scene WORDS        only these kinds of faults, and these parameters: 'kill pause members=3' (plan.h)\n"
 	      "  --reach COUNT=N      the run fails when it gets there: finds, and shrinks, a run in which something\n"
 	      "                       happens; of several all must be reached. Counts are those of a verdict line\n"
 	      "  --quiet              many runs: only failures and the summary\n"
@@ -80,6 +81,17 @@ static bool parse_minutes(const char *text, uint64_t *ret_ms)
 	return true;
 }
 
+static bool is_scene(const char *scene)
+{
+	struct sim_plan plan;
+	const char *wrong = sim_plan_draw_scene(&plan, 0, 1, scene);
+	if (wrong != NULL)
+		fprintf(stderr, "raft-sim: scene '%s': %s\n", scene, wrong);
+	else
+		sim_plan_fini(&plan);
+	return wrong == NULL;
+}
+
 static bool parse_option(struct arguments *arguments, int option, const char *value)
 {
 	struct sim_options *options = &arguments->options;
@@ -107,6 +119,9 @@ static bool parse_option(struct arguments *arguments, int option, const char *va
 	case 'X':
 		options->shrink_ms = 0;
 		return true;
+	case 'e':
+		options->scene = value;
+		return is_scene(value);
 	case 'g':
 		return sim_plan_reach(&options->goals, value);
 	case 'r':
@@ -142,6 +157,7 @@ static bool parse(struct arguments *arguments, int argc, char **argv)
 					      {"jobs", required_argument, NULL, 'j'},
 					      {"shrink-seconds", required_argument, NULL, 'x'},
 					      {"no-shrink", no_argument, NULL, 'X'},
+					      {"scene", required_argument, NULL, 'e'},
 					      {"reach", required_argument, NULL, 'g'},
 					      {"replay", required_argument, NULL, 'r'},
 					      {"out", required_argument, NULL, 'o'},
@@ -160,7 +176,7 @@ static bool parse(struct arguments *arguments, int argc, char **argv)
 		return false;
 	if (arguments->replay != NULL) /* the file says it all */
 		return !arguments->seed && !arguments->seeds && !arguments->seconds && options->run_ms == 0 &&
-		       options->members == 0 && !options->goals.reaching;
+		       options->members == 0 && options->scene == NULL && !options->goals.reaching;
 	if ((arguments->trace || arguments->history) && (arguments->seeds || options->run_ms > 0))
 		return false;
 	if (arguments->seeds)

@@ -104,9 +104,8 @@ static struct sim_fault *plan_add_fault(struct sim_plan *plan, size_t *capacity)
 	return &plan->faults[plan->n_faults++];
 }
 
-static void draw_faults(struct sim_plan *plan, enum sim_fault_kind kind, size_t *capacity)
+static void draw_faults(struct sim_plan *plan, enum sim_fault_kind kind, const struct fault_row *row, size_t *capacity)
 {
-	const struct fault_row *row = &fault_rows[kind];
 	struct sim_random random = row_random(plan->seed, row->name);
 	if (!sim_random_chance(&random, row->chance))
 		return;
@@ -162,25 +161,17 @@ static void meet_needs(struct sim_plan *plan)
 	}
 }
 
-void sim_plan_draw(struct sim_plan *ret_plan, uint64_t seed, uint64_t span_us)
+static void draw_parameters(struct sim_plan *plan)
 {
 	static const unsigned sizes[] = {3, 3, 5, 5, 7, 1, 3, 5, 2, 4, 6};
-	struct sim_plan plan = {.seed = seed, .span_us = span_us};
-	size_t capacity = 0;
-	struct sim_random random = row_random(seed, "members");
-	plan.members = sizes[sim_random_below(&random, sizeof sizes / sizeof *sizes)];
+	struct sim_random random = row_random(plan->seed, "members");
+	plan->members = sizes[sim_random_below(&random, sizeof sizes / sizeof *sizes)];
 	for (unsigned k = 0; k < SIM_PARAMETER_COUNT; k++) {
 		const struct sim_parameter *row = &sim_parameters[k];
-		random = row_random(seed, row->name);
+		random = row_random(plan->seed, row->name);
 		bool drawn = sim_random_chance(&random, row->chance);
-		*sim_plan_parameter(&plan, k) = drawn ? draw_between(&random, row->low, row->high) : row->quiet;
+		*sim_plan_parameter(plan, k) = drawn ? draw_between(&random, row->low, row->high) : row->quiet;
 	}
-	meet_needs(&plan);
-	for (unsigned kind = 0; kind < SIM_FAULT_KINDS; kind++)
-		draw_faults(&plan, (enum sim_fault_kind)kind, &capacity);
-	if (plan.n_faults > 0)
-		qsort(plan.faults, plan.n_faults, sizeof *plan.faults, fault_compare);
-	*ret_plan = plan;
 }
 
 void sim_plan_copy(struct sim_plan *ret_copy, const struct sim_plan *plan)
@@ -229,7 +220,18 @@ struct reader {
 	struct sim_plan plan;
 	size_t capacity;
 	bool seen[FIELDS];
+	uint64_t every_us[SIM_FAULT_KINDS]; /* how often a scene wants each kind of fault; 0: it does not name the kind */
+	bool has_others;		    /* the scene has the word `others` */
 };
+
+/* Returns SIM_FAULT_KINDS if no kind has this name. */
+static unsigned find_kind(const char *name)
+{
+	unsigned kind = 0;
+	while (kind < SIM_FAULT_KINDS && strcmp(name, fault_rows[kind].name) != 0)
+		kind++;
+	return kind;
+}
 
 static unsigned split(char *line, const char *words[WORDS_MAX + 1])
 {
@@ -245,11 +247,9 @@ static unsigned split(char *line, const char *words[WORDS_MAX + 1])
 static const char *read_fault(struct reader *reader, const char *const *words, unsigned n_words)
 {
 	struct sim_fault fault = {0};
-	unsigned kind = 0;
 	if (n_words != 6)
 		return "a fault is `fault time kind a b c`";
-	while (kind < SIM_FAULT_KINDS && strcmp(words[2], fault_rows[kind].name) != 0)
-		kind++;
+	unsigned kind = find_kind(words[2]);
 	if (kind == SIM_FAULT_KINDS)
 		return "no such kind of fault";
 	fault.kind = (enum sim_fault_kind)kind;
@@ -370,4 +370,63 @@ int sim_plan_read(struct sim_plan *ret_plan, const char *path, char message[SIM_
 	}
 	*ret_plan = reader.plan;
 	return 0;
+}
+
+/* Scenes ----------------------------------------------------------------------------------------------- */
+
+static const char *read_scene_word(struct reader *reader, char *word)
+{
+	const char *name = strsep(&word, "="), *value = word;
+	unsigned kind = find_kind(name);
+	uint64_t number = 0;
+
+	if (value == NULL && strcmp(name, "others") == 0) {
+		reader->has_others = true;
+		return NULL;
+	}
+	if (value == NULL && kind == SIM_FAULT_KINDS)
+		return "no such kind of fault";
+	if (kind == SIM_FAULT_KINDS && strcmp(name, "seconds") != 0)
+		return read_field(reader, name, value);
+	if (value != NULL && !config_parse_u64(value, 1, UINT32_MAX, &number))
+		return "not a number, or out of range";
+	if (kind == SIM_FAULT_KINDS)
+		reader->plan.span_us = number * 1000000;
+	else
+		reader->every_us[kind] = value != NULL ? number : fault_rows[kind].every_low_us;
+	return NULL;
+}
+
+const char *sim_plan_draw_scene(struct sim_plan *ret_plan, uint64_t seed, uint64_t span_us, const char *scene)
+{
+	struct reader reader = {.plan = {.seed = seed, .span_us = span_us}};
+	struct sim_plan *plan = &reader.plan;
+	const char *wrong = NULL;
+	char *words = strdup(scene), *rest = NULL;
+
+	raft_assert(words != NULL);
+	draw_parameters(plan);
+	for (char *word = strtok_r(words, " ", &rest); word != NULL && wrong == NULL; word = strtok_r(NULL, " ", &rest))
+		wrong = read_scene_word(&reader, word);
+	free(words);
+	if (wrong != NULL)
+		return wrong;
+	meet_needs(plan);
+	for (unsigned kind = 0; kind < SIM_FAULT_KINDS; kind++) {
+		const struct fault_row named = {fault_rows[kind].name, reader.every_us[kind], reader.every_us[kind],
+						1000000};
+		if (reader.every_us[kind] != 0)
+			draw_faults(plan, (enum sim_fault_kind)kind, &named, &reader.capacity);
+		else if (reader.has_others)
+			draw_faults(plan, (enum sim_fault_kind)kind, &fault_rows[kind], &reader.capacity);
+	}
+	if (plan->n_faults > 0)
+		qsort(plan->faults, plan->n_faults, sizeof *plan->faults, fault_compare);
+	*ret_plan = *plan;
+	return NULL;
+}
+
+void sim_plan_draw(struct sim_plan *ret_plan, uint64_t seed, uint64_t span_us)
+{
+	(void)sim_plan_draw_scene(ret_plan, seed, span_us, "others");
 }

@@ -75,6 +75,7 @@
 	X(effort_us, 0, 1, 200, 300000)                                                                                \
 	X(access_keys, 0, 1, 1, 400000)                                                                                \
 	X(copy_on_write, 0, 1, 1, 300000)                                                                              \
+	X(epilogue, 0, 1, 4, 600000)                                                                                   \
 	X(hosts, 0, 1, 3, 500000)
 
 /*
@@ -177,6 +178,15 @@ enum sim_trial_kind {
 	SIM_TRIAL_FULL,	    /* the disks of the leader and of others have no room, those of a majority have */
 };
 
+/* What an operator does after the run: epilogue.c. */
+enum sim_epilogue_kind {
+	SIM_EPILOGUE_NONE,
+	SIM_EPILOGUE_RECOVER,
+	SIM_EPILOGUE_RESTORE,
+	SIM_EPILOGUE_MOVE_WHILE_DOWN,
+	SIM_EPILOGUE_MOVE_WHILE_AWAY,
+};
+
 /* trial_background: the whole disk hangs, or all but the log … and the log has no file to go on in long before it has its share */
 #define SIM_BACKGROUND_QUEUE 2u
 
@@ -277,6 +287,16 @@ const char *sim_fault_name(enum sim_fault_kind kind);
 
 /* Draws everything from the seed. Each row has a generator of its own: a new row leaves the others as they are. */
 void sim_plan_draw(struct sim_plan *ret_plan, uint64_t seed, uint64_t span_us);
+/*
+ * The same, for runs that aim at one situation. The scene is words with spaces between them, and the seed draws what they leave open:
+ *
+ *   PARAMETER=N   a parameter, `members` or `seconds`
+ *   KIND          this kind of fault happens as often as its row allows; KIND=N: once in N microseconds
+ *   others        kinds that are not named are drawn as usual; without this word they do not happen
+ *
+ * Returns NULL, or what is wrong with the scene; then there is no plan.
+ */
+const char *sim_plan_draw_scene(struct sim_plan *ret_plan, uint64_t seed, uint64_t span_us, const char *scene);
 /* `NAME=N` as on the command line; false: no such count, or not a number. */
 bool sim_plan_reach(struct sim_plan *plan, const char *text);
 void sim_plan_copy(struct sim_plan *ret_copy, const struct sim_plan *plan);

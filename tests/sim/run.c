@@ -24,6 +24,7 @@
 #define DEADLINES_US 1000000u
 #define DEADLINES_MORE 900u /* each request to extend a deadline adds some seconds */
 #define CALM_MORE 3u
+#define EVENTS_AT_ONCE_MAX 200000u
 #define TRIAL_PARTS 16u /* of a step */
 /* Comparing states: a leader waits five seconds for answers, by a clock that drifts by a hundredth at most in the calm. */
 #define COMPARE_US 5100000u
@@ -144,6 +145,7 @@ static void tell_time(struct sim *sim)
 /* Everything that happens until the given time. Of a fault and an event at the same time the fault is first. */
 static void run_until(struct sim *sim, uint64_t end_us, size_t *fault)
 {
+	uint64_t n_at_once = 0;
 	while (true) {
 		uint64_t event_us = sim_next_us(sim);
 		uint64_t fault_us =
@@ -156,6 +158,9 @@ static void run_until(struct sim *sim, uint64_t end_us, size_t *fault)
 			run_fault(sim, &sim->plan.faults[(*fault)++]);
 		} else {
 			struct sim_event event;
+			n_at_once = event_us == sim->now_us ? n_at_once + 1 : 0;
+			if (n_at_once == EVENTS_AT_ONCE_MAX)
+				sim_fail(sim, "liveness: a member always has work at once, and no time passes");
 			sim_next(sim, &event);
 			sim->counts.events++;
 			tell_time(sim);
@@ -365,7 +370,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_watchers_check_calm(sim);
 	sim_submitters_check_calm(sim);
 	sim_history_check(sim);
-	sim_recovery(sim);
+	sim_epilogue(sim);
 	if (sim->counts.operations <= operations)
 		sim_fail(sim, "liveness: no client was answered after the calm");
 	result->counts = sim->counts;

@@ -19,6 +19,7 @@
  *   faults_leader.c  faults in several steps, around the leader; fault_steps.h: what these files share
  *   stale.c     answers of earlier terms, which arrive at the worst moment
  *   trial.c     a last fault that stays while the rest must go on
+ *   epilogue.c  after the run the cluster is recovered, restored or moved; epilogue.h: the world in which that happens
  *   network.c   frames between members: lost, doubled, late, garbled, held back, cut off, dropped by full queues
  *   cluster.c   members: start, crash, pause, wake-ups; member_requests.c: requests to them; membership.c: who belongs to the cluster
  *   machine.c   a member's state machine; machine_snapshots.c: its snapshots
@@ -540,9 +541,11 @@ int sim_operator_change(struct sim *sim, unsigned member, const struct kv_change
 /* A frame that no correct member sends: forge.c. */
 int sim_forge(struct sim *sim, unsigned from, unsigned to, uint64_t seed);
 
+/* What an operator does after the run, to copies of the directories: epilogue.c. */
+void sim_epilogue(struct sim *sim);
+
 /* Trials: trial.c. In a share of the runs one fault stays for a while after all others have ended. */
 #define SIM_TRIAL_STEPS 4u
-void sim_recovery(struct sim *sim);	   /* recovery.c: after the run, on copies */
 uint64_t sim_trial_begin(struct sim *sim); /* how long each step lasts; 0: there is no trial */
 void sim_trial_step(struct sim *sim, unsigned step);
 void sim_trial_tend(struct sim *sim);		       /* several times before each step */

@@ -8,22 +8,23 @@ commands in the environment, so that there is one place that knows them.
 
 import argparse
 import concurrent.futures
+import functools
 import itertools
 import os
 import pathlib
 import re
+import resource
 import shlex
 import shutil
 import signal
 import subprocess
 import sys
-import threading
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 FOUND = HERE / "found.tsv"
 SURVIVED = "survived"
-HANG_SECONDS = 120  # of one seed: a run takes a fraction of a second
+HANG_SECONDS = 20  # of a core, for one seed: a run takes a fraction of a second
 
 
 class Stale(Exception):
@@ -35,6 +36,7 @@ class Mutant:
         self.name = name
         self.breaks = ""
         self.harmless = ""  # why no run can show it, if so: then it is compiled, but not hunted
+        self.scene = ""  # raft-sim's --scene for the runs that show it soonest
         self.hunks = []  # (path, [lines to find], [lines instead])
 
     def paths(self):
@@ -55,8 +57,8 @@ class Mutant:
 
 
 def read_list(path):
-    """mutant NAME / breaks SENTENCE / [harmless SENTENCE] / file PATH / lines with - (to find) and + (instead), one hunk for
-    each `file`."""
+    """mutant NAME / breaks SENTENCE / [harmless SENTENCE] / [scene WORDS] / file PATH / lines with - (to find) and + (instead),
+    one hunk for each `file`."""
     mutants = []
     for number, line in enumerate(path.read_text().split("\n"), 1):
         word, _, rest = line.partition(" ")
@@ -68,6 +70,8 @@ def read_list(path):
             mutants[-1].breaks = (mutants[-1].breaks + " " + rest.strip()).strip()
         elif word == "harmless":
             mutants[-1].harmless = (mutants[-1].harmless + " " + rest.strip()).strip()
+        elif word == "scene":
+            mutants[-1].scene = rest.strip()
         elif word == "file":
             mutants[-1].hunks.append((rest.strip(), [], []))
         elif line[0] == "-":
@@ -75,7 +79,7 @@ def read_list(path):
         elif line[0] == "+":
             mutants[-1].hunks[-1][2].append(line[1:])
         else:
-            raise Stale(f"{path.name}:{number}: neither mutant, breaks, harmless, file, - nor +: {line!r}")
+            raise Stale(f"{path.name}:{number}: neither mutant, breaks, harmless, scene, file, - nor +: {line!r}")
     for mutant in mutants:
         if not mutant.breaks or not mutant.hunks or any(not old or old == new for _, old, new in mutant.hunks):
             raise Stale(f"{mutant.name}: needs `breaks`, `file`, and in each hunk lines to find")
@@ -122,14 +126,15 @@ def compile_file(mutant, path, directory, options):
     return str(output)
 
 
-def build(mutant, directory):
+def build(mutant, directory, for_debugger):
     """Mutated objects come before the archives, which then need not supply their symbols, and in the place of single objects."""
     shutil.rmtree(directory, ignore_errors=True)
-    objects = [compile_file(mutant, path, directory, []) for path in mutant.paths()]
+    objects = [compile_file(mutant, path, directory, [] if for_debugger else ["-O1", "-g0"]) for path in mutant.paths()]
     program = directory / "raft-sim"
     replaced = tuple(f"/obj/{pathlib.Path(path).with_suffix('.o')}" for path in mutant.paths())
     others = [word for word in command("MUTANT_LIBS") if not word.endswith(replaced)]
-    run_compiler(mutant, command("MUTANT_LINK") + objects + others + ["-o", str(program)])
+    strip = [] if for_debugger else ["-s"]
+    run_compiler(mutant, command("MUTANT_LINK") + strip + objects + others + ["-o", str(program)])
     return program
 
 
@@ -146,20 +151,20 @@ def check(mutants, directory, jobs):
 # Running -----------------------------------------------------------------------------------------------
 
 
-def run_seed(program, seed, seconds):
+def run_seed(program, seed, scene):
     """(what failed or None, core seconds) of one seed."""
     process = subprocess.Popen(
-        [str(program), "--seed", str(seed), "--seconds", str(seconds)],
+        [str(program), "--seed", str(seed), *(["--scene", scene] if scene else [])],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
     )
-    timer = threading.Timer(HANG_SECONDS, process.kill)
-    timer.start()
+    resource.prlimit(process.pid, resource.RLIMIT_CPU, (HANG_SECONDS, HANG_SECONDS))
     output = process.stdout.read().decode(errors="replace")
     process.stdout.close()
     _, status, usage = os.wait4(process.pid, 0)
-    timer.cancel()
     process.returncode = os.waitstatus_to_exitcode(status)
+    if process.returncode == os.EX_USAGE:
+        raise Stale(output.split("\n")[0])
     return judge(process.returncode, output), usage.ru_utime + usage.ru_stime
 
 
@@ -182,32 +187,41 @@ def judge(code, output):
     return f"{ended}: {last[0] if last else 'says nothing'}"
 
 
-def passes_without(seed, options):
-    """Whether the raft-sim without a bug passes; how it fails is no sign of a mutant any more."""
-    without, _ = run_seed(options.original, seed, options.seconds)
-    if without is not None and kind_of(without) not in options.failures_without:
-        options.failures_without.add(kind_of(without))
-        print(f"seed {seed} fails WITHOUT any mutant: {without}", flush=True)
+failures_without = set()  # the kinds of failures of the raft-sim without a bug; they prove nothing about a mutant
+
+
+@functools.cache
+def passes_without(original, seed, scene):
+    without, _ = run_seed(original, seed, scene)
+    if without is not None:
+        failures_without.add(kind_of(without))
+        print(f"seed {seed} fails WITHOUT any mutant, scene '{scene}': {without}", flush=True)
     return without is None
+
+
+def is_kill(failure, seed, mutant, options):
+    # "gave up" means that the checker of histories ran out of time, which proves nothing.
+    if failure is None or "gave up" in failure:
+        return False
+    return passes_without(options.original, seed, mutant.scene) and kind_of(failure) not in failures_without
 
 
 def hunt(mutant, last_seed, options):
     """Returns the mutant's line of found.tsv, as a list."""
-    program = build(mutant, options.build / mutant.name)
-    found, spent = ("-", SURVIVED), 0.0
-    for seed in itertools.chain([int(last_seed)] if last_seed.isdigit() else [], itertools.count(options.first_seed)):
-        failure, core_seconds = run_seed(program, seed, options.seconds)
+    program = build(mutant, options.build / mutant.name, options.keep)
+    first = [int(last_seed)] if last_seed.isdigit() and options.kills == 1 else []
+    kills, spent = [], 0.0
+    for seed in itertools.chain(first, (seed for seed in itertools.count(options.first_seed) if seed not in first)):
+        failure, core_seconds = run_seed(program, seed, mutant.scene)
         spent += core_seconds
-        # "gave up" means that the checker of histories ran out of time, which proves nothing.
-        if failure is not None and "gave up" not in failure:
-            if passes_without(seed, options) and kind_of(failure) not in options.failures_without:
-                found = (str(seed), " ".join(failure.split()))
-                break
-        if spent >= options.max_seconds:
+        if is_kill(failure, seed, mutant, options):
+            kills.append((str(seed), " ".join(failure.split())))
+        if len(kills) == options.kills or spent >= options.max_seconds:
             break
     if not options.keep:
         shutil.rmtree(options.build / mutant.name, ignore_errors=True)
-    return [mutant.name, found[0], f"{spent:.1f}", found[1]]
+    seed, failure = kills[0] if kills else ("-", SURVIVED)
+    return [mutant.name, seed, f"{spent / max(len(kills), 1):.1f}", failure]
 
 
 # Results -----------------------------------------------------------------------------------------------
@@ -240,7 +254,7 @@ def parse_options():
     parser.add_argument("--survivors", action="store_true", help="only those that survived the last time, or are new")
     parser.add_argument("--jobs", type=int, default=1, help="mutants at a time, one core each")
     parser.add_argument("--max-seconds", type=float, default=300, help="core seconds for one mutant")
-    parser.add_argument("--seconds", type=int, default=60, help="simulated seconds of one seed")
+    parser.add_argument("--kills", type=int, default=1, help="measures a scene: the mean time for so many seeds that kill")
     parser.add_argument("--keep", action="store_true", help="leave each mutant's raft-sim in the build folder")
     parser.add_argument("--baseline", type=int, default=40, help="seeds that the raft-sim without a bug runs first")
     parser.add_argument("--first-seed", type=int, default=1)
@@ -264,14 +278,14 @@ def main():
     if options.check:
         check(wanted, options.build / "check", options.jobs)
         return 0
-    options.failures_without = set()  # kinds of failures that prove nothing about a mutant
     options.build.mkdir(parents=True, exist_ok=True)
     seeds = {m.name: found[m.name][1] if m.name in found else "-" for m in wanted}
     if options.survivors:
         wanted = [m for m in wanted if seeds[m.name] == "-"]
+    wanted.sort(key=lambda m: -float(found[m.name][2]) if m.name in found else 0)  # the slowest first, so that jobs end together
     began = time.time()
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
-        list(pool.map(lambda seed: passes_without(seed, options), range(1, options.baseline + 1)))
+        list(pool.map(lambda seed: passes_without(options.original, seed, ""), range(1, options.baseline + 1)))
         for done in concurrent.futures.as_completed([pool.submit(hunt, m, seeds[m.name], options) for m in wanted]):
             row = done.result()
             found[row[0]] = row
