@@ -4,6 +4,7 @@
 #include "tests/sim/submitters.h"
 
 #include "daemon/base/assert.h"
+#include "kv/store/growth.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -35,6 +36,18 @@ void sim_machine_refuse(struct sim *sim, unsigned member, uint64_t ticket, int r
 	       NULL);
 }
 
+/* A store keeps its limit only if no command takes more than the leader has reserved for it. Few runs come close enough to the limit
+ * to show that, so each command is compared with its estimate. */
+static void check_growth(const struct machine *machine, uint64_t memory_before, const uint8_t *data, uint32_t size)
+{
+	uint64_t memory = kv_store_memory(machine->sim->members[machine->member].store);
+	struct kv_command command;
+	if (memory > memory_before && kv_command_decode(data, size, &command) == KV_DECODE_OK &&
+	    memory - memory_before > kv_command_growth(NULL, &command, NULL, 0).bytes)
+		sim_fail(machine->sim, "member %u applies a command that takes more memory than was estimated",
+			 machine->member + 1);
+}
+
 static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size,
 			  uint64_t ticket)
 {
@@ -44,7 +57,9 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	if (kv_store_effort(member->store) - member->effort > EFFORT_MAX)
 		sim_fail(sim, "member %u applies entry %llu although the work of its turn is spent", machine->member + 1,
 			 (unsigned long long)index);
+	uint64_t memory_before = kv_store_memory(member->store);
 	struct kv_reply reply = kv_store_apply(member->store, index, time_ms, data, size);
+	check_growth(machine, memory_before, data, size);
 	struct raft_entry entry = {.term = raft_term_at(replica_core(member->replica), index),
 				   .time_ms = time_ms,
 				   .type = RAFT_ENTRY_COMMAND,
