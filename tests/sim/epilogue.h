@@ -2,8 +2,8 @@
  * The world of an epilogue (epilogue.c): processes with copies of the run's data directories, on a network of their own. Unlike in the run,
  * a frame goes to whichever process listens at an address, and two processes may have one id. Disks and network make no faults here.
  */
-#ifndef RAFT_KV_SIM_EPILOGUE_H
-#define RAFT_KV_SIM_EPILOGUE_H
+#ifndef RAFT_KV_TESTS_SIM_EPILOGUE_H
+#define RAFT_KV_TESTS_SIM_EPILOGUE_H
 
 #include "tests/sim/copy_disk.h"
 
