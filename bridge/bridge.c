@@ -558,6 +558,8 @@ static void keep_memory(void)
 {
 	(void)mallopt(M_MMAP_THRESHOLD, 2 * 1024 * 1024); /* fails only for values out of range */
 	(void)mallopt(M_TRIM_THRESHOLD, 4 * 1024 * 1024);
+	/* By default glibc puts off the merging of small free blocks. One call would merge a million that many turns have freed. */
+	(void)mallopt(M_MXFAST, 0);
 }
 
 int main(int argc, char **argv)

@@ -748,7 +748,7 @@ static void choose_cover(struct watches *watches)
 	struct watch_stream *stream = &watches->stream;
 	/* The prefixes requested from the leader stay as they are, unless they miss a subscriber's prefix or the number of watched
 	 * prefixes has halved. With fewer watched prefixes, a narrower request may suffice. */
-	if (!stream->uncovered && watches->index.n_groups >= stream->cover_groups / 2)
+	if (!stream->uncovered && watches->index.n_groups > stream->cover_groups / 2)
 		return;
 	watch_cover_choose(&stream->cover, &watches->index);
 	stream->cover_groups = watches->index.n_groups;

@@ -198,6 +198,7 @@ static void clients_limit_memory(struct clients *clients)
 			if (all_of(client) < threshold)
 				continue;
 			client_free(client);
+			(void)resp_sweep(clients->resp, UINT32_MAX); /* or more would be closed than necessary */
 			clients->shed++;
 		}
 	}
@@ -394,6 +395,8 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
 {
 	const struct key_space *space = client->speaker.space;
 	struct line_problem problem;
+	if (call->kind == REQUEST_WATCH || call->kind == REQUEST_HOLD || call->kind == REQUEST_STATUS)
+		client->clients->work += ERRAND_WORK;
 	if (!key_space_allows(space, call, &problem)) {
 		if (problem.error == LINE_E_DENIED)
 			client_report_refused(client->clients, client->fd, space->name, problem.text);

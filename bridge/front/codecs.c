@@ -123,13 +123,12 @@ void codecs_stop(struct clients *clients)
 /* Events for subscribers ------------------------------------------------------------------------------ */
 
 /* While any Redis client is subscribed, the bridge runs one watch that receives all published messages in log order. The watch also
- * receives all changes of keys if a subscriber wants them. The events wait in a backlog. Each event loop iteration passes some of them
- * to the Redis codec, which knows the subscribers. */
+ * receives all changes of keys if a subscriber wants them. The events wait in the backlog of the Redis codec, which knows the
+ * subscribers. Each turn of the event loop lets the codec deliver a part. */
 
 /* The watch that serves Redis subscribers pauses when this many bytes of events wait for delivery. The watch later catches up from the
  * members' logs. */
 #define BACKLOG_MAX (1024u * 1024u)
-#define TURN_EFFORT 1000000u	    /* approximate nanoseconds that one event loop iteration may spend on deliveries to subscribers */
 #define CROWDED_BYTES (OUTPUT_BYTES_MAX / 4)
 /* the longest time that delivery of events to Redis subscribers pauses so that clients can read their output */
 #define CROWDED_WAIT_MS 2000u
@@ -142,18 +141,15 @@ static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
 static bool has_room(void *arg)
 {
 	const struct clients *clients = arg;
-	return clients->notify.backlog.len < BACKLOG_MAX;
+	return resp_get_wish(clients->resp).backlog < BACKLOG_MAX;
 }
 
 static void take_event(void *arg, const struct kv_event *event)
 {
 	struct clients *clients = arg;
-	struct output output = {.pool = clients->options.pool, .buffer = &clients->notify.backlog};
-	output_add(&output, event, sizeof *event);
-	output_add(&output, event->key, event->key_size);
-	output_add(&output, event->value, event->value_size);
 	clients->notify.has_begun = true;
-	clients->notify.has_gap |= output.failed;
+	clients->work += 1 + (event->key_size + event->value_size) / (4 * BYTES_PER_WORK);
+	clients->notify.has_gap |= !resp_changed(clients->resp, event);
 }
 
 static void take_at(void *arg, uint64_t index)
@@ -236,48 +232,34 @@ static bool may_deliver(struct clients *clients, uint64_t now_ms)
 	return !notify->waits;
 }
 
-static void deliver(struct clients *clients, uint64_t now_ms)
-{
-	struct buffer *backlog = &clients->notify.backlog;
-	uint64_t effort = 0;
-	while (may_deliver(clients, now_ms) && backlog->len > 0 && effort < TURN_EFFORT) {
-		struct kv_event event;
-		memcpy(&event, backlog->bytes + backlog->at, sizeof event);
-		event.key = backlog->bytes + backlog->at + sizeof event;
-		event.value = event.key + event.key_size;
-		effort += resp_changed(clients->resp, &event);
-		uint32_t size = (uint32_t)sizeof event + event.key_size + event.value_size;
-		backlog->at += size;
-		backlog->len -= size;
-	}
-	if (backlog->len == 0)
-		buffer_release(clients->options.pool, backlog);
-	if (clients->notify.watch != NULL && has_room(clients))
-		watch_resume(engine_watches(clients->options.engine), clients->notify.watch);
-}
-
 void client_notify_turn(struct clients *clients, uint64_t now_ms)
 {
+	uint32_t work_max = clients->options.turn_work / 4 + 1;
 	if (clients->notify.has_gap)
 		close_subscribers(clients);
+	clients->work += resp_sweep(clients->resp, work_max);
 	const struct resp_wish wish = resp_get_wish(clients->resp);
 	if (!wish.messages) {
 		client_notify_stop(clients);
 		return;
 	}
 	follow_wish(clients, &wish, now_ms);
-	deliver(clients, now_ms);
+	uint32_t work = may_deliver(clients, now_ms) ? resp_deliver(clients->resp, work_max) : 0;
+	clients->work += work;
+	if (clients->notify.watch != NULL && has_room(clients))
+		watch_resume(engine_watches(clients->options.engine), clients->notify.watch);
 }
 
 bool client_notify_pending(const struct clients *clients)
 {
 	const struct notify *notify = &clients->notify;
-	return notify->has_gap || (notify->backlog.len > 0 && !(notify->waits && is_crowded(clients)));
+	const struct resp_wish wish = resp_get_wish(clients->resp);
+	return notify->has_gap || wish.sweeps || (wish.backlog > 0 && !(notify->waits && is_crowded(clients)));
 }
 
 void client_notify_stop(struct clients *clients)
 {
 	close_watch(clients);
-	buffer_release(clients->options.pool, &clients->notify.backlog);
+	resp_drop_backlog(clients->resp);
 	clients->notify = (struct notify){.watch = NULL};
 }

@@ -41,6 +41,7 @@
 #define CLIENT_TURN_WORK 1024u /* after this much work for one connection, other connections are served */
 #define BYTES_PER_WORK 256u    /* bytes of a request that cost one unit of work */
 #define ANSWER_BYTES_PER_WORK 128u
+#define ERRAND_WORK 12u /* the extra work of a watch, a held key or a status query */
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
 /* An event mask that polls a socket only for the client's disconnection. A disconnection releases the keys that the client holds, and
  * ends its watch. */
@@ -101,7 +102,6 @@ struct notify {
 	bool has_begun;	       /* the watch that fetches events for subscribers has reported its first event or log index */
 	bool has_gap;	       /* events are missing */
 	uint64_t open_ms;      /* the watch that fetches events for subscribers is not opened before this time */
-	struct buffer backlog; /* the undelivered events; each is a struct kv_event followed by its key and value */
 	/* The time at which the unread output of all clients rose above CROWDED_BYTES; 0 while the output is within that limit. */
 	uint64_t crowded_ms;
 	bool waits;	       /* delivery waits until the clients have read some of their output */

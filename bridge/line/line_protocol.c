@@ -65,7 +65,7 @@ static struct line_word next(struct parser *parser)
 		object(parser, line_result_text(r));
 	else if (word.data != NULL && parser->text[parser->at - 1] == '"')
 		/* Charge extra work for a quoted word, because its escapes had to be decoded. */
-		parser->input->work += (uint32_t)(parser->text + parser->at - word.data) / 256;
+		parser->input->work += (uint32_t)(parser->text + parser->at - word.data) / 128;
 	return word;
 }
 

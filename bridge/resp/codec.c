@@ -13,7 +13,8 @@
 #include <string.h>
 
 #define SHOWN_WORDS_MAX 128u	  /* An error message quotes at most this many bytes of a request, as in Redis. */
-#define EFFORT_PER_WORK 250u	  /* converts the estimated cost in nanoseconds (resp.effort) to units of codec_input.work */
+#define TRANSACTION_WORK 2u	  /* what a transaction costs more than a plain request, apart from its steps */
+#define END_WORK 16u		  /* the subscriptions that are freed at once when a connection ends */
 
 static const char no_memory_text[] = "OVERLOADED the bridge is short of memory; nothing was written, try again";
 
@@ -373,9 +374,12 @@ static void dispatch(struct resp_call *call)
 		return;
 	}
 	if (!look_up(call)) {
+		resp_spend(call, 1500);
 		client->multi_failed |= client->in_multi;
 		return;
 	}
+	if (resp_waits_for_subscribers(call))
+		return;
 	if (client->needs_auth && (call->command->flags & RESP_NO_AUTH) == 0) {
 		reject(call, "NOAUTH Authentication required.");
 		return;
@@ -458,7 +462,7 @@ static bool keep_line(struct resp *resp, const struct resp_client *client, const
 {
 	struct output output = {.pool = resp->options.pool, .buffer = &resp->line};
 	resp_empty(resp, &resp->line);
-	if (!client->speaker->busy || client->reader.in_array || bytes[0] == '*')
+	if (client->reader.in_array || bytes[0] == '*')
 		return true;
 	const uint8_t *newline = memchr(bytes + client->reader.at, '\n', len - client->reader.at);
 	if (newline != NULL)
@@ -473,7 +477,7 @@ static int execute(struct resp *resp, struct resp_client *client, struct resp_wr
 		.resp = resp, .client = client, .words = resp->words.words, .n = resp->words.n, .reply = reply};
 	dispatch(&call);
 	ret_input->last = call.last;
-	ret_input->work = (uint32_t)(resp->effort / EFFORT_PER_WORK + call.n / 4 + resp->n_steps / 2);
+	ret_input->work = (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK + call.n / 4 + resp->n_steps / 2);
 	if (call.waits) {
 		if (resp->line.len > 0)
 			memcpy(bytes, resp->line.bytes + resp->line.at, resp->line.len);
@@ -483,6 +487,7 @@ static int execute(struct resp *resp, struct resp_client *client, struct resp_wr
 	if (resp->n_steps == 0 && !call.has_range && call.holds == 0 && !call.asks_status)
 		return answered(resp, ret_input);
 	resp_finish(&call, ret_input);
+	ret_input->work += ret_input->call.n_steps > 0 ? TRANSACTION_WORK : 0;
 	return CODEC_CALL;
 }
 
@@ -567,18 +572,13 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
 	struct resp *resp = speaker->codec->arg;
-	struct resp_client *client = speaker->state;
 	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	resp->effort = 0;
-	if ((form == FORM_EXEC || form == FORM_NOTED) && answer->kind == ANSWER_RESULTS) {
-		resp->answered = client;
-		resp->answer = output;
-		resp_send_muted(resp, speaker, answer);
-		resp->answered = NULL;
-	}
+	if ((form == FORM_EXEC || form == FORM_NOTED) && answer->kind == ANSWER_RESULTS)
+		resp_send_muted(resp, speaker->state, answer, output);
 	uint32_t before = output->buffer->len;
 	resp_write_answer(speaker, answer, output);
-	output->work += (uint32_t)(resp->effort / EFFORT_PER_WORK);
+	output->work += (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK);
 	resp->stats.errors += !output->failed && output->buffer->len > before &&
 			      output->buffer->bytes[output->buffer->at + before] == '-';
 }
@@ -614,17 +614,17 @@ static void end(struct speaker *speaker)
 	struct resp_client *client = speaker->state;
 	if (client == NULL)
 		return;
-	resp_forget_subscriptions(resp, client);
 	resp_forget_monitor(resp, client);
 	resp_forget_queue(resp, client);
 	resp_forget_watched(client);
 	for (unsigned k = 0; k < sizeof client->names / sizeof client->names[0]; k++)
 		memory_free(client->names[k]);
-	raft_assert(client->kept_size == 0);
+	resp->kept_bytes -= client->kept_size;
 	TAILQ_REMOVE(&resp->clients, client, entry);
 	resp->stats.connections--;
-	memory_free(client);
-	speaker->state = NULL;
+	speaker->state = client->speaker = NULL;
+	resp_leave(resp, client);
+	(void)resp_sweep(resp, END_WORK);
 }
 
 struct resp *resp_new(const struct resp_options *options)
@@ -636,6 +636,7 @@ struct resp *resp_new(const struct resp_options *options)
 	resp->last_cursor = options->random & ((UINT64_C(1) << 52) - 1);
 	TAILQ_INIT(&resp->clients);
 	TAILQ_INIT(&resp->monitors);
+	STAILQ_INIT(&resp->topics.audiences);
 	resp->codec = (struct codec){.arg = resp,
 				     .read = read_request,
 				     .skip = skip,
@@ -655,7 +656,8 @@ struct resp *resp_free(struct resp *resp)
 	raft_assert(TAILQ_EMPTY(&resp->clients));
 	free_parts(resp);
 	resp_free_cursors(resp);
-	resp_topics_fini(&resp->topics);
+	resp_free_topics(resp);
+	resp_drop_backlog(resp);
 	buffer_release(resp->options.pool, &resp->reply);
 	buffer_release(resp->options.pool, &resp->notes);
 	buffer_release(resp->options.pool, &resp->message);

@@ -314,6 +314,7 @@ void resp_command_all(struct resp_call *call)
 
 void resp_command_count(struct resp_call *call)
 {
+	resp_spend(call, 10 * N_COMMANDS);
 	resp_put_integer(&call->reply, (int64_t)count_commands());
 }
 

@@ -4,7 +4,7 @@
  */
 #include "bridge/resp/internal.h"
 
-#include <string.h>
+#include "daemon/base/minmax.h"
 
 #define PART_TOKENS_MAX 64u /* the maximum number of tokens (characters, '?' or classes) between two '*' of a glob pattern */
 
@@ -114,7 +114,7 @@ static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t 
 /* Each part between two stars takes its leftmost match, which leaves the most text for later parts. So no backtracking is needed. */
 bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size)
 {
-	glob->effort += 10 + 10 * size;
+	glob->effort += 10 + 10 * (glob->n_stars > 1 ? size : min_u64(size, glob->n_tokens));
 	if (glob->n_tokens > size || size > RESP_CHANNEL_SIZE_MAX)
 		return false;
 	if (glob->n_stars == 0)

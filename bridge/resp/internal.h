@@ -6,11 +6,13 @@
 
 #include "bridge/resp/protocol.h"
 #include "bridge/resp/resp.h"
-#include "bridge/resp/topics.h"
+#include "bridge/resp/subscriptions.h"
+#include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 #include "kv/store/range.h"
 #include "kv/store/transaction.h"
 
-#include <sys/queue.h>
+#include <stdio.h>
 
 #define RESP_VERSION "7.2.4"		   /* the Redis version reported to clients */
 /* A Redis request times out after this time, which is shorter than the time after which client libraries resend a request. */
@@ -21,6 +23,8 @@
 	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
 #define RESP_SHORT_WORDS_MAX 1000u
 #define RESP_EFFORT_MAX 50000000u /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */
+#define RESP_EFFORT_PER_WORK 250u /* converts estimated nanoseconds to units of codec_input.work */
+#define RESP_PART_WORK 4000u	  /* After this much work, a request that can be divided goes on in a later turn. */
 #define RESP_CHANNEL_SIZE_MAX 4096u
 #define RESP_NAME_MAX 64u /* the size limit of a name given to CLIENT SETNAME or CLIENT SETINFO */
 
@@ -133,11 +137,13 @@ struct resp_watched {
 struct resp_client {
 	TAILQ_ENTRY(resp_client) entry;
 	TAILQ_ENTRY(resp_client) monitor; /* link in resp->monitors */
-	struct resp_subscriptions subscriptions;
+	SLIST_ENTRY(resp_client) leaving;
+	TAILQ_HEAD(, resp_subscription) subscriptions;
+	struct resp_place counted; /* the progress of a PUBLISH that counts its receivers */
 	uint32_t n_subscriptions; /* counts both channels and patterns */
 	uint32_t n_patterns;
 	uint32_t kept_size; /* the bytes that this client's subscriptions and watched keys occupy */
-	struct speaker *speaker;
+	struct speaker *speaker; /* NULL: the connection has ended, and resp_sweep frees this struct */
 	struct resp_reader reader;
 	uint8_t cut[24]; /* While an oversized request is discarded, holds a "$length" line that has arrived only in part. */
 	uint8_t cut_size;
@@ -147,6 +153,8 @@ struct resp_client {
 	bool needs_auth;
 	bool stale; /* set by READONLY: reads may be stale */
 	bool monitors;
+	bool is_leaving; /* the client gets no more messages, and resp_sweep frees its subscriptions */
+	bool sends_muted;
 	bool subscribing; /* a SUBSCRIBE is in flight, so later commands wait */
 	bool in_multi;
 	bool multi_failed;	  /* a command was refused since MULTI */
@@ -197,7 +205,11 @@ struct resp {
 	struct resp_options options;
 	TAILQ_HEAD(, resp_client) clients;
 	TAILQ_HEAD(, resp_client) monitors;
+	uint32_t n_monitors;
+	SLIST_HEAD(, resp_client) leaving;
 	struct resp_topics topics;
+	struct buffer backlog;		  /* events that wait for delivery */
+	struct resp_place place;	  /* the progress of the backlog's first event */
 	uint64_t first_after;		  /* the log index at which the bridge's first subscription began */
 	uint8_t renamed[KV_KEY_SIZE_MAX]; /* the new name of the key that is being renamed */
 	uint16_t renamed_size;		  /* the size of the new name of the key that is being renamed; 0: no rename is in progress */
@@ -318,7 +330,8 @@ struct resp_note {
 static inline void resp_keep(struct resp *resp, struct resp_client *client, int64_t size)
 {
 	client->kept_size = (uint32_t)(client->kept_size + size);
-	resp->kept_bytes = (size_t)((int64_t)resp->kept_bytes + size);
+	if (client->speaker != NULL)
+		resp->kept_bytes = (size_t)((int64_t)resp->kept_bytes + size);
 }
 
 void resp_empty(struct resp *resp, struct buffer *buffer); /* Empties the buffer, and frees its memory if the buffer is large. */
@@ -334,6 +347,8 @@ void resp_forget_monitor(struct resp *resp, struct resp_client *client);
  * could mistake a push message for the reply to an earlier request. */
 bool resp_waits_for_replies(struct resp_call *call);
 void resp_forget_subscriptions(struct resp *resp, struct resp_client *client);
+void resp_leave(struct resp *resp, struct resp_client *client); /* Hands the client to resp_sweep. */
+void resp_free_topics(struct resp *resp);
 /* Adds the subscriptions of an answered SUBSCRIBE or PSUBSCRIBE, and writes the confirmations. */
 void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer,
 			      struct resp_writer *writer);
@@ -345,7 +360,10 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel,
 		      const struct line_word *text); /* adds a PUBLISH step */
 /* Delivers a finished transaction's unreplicated PUBLISH messages to this bridge's subscribers. Messages stay unreplicated ("muted") if
  * the cluster's version is too old to replicate them. */
-void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer);
+void resp_send_muted(struct resp *resp, struct resp_client *client, const struct answer *answer, struct output *output);
+/* Defers a command that must not overtake work for subscribers, does a part of that work, and returns true if some is left. Pub/Sub
+ * commands wait for resp_sweep, so that neither their counts nor their limits include closed connections. */
+bool resp_waits_for_subscribers(struct resp_call *call);
 
 /* raft.c */
 /* Adds a step that checks the lock named in the RAFT.HELD command `words`. */

@@ -5,19 +5,19 @@
  * A published message is a KV_STEP_PUBLISH that holds a u16 channel size, the channel and the text. If the cluster is too old for that
  * step, the message is "muted": its step is replaced by one without effect (kv/store/transaction.h). A muted message reaches only this
  * bridge's subscribers, when its request is answered.
+ *
+ * Events wait in a backlog. One message can cost seconds, so its delivery pauses whenever the budget is spent (struct resp_place).
  */
 #include "bridge/resp/internal.h"
 
-#include "bridge/base/key_space.h"
-#include "daemon/base/bytes.h"
-#include "kv/store/changes.h"
-
-#include <stdio.h>
-#include <string.h>
+#include "daemon/base/hash.h"
 
 #define CHANNEL_AT sizeof(uint16_t) /* offset of the channel name in a message */
 /* The log index for a published message that is not in the log. The index is so high that no subscription skips the message as old. */
 #define NOT_LOGGED UINT64_MAX
+/* While the backlog is above this size, the requests of a client that sends muted messages wait. */
+#define MUTED_BACKLOG_MAX (1024u * 1024u)
+#define SKIP_EFFORT 10u /* passing a pattern or a subscription */
 
 static const char keyspace_text[] = "__keyspace@0__:";
 static const char keyevent_text[] = "__keyevent@0__:";
@@ -35,8 +35,10 @@ struct delivery {
 	bool only_counts;	      /* count the receivers, but send nothing */
 	struct line_word channel;
 	struct line_word heading, text; /* subscribers get `heading` followed by `text` */
-	int64_t n_reached;
-	uint64_t effort; /* the estimated cost of this delivery, in nanoseconds */
+	struct resp_place *place;
+	uint32_t n_messages; /* the messages of the event so far, including those that earlier turns delivered */
+	uint64_t effort, effort_max; /* the estimated cost of this delivery in nanoseconds, and its budget */
+	bool is_paused;
 };
 
 static void send(const struct delivery *delivery, struct resp_client *client, const struct resp_topic *topic)
@@ -54,32 +56,100 @@ static void send(const struct delivery *delivery, struct resp_client *client, co
 	resp_empty(resp, &resp->message);
 }
 
-static void tell_topic(void *arg, const struct resp_topic *topic)
+/* Charges for a step. If the budget is spent, the delivery pauses before the next step. */
+static void spend(struct delivery *delivery, uint64_t effort)
 {
-	struct delivery *delivery = arg;
+	delivery->effort += effort;
+	delivery->is_paused |= delivery->effort >= delivery->effort_max;
+}
+
+/* Charges for the way back to the place of the last pause. That is outside the budget, so that each turn gets further. */
+static void skip(struct delivery *delivery)
+{
+	delivery->effort += SKIP_EFFORT;
+	delivery->effort_max += SKIP_EFFORT;
+}
+
+/* Returns false if the delivery pauses before the topic's last subscriber. */
+static bool tell_topic(struct delivery *delivery, const struct resp_topic *topic)
+{
+	struct resp_place *place = delivery->place;
 	const struct resp_subscription *one;
 	if ((topic->source == RESP_FROM_CHANGES) != delivery->is_change)
-		return;
-	delivery->effort += topic->n * (300 + (topic->size + delivery->channel.size + delivery->text.size) / 4);
+		return true;
 	TAILQ_FOREACH(one, &topic->subscriptions, of_topic)
 	{
-		if (delivery->index <= one->after ||
+		if (topic->rank == place->rank && one->number <= place->subscription) {
+			skip(delivery);
+			continue;
+		}
+		if (delivery->is_paused)
+			return false;
+		place->rank = topic->rank;
+		place->subscription = one->number;
+		spend(delivery, 300 + (topic->size + delivery->channel.size + delivery->text.size) / 4);
+		if (delivery->index <= one->after || one->client->is_leaving ||
 		    (delivery->only != NULL && one->client->speaker->space != delivery->only))
 			continue;
 		if (!delivery->only_counts)
 			send(delivery, one->client, topic);
-		delivery->n_reached++;
+		place->n_reached++;
 	}
+	return true;
 }
 
+/* Tells the patterns whose literal start is the first `size` bytes of the channel. Returns false if the delivery pauses. */
+static bool tell_patterns(struct delivery *delivery, size_t size)
+{
+	struct resp_glob *glob = &delivery->resp->glob;
+	struct resp_place *place = delivery->place;
+	const struct resp_topic *topic;
+	uint64_t hash = hash_bytes(delivery->channel.data, size);
+	delivery->effort += 50;
+	LIST_FOREACH(topic, &delivery->resp->topics.tables->starts[hash % RESP_START_BUCKETS], of_kind)
+	{
+		if (topic->rank < place->rank || topic->start_hash != hash || topic->audience != delivery->audience) {
+			skip(delivery);
+			continue;
+		}
+		if (delivery->is_paused)
+			return false;
+		(void)resp_glob_compile(glob, &(struct line_word){topic->name, topic->size}, false);
+		bool is_done = !resp_glob_matches(glob, delivery->channel.data, delivery->channel.size) ||
+			       tell_topic(delivery, topic);
+		spend(delivery, glob->effort);
+		if (!is_done)
+			return false;
+		place->rank = topic->rank + 1;
+		place->subscription = 0;
+	}
+	return true;
+}
+
+/* Tells the channel's subscribers, and then those of each matching pattern. The message is complete if place->n_messages counts it. */
 static void deliver(struct delivery *delivery, struct line_word channel, struct line_word text)
 {
+	const struct resp_topics *topics = &delivery->resp->topics;
+	struct resp_place *place = delivery->place;
+	if (delivery->n_messages++ != place->n_messages)
+		return;
 	delivery->channel = channel;
 	delivery->text = text;
-	if (delivery->audience == NULL)
+	delivery->effort += 100 + channel.size;
+	const struct resp_topic *topic = resp_topic_find(topics, delivery->audience, &channel, false);
+	if (place->list == 0 && topic != NULL && !tell_topic(delivery, topic))
 		return;
-	uint64_t effort = resp_topics_match(delivery->resp, delivery->audience, &channel, tell_topic, delivery);
-	delivery->effort += effort;
+	bool has_patterns = delivery->audience != NULL && delivery->audience->n_patterns > 0 &&
+			    (!delivery->is_change || topics->n_of_source[RESP_FROM_CHANGES] > 0);
+	for (uint32_t size = 0; has_patterns && size <= channel.size && size <= RESP_START_SIZE_MAX; size++) {
+		if (topics->n_of_start_size[size] == 0 || size + 1 < place->list)
+			continue;
+		if (size + 1 > place->list)
+			*place = (struct resp_place){place->n_messages, size + 1, 0, 0, place->n_reached};
+		if (!tell_patterns(delivery, size))
+			return;
+	}
+	*place = (struct resp_place){.n_messages = delivery->n_messages, .n_reached = place->n_reached};
 }
 
 /* Published messages --------------------------------------------------------------------------------------- */
@@ -93,13 +163,12 @@ static void deliver_message(struct delivery *delivery, const uint8_t *bytes, siz
 			(struct line_word){bytes + text_at, size - text_at});
 }
 
-/* Prepares a delivery to this bridge's subscribers only. Messages from a read-only socket reach only subscribers on that socket. */
-static struct delivery local_delivery(struct resp *resp, const struct key_space *from)
+/* Limits a delivery to this bridge's subscribers. Messages from a read-only socket reach only subscribers on that socket. */
+static void keep_local(struct delivery *delivery, const struct key_space *from)
 {
-	return (struct delivery){.resp = resp,
-				 .audience = resp_audience_find(&resp->topics, from),
-				 .index = NOT_LOGGED,
-				 .only = from->may_write ? NULL : from};
+	delivery->audience = resp_audience_find(&delivery->resp->topics, from);
+	delivery->index = NOT_LOGGED;
+	delivery->only = from->may_write ? NULL : from;
 }
 
 void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text)
@@ -128,29 +197,27 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 	step->wanted_size = (uint32_t)size;
 }
 
-/* The reply counts only this bridge's subscribers, as a Redis Cluster node does. */
+/* The reply counts only this bridge's subscribers, as a Redis Cluster node does. If the count pauses, the command runs again in a
+ * later turn. Inside EXEC that is not possible, so the count goes on up to the limit for a transaction. */
 void resp_publish(struct resp_call *call)
 {
-	struct delivery delivery = local_delivery(call->resp, call->client->speaker->space);
-	resp_add_message(call, &call->words[1], &call->words[2]);
-	if (call->problem != NULL)
-		return;
-	delivery.only_counts = true;
+	struct resp_place *place = &call->client->counted;
+	struct delivery delivery = {.resp = call->resp,
+				    .only_counts = true,
+				    .place = place,
+				    .effort_max = RESP_PART_WORK * RESP_EFFORT_PER_WORK};
+	keep_local(&delivery, call->client->speaker->space);
+	if (call->in_exec)
+		delivery.effort_max = RESP_EFFORT_MAX + 1 - call->resp->effort;
 	deliver(&delivery, call->words[1], call->words[2]);
 	resp_spend(call, delivery.effort);
-	resp_add_note(call, &delivery.n_reached, sizeof delivery.n_reached);
+	call->waits = place->n_messages == 0 && !call->in_exec;
+	if (call->waits)
+		return;
+	resp_add_message(call, &call->words[1], &call->words[2]);
+	resp_add_note(call, &place->n_reached, sizeof place->n_reached);
+	*place = (struct resp_place){0};
 	call->form = FORM_NOTED;
-}
-
-void resp_send_muted(struct resp *resp, const struct speaker *speaker, const struct answer *answer)
-{
-	struct delivery delivery = local_delivery(resp, speaker->space);
-	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-	struct kv_step step;
-	while (delivery.audience != NULL && kv_steps_next(&steps, &step))
-		if (step.operation == KV_MUTED_OPERATION && step.condition == KV_MUTED_CONDITION)
-			deliver_message(&delivery, step.wanted, step.wanted_size);
-	resp->effort += delivery.effort;
 }
 
 /* Changes of keys ------------------------------------------------------------------------------------------ */
@@ -203,17 +270,18 @@ static const char *name_of(const struct kv_event *event)
 static void tell_change(struct delivery *delivery, struct line_word key, const struct kv_event *event)
 {
 	static const char *const kinds[] = {
-		[KV_EVENT_PUT] = "put", [KV_EVENT_DELETE] = "delete", [KV_EVENT_EXPIRE] = "expire"};
-	struct delivery change = *delivery;
-	char heading[32];
+		[KV_EVENT_PUT] = "put ", [KV_EVENT_DELETE] = "delete ", [KV_EVENT_EXPIRE] = "expire "};
+	uint8_t heading[32];
 	if (event->kind > KV_EVENT_EXPIRE)
 		return; /* the event changed only the key's deadline, so no message is sent */
-	int size = snprintf(heading, sizeof heading, "%s %llu%s", kinds[event->kind], (unsigned long long)event->index,
-			    event->kind == KV_EVENT_PUT ? " " : "");
-	change.is_change = true;
-	change.heading = (struct line_word){(const uint8_t *)heading, (size_t)size};
-	deliver_at(&change, RESP_CHANGES_CHANNEL, key, (struct line_word){event->value, event->value_size});
-	delivery->effort = change.effort;
+	size_t size = (size_t)(stpcpy((char *)heading, kinds[event->kind]) - (char *)heading);
+	size += line_write_u64(heading + size, event->index);
+	heading[size] = ' ';
+	delivery->is_change = true;
+	delivery->heading = (struct line_word){heading, size + (event->kind == KV_EVENT_PUT)};
+	deliver_at(delivery, RESP_CHANGES_CHANNEL, key, (struct line_word){event->value, event->value_size});
+	delivery->is_change = false;
+	delivery->heading = (struct line_word){.data = NULL};
 }
 
 /* Sends the keyspace notifications for an event, except "rename_to". The caller sends "rename_to" after the old key's delete event,
@@ -249,23 +317,114 @@ static void tell_audience(struct delivery *delivery, const struct kv_event *even
 			deliver_message(delivery, event->value, event->value_size);
 		return;
 	}
-	if (sees && resp->topics.n_of_source[RESP_FROM_CHANGES] > 0)
+	if (sees) {
 		tell_change(delivery, key, event);
-	if (sees && resp->topics.n_of_source[RESP_FROM_KEYSPACE] > 0)
 		tell_keyspace(delivery, key, event);
+	}
 	if (renamed.size > 0 && event->cause == KV_STEP_MOVE && event->kind == KV_EVENT_DELETE &&
 	    strip(delivery->audience, &renamed))
 		notify(delivery, renamed, "rename_to");
 }
 
-uint64_t resp_changed(struct resp *resp, const struct kv_event *event)
+/* The backlog ---------------------------------------------------------------------------------------------- */
+
+/* An event in the backlog. Its key and value follow. */
+struct queued {
+	struct kv_event event;
+	const struct key_space *muted_from; /* NULL: the event comes from the log */
+};
+
+static bool add_to_backlog(struct resp *resp, const struct kv_event *event, const struct key_space *muted_from)
 {
-	struct delivery delivery = {.resp = resp, .index = event->index, .effort = 50};
-	LIST_FOREACH(delivery.audience, &resp->topics.audiences, entry)
-	{
-		tell_audience(&delivery, event);
+	struct output output = {.pool = resp->options.pool, .buffer = &resp->backlog};
+	(void)output_reserve(&output, sizeof(struct queued) + event->key_size + event->value_size);
+	output_add(&output, &(struct queued){*event, muted_from}, sizeof(struct queued));
+	output_add(&output, event->key, event->key_size);
+	output_add(&output, event->value, event->value_size);
+	return !output.failed;
+}
+
+bool resp_changed(struct resp *resp, const struct kv_event *event)
+{
+	return add_to_backlog(resp, event, NULL);
+}
+
+/* Delivers the first event of the backlog, and removes it unless the delivery has paused. */
+static void deliver_first(struct resp *resp, struct delivery *delivery)
+{
+	struct queued queued;
+	struct kv_event *event = &queued.event;
+	memcpy(&queued, resp->backlog.bytes + resp->backlog.at, sizeof queued);
+	event->key = resp->backlog.bytes + resp->backlog.at + sizeof queued;
+	event->value = event->key + event->key_size;
+	delivery->index = event->index;
+	if (queued.muted_from != NULL) {
+		keep_local(delivery, queued.muted_from);
+		deliver_message(delivery, event->value, event->value_size);
+	} else {
+		STAILQ_FOREACH(delivery->audience, &resp->topics.audiences, entry)
+		{
+			tell_audience(delivery, event);
+		}
 	}
+	if (resp->place.n_messages < delivery->n_messages)
+		return;
+	resp->place = (struct resp_place){0};
 	resp->renamed_size = event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE ? event->key_size : 0;
 	put_bytes(resp->renamed, event->key, resp->renamed_size);
-	return delivery.effort;
+	uint32_t size = (uint32_t)sizeof queued + event->key_size + event->value_size;
+	resp->backlog.at += size;
+	resp->backlog.len -= size;
+}
+
+uint32_t resp_deliver(struct resp *resp, uint32_t work_max)
+{
+	uint64_t effort = 0, effort_max = (uint64_t)work_max * RESP_EFFORT_PER_WORK;
+	while (resp->backlog.len > 0 && effort < effort_max) {
+		struct delivery delivery = {
+			.resp = resp, .place = &resp->place, .effort = 50, .effort_max = effort_max - effort};
+		deliver_first(resp, &delivery);
+		effort += delivery.effort;
+	}
+	if (resp->backlog.len == 0)
+		resp_drop_backlog(resp);
+	return (uint32_t)(effort / RESP_EFFORT_PER_WORK);
+}
+
+void resp_drop_backlog(struct resp *resp)
+{
+	buffer_release(resp->options.pool, &resp->backlog);
+	resp->place = (struct resp_place){0};
+}
+
+void resp_send_muted(struct resp *resp, struct resp_client *client, const struct answer *answer, struct output *output)
+{
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	struct kv_step step;
+	uint32_t before = resp->backlog.len;
+	while (resp->topics.n_subscriptions > 0 && kv_steps_next(&steps, &step))
+		if (step.operation == KV_MUTED_OPERATION && step.condition == KV_MUTED_CONDITION)
+			(void)add_to_backlog(resp,
+					     &(struct kv_event){.value = step.wanted, .value_size = step.wanted_size},
+					     client->speaker->space);
+	client->sends_muted |= resp->backlog.len > before;
+	if (before > 0)
+		return;
+	resp->answered = client;
+	resp->answer = output;
+	output->work += resp_deliver(resp, RESP_PART_WORK);
+	resp->answered = NULL;
+}
+
+bool resp_waits_for_subscribers(struct resp_call *call)
+{
+	struct resp *resp = call->resp;
+	if (call->client->sends_muted && resp->backlog.len > MUTED_BACKLOG_MAX) {
+		resp_spend(call, (uint64_t)resp_deliver(resp, RESP_PART_WORK) * RESP_EFFORT_PER_WORK);
+		call->waits = resp->backlog.len > MUTED_BACKLOG_MAX;
+	} else if ((call->command->flags & RESP_PUBSUB) != 0) {
+		(void)resp_sweep(resp, RESP_PART_WORK);
+		call->waits = !SLIST_EMPTY(&resp->leaving);
+	}
+	return call->waits;
 }

@@ -1,10 +1,7 @@
 /* MONITOR shows a client the commands of all connections that have its key prefix. */
 #include "bridge/resp/internal.h"
 
-#include "bridge/base/key_space.h"
-
-#include <stdio.h>
-#include <string.h>
+#define MONITORS_MAX 16u /* A command is copied for all monitors in one turn. */
 
 /* Appends the word quoted and escaped, as redis-cli prints strings. */
 static void add_quoted(struct output *output, const struct line_word *word)
@@ -70,8 +67,13 @@ void resp_monitor(struct resp_call *call)
 {
 	if (resp_waits_for_replies(call))
 		return;
-	if (!call->client->monitors)
-		TAILQ_INSERT_TAIL(&call->resp->monitors, call->client, monitor);
+	resp_forget_monitor(call->resp, call->client);
+	if (call->resp->n_monitors == MONITORS_MAX) {
+		call->problem = "OVERLOADED this host has 16 monitors already";
+		return;
+	}
+	call->resp->n_monitors++;
+	TAILQ_INSERT_TAIL(&call->resp->monitors, call->client, monitor);
 	call->client->monitors = true;
 	resp_put_simple(&call->reply, "OK");
 }
@@ -80,5 +82,6 @@ void resp_forget_monitor(struct resp *resp, struct resp_client *client)
 {
 	if (client->monitors)
 		TAILQ_REMOVE(&resp->monitors, client, monitor);
+	resp->n_monitors -= client->monitors;
 	client->monitors = false;
 }

@@ -84,4 +84,11 @@ void resp_put_map(struct resp_writer *writer, size_t n_pairs);
 void resp_put_set(struct resp_writer *writer, size_t n);
 void resp_put_push(struct resp_writer *writer, size_t n); /* header of a push message; an array in RESP2 */
 
+static inline uint32_t resp_mark(const struct resp_writer *writer)
+{
+	return writer->output->buffer->len;
+}
+/* Inserts a header at `mark`, for elements that were counted while they were written. `put` is resp_put_array or one of its kind. */
+void resp_put_before(struct resp_writer *writer, uint32_t mark, void (*put)(struct resp_writer *, size_t), size_t n);
+
 #endif

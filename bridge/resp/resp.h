@@ -67,11 +67,17 @@ struct resp_wish {
 	bool messages;	/* some client has a subscription, so the bridge must fetch published messages from the log */
 	bool keys;	/* some subscription needs keyspace notifications, so the bridge must also fetch changes of keys */
 	uint64_t after; /* log index at which the first subscription began; RESP_AFTER_NOW: unknown */
+	size_t backlog; /* the bytes of the events that wait for resp_deliver */
+	bool sweeps;	/* resp_sweep has work to do */
 };
 struct resp_wish resp_get_wish(const struct resp *resp);
-/* resp_changed() sends an event to its subscribers, and returns the estimated cost in nanoseconds. Events must be passed in log order. */
-struct kv_event;
-uint64_t resp_changed(struct resp *resp, const struct kv_event *event);
+/* Adds an event to the backlog. Events must be passed in log order. Returns false if out of memory. */
+bool resp_changed(struct resp *resp, const struct kv_event *event);
+void resp_drop_backlog(struct resp *resp);
+/* resp_deliver sends the backlog's events to their subscribers, and resp_sweep frees the subscriptions of closed connections. Both stop
+ * when they have done `work_max` units of work, which must not be 0, and return the work done. */
+uint32_t resp_deliver(struct resp *resp, uint32_t work_max);
+uint32_t resp_sweep(struct resp *resp, uint32_t work_max);
 /* Removes the connection's subscriptions. Returns false if there were none, or if it is not a Redis connection. */
 bool resp_end_subscriptions(struct resp *resp, const struct speaker *speaker);
 

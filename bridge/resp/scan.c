@@ -85,6 +85,7 @@ static void finish_range(struct resp_call *call, struct line_word prefix, enum r
 {
 	const struct kv_range *range = &call->resp->range;
 	call->form = (uint8_t)form;
+	resp_spend(call, 500);
 	/* Inside MULTI the prefix is copied, because the next command overwrites the prefix's buffer. */
 	uint8_t *copy = call->in_exec ? resp_scratch(call, prefix.size) : NULL;
 	if (copy == NULL)

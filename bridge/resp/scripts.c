@@ -172,11 +172,14 @@ static void write_hex(const uint8_t *digest, char *buf)
 }
 
 /* Looks up a script in the cache by its SHA-1 in hex. */
-static enum script find_seen(const struct resp *resp, const struct line_word *name)
+static enum script find_seen(struct resp *resp, const struct line_word *name)
 {
-	for (size_t k = 0; k < RESP_SCRIPTS; k++)
-		if (resp->scripts[k].script != SCRIPT_NONE && resp_is(name, resp->scripts[k].name))
+	for (size_t k = 0; name->size == 2 * SHA1_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE;
+	     k++) {
+		resp->effort += 12;
+		if (strncasecmp(resp->scripts[k].name, (const char *)name->data, name->size) == 0)
 			return (enum script)resp->scripts[k].script;
+	}
 	return SCRIPT_NONE;
 }
 
@@ -186,7 +189,7 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 	struct resp *resp = call->resp;
 	uint8_t digest[SHA1_SIZE];
 	enum script script = recognise(text);
-	resp_spend(call, text->size <= SCRIPT_SIZE_MAX ? 20 * text->size : 0);
+	resp_spend(call, text->size <= SCRIPT_SIZE_MAX ? 1500 + 20 * text->size : 0);
 	if (script == SCRIPT_NONE) {
 		resp_put_error(
 			&call->reply,
@@ -307,5 +310,6 @@ void resp_script_flush(struct resp_call *call)
 		return;
 	}
 	memset(call->resp->scripts, 0, sizeof call->resp->scripts);
+	call->resp->n_scripts = 0;
 	resp_put_simple(&call->reply, "OK");
 }

@@ -132,6 +132,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint8_t se
 	}
 	if ((sections & SECTION_KEYSPACE) != 0)
 		write_keyspace(&text, store);
+	resp->effort += 10 * text.size;
 	resp_put_verbatim(writer, text.bytes, text.size);
 }
 

@@ -144,3 +144,17 @@ void resp_put_push(struct resp_writer *writer, size_t n)
 {
 	put_header(writer, writer->version < 3 ? '*' : '>', (int64_t)n);
 }
+
+void resp_put_before(struct resp_writer *writer, uint32_t mark, void (*put)(struct resp_writer *, size_t), size_t n)
+{
+	uint8_t header[HEADER_SIZE_MAX];
+	uint32_t end = resp_mark(writer);
+	put(writer, n);
+	if (writer->output->failed)
+		return;
+	uint8_t *bytes = writer->output->buffer->bytes + writer->output->buffer->at;
+	size_t size = resp_mark(writer) - end;
+	memcpy(header, bytes + end, size);
+	memmove(bytes + mark + size, bytes + mark, end - mark);
+	memcpy(bytes + mark, header, size);
+}

@@ -99,7 +99,9 @@ static void answer_status(struct resp_world *world, struct request *request)
 
 static bool tell_event(void *arg, const struct kv_event *event)
 {
-	(void)resp_changed(arg, event);
+	raft_assert(resp_changed(arg, event));
+	while (resp_get_wish(arg).backlog > 0)
+		(void)resp_deliver(arg, 1); /* pauses after every step */
 	return true;
 }
 
@@ -189,12 +191,12 @@ static bool take_one(struct resp_world *world)
 {
 	struct output output = {.pool = &world->pool, .buffer = world->replies};
 	struct codec_input input;
-	input.taken = 0;
+	input.taken = input.work = 0;
 	input.last = false;
 	int r = world->asker->codec->read(world->asker, world->in.bytes + world->in.at, world->in.len, &input);
 	raft_assert(input.taken <= world->in.len && r != CODEC_PROBLEM);
 	if (r == CODEC_WAIT) {
-		raft_assert(world->asker->busy && input.taken == 0);
+		raft_assert((world->asker->busy || input.work > 0) && input.taken == 0);
 		world->asker->busy = false;
 		world->n_waits++;
 		return true;

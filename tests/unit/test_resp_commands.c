@@ -528,7 +528,7 @@ static void a_line_that_waits_keeps_its_words(void **state)
 	expect_waits(*state, "UNSUBSCRIBE one\r\n", "*3\r\n$11\r\nunsubscribe\r\n$3\r\none\r\n:1\r\n");
 }
 
-/* Delivers a change event to the subscribers. Returns the cost that resp_changed() reports. */
+/* Delivers a change event to the subscribers. Returns the units of work. */
 static uint64_t tell(struct resp_world *world, uint64_t index, enum kv_event_kind kind, const char *key,
 		     const char *value)
 {
@@ -538,7 +538,8 @@ static uint64_t tell(struct resp_world *world, uint64_t index, enum kv_event_kin
 				       .key_size = (uint16_t)strlen(key),
 				       .value = (const uint8_t *)value,
 				       .value_size = (uint32_t)strlen(value)};
-	return resp_changed(world->resp, &event);
+	assert_true(resp_changed(world->resp, &event));
+	return resp_deliver(world->resp, UINT32_MAX);
 }
 
 static void a_subscription_gets_the_events_after_its_revision(void **state)
@@ -582,10 +583,58 @@ static void patterns_are_found_by_their_start(void **state)
 		(void)snprintf(request, sizeof request, "PSUBSCRIBE __keyspace@0__:user:%u:*\r\n", k);
 		expect(*state, request, NULL);
 	}
-	assert_in_range(tell(*state, 1, KV_EVENT_PUT, "user:17:name", ""), 1, 2000);
+	assert_in_range(tell(*state, 1, KV_EVENT_PUT, "user:17:name", ""), 1, 8);
 	expect(*state, "",
 	       "*4\r\n$8\r\npmessage\r\n$24\r\n__keyspace@0__:user:17:*\r\n$27\r\n__keyspace@0__:user:17:name\r\n$"
 	       "3\r\nset\r\n");
+}
+
+/* The delivery pauses after each subscriber. During the pause, the subscription at its place ends, and another one begins. */
+static void a_paused_message_reaches_each_subscription_once(void **state)
+{
+	struct resp_world *world = *state;
+	const struct kv_event event = {.index = 1,
+				       .kind = KV_EVENT_MESSAGE,
+				       .key = (const uint8_t *)"!",
+				       .key_size = 1,
+				       .value = (const uint8_t *)"\2\0abx",
+				       .value_size = 5};
+	expect(world, "SUBSCRIBE ab\r\nPSUBSCRIBE a* *b ?? *x\r\n", NULL);
+	assert_true(resp_changed(world->resp, &event));
+	(void)resp_deliver(world->resp, 1);
+	expect(world, "", "*3\r\n$7\r\nmessage\r\n$2\r\nab\r\n$1\r\nx\r\n");
+	while (world->out.len == 0)
+		(void)resp_deliver(world->resp, 1);
+	expect(world, "", "*4\r\n$8\r\npmessage\r\n$2\r\n??\r\n$2\r\nab\r\n$1\r\nx\r\n");
+	expect(world, "PUNSUBSCRIBE ?? *x\r\nPSUBSCRIBE ?b\r\n", NULL);
+	while (resp_get_wish(world->resp).backlog > 0)
+		(void)resp_deliver(world->resp, 1);
+	expect(world, "",
+	       "*4\r\n$8\r\npmessage\r\n$2\r\n*b\r\n$2\r\nab\r\n$1\r\nx\r\n"
+	       "*4\r\n$8\r\npmessage\r\n$2\r\na*\r\n$2\r\nab\r\n$1\r\nx\r\n");
+}
+
+/* A program has as many patterns as it may, and connects again at once. */
+static void patterns_of_a_closed_connection_do_not_count(void **state)
+{
+	struct resp_world *world = *state;
+	char request[64];
+	for (unsigned round = 0; round < 2; round++) {
+		world->speaker.codec->end(&world->speaker);
+		assert_int_equal(resp_get_wish(world->resp).sweeps, round == 1);
+		assert_int_equal(resp_all_kept_bytes(world->resp), 0);
+		expect(world, "HELLO 3\r\n", NULL);
+		expect(world, "PUBSUB NUMPAT\r\n", ":0\r\n");
+		for (unsigned k = 0; k < 10000; k++) {
+			(void)snprintf(request, sizeof request, "PSUBSCRIBE [a%u%u]\r\n", round, k);
+			expect(world, request, NULL);
+		}
+		unsigned n_waits = world->n_waits;
+		resp_world_feed(world, "PUBLISH \"\\x61\" x\r\n", 18);
+		assert_true(world->n_waits > n_waits); /* the count has paused */
+		assert_memory_equal(world->out.bytes + world->out.at + world->out.len - 8, ":10000\r\n", 8);
+		expect(world, "", NULL);
+	}
 }
 
 static void patterns_end_in_the_order_of_their_subscription(void **state)
@@ -990,6 +1039,8 @@ int main(void)
 		TEST(a_subscription_needs_no_leader),
 		TEST(changes_have_revision_and_value),
 		TEST(patterns_are_found_by_their_start),
+		TEST(a_paused_message_reaches_each_subscription_once),
+		TEST(patterns_of_a_closed_connection_do_not_count),
 		TEST(patterns_end_in_the_order_of_their_subscription),
 		TEST(an_older_cluster_keeps_messages_on_this_host),
 		TEST(exec_publishes_what_it_did),

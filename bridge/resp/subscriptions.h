@@ -2,28 +2,27 @@
  * The index of Pub/Sub subscriptions. A topic is a channel or a pattern. An audience is the set of connections that share a key prefix,
  * and messages stay within their audience. messages.c sends the messages.
  */
-#ifndef RAFT_KV_BRIDGE_RESP_TOPICS_H
-#define RAFT_KV_BRIDGE_RESP_TOPICS_H
+#ifndef RAFT_KV_BRIDGE_RESP_SUBSCRIPTIONS_H
+#define RAFT_KV_BRIDGE_RESP_SUBSCRIPTIONS_H
 
 #include "bridge/base/key_space.h"
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/queue.h>
 
 #define RESP_PATTERNS_MAX 16384u /* distinct patterns across all connections */
 /* Patterns are indexed by their literal start: the bytes before the first wildcard, truncated to this size. */
 #define RESP_START_SIZE_MAX 255u
 #define RESP_START_BUCKETS 8192u
+/* The hash tables never grow, because moving a million topics would stall the bridge. */
+#define RESP_BUCKETS 131072u
 
-struct resp;
-struct resp_client;
+LIST_HEAD(resp_topic_list, resp_topic);
 
+/* An audience stays after its last subscription, so that a paused delivery finds all audiences in their places. */
 struct resp_audience {
-	LIST_ENTRY(resp_audience) entry;
+	STAILQ_ENTRY(resp_audience) entry;
 	const struct key_space *space; /* the key prefix that all subscribed connections in this audience share */
-	uint32_t n_topics;
+	struct resp_topic_list channels;
 	uint32_t n_patterns;
 };
 
@@ -41,8 +40,9 @@ enum resp_source {
 
 /* A channel or pattern that has subscribers. */
 struct resp_topic {
-	struct resp_topic *next;	 /* next topic in the hash bucket */
-	LIST_ENTRY(resp_topic) of_start; /* patterns only: link in resp_topics.starts */
+	LIST_ENTRY(resp_topic) of_name;
+	LIST_ENTRY(resp_topic) of_kind; /* links a pattern into resp_tables.starts, and a channel into its audience */
+	uint64_t rank;			/* newer topics have lower ranks, so ranks ascend in each list */
 	struct resp_audience *audience;
 	TAILQ_HEAD(, resp_subscription) subscriptions;
 	uint32_t n; /* number of subscriptions */
@@ -57,37 +57,40 @@ struct resp_topic {
 struct resp_subscription {
 	TAILQ_ENTRY(resp_subscription) of_topic;
 	TAILQ_ENTRY(resp_subscription) of_client;
+	LIST_ENTRY(resp_subscription) of_pair;
+	uint64_t number; /* newer subscriptions have higher numbers */
 	struct resp_topic *topic;
 	struct resp_client *client;
 	uint64_t after; /* only events after this log index are delivered */
 };
-TAILQ_HEAD(resp_subscriptions, resp_subscription);
 
 struct resp_topics {
-	LIST_HEAD(, resp_audience) audiences;
-	struct resp_topic **buckets; /* hash table; n_buckets is 0 or a power of two */
-	size_t n_buckets;
+	STAILQ_HEAD(, resp_audience) audiences;
+	struct resp_tables {
+		struct resp_topic_list names[RESP_BUCKETS];
+		struct resp_topic_list starts[RESP_START_BUCKETS];		  /* patterns by their literal start */
+		LIST_HEAD(resp_pair_list, resp_subscription) pairs[RESP_BUCKETS]; /* by client and topic */
+	} * tables; /* NULL before the first subscription */
 	size_t n_topics;
 	size_t n_of_source[RESP_SOURCES];
+	size_t n_subscriptions; /* without those of clients that are leaving */
+	uint64_t last_number;
 	uint32_t n_patterns;
 	uint16_t n_of_start_size[RESP_START_SIZE_MAX + 1];
-	LIST_HEAD(resp_patterns, resp_topic) * starts; /* patterns hashed by literal prefix; allocated lazily */
 };
 
-/* Returns NULL if no connection with this key prefix has a subscription. */
+/* The place at which a paused delivery goes on. It holds no pointers, because subscriptions come and go during the pause. */
+struct resp_place {
+	uint32_t n_messages; /* the messages of the event that are delivered completely */
+	uint32_t list;	     /* 0: the channel itself; otherwise the patterns whose literal start has list - 1 bytes */
+	uint64_t rank;	     /* the topics of the list with a lower rank are done */
+	uint64_t subscription; /* the subscriptions of the topic with this rank are done up to this number */
+	int64_t n_reached;
+};
+
+/* Returns NULL if no connection with this key prefix has ever subscribed. */
 struct resp_audience *resp_audience_find(const struct resp_topics *topics, const struct key_space *space);
 struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience,
 				   const struct line_word *name, bool is_pattern);
-/* Calls `visit` for the channel itself, then for each matching pattern. Returns the estimated cost in nanoseconds. */
-uint64_t resp_topics_match(struct resp *resp, const struct resp_audience *audience,
-			   const struct line_word *channel, void (*visit)(void *arg, const struct resp_topic *topic),
-			   void *arg);
-/* Finds or creates the topic, which the caller must then join. Returns NULL if out of memory or if there are too many patterns. */
-struct resp_topic *resp_topic_get(struct resp_topics *topics, const struct key_space *space,
-				  const struct line_word *name, bool is_pattern);
-void resp_topic_join(struct resp_topic *topic, struct resp_subscription *subscription);
-/* Removes the subscription, and frees the topic if no other subscription remains. */
-void resp_topic_leave(struct resp_topics *topics, struct resp_subscription *subscription);
-void resp_topics_fini(struct resp_topics *topics); /* all subscriptions must be gone */
 
 #endif
