@@ -6,8 +6,7 @@
 #include <stdio.h>
 
 #define REPEATED_US 500000u
-/* A peer's suspicious message is believed only if the peer repeats it. A message that is not repeated within this time is forgotten. */
-#define CLAIM_KEPT_US 5000000u
+#define CLAIM_KEPT_US 5000000u /* a claim that is not repeated within this time is forgotten */
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 
@@ -121,9 +120,7 @@ bool replica_knows_level(const struct replica *replica, uint64_t id)
 
 	if (peer != NULL && peer->level != 0)
 		return peer->level >= replica->level;
-	/* The peer has sent no hello, so its feature level is inferred from the Raft configuration. A voter has confirmed the cluster's
-	 * feature level, either when that level rose or when the voter joined. A member whose data directory is recorded in the
-	 * configuration has confirmed that level, too. */
+	/* Without a hello the configuration decides. Each voter, and each recorded data directory, has confirmed the level. */
 	const struct raft_config_member *member = replica_find_member(replica, id);
 	return replica->level == RAFT_LEVEL_MIN ||
 	       (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));

@@ -15,23 +15,11 @@
 
 enum purpose { GREETING, REJECTION, REQUEST, ANSWER, CLOCK, SERVICE, PURPOSES };
 
-static const enum purpose purposes[] = {
-	[WIRE_HELLO] = GREETING,	 [WIRE_ENDPOINT] = GREETING,	    [WIRE_NOT_A_MEMBER] = REJECTION,
-	[WIRE_VOTE_REQUEST] = REQUEST,	 [WIRE_APPEND] = REQUEST,	    [WIRE_TIMEOUT_NOW] = REQUEST,
-	[WIRE_SNAPSHOT_OFFER] = REQUEST, [WIRE_SNAPSHOT_REQUEST] = REQUEST, [WIRE_SNAPSHOT_CHUNK] = REQUEST,
-	[WIRE_KEYS] = REQUEST,		 [WIRE_SUBMIT_REFUSAL] = REQUEST,   [WIRE_READ_REPLY] = REQUEST,
-	[WIRE_VOTE_REPLY] = ANSWER,	 [WIRE_APPEND_REPLY] = ANSWER,	    [WIRE_CLOCK_QUESTION] = CLOCK,
-	[WIRE_CLOCK_ANSWER] = CLOCK,	 [WIRE_SUBMIT] = SERVICE,	    [WIRE_READ_REQUEST] = SERVICE,
-	[WIRE_CHECKPOINT] = SERVICE,	 [WIRE_HASHES] = SERVICE,
-};
-
 enum verdict {
 	TAKE,	/* the frame goes to the function that handles its type */
 	DROP,	/* the frame is counted and otherwise ignored */
-	PROBE,	/* A frame with this verdict is not handled. It only serves as a sign that its sender has a new data directory. */
-	/* A frame with this verdict is not handled. It only shows that another cluster exists, and its sender gets the reply "not a
-	 * member". */
-	REFUSE,
+	PROBE,	/* the frame only shows that its sender has a new data directory */
+	REFUSE, /* the frame only shows that another cluster exists, which is told "not a member" */
 };
 
 /* clang-format off */
@@ -47,11 +35,6 @@ static const enum verdict verdicts[][PURPOSES] = {
 	[SENDER_OTHER_FOUNDING]  = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
 };
 /* clang-format on */
-
-static bool both_have_identity(const struct replica *replica, const struct wire_message *wire)
-{
-	return replica->identity != 0 && wire->identity != 0;
-}
 
 static enum replica_sender name_by_config(const struct replica *replica, const struct wire_message *wire)
 {
@@ -71,16 +54,15 @@ static void name_sender(const struct replica *replica, struct replica_frame *fra
 	uint64_t generation = raft_identity_generation(wire->identity),
 		 own = raft_identity_generation(replica->identity);
 
-	frame->peer = replica_find_peer(replica, wire->from);
-	frame->sender = name_by_config(replica, wire);
-	if (!both_have_identity(replica, wire))
+	frame->sender = frame->by_config = name_by_config(replica, wire);
+	frame->is_inferred = replica->identity == 0 || wire->identity == 0;
+	if (frame->is_inferred)
 		frame->sender = replica_infer_sender(replica, frame);
 	else if (generation > own)
 		frame->sender = SENDER_SUCCESSOR;
 	else if (generation == own && wire->identity != replica->identity)
 		frame->sender = SENDER_OTHER_FOUNDING;
-	/* A configured member stays a member even if its frame has an older cluster identity, because after a restore a member keeps the
-	 * old identity until it installs a snapshot. But if it sends entries, it leads the old cluster. */
+	/* After a restore, a member keeps the old identity until it installs a snapshot. If it sends entries, it leads the old cluster. */
 	else if (generation < own && (frame->sender != SENDER_MEMBER || wire->type == WIRE_APPEND))
 		frame->sender = SENDER_FORMER;
 }
@@ -162,13 +144,14 @@ static void log_impossible(const struct replica *replica, uint64_t from)
 }
 
 /* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
-static void note_refusal(struct replica *replica, struct replica_frame *frame, const struct raft_message *message,
+static void note_refusal(struct replica *replica, const struct replica_frame *named, const struct raft_message *message,
 			 int result)
 {
+	struct replica_frame again = *named, *frame = &again;
 	const struct wire_message *wire = &frame->wire;
 
 	replica->door->n_bad++;
-	if (result == RAFT_E_INVALID && !both_have_identity(replica, wire))
+	if (result == RAFT_E_INVALID && frame->is_inferred)
 		frame->sender = replica_infer_from_refusal(replica, frame, message);
 	if (frame->sender >= SENDER_FORMER)
 		replica_meet_other_cluster(replica, frame);
@@ -186,15 +169,13 @@ static void note_refusal(struct replica *replica, struct replica_frame *frame, c
 				    "ignored member %ju: it is at term %ju, this member at term %ju, and no "
 				    "elections lead from one to the other. Stop the one that the other members do not "
 				    "follow, put its data directory away and start it again",
-				    wire->from, wire->term,
-				    replica_term(replica));
+				    wire->from, wire->term, replica_term(replica));
 }
 
 /* Handling admitted frames ---------------------------------------------------------------------------- */
 
-/* Returns true if this member has no data and should ignore an AppendEntries request because of its very high term. Such a member has no
- * term of its own to compare with. It accepts the high term once the leader has repeated it, because clusters of older releases have
- * really reached such terms. */
+/* A blank member has no term to compare with. It accepts a very high term once the leader has repeated it, because clusters of older
+ * releases have really reached such terms. */
 static bool doubts_term(struct replica *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
@@ -203,7 +184,7 @@ static bool doubts_term(struct replica *replica, const struct wire_message *appe
 
 /* Passes a Raft message to the core. If the disk has no room for the resulting write, the message is dropped and the sender retries.
  * Heartbeats cause no write, so a member with a full disk still hears its leader. */
-static int replica_take_message(struct replica *replica, struct replica_frame *frame)
+static void take_message(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	bool is_append = wire->type == WIRE_APPEND, has_entries = is_append && wire->append.n_entries > 0;
@@ -211,7 +192,7 @@ static int replica_take_message(struct replica *replica, struct replica_frame *f
 	struct raft_event event = {.type = RAFT_EVENT_MESSAGE, .now_us = replica->now_us, .message = &message};
 
 	if (is_append && (!replica_may_take(replica, frame) || doubts_term(replica, wire)))
-		return 0;
+		return;
 	if (frame->sender == SENDER_MEMBER && frame->peer != NULL) {
 		frame->peer->named_us = replica->now_us;
 		if (wire->type == WIRE_APPEND_REPLY && !wire->append_reply.rejected)
@@ -220,7 +201,7 @@ static int replica_take_message(struct replica *replica, struct replica_frame *f
 	if (is_append)
 		replica->leader_commit = wire->append.commit;
 	if (!replica_has_room(replica, &event) || (has_entries && replica->log_size == REPLICA_LOG_LIMIT))
-		return 0;
+		return;
 	int r = replica_step(replica, &event, has_entries ? wire->append.entries : NULL, NULL);
 	if (r == RAFT_OK && is_append) {
 		replica_clock_hear(replica, wire);
@@ -228,66 +209,43 @@ static int replica_take_message(struct replica *replica, struct replica_frame *f
 	}
 	if (r == RAFT_E_INVALID || r == RAFT_E_FAR_TERM)
 		note_refusal(replica, frame, &message, r);
-	return r < 0 ? r : 0;
+	replica_stop_on_error(replica, r);
 }
 
-static int take(struct replica *replica, struct replica_frame *frame)
+static void take_endpoint(struct replica *replica, const struct replica_frame *frame)
 {
-	const struct wire_message *wire = &frame->wire;
-
-	switch ((enum wire_type)wire->type) {
-	case WIRE_VOTE_REQUEST:
-	case WIRE_VOTE_REPLY:
-	case WIRE_APPEND:
-	case WIRE_APPEND_REPLY:
-	case WIRE_TIMEOUT_NOW:
-		return replica_take_message(replica, frame);
-	case WIRE_HELLO:
-		return replica_on_hello(replica, frame);
-	case WIRE_SNAPSHOT_OFFER:
-		return replica_on_snapshot_offer(replica, wire);
-	case WIRE_SNAPSHOT_CHUNK:
-		return replica_on_snapshot_chunk(replica, wire);
-	case WIRE_SNAPSHOT_REQUEST:
-		replica_on_snapshot_request(replica, wire);
-		break;
-	case WIRE_NOT_A_MEMBER:
-		replica_on_not_a_member(replica, frame);
-		break;
-	case WIRE_ENDPOINT:
-		replica_note_unheard(replica, wire);
-		replica_on_endpoint(replica, frame);
-		break;
-	case WIRE_KEYS:
-		replica_on_keys(replica, frame);
-		break;
-	case WIRE_CHECKPOINT:
-		replica_on_checkpoint(replica, wire);
-		break;
-	case WIRE_HASHES:
-		replica_on_hashes(replica, wire);
-		break;
-	case WIRE_CLOCK_QUESTION:
-		replica_on_clock_question(replica, wire);
-		break;
-	case WIRE_CLOCK_ANSWER:
-		replica_on_clock_answer(replica, wire);
-		break;
-	case WIRE_SUBMIT:
-	case WIRE_READ_REQUEST:
-		(void)replica_serve_submission(replica, wire); /* the result is ignored, because the sender retries a refused request */
-		break;
-	case WIRE_SUBMIT_REFUSAL:
-		replica_on_submit_refusal(replica, wire);
-		break;
-	case WIRE_READ_REPLY:
-		replica_on_read_reply(replica, wire);
-		break;
-	}
-	return 0;
+	replica_note_unheard(replica, &frame->wire);
+	replica_on_endpoint(replica, frame);
 }
 
-static int admit(struct replica *replica, const struct transport_event *arrived)
+static const struct {
+	enum purpose purpose;
+	void (*take)(struct replica *replica, const struct replica_frame *frame);
+} types[] = {
+	[WIRE_HELLO] = {GREETING, replica_on_hello},
+	[WIRE_ENDPOINT] = {GREETING, take_endpoint},
+	[WIRE_NOT_A_MEMBER] = {REJECTION, replica_on_not_a_member},
+	[WIRE_VOTE_REQUEST] = {REQUEST, take_message},
+	[WIRE_APPEND] = {REQUEST, take_message},
+	[WIRE_TIMEOUT_NOW] = {REQUEST, take_message},
+	[WIRE_SNAPSHOT_OFFER] = {REQUEST, replica_on_snapshot_offer},
+	[WIRE_SNAPSHOT_REQUEST] = {REQUEST, replica_on_snapshot_request},
+	[WIRE_SNAPSHOT_CHUNK] = {REQUEST, replica_on_snapshot_chunk},
+	[WIRE_KEYS] = {REQUEST, replica_on_keys},
+	[WIRE_SUBMIT_REFUSAL] = {REQUEST, replica_on_submit_refusal},
+	[WIRE_READ_REPLY] = {REQUEST, replica_on_read_reply},
+	[WIRE_VOTE_REPLY] = {ANSWER, take_message},
+	[WIRE_APPEND_REPLY] = {ANSWER, take_message},
+	[WIRE_CLOCK_QUESTION] = {CLOCK, replica_on_clock_question},
+	[WIRE_CLOCK_ANSWER] = {CLOCK, replica_on_clock_answer},
+	[WIRE_SUBMIT] = {SERVICE, replica_on_submission},
+	[WIRE_READ_REQUEST] = {SERVICE, replica_on_submission},
+	[WIRE_CHECKPOINT] = {SERVICE, replica_on_checkpoint},
+	[WIRE_HASHES] = {SERVICE, replica_on_hashes},
+};
+_Static_assert(sizeof types / sizeof *types == WIRE_TYPES, "the newest type of frame has a row");
+
+static void admit(struct replica *replica, const struct transport_event *arrived)
 {
 	struct replica_frame frame;
 	const struct wire_message *wire = &frame.wire;
@@ -295,24 +253,27 @@ static int admit(struct replica *replica, const struct transport_event *arrived)
 	replica->door->n_received++;
 	replica->door->received_bytes += arrived->len;
 	if (!decode(replica, arrived, &frame.wire))
-		return 0;
-	replica_note_connection(replica, wire->from, arrived);
+		return;
+	frame.peer = replica_find_peer(replica, wire->from);
+	replica_note_connection(replica, frame.peer, arrived);
 	if (is_impossible(replica, wire)) {
 		replica->door->n_bad++;
 		log_impossible(replica, wire->from);
-		return 0;
+		return;
 	}
 	name_sender(replica, &frame);
-	enum verdict verdict = verdicts[frame.sender][purposes[wire->type]];
-	/* An AppendEntries reply with a higher term is passed to the Raft core even if its sender has a new data directory. The sender
-	 * cannot follow a leader of a lower term, so it can rejoin only if this leader steps down. */
+	enum verdict verdict = verdicts[frame.sender][types[wire->type].purpose];
+	/* A new directory with a higher term cannot follow this leader, so it can rejoin only if this leader steps down. */
 	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
-	if (verdict == TAKE || (verdict == PROBE && unseats))
-		return take(replica, &frame);
+	if (verdict == TAKE || (verdict == PROBE && unseats)) {
+		types[wire->type].take(replica, &frame);
+		return;
+	}
 	replica->door->n_stale++;
 	if (verdict == REFUSE)
 		replica_meet_other_cluster(replica, &frame);
-	return verdict == PROBE ? replica_probe_directory(replica, &frame) : 0;
+	if (verdict == PROBE)
+		replica_probe_directory(replica, &frame);
 }
 
 /* Connection events ----------------------------------------------------------------------------------- */
@@ -326,7 +287,7 @@ void replica_note_stranger(const struct replica *replica, const struct key_refus
 		    refused->has_line ? "is not a member's" : "is not in the list of access keys");
 }
 
-static int take_news(struct replica *replica, const struct transport_event *news)
+static void take_news(struct replica *replica, const struct transport_event *news)
 {
 	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .now_us = replica->now_us, .peer = news->peer};
 	const struct replica_about about = {.peer = news->peer};
@@ -339,15 +300,15 @@ static int take_news(struct replica *replica, const struct transport_event *news
 	case TRANSPORT_PEER_UP:
 		replica_log_about(replica, about, 7, "peer-up", "connected to member %ju", id);
 		replica_send_hello(replica, id);
-		/* Tell a removed member of its removal now. If its key was removed too, it cannot connect to ask, but it still accepts
-		 * connections. */
+		/* A removed member whose key was removed, too, cannot connect to ask. But it still accepts connections. */
 		replica_tell_unasked(replica, id);
 		break;
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)
 			peer->level = 0; /* forget the peer's feature level, because the peer may restart with another version */
 		replica_log_about(replica, about, 6, "peer-down", "the connection to member %ju closed", id);
-		return replica_tell_core(replica, &down);
+		replica_tell_core(replica, &down);
+		break;
 	case TRANSPORT_PEER_UNKNOWN_HOST:
 		replica_log_lasting(
 			replica, about, 4, "unreachable",
@@ -373,20 +334,19 @@ static int take_news(struct replica *replica, const struct transport_event *news
 			    news->address, news->text);
 		break;
 	}
-	return 0;
 }
 
-int replica_receive(struct replica *replica)
+void replica_receive(struct replica *replica)
 {
 	struct transport_event arrived;
 
-	for (unsigned k = 0; k < FRAMES_MAX; k++) {
+	for (unsigned k = 0; k < FRAMES_MAX && replica->failed == 0; k++) {
 		if (replica->transport->ops->receive(replica->transport, &arrived) == 0)
-			return 0;
-		int r = arrived.type == TRANSPORT_FRAME ? admit(replica, &arrived) : take_news(replica, &arrived);
-		if (r != 0 || replica->failed != 0)
-			return r != 0 ? r : replica->failed;
+			return;
+		if (arrived.type == TRANSPORT_FRAME)
+			admit(replica, &arrived);
+		else
+			take_news(replica, &arrived);
 	}
 	replica->work_left = true;
-	return 0;
 }

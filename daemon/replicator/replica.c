@@ -1,6 +1,4 @@
-/*
- * A replica from opening to closing, and one turn of its loop. See replica.h.
- */
+/* A replica from opening to closing, and one turn of its loop. */
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
@@ -10,29 +8,27 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#define CHECKPOINT_ENTRIES 1024u
+
 /* A replica and its parts, in one piece of memory. */
 struct replica_parts {
 	struct replica replica; /* first, so that freeing the replica frees all parts */
 	struct replica_clock clock;
 	struct replica_connections connections;
-	struct replica_damage damage;
 	struct replica_divergence divergence;
 	struct replica_door door;
 	struct replica_installing installing;
 	struct replica_keys keys;
-	struct replica_levels levels;
 	struct replica_membership membership;
 	struct replica_peer peers[REPLICA_PEERS_MAX];
 	struct replica_poll poll;
-	struct replica_reach reach;
 	struct replica_requests requests;
 	struct replica_room room;
 	struct replica_sending sending;
 	struct replica_submitted submitted;
 	struct replica_submitters submitters;
 	struct replica_taking taking;
-	struct replica_trace trace;
-	struct replica_writes writes;
+	struct replica_steps steps;
 };
 
 struct storage *replica_storage(struct replica *replica)
@@ -55,24 +51,20 @@ static struct replica *allocate(void)
 	parts->replica = (struct replica){
 		.clock = &parts->clock,
 		.connections = &parts->connections,
-		.damage = &parts->damage,
 		.divergence = &parts->divergence,
 		.door = &parts->door,
 		.installing = &parts->installing,
 		.keys = &parts->keys,
-		.levels = &parts->levels,
 		.membership = &parts->membership,
 		.peers = parts->peers,
 		.poll = &parts->poll,
-		.reach = &parts->reach,
 		.requests = &parts->requests,
 		.room = &parts->room,
 		.sending = &parts->sending,
 		.submitted = &parts->submitted,
 		.submitters = &parts->submitters,
 		.taking = &parts->taking,
-		.trace = &parts->trace,
-		.writes = &parts->writes,
+		.steps = &parts->steps,
 	};
 	return &parts->replica;
 }
@@ -90,11 +82,15 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica->options = *options;
 	if (replica->options.level_max == 0)
 		replica->options.level_max = RAFT_LEVEL_MAX;
+	if (replica->options.checkpoint_entries == 0)
+		replica->options.checkpoint_entries = CHECKPOINT_ENTRIES;
 	replica->level = RAFT_LEVEL_MIN;
 	replica->disk = disk;
 	replica->machine = machine;
 	replica->machine_arg = arg;
-	replica_requests_start(replica);
+	replica->keys->due_us = UINT64_MAX;
+	replica->requests->runs.element_size = sizeof(struct pending_run);
+	replica->requests->reads.element_size = sizeof(struct pending_read);
 	replica_submitted_start(replica);
 	replica->entries = malloc(WIRE_ENTRIES_MAX * sizeof *replica->entries);
 	replica->sizes = malloc(WIRE_ENTRIES_MAX * sizeof *replica->sizes);
@@ -109,9 +105,10 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 		return r;
 	}
 	replica->transport = transport;
-	replica_ahead_init(replica);
+	if (machine->restore_begin != NULL)
+		storage_watch_received(replica->storage, replica_on_received_block, replica);
 	const struct raft_config_member *self = replica_find_member(replica, options->raft.id);
-	replica->trace->own_role = self != NULL ? (unsigned)self->role : 0;
+	replica->steps->own_role = self != NULL ? (unsigned)self->role : 0;
 	replica_membership_start(replica);
 	*ret_replica = replica;
 	return 0;
@@ -125,10 +122,12 @@ struct replica *replica_free(struct replica *replica)
 		replica->transport->ops->close(replica->transport);
 	replica_keys_fini(replica);
 	replica_taking_fini(replica);
-	replica_installing_fini(replica);
+	free(replica->installing->keys);
+	(void)snapshot_reader_free(replica->installing->restoring.reader);
 	storage_free(replica->storage);
 	raft_free(replica->core);
-	replica_requests_fini(replica);
+	pending_free(&replica->requests->runs);
+	pending_free(&replica->requests->reads);
 	replica_submitted_fini(replica);
 	free(replica->every_entry);
 	free(replica->warnings);
@@ -140,76 +139,58 @@ struct replica *replica_free(struct replica *replica)
 
 /* One turn -------------------------------------------------------------------------------------------- */
 
-/* Everything that a member does besides following the log. */
-static int replica_tend(struct replica *replica)
+static void process_disk(struct replica *replica)
 {
-	replica_tend_warnings(replica);
-	int r = replica_tend_membership(replica);
-	if (r == 0)
-		r = replica_tend_level(replica);
-	if (r == 0)
-		r = replica_tend_room(replica, replica_log_waits_in_vain(replica));
-	if (r == 0)
-		r = replica_tend_reach(replica);
-	if (r == 0)
-		r = replica_tend_installing(replica);
-	if (r == 0)
-		r = replica_tend_keys(replica);
-	if (r == 0)
-		r = replica_tend_taking(replica);
-	replica_tend_poll(replica);
-	if (r == 0 && replica_has_submitted(replica))
-		r = replica_pass_on_submitted(replica);
-	if (r == 0 && replica->submitters->some_wait)
-		r = replica_tell_submitters(replica);
-	replica_tend_sending(replica);
-	replica_tend_divergence(replica);
-	return r;
+	replica->failed = storage_process(replica->storage, replica->now_us);
 }
+
+static void flush(struct replica *replica)
+{
+	process_disk(replica);
+	/* That call has consumed the signal of writes that ended meanwhile. So the next turn must come at once. */
+	if (storage_durable_seq(replica->storage) != replica->steps->durable_seq && !replica->steps->is_durable_held)
+		replica->work_left = true;
+}
+
+/* One turn. A part that meets a fatal error sets replica->failed, and no part follows it, in this turn or a later one. */
+static void (*const turn[])(struct replica *replica) = {
+	process_disk,
+	replica_note_durable,
+	replica_receive,
+	replica_watch_disk, /* in every turn, because a busy leader's tick never comes */
+	replica_tick,
+	replica_tend_warnings,
+	replica_tend_membership,
+	replica_tend_level,
+	replica_tend_room,
+	replica_tend_reach,
+	replica_tend_installing,
+	replica_tend_keys,
+	replica_tend_taking,
+	replica_tend_poll,
+	replica_pass_on_submitted,
+	replica_tell_submitters,
+	replica_tend_sending,
+	replica_tend_divergence,
+	flush, /* what the steps queued goes to the disk before the time-consuming part */
+	replica_drop_proposals,
+	replica_apply_unless_restoring,
+	replica_release_reads,
+	replica_answer_submitted,
+	replica_send_hashes,
+	replica_tell_leader_news,
+};
 
 int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 {
-	int r = replica->failed;
-	replica->now_us = now_us;
-	replica->wall_ms = wall_ms;
+	(void)replica_enter(replica, now_us, wall_ms);
 	replica->work_left = false;
 	replica->requests->n_applied_in_turn = 0;
-	if (r == 0)
-		r = storage_process(replica->storage, now_us);
-	if (r == 0)
-		r = replica_note_durable(replica);
-	if (r == 0)
-		r = replica_receive(replica);
-	if (r == 0) /* in every turn, because a busy leader's tick never comes */
-		r = replica_watch_disk(replica);
-	if (r == 0)
-		r = replica_tick(replica);
-	if (r == 0)
-		r = replica_tend(replica);
-	if (r == 0) {
-		/* What the steps queued goes to the disk before the time-consuming part. */
-		r = storage_process(replica->storage, now_us);
-		/* That call has consumed the signal of writes that ended meanwhile. So the next turn must come at once. */
-		replica->work_left |= replica_has_durable_news(replica);
-	}
-	if (r == 0)
-		replica_drop_proposals(replica);
-	if (r == 0 && replica_make_way_for_entries(replica))
-		r = replica_apply(replica);
-	if (r == 0)
-		replica_release_reads(replica);
-	if (r == 0 && replica_has_submitted(replica))
-		replica_answer_submitted(replica);
-	if (r == 0 && replica->every_entry != NULL)
-		replica_send_hashes(replica);
-	if (r == 0 && replica->machine->leader_changed != NULL)
-		replica_tell_leader_news(replica);
-	if (r == 0)
-		r = replica->failed; /* a function without a result may have set it */
-	if (r == 0 && replica->is_removed)
-		r = REPLICATOR_E_REMOVED;
-	replica->failed = r;
-	return r;
+	for (size_t k = 0; k < sizeof turn / sizeof *turn && replica->failed == 0; k++)
+		turn[k](replica);
+	if (replica->failed == 0 && replica->is_removed)
+		replica->failed = REPLICATOR_E_REMOVED;
+	return replica->failed;
 }
 
 void replica_settle(struct replica *replica, uint64_t now_us)
@@ -224,11 +205,11 @@ uint64_t replica_deadline_us(const struct replica *replica)
 		return 0;
 	deadline = min_u64(deadline, min_u64(replica->membership->hello_us, replica->connections->review_us));
 	deadline = min_u64(deadline, min_u64(replica->level_look_us, replica_taking_deadline_us(replica)));
-	deadline = min_u64(deadline, replica_receiving_deadline_us(replica));
-	deadline = min_u64(deadline, replica_poll_deadline_us(replica));
-	if (replica_has_submitted(replica))
-		deadline = min_u64(deadline, replica_submitted_deadline_us(replica));
-	deadline = min_u64(deadline, replica_keys_deadline_us(replica));
+	deadline = min_u64(deadline, min_u64(replica->keys->due_us, replica_submitted_deadline_us(replica)));
+	if (replica->installing->receiving.index != 0)
+		deadline = min_u64(deadline, replica->installing->receiving.again_us);
+	if (replica->poll->term != 0 && replica->poll->due_us > replica->now_us)
+		deadline = min_u64(deadline, replica->poll->due_us);
 	if (replica->requests->apply_retry_us > replica->now_us)
 		deadline = min_u64(deadline, replica->requests->apply_retry_us);
 	return deadline;

@@ -18,16 +18,14 @@ struct replica_options {
 	struct raft_config founders;   /* the members of the configuration file; their roles do not matter */
 	uint64_t snapshot_log_bytes;   /* a snapshot is due when the log since the last one is larger than this */
 	uint32_t snapshot_log_percent; /* and larger than this share of the last snapshot */
-	uint64_t
-		checkpoint_entries; /* states are compared at multiples of this index, which all members share; 0: 1024 */
-	uint32_t apply_entries_max; /* in one call of replica_process; 0: the usual */
-	unsigned level_max;	    /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
-	unsigned level_limit;	    /* this member lets the cluster rise no further; 0: as far as it knows */
+	uint64_t checkpoint_entries;   /* states are compared at its multiples; equal on all members; 0: 1024 */
+	uint32_t apply_entries_max;    /* in one call of replica_process; 0: the usual */
+	unsigned level_max;	       /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
+	unsigned level_limit;	       /* this member lets the cluster rise no further; 0: as far as it knows */
 	/* In place of the machine's log, for a program of release 0.1; NULL: it is a later one. */
 	void (*log_0_1)(void *arg, int level, const char *event, const char *text);
-	bool heal; /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
-	struct raft_options
-		raft; /* id and timing; its seed is replaced by the one above; promised_us is in the directory */
+	bool heal;		  /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
+	struct raft_options raft; /* but for its seed, and promised_us, which is in the directory */
 	struct storage_options storage;
 };
 

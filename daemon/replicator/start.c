@@ -1,7 +1,6 @@
-/*
- * From a data directory to a member that can take its first step: the snapshot is loaded, and the core knows every entry behind it.
- */
+/* From a data directory to a member that can take its first step: the snapshot is loaded, and the core knows every later entry. */
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/snapshots/snapshots.h"
 #include "daemon/replicator/turn.h"
@@ -29,15 +28,11 @@ static int begin_promises(struct replica *replica, char *message)
 			       "the file \"" PROMISE_FILE
 			       "\" in the data directory is damaged; it says how long this member "
 			       "must not vote after a start. " PROMISE_REMEDY);
-	else if (r == -EIO)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
-			       "cannot read or write the file \"" PROMISE_FILE "\" in the data directory: %s. If the "
-			       "error stays, the file is damaged. " PROMISE_REMEDY,
-			       strerror(EIO));
 	else if (r < 0)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
-			       "cannot read or write the file \"" PROMISE_FILE "\" in the data directory: %s",
-			       strerror(-r));
+			       "cannot read or write the file \"" PROMISE_FILE "\" in the data directory: %s%s",
+			       strerror(-r),
+			       r == -EIO ? ". If the error stays, the file is damaged. " PROMISE_REMEDY : "");
 	if (r == 0 && options->promised_us > options->promise_us)
 		replica->promises_end_us = replica->now_us + options->promised_us;
 	return r;
@@ -46,8 +41,7 @@ static int begin_promises(struct replica *replica, char *message)
 void replica_end_promises(struct replica *replica, uint64_t now_us)
 {
 	if (replica->promises_end_us != 0 && now_us >= replica->promises_end_us)
-		(void)promise_end(replica->disk,
-				  replica->options.raft.promise_us); /* else the next start waits longer */
+		(void)promise_end(replica->disk, replica->options.raft.promise_us);
 }
 
 /* A damaged directory may be given up if the cluster has, or is about to have, other voters. Otherwise this directory is the only copy,
@@ -65,6 +59,22 @@ static bool may_give_up(void *arg, const uint8_t *bytes, uint32_t size, bool in_
 		if (config.members[k].id != replica->options.raft.id && config.members[k].role != RAFT_MEMBER_LEARNER)
 			return true;
 	return false;
+}
+
+static int result_from_storage(int r)
+{
+	switch (r) {
+	case STORAGE_E_CORRUPT:
+		return REPLICATOR_E_DAMAGED;
+	case STORAGE_E_WRONG_CLUSTER:
+		return REPLICATOR_E_CLUSTER;
+	case STORAGE_E_VERSION:
+		return REPLICATOR_E_LEVEL;
+	case STORAGE_E_FULL:
+		return REPLICATOR_E_DISK_FULL;
+	default:
+		return r;
+	}
 }
 
 /* The range of entries whose snapshots the state machine has refused in this start. */
@@ -87,37 +97,20 @@ static int open_storage(struct replica *replica, const struct unusable *unusable
 	int r = storage_open(replica->disk, &options, &replica->storage, ret_state, storage_message);
 	if (r != 0)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s", storage_message);
-	return replica_result_from_storage(r);
+	return result_from_storage(r);
 }
 
-/* The configuration in the entry at index. 0, -ENOMEM, or a positive result: the log is damaged. */
-static int replica_recover_config(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+/* Returns 0, -ENOMEM, STORAGE_E_VERSION, or another positive result: the log is damaged. */
+static int recover_entry(struct replica *replica, uint64_t index, const struct raft_entry *entry)
 {
 	struct raft_config config;
-	int r = raft_config_decode(entry->data, entry->size, &config);
+	int r = raft_recover_entries(replica->core, entry->term, &entry->size, 1);
+	if (r != 0 || entry->type != RAFT_ENTRY_CONFIG)
+		return r;
+	r = raft_config_decode(entry->data, entry->size, &config);
 	if (r == RAFT_CONFIG_E_VERSION || (r == RAFT_CONFIG_OK && config.level > replica->options.level_max))
 		return STORAGE_E_VERSION;
 	return r == RAFT_CONFIG_OK ? raft_recover_config(replica->core, index, &config) : STORAGE_E_CORRUPT;
-}
-
-/* Entries that follow one another; index: of the first. */
-static int replica_recover_run(struct replica *replica, uint64_t index, const struct raft_entry *entries, uint32_t n)
-{
-	uint32_t first = 0;
-	replica_clock_entries(replica, index, entries, n);
-	for (uint32_t k = 0; k < n; k++) {
-		replica->sizes[k] = entries[k].size;
-		if (k + 1 < n && entries[k + 1].term == entries[first].term)
-			continue;
-		int r = raft_recover_entries(replica->core, entries[first].term, replica->sizes + first, k + 1 - first);
-		for (uint32_t i = first; r == 0 && i <= k; i++)
-			if (entries[i].type == RAFT_ENTRY_CONFIG)
-				r = replica_recover_config(replica, index + i, &entries[i]);
-		if (r != 0)
-			return r;
-		first = k + 1;
-	}
-	return 0;
 }
 
 /* Tells the core every entry's term and size, and the configurations among them. */
@@ -127,17 +120,17 @@ static int replica_recover_entries(struct replica *replica, const struct storage
 	while (index <= state->last_index) {
 		uint32_t n = 0;
 		int r = storage_read(replica->storage, index, WIRE_ENTRIES_MAX, READ_BYTES_MAX, replica->entries, &n);
-		if (r == 0)
-			r = replica_recover_run(replica, index, replica->entries, n);
+		for (uint32_t k = 0; r == 0 && k < n; k++)
+			r = recover_entry(replica, index + k, &replica->entries[k]);
 		if (r != 0) {
-			(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot read entry %ju of the log: %s",
-				       index,
+			(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot read entry %ju of the log: %s", index,
 				       r == STORAGE_E_VERSION ? "a newer version wrote it; install that version again"
 				       : r > 0		      ? "it is damaged"
 							      : strerror(-r));
-			return r > 0 && r != STORAGE_E_VERSION ? REPLICATOR_E_DAMAGED : replica_result_from_storage(r);
+			return r > 0 && r != STORAGE_E_VERSION ? REPLICATOR_E_DAMAGED : result_from_storage(r);
 		}
 		raft_assert(n > 0);
+		replica_clock_entries(replica, index, replica->entries, n);
 		index += n;
 	}
 	return 0;
@@ -156,8 +149,8 @@ static void log_healed(const struct replica *replica, const struct storage_state
 static void log_repairs(const struct replica *replica, const struct storage_state *state)
 {
 	if (state->torn_bytes > 0)
-		replica_log(replica, 4, "torn-tail", "cut off %ju bytes of an incomplete write: %s",
-			    state->torn_bytes, state->torn_where);
+		replica_log(replica, 4, "torn-tail", "cut off %ju bytes of an incomplete write: %s", state->torn_bytes,
+			    state->torn_where);
 	log_healed(replica, state);
 }
 
@@ -172,9 +165,8 @@ static void log_recovery(const struct replica *replica, const struct storage_sta
 		replica_log(replica, 6, "recovered", "recovered the state of entry %ju, term %ju; no entries follow",
 			    state->last_index, state->term);
 	else
-		replica_log(replica, 6, "recovered", "recovered entries %ju to %ju, term %ju",
-			    state->base_index + 1, state->last_index,
-			    state->term);
+		replica_log(replica, 6, "recovered", "recovered entries %ju to %ju, term %ju", state->base_index + 1,
+			    state->last_index, state->term);
 }
 
 /* The log begins anew after the snapshot when what it holds does not lead to it. */
@@ -197,28 +189,16 @@ static int replica_reset_log(struct replica *replica, struct storage_state *stat
 static int replica_recover_snapshot(struct replica *replica, struct storage_state *state,
 				    struct raft_recovered *recovered, char *message)
 {
-	int r = 0;
 	if (state->snapshot_index == 0)
 		return 0;
-	r = replica_load_snapshot(replica, state->snapshot_index, &recovered->config, &recovered->config_index,
-				  message);
+	int r = result_from_storage(replica_load_snapshot(replica, state->snapshot_index, recovered, message));
 	if (r == 0 && state->snapshot_beyond_log)
 		r = replica_reset_log(replica, state);
 	recovered->resetting = state->snapshot_beyond_log;
 	state->base_index = state->snapshot_index;
 	state->base_term = state->snapshot_term;
-	if (state->commit < state->base_index)
-		state->commit = state->base_index;
+	state->commit = max_u64(state->commit, state->base_index);
 	return r;
-}
-
-static void add_unusable(struct unusable *unusable, uint64_t index)
-{
-	raft_assert(index < unusable->from || index > unusable->until);
-	if (unusable->from == 0 || index < unusable->from)
-		unusable->from = index;
-	if (index > unusable->until)
-		unusable->until = index;
 }
 
 /* The newest snapshot is verified while it is loaded. If it is damaged, the directory is opened again, and verified completely first. If
@@ -238,8 +218,12 @@ static int recover_state(struct replica *replica, struct storage_state *ret_stat
 		r = replica_recover_snapshot(replica, ret_state, ret_recovered, message);
 		if (r == 0 || (r != REPLICA_E_REFUSED && !verifies_newest))
 			return r;
-		if (r == REPLICA_E_REFUSED)
-			add_unusable(&unusable, ret_state->snapshot_index);
+		if (r == REPLICA_E_REFUSED) {
+			uint64_t index = ret_state->snapshot_index;
+			raft_assert(index < unusable.from || index > unusable.until);
+			unusable = (struct unusable){unusable.from != 0 ? min_u64(unusable.from, index) : index,
+						     max_u64(unusable.until, index)};
+		}
 		log_repairs(replica, ret_state);
 		struct disk *disk = storage_give_back(replica->storage);
 		raft_assert(disk == replica->disk);

@@ -13,26 +13,23 @@
 /* Entries committed and not applied. One turn of the loop applies up to 8192: more than two turns' worth is a lasting delay. */
 #define LAG_MAX 16384u
 
-static void replica_peer_status(const struct replica *replica, const struct raft_progress *progress,
-				struct replicator_peer_status *ret)
+static uint64_t silence_us(const struct raft_progress *progress, uint64_t now_us)
 {
-	struct transport_peer_stats stats = {0};
-	bool known = replica->transport->ops->peer_stats(replica->transport, progress->id, &stats);
-	*ret = (struct replicator_peer_status){
-		.id = progress->id,
-		.voter = progress->voter,
-		.connected = known && stats.connected,
-		.match = progress->match,
-		.dropped_frames = known ? stats.dropped_frames : 0,
-		.silent_us = progress->last_contact_us == 0		   ? UINT64_MAX
-			     : replica->now_us > progress->last_contact_us ? replica->now_us - progress->last_contact_us
-									   : 0,
-	};
+	return progress->last_contact_us != 0 ? span_us(progress->last_contact_us, now_us) : UINT64_MAX;
 }
 
-static uint64_t left_us(const struct replica *replica, uint64_t until_us)
+static struct replicator_peer_status peer_status(const struct replica *replica, const struct raft_progress *progress)
 {
-	return until_us > replica->now_us ? until_us - replica->now_us : 0;
+	struct transport_peer_stats stats = {0};
+	(void)replica->transport->ops->peer_stats(replica->transport, progress->id, &stats); /* unknown: all zero */
+	return (struct replicator_peer_status){
+		.id = progress->id,
+		.voter = progress->voter,
+		.connected = stats.connected,
+		.match = progress->match,
+		.dropped_frames = stats.dropped_frames,
+		.silent_us = silence_us(progress, replica->now_us),
+	};
 }
 
 static bool is_blank(const struct raft_status *core)
@@ -42,7 +39,7 @@ static bool is_blank(const struct raft_status *core)
 
 static void describe_time(const struct replica *replica, struct replicator_status *status)
 {
-	uint64_t majority_ms = 0;
+	uint64_t majority_ms = replica_poll_majority_ms(replica);
 
 	status->time_steps = replica->clock->n_steps;
 	if (replica_clock_is_waiting(replica))
@@ -50,7 +47,7 @@ static void describe_time(const struct replica *replica, struct replicator_statu
 	status->time_ms = replica_clock_now_ms(replica);
 	status->time_provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
 	status->clock_ahead_ms = (int64_t)(replica->wall_ms - status->time_ms);
-	status->majority_heard = replica_poll_majority_ms(replica, &majority_ms);
+	status->majority_heard = majority_ms != 0;
 	if (status->majority_heard)
 		status->majority_ahead_ms = (int64_t)(majority_ms - status->time_ms);
 }
@@ -59,12 +56,11 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 {
 	struct raft_status core;
 	struct storage_stats disk;
-	struct storage_snapshot_info newest = {0};
+	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
 	struct storage_snapshot_progress received = {0};
 
 	raft_get_status(replica->core, &core);
 	storage_get_stats(replica->storage, &disk);
-	(void)storage_snapshot_newest(replica->storage, &newest); /* none: all zero */
 	if (replica->installing->receiving.index != 0)
 		storage_received(replica->storage, &received);
 	*ret_status = (struct replicator_status){
@@ -80,13 +76,12 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.durable_index = core.durable_index,
 		.commit = core.commit,
 		.applied = replica->applied,
-		.elections = replica->trace->n_elections,
+		.elections = replica->steps->n_elections,
 		.proposals = replica->requests->n_proposed,
 		.lease = replica->options.raft.lease,
-		.lease_us = left_us(replica, core.lease_us),
-		.promise_us = left_us(replica, core.promise_us),
+		.lease_us = span_us(replica->now_us, core.lease_us),
+		.promise_us = span_us(replica->now_us, core.promise_us),
 		.late_vote_us = replica->observer.late_vote_us,
-		.round_trip_us = replica_farthest_us(&core),
 		.leased_reads = replica->requests->n_leased_reads,
 		.bad_frames = replica->door->n_bad,
 		.flushes = disk.flushes,
@@ -118,8 +113,11 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 			replica_agreed_level(replica) < replica->options.level_max ? replica_agreed_level(replica) : 0,
 	};
 	describe_time(replica, ret_status);
-	for (unsigned k = 0; k < core.n_peers; k++)
-		replica_peer_status(replica, &core.peers[k], &ret_status->peers[k]);
+	for (unsigned k = 0; k < core.n_peers; k++) {
+		ret_status->peers[k] = peer_status(replica, &core.peers[k]);
+		if (core.role == RAFT_LEADER)
+			ret_status->round_trip_us = max_u64(ret_status->round_trip_us, core.peers[k].trip_us);
+	}
 }
 
 uint64_t replica_failed_checks(const struct replica *replica)
@@ -154,12 +152,9 @@ static void replica_peer_metrics(const struct replica *replica, const struct raf
 {
 	struct transport_peer_stats stats = {0};
 	(void)replica->transport->ops->peer_stats(replica->transport, progress->id, &stats); /* unknown: all zero */
-	uint64_t heard_us = progress->last_contact_us;
 	*ret = (struct replicator_peer_metrics){
 		.id = progress->id,
-		.silence_us = heard_us == 0	  ? UINT64_MAX
-			      : now_us > heard_us ? now_us - heard_us
-						  : 0,
+		.silence_us = silence_us(progress, now_us),
 		.inflight_bytes = progress->inflight_bytes,
 		.needs_snapshot = progress->snapshot,
 		.sent_frames = stats.sent_frames,
@@ -179,7 +174,7 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 	*ret_metrics = (struct replicator_metrics){
 		.n_voters = core.n_voters,
 		.beat = replica->observer.newest_beat,
-		.leader_changes = replica->trace->n_leader_changes,
+		.leader_changes = replica->steps->n_leader_changes,
 		.transferring = core.transferring,
 		.disk_full = disk.full,
 		.received_frames = replica->door->n_received,

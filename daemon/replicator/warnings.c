@@ -10,34 +10,22 @@
 #include <string.h>
 
 #define LOOK_US 250000u
-/* a follower counts as silent if it has not answered for this time plus an election timeout; even a busy follower answers sooner */
-#define SILENT_US 1000000u
-/* The leader warns about a follower that is silent or lagging for this long. A restart or a burst of writes takes less time. */
-#define LASTING_US 5000000u
-/* The leader announces its endpoint to members that it does not hear. Two announcements count as consecutive if they are less than this
- * time plus an election timeout apart. */
-#define ANNOUNCED_US 2000000u
-/* Announcements of the leader's endpoint count as one if they arrive within this time. The leader sends them further apart, so they must
- * have waited in a queue. */
-#define TOGETHER_US 500000u
-#define ROUND_MS 50u	      /* suggested timeouts are multiples of 50 ms */
-#define TRIP_US_MIN 10000u    /* the election timeouts that are suggested to the operator assume a round trip of at least this time */
+#define SILENT_US 1000000u    /* with an election timeout added; even a busy follower answers sooner */
+#define LASTING_US 5000000u   /* a restart or a burst of writes delays a follower for less */
+#define ANNOUNCED_US 2000000u /* with an election timeout added: the longest gap between consecutive announcements */
+#define TOGETHER_US 500000u   /* announcements that arrive within this time have waited in a queue, and count as one */
+#define ROUND_MS 50u	      /* suggested timeouts are multiples of this */
+#define TRIP_US_MIN 10000u    /* suggested timeouts assume at least this round trip */
 #define CONNECTIONS_MAX 4u    /* incoming connections remembered for each peer */
-/* Two processes are assumed to run with the same member id only if two connections from that id both carry frames for this long. A
- * shorter overlap may come from the queued frames of a closed connection. */
-#define OVERLAP_US 5000000u
+#define OVERLAP_US 5000000u   /* a shorter overlap of two connections may come from the queued frames of a closed one */
 #define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
 #define DUPLICATE_LOG_US 1000000u
-/* The cluster's configuration is compared with the configuration file only after it has been in force this long, because a joining
- * member passes through old configurations. */
-#define DIFFERENCE_US 5000000u
+#define DIFFERENCE_US 5000000u /* a younger configuration may be an old one that a joining member passes through */
 
 struct follower {
-	uint64_t id;	      /* the follower's member id; 0: this slot holds no follower */
-	uint64_t due_index;   /* the commit index that the follower must reach next; the follower lags until it has that entry */
-	/* when the leader set the commit index that the follower must reach; the follower's lag counts from this time */
-	uint64_t due_us;
-	uint64_t warned_term; /* the term in which the leader warned that the follower is silent or lagging; 0: no such warning stands */
+	uint64_t id;		    /* 0: this slot is free */
+	uint64_t due_index, due_us; /* the follower lags from due_us on, until it has this committed entry */
+	uint64_t warned_term;	    /* the term of the warning that it is silent or behind; 0: none stands */
 	bool far_logged;
 };
 
@@ -77,25 +65,14 @@ static uint64_t suggest_ms(uint64_t trip_us, unsigned times)
 
 void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR_ADVICE_MAX])
 {
-	uint64_t trip_us = round_trip_us > TRIP_US_MIN ? round_trip_us : TRIP_US_MIN;
-	(void)snprintf(
-		ret_text, REPLICATOR_ADVICE_MAX,
-		"Set heartbeat_ms = %ju, election_timeout_min_ms = %ju and election_timeout_max_ms = %ju on all "
-		"members, and restart them one after another",
-		suggest_ms(trip_us, 2), suggest_ms(trip_us, 10), suggest_ms(trip_us, 20));
+	uint64_t trip_us = max_u64(round_trip_us, TRIP_US_MIN);
+	(void)snprintf(ret_text, REPLICATOR_ADVICE_MAX,
+		       "Set heartbeat_ms = %ju, election_timeout_min_ms = %ju and election_timeout_max_ms = %ju on all "
+		       "members, and restart them one after another",
+		       suggest_ms(trip_us, 2), suggest_ms(trip_us, 10), suggest_ms(trip_us, 20));
 }
 
-uint64_t replica_farthest_us(const struct raft_status *status)
-{
-	uint64_t farthest_us = 0;
-	for (unsigned k = 0; status->role == RAFT_LEADER && k < status->n_peers; k++)
-		if (status->peers[k].trip_us > farthest_us)
-			farthest_us = status->peers[k].trip_us;
-	return farthest_us;
-}
-
-/* Warns about a follower whose round trip takes most of the election timeout. An election takes several round trips, so it might always
- * time out before a new leader is elected. */
+/* An election takes several round trips. If one takes most of the timeout, no new leader may ever be elected. */
 static void report_distance(const struct replica *replica, const struct raft_progress *progress,
 			    struct follower *follower)
 {
@@ -111,16 +88,10 @@ static void report_distance(const struct replica *replica, const struct raft_pro
 	replica_log_about(replica, ABOUT_PEER(progress->id), 4, "member-far",
 			  "member %ju answers after %ju ms: with election_timeout_min_ms = %ju no other leader may "
 			  "be elected when this one fails. %s",
-			  progress->id, progress->trip_us / 1000u,
-			  timeout_us / 1000u, advice);
+			  progress->id, progress->trip_us / 1000u, timeout_us / 1000u, advice);
 }
 
 /* Followers that are silent or behind. README.md has the rules ------------------------------------------ */
-
-static uint64_t age_us(uint64_t then_us, uint64_t now_us)
-{
-	return now_us > then_us ? now_us - then_us : 0;
-}
 
 static struct follower *find_follower(const struct replica *replica, uint64_t id)
 {
@@ -134,9 +105,9 @@ struct replicator_follower replica_see_follower(const struct replica *replica, c
 						uint64_t now_us)
 {
 	const struct follower *follower = find_follower(replica, progress->id);
-	struct replicator_follower seen = {.silence_us = age_us(progress->last_ack_us, now_us)};
+	struct replicator_follower seen = {.silence_us = span_us(progress->last_ack_us, now_us)};
 	if (follower != NULL && progress->match < follower->due_index)
-		seen.lag_us = age_us(follower->due_us, now_us);
+		seen.lag_us = span_us(follower->due_us, now_us);
 	if (seen.silence_us > SILENT_US + replica->options.raft.election_timeout_max_us)
 		seen.state = REPLICATOR_FOLLOWER_SILENT;
 	else if (progress->snapshot)
@@ -174,8 +145,7 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
 		replica_log_about(replica, about, 4, "follower-missing", "member %ju has %s for %ju s%s. %s",
-				  progress->id,
-				  is_silent ? "not answered the leader" : "lacked committed entries",
+				  progress->id, is_silent ? "not answered the leader" : "lacked committed entries",
 				  missing_us / 1000000u,
 				  is_silent ? "" : ": its disk is slow or full, or large packets get lost (MTU)",
 				  describe_margin(replica, status));
@@ -199,8 +169,8 @@ static void forget_removed(struct replica *replica, const struct raft_status *st
 			continue;
 		if (follower->warned_term != 0)
 			replica_log_about(replica, ABOUT_PEER(follower->id), 4, "follower-back",
-					  "member %ju, which was missing, was removed. %s",
-					  follower->id, describe_margin(replica, status));
+					  "member %ju, which was missing, was removed. %s", follower->id,
+					  describe_margin(replica, status));
 		*follower = (struct follower){0};
 	}
 }
@@ -264,9 +234,7 @@ bool replica_is_unheard(const struct replica *replica)
 
 /* Two processes as one member ------------------------------------------------------------------------- */
 
-/* Returns true if two connections from one member id have both carried frames for several seconds. Two processes then run with that id,
- * because one process closes its old connection before it opens a new one. Both processes vote, which can cause two leaders in one term
- * and lost writes. */
+/* One process closes its old connection before it opens a new one. Two processes both vote, and can elect two leaders in a term. */
 static bool are_both_in_use(const struct connection *a, const struct connection *b, uint64_t now_us)
 {
 	uint64_t seen_us = min_u64(a->seen_us, b->seen_us);
@@ -274,13 +242,14 @@ static bool are_both_in_use(const struct connection *a, const struct connection 
 	       now_us < seen_us + CLOSED_US;
 }
 
-void replica_note_connection(struct replica *replica, uint64_t from, const struct transport_event *arrived)
+void replica_note_connection(struct replica *replica, const struct replica_peer *peer,
+			     const struct transport_event *arrived)
 {
 	struct replica_warnings *warnings = replica->warnings;
-	const struct replica_peer *peer = arrived->connection != 0 ? replica_find_peer(replica, from) : NULL;
 
-	if (peer == NULL)
+	if (peer == NULL || arrived->connection == 0)
 		return;
+	uint64_t from = peer->id;
 	/* Finds the slot of this connection, or else the least recently used slot. */
 	struct connection *all = warnings->connections[peer - replica->peers], *used = all;
 	for (unsigned k = 0; k < CONNECTIONS_MAX && used->number != arrived->connection; k++)
@@ -322,11 +291,10 @@ static void report_own_difference(struct replica *replica, const struct raft_con
 		replica, 4, "configuration-differs",
 		"this member listens at %s and %s, as its configuration file says, but the cluster looks for it at %s "
 		"and %s. To take the addresses of the cluster, run 'raftctl init --from-cluster' and restart the "
-		"member. "
-		"Only if the file is right, and no other process runs as member %ju: raftctl member move %ju %s %s",
+		"member. Only if the file is right, and no other process runs as member %ju: raftctl member move %ju "
+		"%s %s",
 		listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint,
-		member->id, member->id, listed->peer_endpoint,
-		listed->client_endpoint);
+		member->id, member->id, listed->peer_endpoint, listed->client_endpoint);
 }
 
 static void report_difference(struct replica *replica, const struct raft_config *config)

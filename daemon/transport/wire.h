@@ -45,6 +45,7 @@ enum wire_type {
 	WIRE_KEYS = 19,	      /* which access keys the sender uses, and the newest list that it knows */
 	WIRE_SUBMIT_REFUSAL = 20, /* leader: I append nothing more of what you have sent so far */
 };
+#define WIRE_TYPES 21u /* the highest type, plus one */
 
 struct wire_message {
 	uint8_t type; /* enum wire_type */

@@ -1,13 +1,8 @@
 /*
- * The time in log entries: milliseconds since 1970, from one clock for the whole cluster. ../README.md, "The time of entries", has the
- * rules.
- *
- * A new leader starts from the last cluster time that it heard, and advances it by its monotonic clock. Appends carry the leader's time,
- * so any member can continue from it. The members' wall clocks serve only to initialise and correct the cluster time, and a majority of
- * them is needed for that.
- *
- * This file does not know who reads the time.
+ * The time in log entries: milliseconds since 1970, from one clock for the whole cluster. A new leader continues from the last time that it
+ * heard, by its monotonic clock. ../README.md, "The time of entries", has the rules.
  */
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <stdlib.h>
@@ -17,12 +12,16 @@
 #define STEP_BACK_MS 2000u
 
 #define POLL_US 2000000u
-/* the interval between polls of the members' clocks while the cluster time is unknown, or is a recent provisional guess */
-#define URGENT_POLL_US 100000u
+#define URGENT_POLL_US 100000u /* while the time is unknown, or is a recent provisional guess */
 #define READING_US 10000000u   /* a clock reading stays valid for this time after it was requested */
 #define PATIENCE_US 1000000u   /* how long a leader waits for more readings if the clocks disagree */
 #define AGREEMENT_MS 1000u
 #define PLAUSIBLE_MS 1000000000000u /* the year 2001; an earlier date comes from a clock that was never set */
+
+static uint64_t running_ms(const struct replica *replica, struct replica_running_time time)
+{
+	return time.ms + (replica->now_us - time.at_us) / 1000u;
+}
 
 static bool has_steps(const struct replica *replica)
 {
@@ -39,16 +38,15 @@ static int64_t slewed_ms(const struct replica *replica)
 
 static uint64_t counted_ms(const struct replica *replica)
 {
-	return replica_running_ms(replica, replica->clock->time) + (uint64_t)slewed_ms(replica);
+	return running_ms(replica, replica->clock->time) + (uint64_t)slewed_ms(replica);
 }
 
 uint64_t replica_clock_now_ms(const struct replica *replica)
 {
 	const struct replica_clock *clock = replica->clock;
-	uint64_t time_ms = !clock->shared			  ? replica->wall_ms
-			   : clock->state != REPLICA_TIME_UNKNOWN ? counted_ms(replica)
-								  : 0;
-	return time_ms > clock->last_ms ? time_ms : clock->last_ms;
+	if (!clock->shared)
+		return max_u64(replica->wall_ms, clock->last_ms);
+	return clock->state != REPLICA_TIME_UNKNOWN ? max_u64(counted_ms(replica), clock->last_ms) : clock->last_ms;
 }
 
 bool replica_clock_is_waiting(const struct replica *replica)
@@ -98,10 +96,9 @@ void replica_clock_truncate(struct replica *replica, uint64_t from)
 {
 	struct replica_clock *clock = replica->clock;
 
-	clock->last_ms = 0; /* forget the last entry's timestamp; the entries that replace the truncated entries set it again */
+	clock->last_ms = 0; /* the entries that replace the truncated ones set it again */
 	if (clock->has_led)
-		/* forget the cluster time, because this member may have changed it as leader with an entry that is now truncated */
-		forget(clock);
+		forget(clock); /* this member may have stepped the time with a truncated entry */
 	if (clock->set_index == 0 || from > clock->set_index)
 		return;
 	clock->shared = false;
@@ -148,22 +145,12 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 struct tally {
 	bool has_majority;
 	bool is_clear;	  /* further clock readings would hardly narrow the range from earliest_ms to latest_ms */
-	/* the clocks of non-voters count too, because the cluster has fewer voters than the configuration file has members */
-	bool counts_file;
+	bool counts_file; /* non-voters count too, because the file has more members than there are voters */
 	unsigned n_old;	  /* the number of members whose program is too old to answer a clock poll */
 	bool needs_old;	  /* too many members run a program that cannot answer a clock poll, so the other members are not a majority */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
-
-static unsigned count_voters(const struct replica *replica)
-{
-	const struct raft_config *config = replica_config(replica);
-	unsigned n = 0;
-	for (unsigned k = 0; config != NULL && k < config->n_members; k++)
-		n += config->members[k].role == RAFT_MEMBER_VOTER;
-	return n;
-}
 
 static void insert_sorted(uint64_t *times, unsigned n, uint64_t time_ms)
 {
@@ -188,9 +175,9 @@ static bool read_member(const struct replica *replica, uint64_t id, struct tally
 	tally->n_old += peer->level != 0 && peer->level < RAFT_LEVEL_MAJORITY_TIME;
 	if (!is_fresh(replica, peer->reading.asked_us) || peer->reading.asked_us < replica->poll->began_us)
 		return false;
-	*ret_wall_ms = replica_running_ms(replica, peer->reading.wall);
-	if (peer->reading.time.ms != 0 && replica_running_ms(replica, peer->reading.time) > tally->known_ms)
-		tally->known_ms = replica_running_ms(replica, peer->reading.time);
+	*ret_wall_ms = running_ms(replica, peer->reading.wall);
+	if (peer->reading.time.ms != 0)
+		tally->known_ms = max_u64(tally->known_ms, running_ms(replica, peer->reading.time));
 	return true;
 }
 
@@ -201,7 +188,7 @@ static struct tally count_clocks(const struct replica *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 	unsigned n_file = replica->options.founders.n_members, n_counted = 0, n_heard = 0;
-	struct tally tally = {.counts_file = count_voters(replica) < n_file};
+	struct tally tally = {.counts_file = replica->status.n_voters < n_file};
 	uint64_t times[RAFT_MEMBERS_MAX] = {0}, wall_ms;
 
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -234,12 +221,9 @@ static bool is_decided(struct replica *replica, const struct tally *tally)
 	return tally->has_majority && (tally->is_clear || replica->now_us - poll->majority_us >= PATIENCE_US);
 }
 
-bool replica_poll_majority_ms(const struct replica *replica, uint64_t *ret_time_ms)
+uint64_t replica_poll_majority_ms(const struct replica *replica)
 {
-	if (!is_fresh(replica, replica->poll->majority.at_us))
-		return false;
-	*ret_time_ms = replica_running_ms(replica, replica->poll->majority);
-	return true;
+	return is_fresh(replica, replica->poll->majority.at_us) ? running_ms(replica, replica->poll->majority) : 0;
 }
 
 /* Asking for wall clocks, and answering --------------------------------------------------------------- */
@@ -259,8 +243,7 @@ static void ask_member(struct replica *replica, uint64_t id)
 	wire.term = replica->poll->term;
 	wire.clock_question.number = replica->now_us;
 	wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
-	/* majority_ms stays 0 if the time that a majority of the wall clocks shows is unknown. */
-	(void)replica_poll_majority_ms(replica, &wire.clock_question.majority_ms);
+	wire.clock_question.majority_ms = replica_poll_majority_ms(replica);
 	replica_send_wire(replica, &wire);
 }
 
@@ -273,8 +256,9 @@ static void ask(struct replica *replica)
 		ask_member(replica, config->members[k].id);
 }
 
-void replica_on_clock_question(struct replica *replica, const struct wire_message *wire)
+void replica_on_clock_question(struct replica *replica, const struct replica_frame *frame)
 {
+	const struct wire_message *wire = &frame->wire;
 	struct replica_poll *poll = replica->poll;
 	struct wire_message answer = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
 
@@ -284,30 +268,29 @@ void replica_on_clock_question(struct replica *replica, const struct wire_messag
 		poll->is_provisional = wire->clock_question.provisional;
 	}
 	answer.clock_answer.number = wire->clock_question.number;
-	answer.clock_answer.wall_ms = replica->wall_ms < REPLICA_TIME_MAX_MS ? replica->wall_ms : REPLICA_TIME_MAX_MS;
+	answer.clock_answer.wall_ms = min_u64(replica->wall_ms, REPLICA_TIME_MAX_MS);
 	answer.clock_answer.log_ms = replica->clock->last_ms;
 	if (replica->clock->shared && replica->clock->state == REPLICA_TIME_KNOWN)
 		answer.clock_answer.time_ms = replica_clock_now_ms(replica);
 	replica_send_wire(replica, &answer);
 }
 
-void replica_on_clock_answer(struct replica *replica, const struct wire_message *wire)
+void replica_on_clock_answer(struct replica *replica, const struct replica_frame *frame)
 {
-	struct replica_peer *peer = replica_find_peer(replica, wire->from);
+	const struct wire_message *wire = &frame->wire;
+	struct replica_peer *peer = frame->peer;
 	uint64_t asked_us = wire->clock_answer.number;
 
 	if (peer == NULL || asked_us > replica->poll->asked_us || asked_us <= peer->reading.asked_us)
 		return;
-	/* Ignore the cluster time that the peer reports if the peer's last entry has another timestamp than this member's last entry.
-	 * One of the two logs may then lack an entry that set the cluster time forward or back. */
+	/* If the last entries have different times, one of the logs may lack a step of the time. */
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock->last_ms ? wire->clock_answer.time_ms : 0;
 	peer->reading = (struct replica_reading){.asked_us = asked_us,
 						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
 						 .time = {time_ms, replica->now_us}};
 	replica->poll->has_news = true;
 	if (!replica->clock->shared)
-		/* check now whether the feature level can be raised, because raising it may need this clock reading */
-		replica->level_look_us = replica->now_us;
+		replica->level_look_us = replica->now_us; /* raising the level may have waited for this reading */
 }
 
 bool replica_poll_allows_level(struct replica *replica, unsigned level)
@@ -315,8 +298,7 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
 	struct tally tally = count_clocks(replica);
-	/* Do not wait for more clock readings if the cluster has at most half of the members that the configuration file lists. Waiting
-	 * is useless then, because too few members exist for a majority of the listed members to answer. */
+	/* Waiting is useless if the cluster has too few members for a majority of the file's. */
 	if (is_decided(replica, &tally) ||
 	    replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
 		return true;
@@ -336,13 +318,11 @@ uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
 }
 
 /* Starts the leader's clock at time_ms, or at the timestamp of the last log entry if that timestamp is later. */
-static void replica_clock_start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
+static void start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
 {
-	struct replica_clock *clock = replica->clock;
-
-	clock->state = state;
-	clock->n_steps++;
-	set(replica, time_ms > clock->last_ms ? time_ms : clock->last_ms);
+	replica->clock->state = state;
+	replica->clock->n_steps++;
+	set(replica, max_u64(time_ms, replica->clock->last_ms));
 }
 
 /* Called for the first entry of this leader's term. */
@@ -351,15 +331,12 @@ static void begin_term(struct replica *replica, uint64_t index)
 	struct replica_clock *clock = replica->clock;
 
 	clock->has_led = true;
-	/* Appends do not carry the cluster time until the new term's first entry commits, because uncommitted entries of earlier terms
-	 * may have changed the cluster time. */
+	/* Appends carry no time until this entry commits, because uncommitted entries of earlier terms may have stepped it. */
 	clock->tell_index = has_steps(replica) ? index : 0;
 	if (clock->state != REPLICA_TIME_UNKNOWN)
 		set(replica, replica_clock_now_ms(replica));
 	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
-		replica_clock_start(replica, REPLICA_TIME_KNOWN,
-				    /* use the leader's own wall clock, because the cluster's feature level is too low for clock polls */
-				    replica->wall_ms);
+		start(replica, REPLICA_TIME_KNOWN, replica->wall_ms); /* the level is too low for polls */
 }
 
 uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry)
@@ -368,8 +345,7 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 		begin_term(replica, index);
 	if (!raises(replica->clock, entry))
 		return replica_clock_now_ms(replica);
-	/* The entry that is being stamped starts the cluster's shared clock. Timestamps may jump back at that entry, which is harmless
-	 * because no key has a deadline yet. */
+	/* This entry starts the shared clock. The time may jump back here, which is harmless because no key has a deadline yet. */
 	replica->clock->state = REPLICA_TIME_KNOWN;
 	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
 	struct tally tally = count_clocks(replica);
@@ -378,16 +354,15 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 }
 
 /* Makes the leader's time approach target_ms at a rate of 0.1 %. */
-static void replica_clock_slew(struct replica *replica, uint64_t target_ms)
+static void slew(struct replica *replica, uint64_t target_ms)
 {
 	struct replica_clock *clock = replica->clock;
-	/* Count only whole seconds, because the clock is corrected by 1 ms per second and the correction for part of a second would be
-	 * rounded away. */
+	/* Only whole seconds count, because the correction for part of a second would be rounded away. */
 	uint64_t passed_ms = (replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR * SLEW_DIVISOR;
 
 	clock->time.ms += passed_ms + (uint64_t)slewed_ms(replica);
 	clock->time.at_us += passed_ms * 1000u;
-	clock->slew_ms = (int64_t)(target_ms - replica_running_ms(replica, clock->time));
+	clock->slew_ms = (int64_t)(target_ms - running_ms(replica, clock->time));
 }
 
 void replica_clock_step(struct replica *replica, int64_t step_ms)
@@ -395,7 +370,7 @@ void replica_clock_step(struct replica *replica, int64_t step_ms)
 	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
 		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
 	replica->poll->due_us = replica->now_us; /* poll at once, so that the followers learn of the time change */
-	replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
+	start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
 }
 
 /* Starts the leader's clock from the cluster time that another member reports. If no member knows that time, all members were down, and
@@ -407,23 +382,20 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
 	uint64_t time_ms = tally->earliest_ms;
 
-	/* Use the cluster time that another member reports, but cap it at the time of the majority's wall clocks. Wall clocks that are
-	 * behind the last log entry's timestamp were never set, so they impose no cap. */
+	/* The majority's wall clocks cap another member's time, unless they are behind the log: then they were never set. */
 	if (waits && tally->known_ms != 0)
 		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
 											   : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
-		/* Continue from the last log entry's timestamp, which comes from a clock that was never set. The wall clocks have been
-		 * set since, and following them would advance the cluster time by decades. */
-		time_ms = own_ms;
-	replica_clock_start(replica, REPLICA_TIME_KNOWN, time_ms > own_ms ? time_ms : own_ms);
+		time_ms = own_ms; /* the log is from a clock that was never set; following the clocks would skip decades */
+	start(replica, REPLICA_TIME_KNOWN, max_u64(time_ms, own_ms));
 	replica->poll->due_us = replica->now_us; /* the next poll tells the followers the new time */
 }
 
 static void find_time(struct replica *replica, const struct tally *tally)
 {
 	const struct replica_poll *poll = replica->poll;
-	bool has_waited = count_voters(replica) == 1 || replica->now_us - poll->began_us >= PATIENCE_US;
+	bool has_waited = replica->status.n_voters == 1 || replica->now_us - poll->began_us >= PATIENCE_US;
 	uint64_t own_ms = replica_clock_now_ms(replica);
 
 	if (is_decided(replica, tally))
@@ -431,9 +403,9 @@ static void find_time(struct replica *replica, const struct tally *tally)
 	else if (tally->has_majority)
 		return;
 	else if (tally->n_old > 0 && (tally->needs_old || has_waited) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
-		replica_clock_start(replica, REPLICA_TIME_KNOWN, replica->wall_ms > own_ms ? replica->wall_ms : own_ms);
+		start(replica, REPLICA_TIME_KNOWN, max_u64(replica->wall_ms, own_ms));
 	else if (tally->counts_file && has_waited && replica->clock->state == REPLICA_TIME_UNKNOWN)
-		replica_clock_start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
+		start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
 }
 
 static void follow_majority(struct replica *replica, const struct tally *tally)
@@ -441,13 +413,10 @@ static void follow_majority(struct replica *replica, const struct tally *tally)
 	uint64_t time_ms = replica_clock_now_ms(replica);
 
 	if (tally->has_majority) {
-		if (time_ms < tally->earliest_ms)
-			time_ms = tally->earliest_ms;
-		if (time_ms > tally->latest_ms)
-			time_ms = tally->latest_ms;
+		time_ms = min_u64(max_u64(time_ms, tally->earliest_ms), tally->latest_ms);
 		replica->poll->majority = (struct replica_running_time){time_ms, replica->now_us};
 	}
-	replica_clock_slew(replica, time_ms);
+	slew(replica, time_ms);
 }
 
 /* The leader polls clocks only after its first entry is committed. A majority then has the same log as the leader, so the cluster times
@@ -491,9 +460,4 @@ void replica_tend_poll(struct replica *replica)
 	bool is_urgent = !is_known && (!poll->is_provisional || is_fresh(replica, poll->began_us));
 	poll->due_us = replica->now_us + (is_urgent ? URGENT_POLL_US : POLL_US);
 	ask(replica);
-}
-
-uint64_t replica_poll_deadline_us(const struct replica *replica)
-{
-	return replica->poll->term != 0 && replica->poll->due_us > replica->now_us ? replica->poll->due_us : UINT64_MAX;
 }

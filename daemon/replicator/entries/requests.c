@@ -5,6 +5,7 @@
  * `apply` or `dropped`. After `dropped` the entry may still be applied, but `apply` then gets no ticket.
  */
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/base/untagged.h"
 #include "daemon/replicator/entries/entries.h"
 
@@ -16,42 +17,33 @@
 #define APPLY_BYTES_MAX (2u * 1024u * 1024u)
 #define APPLY_ROUNDS_MAX 8u
 
-static int result_from_core(int r)
+static int ask_core(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
+		    uint64_t *ret_index)
 {
-	switch (r) {
-	case RAFT_E_NOT_LEADER:
-		return REPLICATOR_E_NOT_LEADER;
-	case RAFT_E_BUSY:
-		return REPLICATOR_E_BUSY;
-	case RAFT_E_NOT_READY:
-		return REPLICATOR_E_NOT_READY;
-	case RAFT_E_UNKNOWN_MEMBER:
-		return REPLICATOR_E_TARGET;
-	default: /* any other error of the Raft core is a negative errno, which is passed on */
+	static const int results[] = {
+		[RAFT_E_NOT_LEADER] = REPLICATOR_E_NOT_LEADER,	[RAFT_E_BUSY] = REPLICATOR_E_BUSY,
+		[RAFT_E_UNKNOWN_MEMBER] = REPLICATOR_E_TARGET,	[RAFT_E_NOT_READY] = REPLICATOR_E_NOT_READY,
+		[RAFT_E_CONFIG_PENDING] = REPLICATOR_E_PENDING, [RAFT_E_STALE] = REPLICATOR_E_STALE,
+		[RAFT_E_NO_QUORUM] = REPLICATOR_E_BUSY,
+	};
+	int r = replica_step(replica, event, entries, ret_index);
+	if (r <= 0)
 		return r;
-	}
+	if (r == RAFT_E_BUSY && event->type == RAFT_EVENT_CONFIG)
+		return REPLICATOR_E_NOT_LEADER; /* a transfer is under way, so the client should ask the next leader */
+	return (size_t)r < sizeof results / sizeof *results && results[r] != 0 ? results[r] : REPLICATOR_E_MEMBERSHIP;
 }
 
-void replica_requests_start(struct replica *replica)
+int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
+		    uint64_t *ret_index)
 {
-	*replica->requests = (struct replica_requests){.runs.element_size = sizeof(struct pending_run),
-						       .reads.element_size = sizeof(struct pending_read),
-						       .next_read_id = 1};
-}
-
-void replica_requests_fini(struct replica *replica)
-{
-	pending_free(&replica->requests->runs);
-	pending_free(&replica->requests->reads);
+	return replica_has_room(replica, event) ? ask_core(replica, event, entries, ret_index) : REPLICATOR_E_DISK_FULL;
 }
 
 int replica_admit(const struct replica *replica)
 {
-	/* Check the role first, because a client that is answered "disk full" or "busy" would not look for the leader. */
-	if (!replica_leads(replica))
-		return REPLICATOR_E_NOT_LEADER;
-	if (replica_is_former(replica))
-		/* the cluster was recovered without this member, so clients must look for the recovered cluster */
+	/* The role comes first, because a client that is answered "disk full" or "busy" would not look for the leader. */
+	if (!replica_leads(replica) || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (!storage_has_room(replica->storage))
 		return REPLICATOR_E_DISK_FULL;
@@ -70,13 +62,11 @@ int replica_append_commands(struct replica *replica, const struct raft_entry *en
 	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
 				   .now_us = replica->now_us,
 				   .propose = {.sizes = replica->sizes, .n_entries = n}};
-	if (!replica_has_room(replica, &event))
-		return REPLICATOR_E_DISK_FULL;
-	int r = replica_step(replica, &event, entries, &first_index);
-	if (r == RAFT_E_BUSY)
+	int r = replica_request(replica, &event, entries, &first_index);
+	if (r == REPLICATOR_E_BUSY)
 		replica_note_refusal(replica);
-	if (r != RAFT_OK)
-		return result_from_core(r);
+	if (r != 0)
+		return r;
 	raft_assert(first_index == last_index + 1);
 	replica->requests->n_proposed += n;
 	return 0;
@@ -115,7 +105,7 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 		return r;
 	r = replica_append_commands(replica, replica->entries, n);
 	if (r != 0)
-		replica->requests->runs.count--; /* removes the record of the pending proposal, because its commands were not appended */
+		replica->requests->runs.count--; /* the commands were not appended */
 	return r;
 }
 
@@ -133,8 +123,7 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
-	/* A leader's appends tell followers the cluster's time only once the entry at tell_index is committed. tell_index is set before
-	 * the clock change is proposed, so that the append with that proposal does not carry the old time. */
+	/* tell_index is set first, so that the append with this proposal does not carry the old time. */
 	uint64_t tell_index = replica->clock->tell_index;
 	replica->clock->tell_index = replica->status.last_index + 1;
 	int r = propose_at(replica, command, 1, ticket, time_ms);
@@ -147,65 +136,48 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 
 uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 {
-	replica->now_us = now_us;
-	replica->wall_ms = wall_ms;
+	(void)replica_enter(replica, now_us, wall_ms);
 	return replica_clock_now_ms(replica);
 }
 
-static int start_read(struct replica *replica, uint64_t ticket, bool submitted, uint64_t now_us)
+int replica_start_read(struct replica *replica, struct pending_read read)
 {
-	struct pending_read read = {.read_id = replica->requests->next_read_id,
-				    .read_index = UINT64_MAX,
-				    .ticket = ticket,
-				    .submitted = submitted};
-	if (replica->failed != 0)
-		return replica->failed;
-	if (replica_is_former(replica))
-		return REPLICATOR_E_NOT_LEADER;
+	struct replica_requests *requests = replica->requests;
 	if (replica_yields(replica))
-		return REPLICATOR_E_NOT_READY;
-	int r = pending_push(&replica->requests->reads, &read);
-	if (r < 0)
-		return r;
-	replica->now_us = now_us;
-	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = now_us, .read_id = read.read_id};
-	r = replica_step(replica, &event, NULL, NULL);
-	if (r != RAFT_OK) {
-		replica->requests->reads.count--; /* removes the pending read again, because the Raft core rejected it */
-		return result_from_core(r);
-	}
-	replica->requests->next_read_id++;
-	return 0;
+		return replica_is_former(replica) ? REPLICATOR_E_NOT_LEADER : REPLICATOR_E_NOT_READY;
+	read.read_id = requests->last_read_id + 1;
+	read.read_index = UINT64_MAX;
+	if (pending_push(&requests->reads, &read) != 0)
+		return -ENOMEM;
+	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = replica->now_us, .read_id = read.read_id};
+	int r = ask_core(replica, &event, NULL, NULL);
+	if (r == 0)
+		requests->last_read_id++;
+	else
+		requests->reads.count--;
+	return r;
 }
 
 int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
 {
-	return start_read(replica, ticket, false, now_us);
-}
-
-int replica_confirm_submitted_read(struct replica *replica)
-{
-	return start_read(replica, 0, true, replica->now_us);
+	if (!replica_enter(replica, now_us, replica->wall_ms))
+		return replica->failed;
+	return replica_start_read(replica, (struct pending_read){.ticket = ticket});
 }
 
 int replica_transfer(struct replica *replica, uint64_t target, uint64_t now_us)
 {
 	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = now_us, .transfer_target = target};
-	if (replica->failed != 0)
-		return replica->failed;
-	replica->now_us = now_us;
-	return result_from_core(replica_step(replica, &event, NULL, NULL));
+	return replica_enter(replica, now_us, replica->wall_ms) ? ask_core(replica, &event, NULL, NULL)
+								: replica->failed;
 }
 
 /* Answers ---------------------------------------------------------------------------------------------- */
 
-/* Fails the pending proposals with REPLICATOR_E_UNKNOWN if this member has lost the leadership under which it made them, because it
- * cannot know whether they will be committed. */
+/* A member that has lost its leadership cannot know whether its pending proposals will be committed. */
 void replica_drop_proposals(struct replica *replica)
 {
-	struct pending_run *run = pending_front(&replica->requests->runs);
-	if (run == NULL)
-		return;
+	const struct pending_run *run;
 	while ((run = pending_front(&replica->requests->runs)) != NULL) {
 		if (replica_leads(replica) && replica_term(replica) == run->term)
 			return;
@@ -245,7 +217,7 @@ void replica_release_reads(struct replica *replica)
 			read.failed = true;
 		replica->requests->n_leased_reads += read.leased && !read.failed;
 		pending_pop(&replica->requests->reads);
-		if (read.submitted)
+		if (read.asker != 0)
 			replica_reply_to_read(replica, &read);
 		else if (read.failed)
 			replica->machine->unreadable(replica->machine_arg, read.ticket, REPLICATOR_E_LOST);
@@ -254,29 +226,21 @@ void replica_release_reads(struct replica *replica)
 	}
 }
 
-static struct pending_read *replica_find_read(struct replica *replica, uint64_t read_id)
+static struct pending_read *find_read(struct replica *replica, uint64_t read_id)
 {
-	struct pending_read *front = pending_front(&replica->requests->reads);
-	if (front == NULL || read_id < front->read_id || read_id - front->read_id >= replica->requests->reads.count)
-		return NULL;
-	struct pending_read *read = pending_at(&replica->requests->reads, (size_t)(read_id - front->read_id));
-	raft_assert(read->read_id == read_id);
-	return read;
+	const struct pending_read *front = pending_at(&replica->requests->reads, 0);
+	return pending_at(&replica->requests->reads, (size_t)(read_id - front->read_id));
 }
 
 void replica_mark_reads(struct replica *replica, const struct raft_update *update)
 {
 	for (size_t k = 0; k < update->n_reads_ready; k++) {
-		struct pending_read *read = replica_find_read(replica, update->reads_ready[k].read_id);
-		raft_assert(read != NULL);
+		struct pending_read *read = find_read(replica, update->reads_ready[k].read_id);
 		read->read_index = update->reads_ready[k].read_index;
 		read->leased = update->reads_ready[k].leased;
 	}
-	for (size_t k = 0; k < update->n_reads_failed; k++) {
-		struct pending_read *read = replica_find_read(replica, update->reads_failed[k]);
-		raft_assert(read != NULL);
-		read->failed = true;
-	}
+	for (size_t k = 0; k < update->n_reads_failed; k++)
+		find_read(replica, update->reads_failed[k])->failed = true;
 }
 
 /* Applying -------------------------------------------------------------------------------------------- */
@@ -285,7 +249,8 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 {
 	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
 	uint32_t n_commands = 0;
-	if (replica->machine->ahead == NULL || n < 2) /* the state machine's `ahead` callback helps only with several commands */
+	if (replica->machine->ahead == NULL ||
+	    n < 2) /* the state machine's `ahead` callback helps only with several commands */
 		return;
 	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
 		struct raft_entry entry = raft_entry_untagged(entries[k]);
@@ -304,8 +269,8 @@ static void apply_submitted(struct replica *replica, uint64_t index, const struc
 					replica_take_submitted_ticket(replica, index, entry));
 }
 
-/* Applies one batch of committed entries. Sets *ret_over if the state machine wants to end this turn of the event loop. */
-static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_over)
+/* Applies one batch of committed entries. Returns false if applying must pause until a later turn. */
+static bool apply_some(struct replica *replica, uint64_t stop)
 {
 	uint64_t left = stop - replica->applied;
 	uint32_t wanted = left < APPLY_ENTRIES_MAX ? (uint32_t)left : APPLY_ENTRIES_MAX;
@@ -314,10 +279,10 @@ static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_
 	if (r != 0) {
 		replica_on_unreadable(replica, replica->applied + 1, r);
 		replica->requests->apply_retry_us = replica->now_us + REPLICA_RETRY_US;
-		return replica->failed;
+		return false;
 	}
 	raft_assert(n > 0);
-	for (uint32_t k = 0; k < n && !*ret_over; k++) {
+	for (uint32_t k = 0; k < n; k++) {
 		const struct raft_entry *entry = &replica->entries[k];
 		if (k % REPLICATOR_AHEAD_MAX == 0)
 			replica_look_ahead(replica, entry, n - k);
@@ -331,31 +296,22 @@ static int replica_apply_some(struct replica *replica, uint64_t stop, bool *ret_
 		replica->applied = index;
 		replica->applied_ms = entry->time_ms;
 		replica_note_checkpoint(replica);
-		if (replica->every_entry != NULL)
-			replica_note_hash(replica);
-		*ret_over = replica->machine->turn_over != NULL && replica->machine->turn_over(replica->machine_arg);
+		if (replica->machine->turn_over != NULL && replica->machine->turn_over(replica->machine_arg))
+			return false;
 	}
-	return 0;
+	return true;
 }
 
-int replica_apply(struct replica *replica)
+void replica_apply(struct replica *replica)
 {
-	if (replica->now_us < replica->requests->apply_retry_us)
-		return 0;
-	uint32_t most = replica->options.apply_entries_max;
-	uint64_t stop = most > 0 && replica->status.commit - replica->applied > most ? replica->applied + most
-										     : replica->status.commit;
-	uint64_t before = replica->applied;
-	bool over = false;
-	for (unsigned k = 0; k < APPLY_ROUNDS_MAX && replica->applied < stop && !over; k++) {
-		int r = replica_apply_some(replica, stop, &over);
-		replica->requests->n_applied_in_turn = replica->applied - before;
-		if (r != 0 || replica->now_us < replica->requests->apply_retry_us)
-			return r;
-	}
-	if (replica->applied < replica->status.commit)
+	uint64_t before = replica->applied, most = replica->options.apply_entries_max;
+	uint64_t stop = most > 0 ? min_u64(before + most, replica->status.commit) : replica->status.commit;
+	bool goes_on = replica->now_us >= replica->requests->apply_retry_us;
+	for (unsigned k = 0; k < APPLY_ROUNDS_MAX && replica->applied < stop && goes_on; k++)
+		goes_on = apply_some(replica, stop);
+	replica->requests->n_applied_in_turn = replica->applied - before;
+	if (replica->applied < replica->status.commit && replica->now_us >= replica->requests->apply_retry_us)
 		replica->work_left = true;
-	return 0;
 }
 
 void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
@@ -363,11 +319,11 @@ void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
 	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
 	uint64_t tenths = (took_us + 50000) / 100000, last = replica->applied;
 	if (replica->requests->n_applied_in_turn > 0)
-		replica_log_lasting(
-			replica, ABOUT_ENTRY(last), 4, "slow-turn",
-			"apply took %ju.%ju s for entries %ju to %ju, together with the rest of one call "
-			"of replicator_process. %s",
-			tenths / 10, tenths % 10, last - replica->requests->n_applied_in_turn + 1, last, advice);
+		replica_log_lasting(replica, ABOUT_ENTRY(last), 4, "slow-turn",
+				    "apply took %ju.%ju s for entries %ju to %ju, together with the rest of one call "
+				    "of replicator_process. %s",
+				    tenths / 10, tenths % 10, last - replica->requests->n_applied_in_turn + 1, last,
+				    advice);
 	else
 		replica_log_lasting(replica, ABOUT_NOTHING, 4, "slow-turn",
 				    "one call of replicator_process took %ju.%ju s, and applied nothing. %s",
@@ -378,6 +334,8 @@ void replica_tell_leader_news(struct replica *replica)
 {
 	static const struct raft_config_member unnamed;
 	struct replicator_member *told = &replica->requests->told_leader;
+	if (replica->machine->leader_changed == NULL)
+		return;
 	const struct raft_config_member *leader = replica_find_member(replica, replica->status.leader);
 	if (leader == NULL)
 		leader = &unnamed;

@@ -10,8 +10,7 @@
 
 /* Writes ---------------------------------------------------------------------------------------------- */
 
-/* Returns the log entries that the Raft core's update asks to write. A no-op or configuration entry that the core created is built in
- * *own. All other entries are taken from `entries`. */
+/* The entries to write. A no-op or configuration entry of the core is built in *own. */
 static const struct raft_entry *update_entries(struct replica *replica, const struct raft_update *update,
 					       const struct raft_entry *entries, struct raft_entry *own)
 {
@@ -30,8 +29,6 @@ static const struct raft_entry *update_entries(struct replica *replica, const st
 	return own;
 }
 
-/* Queues the disk write that the Raft core's update asks for. `entries` are the new entries of the event that caused the update, or
- * NULL. Returns 0 or a negative errno. */
 static int replica_write(struct replica *replica, const struct raft_update *update, const struct raft_entry *entries)
 {
 	struct raft_entry own;
@@ -57,87 +54,69 @@ static int replica_write(struct replica *replica, const struct raft_update *upda
 		replica_clock_entries(replica, write.first_index, write.entries, write.n_entries);
 	}
 	int r = storage_append(replica->storage, &write);
-	raft_assert(r != STORAGE_E_FULL); /* the caller checked for free disk space before it passed the event to the Raft core */
+	raft_assert(r <= 0); /* replica_has_room was asked before the step */
 	return r;
 }
 
-int replica_note_durable(struct replica *replica)
+void replica_note_durable(struct replica *replica)
 {
+	struct replica_steps *steps = replica->steps;
 	uint64_t durable = storage_durable_seq(replica->storage);
 	struct raft_event event = {.type = RAFT_EVENT_PERSISTED, .now_us = replica->now_us, .persisted_seq = durable};
-	if (durable == replica->writes->durable_seq)
-		return 0;
-	raft_assert(durable > replica->writes->durable_seq);
-	replica->writes->is_stall_reported = false;
-	replica->writes->is_held = !replica_has_room(replica, &event);
-	if (replica->writes->is_held)
-		/* The Raft core may react to a durable write with another write. The disk has no room for one, so the core is told
-		 * later. */
-		return 0;
-	replica->writes->durable_seq = durable;
-	return replica_tell_core(replica, &event);
-}
-
-bool replica_has_durable_news(const struct replica *replica)
-{
-	const struct replica_writes *writes = replica->writes;
-	return storage_durable_seq(replica->storage) != writes->durable_seq && !writes->is_held;
+	if (durable == steps->durable_seq)
+		return;
+	raft_assert(durable > steps->durable_seq);
+	steps->is_stall_reported = false;
+	steps->is_durable_held = !replica_has_room(replica, &event);
+	if (steps->is_durable_held)
+		return;
+	steps->durable_seq = durable;
+	replica_tell_core(replica, &event);
 }
 
 /* Tells the Raft core when a disk write takes longer than an election timeout. A leader must then step down, because its heartbeats
  * would otherwise keep the followers from electing a leader that can write. */
-int replica_watch_disk(struct replica *replica)
+void replica_watch_disk(struct replica *replica)
 {
 	uint64_t age = storage_oldest_write_age_us(replica->storage);
-	if (age <= replica->options.raft.election_timeout_max_us || replica->writes->is_stall_reported)
-		return 0;
-	replica->writes->is_stall_reported = true;
-	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %ju ms",
-		    age / 1000);
+	if (age <= replica->options.raft.election_timeout_max_us || replica->steps->is_stall_reported)
+		return;
+	replica->steps->is_stall_reported = true;
+	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %ju ms", age / 1000);
 	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED, .now_us = replica->now_us};
-	return replica_tell_core(replica, &stalled);
+	replica_tell_core(replica, &stalled);
 }
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
 
-/* A snapshot replaces damaged log entries that are already applied (daemon/README.md, rule 4). The snapshot is taken at once, because a
- * follower may need the data of those entries before it can help form a quorum.
- *
- * Later entries may be damaged too. So a second snapshot is taken once all entries that the log held at the time are applied.
- *
- * A damaged entry that is not applied yet stops the member. */
-
-static void stop_damaged(struct replica *replica, uint64_t index, int error)
-{
-	replica_log(replica, 2, "damaged",
-		    "cannot read entry %ju, which is not applied yet: %s. This member stops; after a restart it gets "
-		    "the lost entries from the other members",
-		    index, storage_damage(replica->storage));
-	replica->failed = error == STORAGE_E_CORRUPT ? REPLICATOR_E_DAMAGED : error;
-}
-
+/* A snapshot replaces damaged entries that are applied (daemon/README.md, rule 4). It is taken at once, because a follower may need those
+ * entries before it can help form a quorum. Later entries may be damaged too, so a second snapshot is taken once the present log is
+ * applied. */
 void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 {
 	if (error != STORAGE_E_CORRUPT && error != -EIO) {
-		replica_log_lasting(replica, ABOUT_NOTHING, 3, "log-unreadable",
-				    "cannot read entry %ju: %s; retrying", index,
-				    error > 0 ? storage_result_name(error) : strerror(-error));
+		replica_log_lasting(replica, ABOUT_NOTHING, 3, "log-unreadable", "cannot read entry %ju: %s; retrying",
+				    index, error > 0 ? storage_result_name(error) : strerror(-error));
 		return; /* the entry is not damaged (memory may have been short), so the caller retries the read */
 	}
 	if (index > replica->applied || replica->machine->snapshot_take == NULL) {
-		stop_damaged(replica, index, error);
+		replica_log(replica, 2, "damaged",
+			    "cannot read entry %ju, which is not applied yet: %s. This member stops; after a restart "
+			    "it gets "
+			    "the lost entries from the other members",
+			    index, storage_damage(replica->storage));
+		replica->failed = error == STORAGE_E_CORRUPT ? REPLICATOR_E_DAMAGED : error;
 		return;
 	}
-	if (index > replica->damage->at)
-		replica->damage->at = index;
-	if (index <= replica->damage->until)
+	if (index > replica->steps->damaged_at)
+		replica->steps->damaged_at = index;
+	if (index <= replica->steps->damaged_until)
 		return;
-	replica->damage->until = replica->status.last_index;
+	replica->steps->damaged_until = replica->status.last_index;
 	replica_log(replica, 2, "damaged",
 		    "cannot read entry %ju: %s. The state already contains this entry; a new snapshot will replace "
 		    "the log up to entry %ju",
-		    index, storage_damage(replica->storage),
-		    replica->damage->until);
+		    index, storage_damage(replica->storage), replica->steps->damaged_until);
 }
 
 /* The core's messages as frames ----------------------------------------------------------------------- */
@@ -198,10 +177,10 @@ static void replica_send(struct replica *replica, const struct raft_message *mes
 static void replica_offer_snapshots(struct replica *replica, const uint64_t *peers, size_t n_peers)
 {
 	struct storage_snapshot_info newest;
-	if (n_peers == 0)
+	/* If the snapshot that precedes the log is damaged, nothing is offered until a new one exists. */
+	if (n_peers == 0 || !storage_snapshot_newest(replica->storage, &newest) ||
+	    newest.index < replica->status.base_index)
 		return;
-	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < replica->status.base_index)
-		return; /* the snapshot that precedes the log is damaged, so nothing is offered until a new snapshot exists */
 	for (size_t k = 0; k < n_peers; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
 		if (peer == NULL || replica->now_us < peer->snapshot_offered_us + replica->options.raft.heartbeat_us ||
@@ -219,8 +198,6 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 
 /* Journal lines for the core's events ----------------------------------------------------------------- */
 
-/* Writes journal lines when this member starts to use a new configuration, and when its own role changes as a result. The leader
- * announces the membership change elsewhere. */
 static void trace_config(struct replica *replica, uint64_t index, uint64_t n_voters)
 {
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
@@ -229,12 +206,12 @@ static void trace_config(struct replica *replica, uint64_t index, uint64_t n_vot
 
 	replica_log_about(replica, about, 7, "membership", "using the membership from entry %ju, voters: %ju", index,
 			  n_voters);
-	if (role != replica->trace->own_role && role == REPLICATOR_VOTER && n_voters > 1)
+	if (role != replica->steps->own_role && role == REPLICATOR_VOTER && n_voters > 1)
 		replica_log_about(replica, about, 5, "voter", "became a voter with entry %ju", index);
-	else if (role != replica->trace->own_role && role == REPLICATOR_LEARNER)
+	else if (role != replica->steps->own_role && role == REPLICATOR_LEARNER)
 		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %ju",
 				  index);
-	replica->trace->own_role = role;
+	replica->steps->own_role = role;
 }
 
 /* Writes the journal line for one event of the Raft core. The meaning of `a` and `b` depends on `type` (see raft.h). */
@@ -242,28 +219,28 @@ static void trace(struct replica *replica, enum raft_trace_type type, uint64_t a
 {
 	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
 
+	if (type == RAFT_TRACE_LEADER || type == RAFT_TRACE_FOLLOWER) {
+		replica->steps->n_leader_changes++;
+		replica->steps->leaderless_logged = false;
+	}
 	switch (type) {
 	case RAFT_TRACE_TERM:
 		replica_log_about(replica, member, 7, "term", "saw term %ju from member %ju", a, b);
 		break;
 	/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
 	case RAFT_TRACE_PRE_CANDIDATE:
-		replica_log(replica, replica->trace->leaderless_logged ? 7 : 6, "pre-candidate",
+		replica_log(replica, replica->steps->leaderless_logged ? 7 : 6, "pre-candidate",
 			    "no leader; starting pre-vote for term %ju", a);
-		replica->trace->leaderless_logged = true;
+		replica->steps->leaderless_logged = true;
 		break;
 	case RAFT_TRACE_CANDIDATE:
-		replica->trace->n_elections++;
+		replica->steps->n_elections++;
 		replica_log(replica, 6, "candidate", "became a candidate in term %ju", a);
 		break;
 	case RAFT_TRACE_LEADER:
-		replica->trace->n_leader_changes++;
-		replica->trace->leaderless_logged = false;
 		replica_log(replica, 5, "leader", "became leader of term %ju, votes: %ju", a, b);
 		break;
 	case RAFT_TRACE_FOLLOWER:
-		replica->trace->n_leader_changes++;
-		replica->trace->leaderless_logged = false;
 		replica_log_about(replica, member, 6, "follower", "follows member %ju in term %ju", b, a);
 		break;
 	case RAFT_TRACE_STEP_DOWN:
@@ -273,8 +250,7 @@ static void trace(struct replica *replica, enum raft_trace_type type, uint64_t a
 				    "member is no longer a voter",
 				    a);
 		else
-			replica_log(replica, 5, "step-down", "stepped down as leader of term %ju: saw term %ju", a,
-				    b);
+			replica_log(replica, 5, "step-down", "stepped down as leader of term %ju: saw term %ju", a, b);
 		break;
 	case RAFT_TRACE_VOTE_GRANTED:
 		replica_log_about(replica, member, 6, "vote-granted", "voted for member %ju in term %ju", b, a);
@@ -332,8 +308,7 @@ void replica_follow_configs(struct replica *replica)
 	uint64_t index;
 
 	if (replica->level != replica->status.level) {
-		/* The feature level cannot exceed level_max, because log entries with a higher level are refused by replica_may_take,
-		 * and files with a higher level are refused by the storage. */
+		/* replica_may_take and the storage refuse entries and files of a higher level. */
 		raft_assert(replica->status.level <= replica->options.level_max);
 		replica->level = replica->status.level;
 		replica->level_look_us = replica->now_us;
@@ -360,18 +335,12 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 		return result;
 	observer_note_step(&replica->observer, replica->core, &replica->options.raft, event, &update);
 	replica_follow_configs(replica);
-	if (update.write.needed) {
-		int r = replica_write(replica, &update, entries);
-		if (r < 0) {
-			replica->failed = r;
-			return r;
-		}
-		raft_assert(r == 0);
-	}
+	result = update.write.needed ? replica_write(replica, &update, entries) : 0;
+	replica_stop_on_error(replica, result);
+	if (result != 0)
+		return result;
 	if (update.write.truncate_from != 0 || update.write.reset_index != 0)
-		/* forces an update of the connections to peers, because the rewritten log may have a different configuration at the same
-		 * index */
-		replica->followed_config_index = UINT64_MAX;
+		replica->followed_config_index = UINT64_MAX; /* the same index may hold another configuration now */
 	replica->is_removed |= update.removed;
 	for (size_t k = 0; k < update.n_messages; k++)
 		replica_send(replica, &update.messages[k]);
@@ -384,8 +353,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	return RAFT_OK;
 }
 
-int replica_tell_core(struct replica *replica, const struct raft_event *event)
+void replica_tell_core(struct replica *replica, const struct raft_event *event)
 {
-	int r = replica_step(replica, event, NULL, NULL);
-	return r < 0 ? r : 0;
+	replica_stop_on_error(replica, replica_step(replica, event, NULL, NULL));
 }

@@ -1,14 +1,5 @@
-/*
- * Accepts commands and reads on any member, and forwards them to the leader. ../README.md, "Requests on any member", has the reasoning.
- *
- * The submitting member addresses a command to the leader of one term, and resends it as often as needed. That leader appends it at most
- * once, and replies only if it refuses the command.
- *
- * Each command is tagged with a number and its "run", which identifies one lifetime of the member's process. The member learns of
- * success when it finds the tag in the log, or in a snapshot's table of the newest command of each run.
- *
- * This file does not know what a command means.
- */
+/* Accepts commands and reads on any member, and forwards them to the leader. ../README.md, "Requests on any member", has the rules, and
+ * explains tags and runs. */
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
 #include "daemon/base/minmax.h"
@@ -23,7 +14,7 @@
 #define WINDOW_BATCHES 4u    /* The most batches of commands in flight to the leader. A retry sends all these batches again. */
 #define RETRY_DOUBLINGS 3u
 
-/* The most read requests that wait for confirmation. The leader ignores further requests, and their senders retry. */
+/* The leader ignores further read requests while this number waits. Their senders retry. */
 #define ASKERS_MAX 16384u
 
 struct command {
@@ -37,11 +28,6 @@ struct read {
 	uint64_t ticket;
 	uint64_t submitted_us;
 	uint64_t index; /* Once the leader has confirmed the read, it is answered when the log entry at this index is applied. */
-};
-
-/* A member that waits for the confirmation of its reads. */
-struct asker {
-	uint64_t member, run, number;
 };
 
 /* The first RAFT_ENTRY_TAG_SIZE bytes of a submitted entry. */
@@ -63,7 +49,11 @@ void replica_submitted_start(struct replica *replica)
 							 .first_command = 1,
 							 .reads.element_size = sizeof(struct read),
 							 .first_read = 1};
-	replica->submitters->askers.element_size = sizeof(struct asker);
+}
+
+static bool is_idle(const struct replica_submitted *submitted)
+{
+	return submitted->commands.count == 0 && submitted->reads.count == 0;
 }
 
 /* Removes the newest commands until n are left. */
@@ -81,7 +71,6 @@ void replica_submitted_fini(struct replica *replica)
 	keep_commands(replica->submitted, 0);
 	pending_free(&replica->submitted->commands);
 	pending_free(&replica->submitted->reads);
-	pending_free(&replica->submitters->askers);
 }
 
 void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us)
@@ -124,8 +113,7 @@ int replica_submit(struct replica *replica, const struct replicator_command *com
 		bytes += RAFT_ENTRY_TAG_SIZE + commands[k].size + COMMAND_OVERHEAD;
 	}
 	if (!storage_has_room(replica->storage))
-		/* this member could not store the commands' log entries, so it would never apply the commands */
-		return REPLICATOR_E_DISK_FULL;
+		return REPLICATOR_E_DISK_FULL; /* this member could not store the entries, and would never apply them */
 	if (n_before > 0 && bytes > replica->options.raft.uncommitted_bytes_max)
 		return REPLICATOR_E_BUSY;
 	for (uint32_t k = 0; k < n; k++) {
@@ -188,11 +176,10 @@ static uint64_t pop_read(struct replica_submitted *submitted)
 
 static uint64_t retry_time_us(const struct replica *replica, unsigned n_retries)
 {
-	unsigned doublings = n_retries < RETRY_DOUBLINGS ? n_retries : RETRY_DOUBLINGS;
-	return replica->now_us + (replica->options.raft.election_timeout_min_us << doublings);
+	return replica->now_us + (replica->options.raft.election_timeout_min_us << min_u64(n_retries, RETRY_DOUBLINGS));
 }
 
-/* Returns the position of the id `run` in runs->at, or runs->n if that id is missing. */
+/* Returns runs->n if the run is missing. */
 static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
 {
 	uint32_t k = 0;
@@ -201,8 +188,7 @@ static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
 	return k;
 }
 
-/* Records an applied command, and moves the submitting process's slot to the front of `runs`. If `runs` is full, a new process evicts
- * the last slot. */
+/* Moves the run to the front of `runs`. If that is full, a new run evicts the last one. */
 static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint64_t index)
 {
 	uint32_t k = find_run(runs, tag.run);
@@ -226,8 +212,7 @@ uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, 
 	return pop_command(submitted);
 }
 
-/* An installed snapshot records the number of this process's newest applied command. The snapshot contains exactly the pending commands
- * up to that number, because a leader appends a process's commands in order. */
+/* A leader appends a run's commands in order. So a snapshot contains exactly those up to the number that it names. */
 void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -241,10 +226,10 @@ void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 		drop_command(replica);
 }
 
-/* Handles the leader's refusal of commands. Each frame of commands carries a count of the refusals that its sender has seen. The leader
- * will also refuse the frames that are still in flight, because they carry the old count. */
-void replica_on_submit_refusal(struct replica *replica, const struct wire_message *wire)
+/* The leader will also refuse the frames that are still in flight, because they carry the old count of refusals. */
+void replica_on_submit_refusal(struct replica *replica, const struct replica_frame *frame)
 {
+	const struct wire_message *wire = &frame->wire;
 	struct replica_submitted *submitted = replica->submitted;
 	uint64_t next = wire->submit_refusal.next;
 	if (wire->submit_refusal.run != submitted->run || wire->from != replica->status.leader ||
@@ -252,12 +237,10 @@ void replica_on_submit_refusal(struct replica *replica, const struct wire_messag
 		return;
 	submitted->refusals = wire->submit_refusal.refusals;
 	uint64_t n_appended = next > submitted->first_command ? next - submitted->first_command : 0;
-	if (submitted->n_exposed > n_appended)
-		submitted->n_exposed = (size_t)n_appended;
+	submitted->n_exposed = (size_t)min_u64(submitted->n_exposed, n_appended);
 }
 
-/* Marks all pending commands as unsent when an entry of a later term is applied. Resending is safe, because commands of the old term
- * that are not applied by then can never be committed. */
+/* Once an entry of a later term is applied, the pending commands can never be committed. So they count as unsent. */
 static void follow_state(struct replica *replica)
 {
 	struct replica_submitted *submitted = replica->submitted;
@@ -277,21 +260,14 @@ static uint64_t end_us(const struct replica_submitted *submitted, uint64_t submi
 	return submitted->timeout_us != 0 ? submitted_us + submitted->timeout_us : UINT64_MAX;
 }
 
-static void explain_timeout(const struct replica *replica)
-{
-	if (replica->status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
-		replica_log_lasting(replica, ABOUT_NOTHING, 4, "submit-level",
-				    "submitted requests time out: they need feature level %u, and the cluster is at "
-				    "level %u. Upgrade and start all members, and remove feature_level_max",
-				    RAFT_LEVEL_SUBMIT, replica->level);
-}
-
 void replica_answer_submitted(struct replica *replica)
 {
 	struct replica_submitted *submitted = replica->submitted;
 	const struct command *command;
 	const struct read *read;
 	bool timed_out = false;
+	if (is_idle(submitted))
+		return;
 	follow_state(replica);
 	while ((command = pending_front(&submitted->commands)) != NULL &&
 	       replica->now_us >= end_us(submitted, command->submitted_us)) {
@@ -308,26 +284,28 @@ void replica_answer_submitted(struct replica *replica)
 			break;
 		}
 	}
-	if (timed_out)
-		explain_timeout(replica);
+	if (timed_out && replica->status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
+		replica_log_lasting(replica, ABOUT_NOTHING, 4, "submit-level",
+				    "submitted requests time out: they need feature level %u, and the cluster is at "
+				    "level %u. Upgrade and start all members, and remove feature_level_max",
+				    RAFT_LEVEL_SUBMIT, replica->level);
 	/* Unsent requests may be sendable now, because the send window has room again or an entry of the new leader's term was applied. */
 	if ((timed_out || replica->requests->n_applied_in_turn > 0) &&
 	    (submitted->n_sent < submitted->commands.count || submitted->n_asked < submitted->reads.count))
 		replica->work_left = true;
 }
 
-/* The leader's reply confirms every read that was submitted before this member sent the read request. This holds even if the leader has
- * changed since. */
-void replica_on_read_reply(struct replica *replica, const struct wire_message *wire)
+/* A reply confirms every read that was submitted before its request, even if the leader has changed since. */
+void replica_on_read_reply(struct replica *replica, const struct replica_frame *frame)
 {
+	const struct wire_message *wire = &frame->wire;
 	struct replica_submitted *submitted = replica->submitted;
 	if (wire->read.run != submitted->run || wire->from != replica->status.leader)
 		return;
 	while (submitted->n_confirmed < submitted->reads.count &&
 	       submitted->first_read + submitted->n_confirmed <= wire->read.number)
 		((struct read *)pending_at(&submitted->reads, submitted->n_confirmed++))->index = wire->read.index;
-	if (submitted->n_asked < submitted->n_confirmed)
-		submitted->n_asked = submitted->n_confirmed;
+	submitted->n_asked = (size_t)max_u64(submitted->n_asked, submitted->n_confirmed);
 }
 
 /* The leader appends commands ------------------------------------------------------------------------- */
@@ -365,15 +343,13 @@ static uint64_t *refusals_of(struct replica *replica, uint64_t member)
 	return &replica->submitters->refusals[member % REPLICA_RUNS_MAX];
 }
 
-/* Returns true if the frame of commands was sent before its sender learned that the leader had refused an earlier frame. This never
- * applies to the leader's own commands, because they do not cross the network. */
+/* True if the frame was sent before its sender learned of a refusal. The leader's own commands are never in flight. */
 static bool is_refused(struct replica *replica, const struct wire_message *wire)
 {
 	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
 }
 
-/* Refuses a frame of commands, and returns `why`. The sender's later frames are refused too, until they show that the sender has seen
- * this refusal. */
+/* Returns `why`. The sender's later frames are refused too, until they show that it has seen this refusal. */
 static int refuse(struct replica *replica, const struct wire_message *wire, uint64_t next, int why)
 {
 	if (wire->from == wire->to)
@@ -405,9 +381,7 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
-	/* The leader may have forgotten this sender, whose commands may then already be in the log, before slot->last_index. To avoid
-	 * duplicates, the leader appends nothing until the sender has applied the log up to that index, and so has seen any such
-	 * commands. */
+	/* The commands of a forgotten run may be in the log, before slot->last_index. Its member must have seen them first. */
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
@@ -444,21 +418,23 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 static int confirm_read(struct replica *replica, const struct wire_message *wire)
 {
-	struct pending_queue *askers = &replica->submitters->askers;
-	const struct asker asker = {.member = wire->from, .run = wire->read.run, .number = wire->read.number};
-	if (askers->count == ASKERS_MAX || pending_push(askers, &asker) < 0)
-		return REPLICATOR_E_BUSY;
-	int r = replica_confirm_submitted_read(replica);
-	if (r != 0)
-		askers->count--;
+	const struct pending_read read = {.ticket = wire->read.number, .asker = wire->from, .run = wire->read.run};
+	int r = replica->submitters->n_reads < ASKERS_MAX ? replica_start_read(replica, read) : REPLICATOR_E_BUSY;
+	replica->submitters->n_reads += r == 0;
 	return r;
 }
 
-int replica_serve_submission(struct replica *replica, const struct wire_message *wire)
+/* Serves a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. Returns 0 if it was accepted now or earlier. */
+static int serve(struct replica *replica, const struct wire_message *wire)
 {
 	if (replica->level < RAFT_LEVEL_SUBMIT)
 		return REPLICATOR_E_NOT_READY;
 	return wire->type == WIRE_SUBMIT ? append_submitted(replica, wire) : confirm_read(replica, wire);
+}
+
+void replica_on_submission(struct replica *replica, const struct replica_frame *frame)
+{
+	(void)serve(replica, &frame->wire); /* the sender retries a refused request */
 }
 
 static void add_reader(struct replica *replica, uint64_t member)
@@ -474,33 +450,34 @@ static void add_reader(struct replica *replica, uint64_t member)
 
 void replica_reply_to_read(struct replica *replica, const struct pending_read *read)
 {
-	struct asker asker = *(struct asker *)pending_at(&replica->submitters->askers, 0);
-	pending_pop(&replica->submitters->askers);
+	replica->submitters->n_reads--;
 	if (read->failed)
-		return; /* no reply is needed, because the asking member retries an unconfirmed read */
-	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REPLY, asker.member);
-	wire.read.run = asker.run;
-	wire.read.number = asker.number;
-	wire.read.index = read->read_index;
-	if (wire.to == wire.from) {
-		replica_on_read_reply(replica, &wire);
+		return; /* the asking member retries an unconfirmed read */
+	struct replica_frame reply = {.wire = replica_wire_message(replica, WIRE_READ_REPLY, read->asker)};
+	reply.wire.read.run = read->run;
+	reply.wire.read.number = read->ticket;
+	reply.wire.read.index = read->read_index;
+	if (read->asker == replica->status.id) {
+		replica_on_read_reply(replica, &reply);
 		return;
 	}
-	replica_send_wire(replica, &wire);
-	/* Send the asking member an append soon, because it may not know yet that its read index is committed. */
-	add_reader(replica, asker.member);
+	replica_send_wire(replica, &reply.wire);
+	add_reader(replica, read->asker);
 }
 
-int replica_tell_submitters(struct replica *replica)
+/* Sends the commit index to waiting members at once, instead of with the next heartbeat. */
+void replica_tell_submitters(struct replica *replica)
 {
 	struct replica_submitters *submitters = replica->submitters;
 	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
 	uint32_t n_readers = submitters->n_readers;
 	bool any = n_readers > 0;
+	if (!submitters->some_wait)
+		return;
 	submitters->some_wait = false;
 	submitters->n_readers = 0;
 	if (!replica_leads(replica) || !replica_has_room(replica, &tick))
-		return 0;
+		return;
 	for (uint32_t k = 0; k < n_readers; k++)
 		raft_hurry_append(replica->core, submitters->readers[k]);
 	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
@@ -514,7 +491,8 @@ int replica_tell_submitters(struct replica *replica)
 		}
 		submitters->some_wait |= slot->told_index < slot->last_index;
 	}
-	return any ? replica_tell_core(replica, &tick) : 0;
+	if (any)
+		replica_tell_core(replica, &tick);
 }
 
 /* Sending requests to the leader ---------------------------------------------------------------------- */
@@ -524,19 +502,17 @@ static uint64_t find_leader(const struct replica *replica)
 {
 	if (replica_term(replica) != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
-	/* Do not send while this member lacks committed entries. It may catch up by a snapshot, and would then never learn the indexes
-	 * of its commands. */
+	/* A member that lacks committed entries may catch up by a snapshot, and would never learn the indexes of its commands. */
 	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)
 		return RAFT_NO_MEMBER;
 	return replica->status.leader;
 }
 
-/* Sends a request to the leader, or serves it directly if this member leads. Returns 0 if the leader may have received the request, and
- * a positive value if this member leads and has refused the request. */
+/* Returns 0 if the leader may have received the request. Otherwise this member leads, and has refused it. */
 static int deliver(struct replica *replica, const struct wire_message *wire)
 {
 	if (wire->to == wire->from)
-		return replica_serve_submission(replica, wire);
+		return serve(replica, wire);
 	replica_send_wire(replica, wire);
 	return 0;
 }
@@ -560,12 +536,12 @@ static uint32_t collect_batch(struct replica *replica, uint64_t *ret_bytes)
 	return n;
 }
 
-static int send_commands(struct replica *replica, uint64_t leader)
+static void send_commands(struct replica *replica, uint64_t leader)
 {
 	struct replica_submitted *submitted = replica->submitted;
 	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
 	if (submitted->n_sent > submitted->n_exposed)
-		return replica->failed; /* the leader refused the commands; the next retry sends them again */
+		return; /* the leader refused the commands; the next retry sends them again */
 	while (submitted->n_sent < submitted->commands.count && submitted->sent_bytes < window) {
 		struct wire_message wire = replica_wire_message(replica, WIRE_SUBMIT, leader);
 		uint64_t bytes;
@@ -581,18 +557,16 @@ static int send_commands(struct replica *replica, uint64_t leader)
 			submitted->commands_retry_us = retry_time_us(replica, submitted->n_retries);
 		submitted->n_sent += wire.submit.n_entries;
 		submitted->sent_bytes += bytes;
-		if (submitted->n_exposed < submitted->n_sent)
-			submitted->n_exposed = submitted->n_sent;
+		submitted->n_exposed = (size_t)max_u64(submitted->n_exposed, submitted->n_sent);
 	}
-	return replica->failed;
 }
 
 /* Sends one request that covers all reads submitted so far. */
-static int ask_for_reads(struct replica *replica, uint64_t leader)
+static void ask_for_reads(struct replica *replica, uint64_t leader)
 {
 	struct replica_submitted *submitted = replica->submitted;
 	if (submitted->n_asked == submitted->reads.count)
-		return 0;
+		return;
 	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REQUEST, leader);
 	wire.read.run = submitted->run;
 	wire.read.number = submitted->first_read + submitted->reads.count - 1;
@@ -600,12 +574,13 @@ static int ask_for_reads(struct replica *replica, uint64_t leader)
 		submitted->n_asked = submitted->reads.count;
 		submitted->reads_retry_us = retry_time_us(replica, 0);
 	}
-	return replica->failed;
 }
 
-int replica_pass_on_submitted(struct replica *replica)
+void replica_pass_on_submitted(struct replica *replica)
 {
 	struct replica_submitted *submitted = replica->submitted;
+	if (is_idle(submitted))
+		return;
 	follow_state(replica);
 	if (submitted->n_sent > 0 && replica->now_us >= submitted->commands_retry_us) {
 		submitted->n_sent = 0;
@@ -616,9 +591,10 @@ int replica_pass_on_submitted(struct replica *replica)
 		submitted->n_asked = submitted->n_confirmed;
 	uint64_t leader = find_leader(replica);
 	if (leader == RAFT_NO_MEMBER)
-		return 0;
-	int r = send_commands(replica, leader);
-	return r != 0 ? r : ask_for_reads(replica, leader);
+		return;
+	send_commands(replica, leader);
+	if (replica->failed == 0)
+		ask_for_reads(replica, leader);
 }
 
 uint64_t replica_submitted_deadline_us(const struct replica *replica)

@@ -1,8 +1,4 @@
-/*
- * Keeps the list of access keys in the cluster's log. ../README.md, "Access keys", has the rules and their reasons.
- *
- * This file does not know about files, sockets, or the rights of roles.
- */
+/* Keeps the list of access keys in the cluster's log. ../README.md, "Access keys", has the rules and their reasons. */
 #include "daemon/replicator/members/members.h"
 
 #include <errno.h>
@@ -10,11 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* When the members are asked which access keys they use, their answers stay valid for this long after the deadline for answering. */
-#define ANSWERS_US 1000000u
-/* The shortest interval between two sends of the key list to one member. Sends are triggered by hellos, and a member without a leader
- * sends a hello every second. */
-#define OFFER_US 900000u
+#define ANSWERS_US 1000000u /* answers about the keys in use stay valid this long after they are due */
+#define OFFER_US 900000u    /* between two offers of the list; a member without a leader sends a hello every second */
 
 _Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX &&
 		       KEY_SIZE == WIRE_KEY_SIZE,
@@ -27,8 +20,7 @@ static uint64_t version_of(const struct keyring *ring)
 
 /* Which list counts ------------------------------------------------------------------------------------ */
 
-/* Returns true if the key list is at least as new as the first list that contains one of this member's own keys. Older lists must be
- * ignored, because they would lock all members out after 'raftctl init --keys --force' has replaced all keys of a stopped cluster. */
+/* True if the list is at least as new as the first one with a key of this member. */
 static bool counts(struct replica_keys *keys, const struct keyring *ring)
 {
 	bool fits = keyring_find(ring, &keys->own.member) != NULL || keyring_find(ring, &keys->own.cluster) != NULL;
@@ -37,8 +29,7 @@ static bool counts(struct replica_keys *keys, const struct keyring *ring)
 	return keys->fitting_version != 0 && version_of(ring) >= keys->fitting_version;
 }
 
-/* Decodes the configuration's key list. *ret stays NULL if the list is missing, invalid, or older than this member's keys. Returns 0 or
- * -ENOMEM. */
+/* *ret stays NULL if the list is missing, invalid, or does not count. Returns 0 or -ENOMEM. */
 static int read_list(struct replica_keys *keys, const struct raft_config *config, struct keyring **ret)
 {
 	if (config == NULL || config->keys_size == 0)
@@ -49,8 +40,7 @@ static int read_list(struct replica_keys *keys, const struct raft_config *config
 	return r == -ENOMEM ? r : 0;
 }
 
-/* Returns `other` if that key list belongs to this cluster and has a higher version than `best`. Otherwise returns `best`. `identity`
- * identifies this cluster, and is 0 while it is unknown. */
+/* Returns `other` if it belongs to this cluster and is newer than `best`. `identity` is 0 while it is unknown. */
 static const struct keyring *newer(const struct keyring *best, const struct keyring *other, uint64_t identity)
 {
 	if (identity == 0 && best != NULL)
@@ -59,9 +49,7 @@ static const struct keyring *newer(const struct keyring *best, const struct keyr
 	return is_ours && version_of(other) > version_of(best) ? other : best;
 }
 
-/* Returns a new keyring with the keys of the committed `list` and of the uncommitted list `pending`, which may be NULL. Returns NULL if
- * out of memory. An added key is thus accepted at once, and a removed key until its removal commits. So members accept each other even
- * if only some of them have committed a change of the keys. */
+/* Joins the committed `list` and the uncommitted list `pending`, which may be NULL. Returns NULL without memory. */
 static struct keyring *make_accepted(const struct keyring *list, const struct keyring *pending)
 {
 	struct keyring *accepted = keyring_copy(list);
@@ -77,9 +65,8 @@ static void report_list(const struct replica *replica, const struct keyring *lis
 	const struct keyring *before = replica->keys->list;
 	if (before == NULL || version_of(list) == 0 || version_of(list) == version_of(before))
 		return;
-	replica_log(replica, 5, "keys-changed",
-		    "version %ju of the list of access keys is in force: %zu keys%s", version_of(list),
-		    keyring_size(list),
+	replica_log(replica, 5, "keys-changed", "version %ju of the list of access keys is in force: %zu keys%s",
+		    version_of(list), keyring_size(list),
 		    version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
 }
 
@@ -90,9 +77,7 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
 	struct keyring *list = keyring_copy(best != NULL ? best : keys->file);
 	if (list != NULL && best == NULL)
-		/* discard the key list's version that was read from authorized_keys, because that file may be older than a restore of
-		 * the cluster */
-		keyring_set_stamp(list, (struct key_stamp){0});
+		keyring_set_stamp(list, (struct key_stamp){0}); /* the file may be older than a restore of the cluster */
 	struct keyring *accepted = list != NULL ? make_accepted(list, newest) : NULL;
 	if (accepted == NULL) {
 		(void)keyring_free(list);
@@ -117,8 +102,7 @@ static bool has_all_committed(const struct replica *replica)
 	       (replica_leads(replica) || replica->status.commit >= replica->leader_commit);
 }
 
-/* Forgets the lists of access keys that are left from a former cluster. No leader would ever confirm those lists if the present cluster
- * is below feature level 5, because such a cluster has no key list in its log. */
+/* Forgets the lists of a former cluster. If the present one is below level 5, no leader would ever confirm them. */
 static void forget_former_lists(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
@@ -230,15 +214,13 @@ void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 	replica_send_wire(replica, &wire);
 }
 
-/* Returns the id for a question to other members about access keys. The id is odd, so never 0, and differs after each restart. `count` 0
- * is reserved for asking the leader for its key list. */
+/* A question's number is never 0, and differs after each restart. Count 0 asks the leader for its list. */
 static uint64_t question_number(const struct replica *replica, uint64_t count)
 {
 	return (replica->options.seed + 2 * count) | 1;
 }
 
-/* Asks the leader to confirm that this member's list of access keys is current. An AppendEntries message does not prove that, because
- * the message may have been sent before this member started. */
+/* An append does not prove that this member's list is current, because it may be older than this member's start. */
 static void confirm_list(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
@@ -266,10 +248,9 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	if (is_foreign || (stamp.identity == known.identity && stamp.version <= known.version) ||
 	    keyring_decode(bytes, size, &heard) != 0)
 		return;
-	if (newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity)
-		/* discard the received key list, because a list at least as new has already arrived in this turn */
-		heard = keyring_free(heard);
-	if (heard == NULL || !counts(keys, heard)) {
+	/* A list that is at least as new may have arrived in this turn. */
+	bool is_old = newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity;
+	if (is_old || !counts(keys, heard)) {
 		(void)keyring_free(heard);
 		return;
 	}
@@ -278,8 +259,7 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 	keys->outdated = true;
 }
 
-/* Handles another member's message about access keys. Even a member without keys answers when asked about its keys (with digest 0),
- * because such a member may be the leader while keys are being introduced on the other members. */
+/* Even a member without keys answers (with digest 0), because it may lead while keys are introduced on the others. */
 void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -315,8 +295,7 @@ static uint64_t answers_due_us(const struct replica *replica)
 	return replica->keys->asked_us + replica->options.raft.election_timeout_max_us;
 }
 
-/* Asks all members which keys they use, unless recent answers exist. Older answers are useless, because a restart can change a member's
- * keys. */
+/* Asks all members which keys they use. Old answers are useless, because a restart can change a member's keys. */
 static void ask(struct replica *replica, const struct raft_config *config)
 {
 	struct replica_keys *keys = replica->keys;
@@ -366,8 +345,7 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 	return false;
 }
 
-/* Refuses a key change that would lock out member `id`. Such a change might be irreversible, because committing its reversal may need
- * that member. */
+/* Refuses a change that would lock out member `id`, because committing its reversal may need that member. */
 static int check_member(struct replica *replica, const struct raft_config *config, const struct keyring *next,
 			uint64_t id, char why[KEY_WHY_SIZE])
 {
@@ -430,9 +408,7 @@ static int check_change(struct replica *replica, const struct raft_config *confi
 	for (unsigned k = 0; r == 0 && k < config->n_members; k++)
 		r = check_member(replica, config, next, config->members[k].id, why);
 	if (r != REPLICATOR_E_NOT_READY)
-		/* forget which keys the members said they use, because a member may restart with other keys before the next attempt to
-		 * change the keys */
-		replica->keys->question = 0;
+		replica->keys->question = 0; /* a member may restart with other keys before the next attempt */
 	return r;
 }
 
@@ -441,10 +417,8 @@ int replica_change_keys(struct replica *replica, const struct keyring *next, uin
 {
 	const struct raft_config *config = replica_config(replica);
 	why[0] = '\0';
-	if (replica->failed != 0)
+	if (!replica_enter(replica, now_us, wall_ms))
 		return replica->failed;
-	replica->now_us = now_us;
-	replica->wall_ms = wall_ms;
 	if (!replica_leads(replica) || config == NULL || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica->status.config_pending)
@@ -457,8 +431,7 @@ int replica_change_keys(struct replica *replica, const struct keyring *next, uin
 
 /* The first list --------------------------------------------------------------------------------------- */
 
-/* True if all members have the same authorized_keys. Joining members are skipped, so in a new or restored cluster only the founder's
- * file matters. */
+/* Joining members are skipped, so in a new or restored cluster only the founder's file matters. */
 static bool files_agree(struct replica *replica, const struct raft_config *config)
 {
 	bool agree = true;
@@ -479,7 +452,7 @@ static bool files_agree(struct replica *replica, const struct raft_config *confi
 	return agree;
 }
 
-static int adopt_file(struct replica *replica, const struct raft_config *config)
+static void adopt_file(struct replica *replica, const struct raft_config *config)
 {
 	struct replica_keys *keys = replica->keys;
 	size_t size = keyring_encoded_size(keys->file);
@@ -488,33 +461,29 @@ static int adopt_file(struct replica *replica, const struct raft_config *config)
 			replica, ABOUT_NOTHING, 4, "keys-differ",
 			"authorized_keys cannot move into the log: its keys take %zu bytes, and the limit is %zu", size,
 			KEYRING_BYTES_MAX);
-		return 0;
+		return;
 	}
 	ask(replica, config);
 	keys->due_us = answers_due_us(replica) + ANSWERS_US;
-	int r = files_agree(replica, config) ? propose_list(replica, keys->file) : 0;
-	return r < 0 ? r : 0; /* a refused proposal of the key list is no error, because it is tried again later */
+	if (files_agree(replica, config))
+		replica_stop_on_error(replica, propose_list(replica, keys->file)); /* a refused proposal is tried again */
 }
 
-int replica_tend_keys(struct replica *replica)
+void replica_tend_keys(struct replica *replica)
 {
 	struct replica_keys *keys = replica->keys;
-	if (keys->file == NULL)
-		return 0;
 	keys->due_us = UINT64_MAX;
+	if (keys->file == NULL)
+		return;
 	if (follow_log(replica) != 0) {
 		keys->due_us = replica->now_us + REPLICA_RETRY_US;
-		return 0;
+		return;
 	}
 	if (!keys->confirmed && keys->uses_log)
 		confirm_list(replica);
 	if (keys->log_has_list || !keys->uses_log || !replica_leads(replica) || replica->status.config_pending)
-		return 0;
+		return;
 	const struct raft_config *config = replica_config(replica);
-	return config->identity != 0 && !replica_is_former(replica) ? adopt_file(replica, config) : 0;
-}
-
-uint64_t replica_keys_deadline_us(const struct replica *replica)
-{
-	return replica->keys->file != NULL ? replica->keys->due_us : UINT64_MAX;
+	if (config->identity != 0 && !replica_is_former(replica))
+		adopt_file(replica, config);
 }

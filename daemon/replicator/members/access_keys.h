@@ -26,7 +26,7 @@ struct replica_keys {
 	bool leader_answered;
 	uint64_t confirm_us; /* when the leader may be asked for its list again */
 
-	bool outdated; /* `accepted` must be computed again, even if the configurations are unchanged */
+	bool outdated;					     /* `accepted` must be computed again in any case */
 	uint64_t newest_index, newest_term, committed_index; /* the configurations behind `accepted` */
 
 	uint64_t question; /* the number of the leader's poll of the keys in use; 0: no poll is open */

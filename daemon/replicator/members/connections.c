@@ -1,10 +1,4 @@
-/*
- * Connects the transport to the peers, and chooses their endpoints.
- *
- * Each pair of members has two connections, one for each direction. So a member needs the endpoint of every sender that it answers. A
- * peer has up to three endpoints: announced by the peer, from the log, and from the configuration file. choose_endpoint picks among
- * them.
- */
+/* Connects the transport to the peers, and chooses their endpoints. ../README.md, "Endpoints", has the rule. */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/members/members.h"
@@ -15,11 +9,9 @@ _Static_assert(RAFT_ENDPOINT_MAX == WIRE_ENDPOINT_MAX, "a list has room for endp
 _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a connection");
 
 #define ANNOUNCE_US 1000000u
-#define TRY_US 5000000u /* how long one endpoint is tried; connecting and an election each take well under a second */
+#define TRY_US 5000000u		   /* how long one endpoint is tried; connecting and an election each take well under a second */
 #define CONNECT_AGAIN_US 10000000u /* retry delay after a connection could not be opened */
-/* Senders that are not known members share one connection slot, the guest slot. One such sender may keep the slot for this long, which
- * is enough for a removed member to send several hellos. */
-#define GUEST_US 3000000u
+#define GUEST_US 3000000u	   /* one turn of a guest; enough for a removed member to send several hellos */
 #define CORRECT_US 50000u
 
 /* Peers ----------------------------------------------------------------------------------------------- */
@@ -35,8 +27,7 @@ static bool is_known(const struct replica *replica, uint64_t id)
 	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
 }
 
-/* Returns true if the peer is no longer a member and may be disconnected. A peer that the configuration file still lists stays
- * connected, so that it can be sent "not a member" when it returns. */
+/* A removed peer that the file still lists stays connected, so that it can be told "not a member" when it returns. */
 static bool has_left(const struct replica *replica, const struct replica_peer *peer)
 {
 	return peer->id != 0 && peer->id != replica->connections->guest && !is_known(replica, peer->id);
@@ -48,8 +39,7 @@ static void disconnect(struct replica *replica, struct replica_peer *peer)
 	*peer = (struct replica_peer){0};
 }
 
-/* Finds or creates the connection slot for `id`, which is a known member or the one admitted unknown sender (the guest). If no slot is
- * free, a removed member is disconnected early. */
+/* Finds or creates the slot of a known member or of the guest. If none is free, a removed member is disconnected early. */
 static struct replica_peer *make_peer(struct replica *replica, uint64_t id)
 {
 	struct replica_peer *peer = replica_find_peer(replica, id);
@@ -76,15 +66,13 @@ static void connect_at(struct replica *replica, struct replica_peer *peer, enum 
 	int r = endpoint[0] != '\0' ? replica->transport->ops->set_peer(replica->transport, peer->id, endpoint) : 0;
 	if (r == 0)
 		return;
-	replica_log_lasting(replica, ABOUT_PEER(peer->id), source == ENDPOINT_ANNOUNCED ? 4 : 3,
-			    "unreachable", "cannot connect to member %ju at %s: %s", peer->id,
-			    endpoint, strerror(-r));
+	replica_log_lasting(replica, ABOUT_PEER(peer->id), source == ENDPOINT_ANNOUNCED ? 4 : 3, "unreachable",
+			    "cannot connect to member %ju at %s: %s", peer->id, endpoint, strerror(-r));
 	if (connections->review_us == UINT64_MAX)
 		connections->review_us = replica->now_us + CONNECT_AGAIN_US;
 }
 
-/* Connects to the members of `config`. A peer is reconnected only if its endpoint has changed, because a member that was down for long
- * replays many old configurations. */
+/* A peer is reconnected only if its endpoint has changed, because a member that was down replays many old configurations. */
 void replica_connect_members(struct replica *replica, const struct raft_config *config,
 			     enum replica_endpoint_source source)
 {
@@ -106,8 +94,7 @@ void replica_connect_members(struct replica *replica, const struct raft_config *
 	}
 }
 
-/* Disconnects removed peers first, and then reconnects the remaining peers. Connecting to those may have failed earlier for lack of
- * slots or memory. */
+/* Removed peers go first, because connecting to the others may have failed for lack of slots or memory. */
 static void review_peers(struct replica *replica)
 {
 	struct replica_peer *const end = replica->peers + REPLICA_PEERS_MAX;
@@ -132,9 +119,8 @@ static void dismiss_guest(struct replica *replica)
 		disconnect(replica, guest);
 }
 
-/* Returns true if the sender `id` gets the connection slot for guests, which this member needs to answer it. A guest is listed in
- * neither the cluster's configuration nor the configuration file: a new leader or candidate, or a removed or former member. Guests take
- * turns at one slot, so that forged ids cannot use up the members' slots. A guest that leads keeps the slot. */
+/* A guest is a new leader or candidate, or a removed or former member. Guests take turns at one slot, so that forged ids cannot use up the
+ * members' slots. Returns true if it is the turn of `id`. */
 static bool admit_guest(struct replica *replica, uint64_t id)
 {
 	struct replica_connections *connections = replica->connections;
@@ -165,8 +151,7 @@ static bool file_differs(const struct replica_peer *peer)
 	       strcmp(peer->endpoints[ENDPOINT_FILE], peer->endpoints[ENDPOINT_LOG]) != 0;
 }
 
-/* Returns true if the peer's endpoint from the configuration file appears in some configuration in the Raft log. The configuration file
- * is then older than the log. */
+/* True if some configuration in the log has the file's endpoint. The file is then older than the log. */
 static bool was_file_logged(const struct replica *replica, const struct replica_peer *peer)
 {
 	for (uint64_t index = replica->status.last_index + 1; index > replica->status.base_index;) {
@@ -180,8 +165,7 @@ static bool was_file_logged(const struct replica *replica, const struct replica_
 	return false;
 }
 
-/* Reconnects to the peer at its endpoint from the Raft log. A new leader does so even if it already reaches the peer at the endpoint
- * from the configuration file, because an operator may be moving the peer to the log's endpoint. */
+/* A new leader returns even from an endpoint that works, because an operator may be moving the peer to the log's. */
 static void return_to_log(struct replica *replica, struct replica_peer *peer)
 {
 	bool answers_at_file = strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 &&
@@ -191,11 +175,8 @@ static void return_to_log(struct replica *replica, struct replica_peer *peer)
 	peer->answered_at_file = answers_at_file && replica_leads(replica) && !was_file_logged(replica, peer);
 }
 
-/* Makes a member without a leader also try the endpoints from the configuration file, if a peer stays unreachable and the file has
- * another endpoint for it than the Raft log.
- *
- * An ex-leader skips the wait if it lost its quorum by switching the peer from the file's endpoint to the log's. It would otherwise be
- * elected again each time, and never be without a leader for long enough. */
+/* Decides whether the file's endpoints are tried, too. An ex-leader that lost its quorum by leaving the file's endpoint does not wait. It
+ * would be elected again each time, and never be without a leader for long enough. */
 static void consider_file(struct replica *replica, const struct replica_peer *peer)
 {
 	struct replica_connections *connections = replica->connections;
@@ -210,8 +191,6 @@ static void consider_file(struct replica *replica, const struct replica_peer *pe
 		    "configuration file as well");
 }
 
-/* Returns the source of the peer's next endpoint to try. The configuration file is skipped, unless the Raft log has no endpoint for the
- * peer or the log's endpoints are in doubt. */
 static enum replica_endpoint_source next_source(const struct replica *replica, const struct replica_peer *peer)
 {
 	for (unsigned k = 1; k < ENDPOINT_SOURCES; k++) {
@@ -225,13 +204,7 @@ static enum replica_endpoint_source next_source(const struct replica *replica, c
 	return peer->source;
 }
 
-/*
- * Chooses the endpoint at which to connect to a member of the configuration. The leader is reached at the endpoint that it announces,
- * and other members at their endpoints from the Raft log. Without a leader, a failing endpoint is replaced by the peer's next known
- * endpoint.
- *
- * `announcement` is NULL, or a frame with the peer's endpoint. A peer sends that frame when it hears nothing from this member.
- */
+/* The one rule. `announcement` is NULL, or the frame that a peer sends when it hears nothing from this member. */
 static void choose_endpoint(struct replica *replica, struct replica_peer *peer, const struct wire_message *announcement)
 {
 	struct replica_connections *connections = replica->connections;
@@ -245,8 +218,7 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 			return_to_log(replica, peer);
 		peer->endpoints[ENDPOINT_ANNOUNCED][0] = '\0';
 	} else if (announcement != NULL) {
-		/* If a peer that does not lead announces the same endpoint again, try the peer's next known endpoint. The peer may have
-		 * moved while it was down, and may still be announcing its old endpoint. */
+		/* A peer that repeats its announcement may have moved while it was down, and may announce its old endpoint. */
 		bool leads =
 			leader == peer->id || (announcement->term != 0 && announcement->term >= replica_term(replica));
 		bool is_news = strcmp(peer->endpoints[ENDPOINT_ANNOUNCED], announcement->endpoint.peer) != 0;
@@ -268,18 +240,15 @@ void replica_on_endpoint(struct replica *replica, const struct replica_frame *fr
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
 
-	if (replica_find_member(replica, wire->from) != NULL) {
+	if (frame->by_config < SENDER_LISTED) {
 		if (frame->sender == SENDER_FORMER || frame->sender == SENDER_OTHER_FOUNDING)
-			/* The sender belongs to another cluster and merely has a member's id. It must not take over that member's
-			 * connection. */
-			return;
-		/* Ignore the announcement if the peer is connected at its endpoint from the configuration file, because the peer may
-		 * still announce the outdated endpoint from its log. */
+			return; /* the sender merely has a member's id, and must not take over that member's connection */
+		/* A peer that is connected at the file's endpoint may still announce the outdated one from its log. */
 		if (peer != NULL && !(peer->source == ENDPOINT_FILE && replica_is_connected(replica, peer->id)))
 			choose_endpoint(replica, peer, wire);
 		return;
 	}
-	if (!is_known(replica, wire->from) && !admit_guest(replica, wire->from))
+	if (frame->by_config == SENDER_STRANGER && !admit_guest(replica, wire->from))
 		return;
 	peer = make_peer(replica, wire->from);
 	memcpy(peer->endpoints[ENDPOINT_ANNOUNCED], wire->endpoint.peer, sizeof wire->endpoint.peer);
@@ -299,8 +268,7 @@ static const struct raft_config_member *find_listed(const struct replica *replic
 	return is_same ? NULL : listed;
 }
 
-/* A leader, or a member without a leader, announces its endpoint to members that it does not hear. They may be silent because they lack
- * its correct endpoint, and so cannot send acknowledgements, votes or "not a member". */
+/* Members that are not heard may lack this member's endpoint, and so be unable to answer. */
 static void announce_endpoint(struct replica *replica)
 {
 	struct raft_status status;
@@ -328,11 +296,10 @@ static void announce_endpoint(struct replica *replica)
 /* Corrects the log after all members have changed addresses while they were down. For each member that answers at its endpoint from the
  * configuration file, the leader writes that endpoint into the log. Once all members are reached, the log takes precedence again,
  * because later differences come from an operator's changes. */
-static int correct_log(struct replica *replica)
+static void correct_log(struct replica *replica)
 {
 	struct raft_config config = *replica_config(replica);
 	unsigned n_found = 0, n_unsure = 0;
-	uint64_t index;
 
 	for (struct raft_config_member *member = config.members; member < config.members + config.n_members; member++) {
 		const struct raft_config_member *listed = find_listed(replica, member);
@@ -348,15 +315,12 @@ static int correct_log(struct replica *replica)
 		}
 	}
 	replica->connections->doubts_log = n_found + n_unsure > 0;
-	if (n_found == 0)
-		return 0;
-	int r = replica_propose_config(replica, &config, &index);
-	if (r == 0)
+	uint64_t index = replica->status.last_index + 1;
+	if (n_found > 0 && replica_try_config(replica, &config))
 		replica_log_about(replica, ABOUT_ENTRY(index), 5, "membership-change",
 				  "entry %ju changes the membership: %u members have the addresses of the "
 				  "configuration file, where they answer",
 				  index, n_found);
-	return r < 0 ? r : 0;
 }
 
 static void choose_endpoints(struct replica *replica)
@@ -373,7 +337,7 @@ static void choose_endpoints(struct replica *replica)
 	}
 }
 
-int replica_tend_connections(struct replica *replica)
+void replica_tend_connections(struct replica *replica)
 {
 	struct replica_connections *connections = replica->connections;
 	uint64_t leader = replica->status.leader;
@@ -391,6 +355,5 @@ int replica_tend_connections(struct replica *replica)
 		dismiss_guest(replica);
 	if (connections->doubts_log && replica_config(replica) != NULL &&
 	    replica_is_due(replica, &connections->corrected_us, CORRECT_US))
-		return correct_log(replica);
-	return 0;
+		correct_log(replica);
 }

@@ -1,10 +1,6 @@
 /*
- * Founds a cluster, and detects other clusters with the same name. ../README.md, "Several clusters with one name", says which cluster
- * keeps serving.
- *
- * A cluster is founded when all members are known to be blank, or on an operator's command. `raftctl restore`, `recover` and `bootstrap`
- * can leave several clusters with one name. At most one of them serves requests, so that no acknowledged write is lost when the operator
- * chooses among them.
+ * Founds a cluster, and detects other clusters with the same name. ../README.md, "Founding" and "Several clusters with one name", has the
+ * rules. At most one of those clusters serves requests, so that no acknowledged write is lost when the operator chooses among them.
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
@@ -12,20 +8,17 @@
 #include "daemon/replicator/members/members.h"
 
 #define MISSING_US 5000000u /* a member that has no cluster yet logs a warning about each other member that is silent for this long */
-#define NUMBER_US 2000000u  /* the founder changes the nonce in its hellos at this interval */
 /* a member concludes that another cluster exists once two frames from that cluster have arrived at least this far apart */
 #define CERTAIN_US 1000000u
 #define OTHER_FOUNDING_KEPT_US 15000000u
-/* How long a member remembers that a recovered cluster has replaced its own. The time is long, because reminders are rare: the recovered
- * cluster has only one connection slot for answering all former members. */
+/* Reminders of a successor are rare, because it has only one guest slot for answering all former members. */
 #define SUCCESSOR_KEPT_US 60000000u
 #define LOOK_US 5000000u
 #define LOG_US 1000000u
 
 /* Founding -------------------------------------------------------------------------------------------- */
 
-/* Builds the first configuration, in which the founder is the only voter. The other members are joining, each with the incarnation from
- * its hello, or 0 if it sent none. */
+/* The founder is the only voter. The others are joining, with the incarnation of their hello, or 0. */
 static void founding_config(const struct replica *replica, struct raft_config *ret)
 {
 	*ret = replica->options.founders;
@@ -42,26 +35,14 @@ static void founding_config(const struct replica *replica, struct raft_config *r
 static int found(struct replica *replica, const struct raft_config *config)
 {
 	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .now_us = replica->now_us, .bootstrap = config};
+	int r = replica_request(replica, &event, NULL, NULL);
 
-	if (!replica_has_room(replica, &event))
-		return REPLICATOR_E_DISK_FULL;
-	int r = replica_step(replica, &event, NULL, NULL);
-	if (r == RAFT_OK)
+	if (r == 0)
 		replica_log(replica, 5, "founded", "founds the cluster with %u members", config->n_members);
-	return r == RAFT_OK || r < 0 ? r : REPLICATOR_E_MEMBERSHIP;
+	return r;
 }
 
-/* Changes the nonce in the founder's hellos periodically. The first nonce after each start is random. The founder believes that a member
- * has no cluster only if the member's hello echoes the newest nonce, because the member may have joined a cluster after an older hello. */
-void replica_number_hellos(struct replica *replica)
-{
-	if (replica_is_due(replica, &replica->membership->numbered_us, NUMBER_US))
-		replica->founding_number += 2; /* the nonce stays odd, because 0 means none */
-}
-
-/* Only the member with the lowest id may found the cluster, and only when all other members are blank (have no data). So two members
- * never found two clusters, and a founder that loses its disk does not found a second one. A member that has set damaged files aside is
- * not blank, because an empty cluster must not replace data that still exists. */
+/* Only the lowest id founds, and only when all others are blank. So a founder that loses its disk founds no second cluster. */
 static bool may_found(const struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -80,10 +61,8 @@ int replica_bootstrap(struct replica *replica, uint64_t now_us, uint64_t wall_ms
 {
 	struct raft_config config;
 
-	if (replica->failed != 0)
+	if (!replica_enter(replica, now_us, wall_ms))
 		return replica->failed;
-	replica->now_us = now_us;
-	replica->wall_ms = wall_ms;
 	if (!replica_is_blank(replica) ||
 	    raft_config_find(&replica->options.founders, replica->options.raft.id) == NULL)
 		return REPLICATOR_E_MEMBERSHIP;
@@ -96,7 +75,7 @@ int replica_set_founders(struct replica *replica, const struct raft_config *foun
 	struct raft_config config = *founders;
 	uint64_t id = replica->options.raft.id;
 	const struct raft_config_member *own = raft_config_find(&replica->options.founders, id);
-	if (replica->failed != 0)
+	if (!replica_enter(replica, now_us, replica->wall_ms))
 		return replica->failed;
 	if (!replica_is_blank(replica))
 		return REPLICATOR_E_MEMBERSHIP;
@@ -105,7 +84,6 @@ int replica_set_founders(struct replica *replica, const struct raft_config *foun
 	/* Keep this member's present endpoints, because it listens there until it is restarted. */
 	bool set = raft_config_set(&config, own);
 	raft_assert(set);
-	replica->now_us = now_us;
 	replica->options.founders = config;
 	replica_connect_members(replica, &config, ENDPOINT_FILE);
 	replica->membership->hello_us = 0;
@@ -145,18 +123,18 @@ static void name_missing(struct replica *replica)
 					    member->id, member->peer_endpoint);
 }
 
-int replica_tend_founding(struct replica *replica)
+void replica_tend_founding(struct replica *replica)
 {
 	struct raft_config config;
 
 	if (!replica_is_blank(replica))
-		return 0;
+		return;
 	name_missing(replica);
 	if (replica->has_set_aside || !may_found(replica))
-		return 0;
+		return;
 	founding_config(replica, &config);
-	int r = replica_poll_allows_level(replica, config.level) ? found(replica, &config) : 0;
-	return r < 0 ? r : 0;
+	if (replica_poll_allows_level(replica, config.level))
+		replica_stop_on_error(replica, found(replica, &config));
 }
 
 /* Other clusters with this name ----------------------------------------------------------------------- */
@@ -174,9 +152,7 @@ static void tell_unheard(struct replica *replica, const struct raft_config_membe
 		replica_tell_outsider(replica, &unasked, index);
 }
 
-/* Sends a hello to members that are only in the configuration file, in order to detect another cluster with the same name. Two clusters
- * that have no common member would otherwise never exchange a frame. A member of the other cluster replies with a hello or "not a
- * member", so both sides notice. */
+/* Greets members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
 void replica_look_for_other_clusters(struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -237,17 +213,13 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 		replica_log_about(replica, about, 2, "other-founding",
 				  "member %ju belongs to another cluster with the same name and different data. %sSee "
 				  "\"Repair a cluster that was begun twice\" in raft-kv(7)",
-				  about.peer,
-				  replica_yields(replica) ? "This member refuses writes and reads. " : "");
+				  about.peer, replica_yields(replica) ? "This member refuses writes and reads. " : "");
 	if (frame->wire.type == WIRE_ENDPOINT)
-		/* connect to the announced endpoint, because replies to the sender need a connection */
-		replica_on_endpoint(replica, frame);
-	/* The reply "not a member" carries a log index only if a former member needs that index to recognise that the cluster was
-	 * recovered without it (inference.c). */
-	bool needs_index = is_former && (frame->wire.identity == 0 || replica->identity == 0);
+		replica_on_endpoint(replica, frame); /* the reply needs a connection */
+	/* Without identities, a former member recognises its successor by the index in the reply. */
+	bool needs_index = is_former && frame->is_inferred;
 	if (frame->wire.type != WIRE_NOT_A_MEMBER)
-		replica_tell_outsider(replica, frame,
-				      needs_index ? replica_index_for_former(replica, &frame->wire) : 0);
+		replica_tell_outsider(replica, frame, needs_index ? replica_index_for_former(replica, frame) : 0);
 }
 
 bool replica_lets_others_ask(const struct replica *replica)

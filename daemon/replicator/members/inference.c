@@ -75,11 +75,11 @@ enum replica_sender replica_infer_sender(const struct replica *replica, const st
  * If a current member has the same id, the frame may reach the current member instead. An index newer than its configuration would make
  * it stop as removed. So in that case the returned index lies in the range that the recovery skipped, but still far ahead of the former
  * member's log. */
-uint64_t replica_index_for_former(const struct replica *replica, const struct wire_message *request)
+uint64_t replica_index_for_former(const struct replica *replica, const struct replica_frame *request)
 {
-	if (replica_find_member(replica, request->from) == NULL)
+	if (request->by_config >= SENDER_LISTED)
 		return replica->status.config_index;
-	return min_u64(replica->status.config_index, last_known(request) + FAR + FAR / 2);
+	return min_u64(replica->status.config_index, last_known(&request->wire) + FAR + FAR / 2);
 }
 
 enum replica_sender replica_infer_from_refusal(const struct replica *replica, const struct replica_frame *frame,

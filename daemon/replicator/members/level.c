@@ -1,8 +1,5 @@
-/*
- * Tracks and raises the feature level that all members support, learners included. ../README.md, "The feature level", has the rules.
- *
- * This file does not know which features a level allows. Each feature checks replica->level itself.
- */
+/* Tracks and raises the feature level that all members support. ../README.md, "The feature level", has the rules. */
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
@@ -37,27 +34,26 @@ void replica_set_level_limit(struct replica *replica, unsigned level)
 		return;
 	replica->options.level_limit = level;
 	replica->level_look_us = replica->now_us; /* makes this member report its new feature level limit to the leader at once */
-	if (replica->levels->logged != 0)
-		report_limit(replica, replica->levels->logged);
+	if (replica->membership->logged_level != 0)
+		report_limit(replica, replica->membership->logged_level);
 }
 
 static void report_level(struct replica *replica)
 {
 	if (replica->status.config_pending || replica->status.config_index == 0 ||
-	    replica->levels->logged == replica->level)
+	    replica->membership->logged_level == replica->level)
 		return;
 	/* A rise of the feature level is logged as a notice. The level found at startup is logged as a debug message. */
-	replica_log(replica, replica->levels->logged != 0 ? 5 : 7, "feature-level",
+	replica_log(replica, replica->membership->logged_level != 0 ? 5 : 7, "feature-level",
 		    "the cluster is at feature level %u; this program supports levels %u to %u", replica->level,
 		    RAFT_LEVEL_MIN, replica->options.level_max);
 	report_limit(replica, replica->level);
-	replica->levels->logged = replica->level;
+	replica->membership->logged_level = replica->level;
 }
 
 /* Members with other levels --------------------------------------------------------------------------- */
 
-/* Returns true if this member trusts the feature level in the frame. A member without a configuration trusts every sender, because it
- * has no data to lose. */
+/* A member without a configuration believes every sender, because it has no data to lose. */
 static bool is_believed(const struct replica *replica, const struct replica_frame *frame)
 {
 	return frame->sender == SENDER_MEMBER || replica->status.config_index == 0;
@@ -82,9 +78,8 @@ static unsigned entries_level(const struct wire_message *wire)
 	unsigned highest = 0;
 	for (uint32_t k = 0; k < wire->append.n_entries; k++) {
 		const struct raft_entry *entry = &wire->append.entries[k];
-		unsigned level = entry->type == RAFT_ENTRY_CONFIG ? raft_config_level(entry->data, entry->size) : 0;
-		if (level > highest)
-			highest = level;
+		if (entry->type == RAFT_ENTRY_CONFIG)
+			highest = (unsigned)max_u64(highest, raft_config_level(entry->data, entry->size));
 	}
 	return highest;
 }
@@ -97,11 +92,10 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 	if (level <= replica->options.level_max)
 		return true;
 	if (is_believed(replica, append)) {
-		if (replica_is_repeated(replica, &replica->levels->newer, from))
+		if (replica_is_repeated(replica, &replica->membership->newer, from))
 			replica_fail_level(replica, level);
-	} else if (replica_is_due(replica, &replica->levels->too_new_logged_us, LOG_US)) {
-		/* Warn that entries of an unsupported feature level were ignored, because their sender may be a leader that this
-		 * member's configuration does not list yet. Nothing else would show why this member lags. */
+	} else if (replica_is_due(replica, &replica->membership->too_new_logged_us, LOG_US)) {
+		/* The sender may be a leader that the configuration does not name yet. Nothing else would show why this member lags. */
 		replica_log_lasting(replica, ABOUT_PEER(from), 4, "too-old",
 				    "ignored entries of feature level %u from the unknown member %ju: this program, "
 				    "raft-kv " RAFT_KV_VERSION ", supports levels up to %u. If that member belongs to "
@@ -116,7 +110,7 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 	const struct wire_message *wire = &hello->wire;
 
 	if (wire->hello.version_min > replica->options.level_max && is_believed(replica, hello)) {
-		if (replica_is_repeated(replica, &replica->levels->newer, wire->from))
+		if (replica_is_repeated(replica, &replica->membership->newer, wire->from))
 			replica_fail_level(replica, wire->hello.version_min);
 		return false;
 	}
@@ -130,7 +124,7 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 	replica->level_look_us = replica->now_us; /* check at once whether this hello allows the feature level to rise */
 	if (wire->hello.version_max >= replica->level)
 		return true;
-	if (replica_is_due(replica, &replica->levels->too_old_logged_us, LOG_US))
+	if (replica_is_due(replica, &replica->membership->too_old_logged_us, LOG_US))
 		replica_log_lasting(
 			replica, ABOUT_PEER(wire->from), 4, "member-too-old",
 			"sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "
@@ -158,25 +152,22 @@ unsigned replica_level_of_all(const struct replica *replica, const struct raft_c
 	return lowest;
 }
 
-static int raise_level(struct replica *replica)
+static void raise_level(struct replica *replica)
 {
 	struct raft_config raised = *replica_config(replica);
 
 	raised.level = replica_level_of_all(replica, &raised);
 	if (replica->status.config_pending || raised.level <= replica->level ||
 	    !replica_poll_allows_level(replica, raised.level))
-		return 0;
+		return;
 	raft_config_identify(&raised, replica->incarnation, replica->status.last_index + 1);
-	int r = replica_propose_config(replica, &raised, NULL);
-	if (r == 0)
+	if (replica_try_config(replica, &raised))
 		replica_log(replica, 5, "raises-feature-level",
 			    "all %u members support feature level %u: raising the cluster to it", raised.n_members,
 			    raised.level);
-	return r < 0 ? r : 0; /* if the proposal to raise the level was refused, the next periodic check repeats it */
 }
 
-/* Returns true if some member seems not to support the cluster's feature level. A leader asks each such member for a new hello, because
- * the member's last hello may be out of date. */
+/* True if some member seems not to support the cluster's level. A leader asks it again, because its hello may be old. */
 static bool ask_again(struct replica *replica)
 {
 	struct raft_status status;
@@ -193,17 +184,16 @@ static bool ask_again(struct replica *replica)
 	return any;
 }
 
-int replica_tend_level(struct replica *replica)
+void replica_tend_level(struct replica *replica)
 {
 	report_level(replica);
 	if (replica->now_us < replica->level_look_us)
-		return 0;
+		return;
 	bool can_rise = replica->status.config_index > 0 && replica->level < replica->options.level_max;
 	bool asks = ask_again(replica);
 	replica->level_look_us = can_rise || asks ? replica->now_us + LOOK_US : UINT64_MAX;
 	if (can_rise && replica_leads(replica))
-		return raise_level(replica);
-	if (can_rise && replica->status.leader != RAFT_NO_MEMBER)
+		raise_level(replica);
+	else if (can_rise && replica->status.leader != RAFT_NO_MEMBER)
 		replica_send_hello(replica, replica->status.leader);
-	return 0;
 }

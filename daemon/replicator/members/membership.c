@@ -13,35 +13,10 @@
 
 #define HELLO_US 200000u	     /* interval between hellos while no configuration records this member's data directory */
 #define LEADERLESS_HELLO_US 1000000u /* the interval of hellos from a member without a leader */
+#define NUMBER_US 2000000u	     /* a founder changes its nonce, because a member may have joined a cluster since its last echo */
 #define TELL_US 1000000u	     /* the minimum time between two "not a member" messages to the same peer */
 
 /* Changes --------------------------------------------------------------------------------------------- */
-
-static int result_from_change(int r)
-{
-	switch ((enum raft_result)r) {
-	case RAFT_OK:
-		return REPLICATOR_OK;
-	case RAFT_E_NOT_LEADER:
-	case RAFT_E_BUSY: /* A leadership transfer is under way, so the client should ask the next leader. */
-		return REPLICATOR_E_NOT_LEADER;
-	case RAFT_E_NOT_READY:
-		return REPLICATOR_E_NOT_READY;
-	case RAFT_E_NO_QUORUM:
-		return REPLICATOR_E_BUSY;
-	case RAFT_E_CONFIG_PENDING:
-		return REPLICATOR_E_PENDING;
-	case RAFT_E_STALE:
-		return REPLICATOR_E_STALE;
-	case RAFT_E_CONFIG_INVALID:
-	case RAFT_E_UNKNOWN_MEMBER:
-	case RAFT_E_NOT_BLANK:
-	case RAFT_E_INVALID:
-	case RAFT_E_FAR_TERM:
-		return REPLICATOR_E_MEMBERSHIP;
-	}
-	return r;
-}
 
 int replica_propose_config(struct replica *replica, const struct raft_config *config, uint64_t *ret_index)
 {
@@ -49,21 +24,23 @@ int replica_propose_config(struct replica *replica, const struct raft_config *co
 				   .now_us = replica->now_us,
 				   .config = {.config = config, .previous_index = replica->status.config_index}};
 
-	if (!storage_has_room(replica->storage) || !replica_has_room(replica, &event))
-		return REPLICATOR_E_DISK_FULL;
-	return result_from_change(replica_step(replica, &event, NULL, ret_index));
+	return storage_has_room(replica->storage) ? replica_request(replica, &event, NULL, ret_index)
+						  : REPLICATOR_E_DISK_FULL;
+}
+
+bool replica_try_config(struct replica *replica, const struct raft_config *config)
+{
+	int r = replica_propose_config(replica, config, NULL);
+	replica_stop_on_error(replica, r);
+	return r == 0;
 }
 
 static bool set_endpoints(struct raft_config_member *member, const struct replicator_change *change)
 {
-	size_t peer = strlen(change->peer);
-	size_t client = strlen(change->client);
-	if (peer > RAFT_ENDPOINT_MAX || client > RAFT_ENDPOINT_MAX)
+	if (strlen(change->peer) > RAFT_ENDPOINT_MAX || strlen(change->client) > RAFT_ENDPOINT_MAX)
 		return false;
-	memset(member->peer_endpoint, 0, sizeof member->peer_endpoint);
-	memset(member->client_endpoint, 0, sizeof member->client_endpoint);
-	memcpy(member->peer_endpoint, change->peer, peer);
-	memcpy(member->client_endpoint, change->client, client);
+	strncpy(member->peer_endpoint, change->peer, RAFT_ENDPOINT_MAX); /* fills the rest with zeros */
+	strncpy(member->client_endpoint, change->client, RAFT_ENDPOINT_MAX);
 	return true;
 }
 
@@ -122,10 +99,8 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 					       [REPLICATOR_PROMOTE] = "a voter once it has caught up",
 					       [REPLICATOR_MOVE] = "moved"};
 
-	if (replica->failed != 0)
+	if (!replica_enter(replica, now_us, wall_ms))
 		return replica->failed;
-	replica->now_us = now_us;
-	replica->wall_ms = wall_ms;
 	if (!replica_leads(replica) || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (change->if_index != 0 && change->if_index != replica->status.config_index)
@@ -136,18 +111,15 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 		r = replica_propose_config(replica, &config, ret_index);
 	if (r == 0)
 		replica_log_about(replica, ABOUT(*ret_index, change->id), 5, "membership-change",
-				  "entry %ju changes the membership: member %ju is %s",
-				  *ret_index, change->id,
+				  "entry %ju changes the membership: member %ju is %s", *ret_index, change->id,
 				  outcomes[change->type]);
 	return r;
 }
 
 /* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */
 
-/* Proposes a cluster configuration that records the sender's new data directory. That configuration also demotes the sender from voter
- * to joining member, so the new directory never inherits a vote (../../raft/README.md, "Incarnations"). A refused proposal is retried
- * after the sender's next hello and append reply. */
-static int take_incarnation(struct replica *replica, const struct wire_message *wire)
+/* Records the sender's new data directory, which never inherits a vote (../../raft/README.md, "Incarnations"). */
+static void take_incarnation(struct replica *replica, const struct wire_message *wire)
 {
 	struct raft_config config = *replica_config(replica);
 	struct raft_config_member member = *raft_config_find(&config, wire->from);
@@ -158,12 +130,10 @@ static int take_incarnation(struct replica *replica, const struct wire_message *
 		member.role = RAFT_MEMBER_JOINING;
 	bool set = raft_config_set(&config, &member);
 	raft_assert(set); /* raft_config_set() cannot fail, because replacing a member needs no free slot. */
-	int r = replica_propose_config(replica, &config, NULL);
-	if (r == 0 && before != 0)
+	if (replica_try_config(replica, &config) && before != 0)
 		replica_log_about(replica, ABOUT_PEER(wire->from), 4, "incarnation-changed",
 				  "member %ju came back with another data directory: it rejoins as a learner",
 				  wire->from);
-	return r < 0 ? r : 0;
 }
 
 /* Begins a new round of appends. Only an answer to that round proves that the peer now uses the data directory `incarnation`. */
@@ -180,37 +150,34 @@ static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, ui
 	return peer->returned.incarnation == incarnation && peer->returned.term == term;
 }
 
-/* The leader begins a new round of appends to verify that a peer uses a new data directory. Returns true if `wire` is the peer's reply
- * to that round. Replies from earlier terms do not count, because the directory may have been replaced again since. */
+/* True for the reply to that round. Earlier terms do not count, because the directory may have been replaced again since. */
 static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
 {
 	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term &&
 	       wire->append_reply.round >= peer->returned.round;
 }
 
-int replica_probe_directory(struct replica *replica, const struct replica_frame *frame)
+void replica_probe_directory(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
 	uint64_t timeout_us = replica->options.raft.election_timeout_max_us;
 
 	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
-		return 0;
-	/* Send a hello so that the peer answers with its own hello. A peer that was restarted with an earlier data directory may already
-	 * follow this leader, and a member with a leader sends no hello unasked. */
+		return;
+	/* A peer that restarted with an earlier directory may follow this leader already, and then sends no hello unasked. */
 	replica_greet(replica, peer);
 	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
 	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
-		return 0;
-	/* The peer may have gone back to the data directory that the cluster's configuration records, while its append reply was in
-	 * flight. So start a new round of appends, and wait for a reply to that round. */
+		return;
+	/* The peer may have gone back to the configured directory while its reply was in flight. */
 	if (peer->named_us >= peer->returned.numbered_us ||
 	    replica->now_us >= peer->returned.numbered_us + timeout_us) {
 		expect_answer(replica, peer, wire->from_incarnation);
-		return 0;
+		return;
 	}
 	peer->returned = (struct replica_returned){0};
-	return take_incarnation(replica, wire);
+	take_incarnation(replica, wire);
 }
 
 /* Removed members ------------------------------------------------------------------------------------- */
@@ -222,9 +189,7 @@ void replica_tell_outsider(struct replica *replica, const struct replica_frame *
 	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->told_us, TELL_US))
 		return;
 	if (frame->wire.identity != 0)
-		/* The sender's frame had a cluster identity, so the reply may carry this cluster's identity even if the sender has sent
-		 * no hello. */
-		wire.identity = replica->identity;
+		wire.identity = replica->identity; /* the sender understands one, even if it has sent no hello */
 	wire.term = replica_leader_directory(replica);
 	wire.not_a_member.config_index = config_index;
 	replica_send_wire(replica, &wire);
@@ -254,9 +219,8 @@ const struct raft_config_member *replica_find_self(const struct replica *replica
 	return self;
 }
 
-/* Handles a "not a member" message. This member concludes that it was removed if the sender's configuration is newer than the last
- * configuration that contains this member's data directory. A member whose directory was never in a configuration keeps running, because
- * it may be about to join. A member that has a leader learns of its removal from the Raft log instead. */
+/* This member was removed if the sender's configuration is newer than the last one with this member's directory. A directory that none
+ * names may be about to join. A member with a leader learns of its removal from the log. */
 void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame)
 {
 	uint64_t named_index;
@@ -274,13 +238,15 @@ void replica_on_not_a_member(struct replica *replica, const struct replica_frame
 
 /* Hellos ---------------------------------------------------------------------------------------------- */
 
-int replica_on_hello(struct replica *replica, const struct replica_frame *frame)
+void replica_on_hello(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
 
-	if (peer == NULL)
-		return replica_note_level(replica, frame) ? 0 : replica->failed;
+	if (peer == NULL) {
+		(void)replica_note_level(replica, frame);
+		return;
+	}
 	peer->hello.heard_us = replica->now_us;
 	peer->hello.incarnation = wire->from_incarnation;
 	peer->hello.number = wire->term;
@@ -294,16 +260,16 @@ int replica_on_hello(struct replica *replica, const struct replica_frame *frame)
 	if (is_outsider && replica->status.config_index != 0 && !replica->status.config_pending)
 		replica_tell_outsider(replica, frame, replica->status.config_index);
 	if (!works_together)
-		return replica->failed;
+		return;
 	if (frame->sender != SENDER_STRANGER)
 		replica_offer_keys(replica, peer);
 	if (!replica_leads(replica) || wire->from_incarnation == 0)
-		return 0;
+		return;
 	if (frame->sender == SENDER_INVITED)
-		return take_incarnation(replica, wire);
-	if (frame->sender == SENDER_OTHER_DIRECTORY && !is_awaited(peer, wire->from_incarnation, replica_term(replica)))
+		take_incarnation(replica, wire);
+	else if (frame->sender == SENDER_OTHER_DIRECTORY &&
+		 !is_awaited(peer, wire->from_incarnation, replica_term(replica)))
 		expect_answer(replica, peer, wire->from_incarnation);
-	return 0;
 }
 
 static void follow_config(struct replica *replica)
@@ -314,8 +280,7 @@ static void follow_config(struct replica *replica)
 	replica_connect_members(replica, replica_config(replica), ENDPOINT_LOG);
 	replica->membership->hello_us = 0; /* Check at once whether to send hellos, because the new configuration may lack this member. */
 	if (replica->level_look_us == UINT64_MAX)
-		/* Check feature levels now, because the leader may have to ask a new member which levels it supports. */
-		replica->level_look_us = replica->now_us;
+		replica->level_look_us = replica->now_us; /* the leader may have to ask a new member for its levels */
 }
 
 void replica_membership_start(struct replica *replica)
@@ -326,36 +291,34 @@ void replica_membership_start(struct replica *replica)
 	replica->connections->settled_us = replica->now_us;
 	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
 	follow_config(replica);
-	/* The sole member of a one-member cluster treats the endpoints in its Raft log as outdated. That member can always lead, so it
-	 * at once replaces those endpoints with the ones in its configuration file. */
+	/* A sole member can always lead, so it replaces the log's endpoints with those of its file at once. */
 	replica->connections->doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
 }
 
-int replica_tend_membership(struct replica *replica)
+void replica_tend_membership(struct replica *replica)
 {
 	struct replica_membership *membership = replica->membership;
 
 	follow_config(replica);
 	replica_look_for_other_clusters(replica);
-	int r = replica_tend_connections(replica);
-	if (r < 0)
-		return r;
+	replica_tend_connections(replica);
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
 	bool is_named = replica->status.member && self != NULL && self->incarnation != 0;
 	if (is_named && replica->status.leader != RAFT_NO_MEMBER) {
 		membership->hello_us = UINT64_MAX;
-		return 0;
+		return;
 	}
 	/* A member without a leader sends hellos, too, because it may have been removed while it was down. */
 	if (membership->hello_us == UINT64_MAX)
 		membership->hello_us = replica->now_us + HELLO_US;
 	if (replica->now_us < membership->hello_us)
-		return 0;
+		return;
 	membership->hello_us = replica->now_us + (is_named ? LEADERLESS_HELLO_US : HELLO_US);
-	replica_number_hellos(replica);
+	if (replica_is_due(replica, &membership->numbered_us, NUMBER_US))
+		replica->founding_number += 2; /* the nonce stays odd, because 0 means none */
 	const struct raft_config *config = replica_config_or_file(replica);
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (config->members[k].id != replica->options.raft.id)
 			replica_send_hello(replica, config->members[k].id);
-	return replica_tend_founding(replica);
+	replica_tend_founding(replica);
 }

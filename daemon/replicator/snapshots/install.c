@@ -1,12 +1,11 @@
 /*
  * Receives snapshots from a leader and loads them. Also loads the local snapshot at the start.
  *
- * The storage verifies a received file and makes it durable. Then the state machine loads it, and only then does the core drop the log.
- * The machine comes first because an intact file may still hold a wrong state, and a dropped log cannot be recovered.
- *
- * This file does not know what a snapshot's bytes mean.
+ * The storage verifies a received file and makes it durable. Then the state machine loads it, and only then does the core drop the log. The
+ * machine comes first because an intact file may still hold a wrong state, and a dropped log cannot be recovered.
  */
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/snapshots/snapshots.h"
@@ -19,35 +18,13 @@
 #define VERIFIED_FASTER 4u   /* blocks that are only verified, not loaded, are read 4 times faster */
 #define REFUSED_DOUBLINGS 6u /* the pause before retrying a refused snapshot doubles up to 6 times */
 
-int replica_result_from_storage(int r)
-{
-	switch (r) {
-	case STORAGE_E_CORRUPT:
-		return REPLICATOR_E_DAMAGED;
-	case STORAGE_E_WRONG_CLUSTER:
-		return REPLICATOR_E_CLUSTER;
-	case STORAGE_E_VERSION:
-		return REPLICATOR_E_LEVEL;
-	case STORAGE_E_FULL:
-		return REPLICATOR_E_DISK_FULL;
-	default:
-		return r;
-	}
-}
-
-bool replica_is_restoring(const struct replica *replica)
-{
-	return replica->installing->restoring.reader != NULL;
-}
-
 /* Loading while receiving ----------------------------------------------------------------------------- */
 
-/* A member that has no state yet loads a snapshot while it is still receiving the file, and so joins sooner: each verified block goes to
- * the state machine at once. The installation later reads and verifies the whole file, but feeds only the remaining blocks to the state
- * machine. */
+/* A member without a state joins sooner if each verified block goes to the state machine as it arrives. The installation later verifies
+ * the whole file, but feeds only the remaining blocks. */
 
 /* Abandons loading a snapshot that is still being received. The state machine keeps its present state. */
-static void replica_ahead_drop(struct replica *replica)
+static void drop_ahead(struct replica *replica)
 {
 	struct replica_ahead *ahead = &replica->installing->ahead;
 	if (ahead->index != 0)
@@ -55,60 +32,33 @@ static void replica_ahead_drop(struct replica *replica)
 	ahead->index = 0;
 }
 
-static bool begin_ahead(struct replica *replica, const struct storage_received_block *block)
-{
-	struct replica_ahead *ahead = &replica->installing->ahead;
-	replica_ahead_drop(replica);
-	if (replica->applied > 0 || replica_is_restoring(replica) ||
-	    replica->machine->restore_begin(replica->machine_arg, block->index) != 0)
-		return false;
-	*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};
-	return true;
-}
-
-static void take_block(void *arg, const struct storage_received_block *block)
+void replica_on_received_block(void *arg, const struct storage_received_block *block)
 {
 	struct replica *replica = arg;
 	struct replica_ahead *ahead = &replica->installing->ahead;
-	if (block->is_first && !begin_ahead(replica, block))
-		return;
+	if (block->is_first) {
+		drop_ahead(replica);
+		if (replica->applied > 0 || replica_is_restoring(replica) ||
+		    replica->machine->restore_begin(replica->machine_arg, block->index) != 0)
+			return;
+		*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};
+	}
 	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
 		return;
 	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
-		replica_ahead_drop(replica); /* the error is not logged here, because installing the complete snapshot will hit it again */
+		drop_ahead(replica); /* the error is not logged here, because installing the complete snapshot will hit it again */
 		return;
 	}
 	ahead->until = block->end;
 	ahead->checksum = block->checksum;
 }
 
-void replica_ahead_init(struct replica *replica)
+void replica_apply_unless_restoring(struct replica *replica)
 {
-	if (replica->machine->restore_begin != NULL)
-		storage_watch_received(replica->storage, take_block, replica);
-}
-
-/* Call this when a snapshot has arrived completely. Returns true if the state machine has already loaded the snapshot's first
- * ret_ahead->until bytes during the transfer. */
-static bool replica_ahead_take(struct replica *replica, uint64_t index, uint64_t term, struct replica_ahead *ret_ahead)
-{
-	struct replica_ahead *ahead = &replica->installing->ahead;
-	if (ahead->index != index || ahead->term != term) {
-		replica_ahead_drop(replica);
-		return false;
-	}
-	*ret_ahead = *ahead;
-	ahead->index = 0;
-	return true;
-}
-
-bool replica_make_way_for_entries(struct replica *replica)
-{
-	if (replica_is_restoring(replica))
-		return false;
-	if (replica->applied < replica->status.commit)
-		replica_ahead_drop(replica);
-	return true;
+	if (replica_is_restoring(replica) || replica->applied >= replica->status.commit)
+		return;
+	drop_ahead(replica);
+	replica_apply(replica);
 }
 
 /* Receiving ------------------------------------------------------------------------------------------- */
@@ -118,30 +68,22 @@ static void expect_piece(struct replica *replica)
 	replica->installing->receiving.again_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
 }
 
-static void ask(struct replica *replica, uint64_t offset)
-{
-	struct replica_receiving *receiving = &replica->installing->receiving;
-	struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_REQUEST, receiving->from);
-	wire.snapshot_request.index = receiving->index;
-	wire.snapshot_request.term = receiving->term;
-	wire.snapshot_request.offset = offset;
-	wire.snapshot_request.size = WIRE_CHUNK_BYTES_MAX;
-	replica_send_wire(replica, &wire);
-}
-
-/* Requests as many pieces of the snapshot as fit in the receive buffer, but at least one. Requesting more would be wasteful, because the
- * sender would have to repeat the first piece that does not fit and all later pieces. */
+/* Requests as many pieces as fit the receive buffer, but at least one. Further pieces would have to be sent again. */
 static void ask_ahead(struct replica *replica)
 {
 	struct replica_receiving *receiving = &replica->installing->receiving;
 	struct storage_snapshot_progress progress;
 	storage_received(replica->storage, &progress);
 	uint64_t limit = progress.offset + progress.room;
-	if (receiving->requested < progress.offset)
-		receiving->requested = progress.offset;
+	receiving->requested = max_u64(receiving->requested, progress.offset);
 	while (receiving->requested < receiving->total &&
 	       (receiving->requested == progress.offset || receiving->requested + WIRE_CHUNK_BYTES_MAX <= limit)) {
-		ask(replica, receiving->requested);
+		struct wire_message wire = replica_wire_message(replica, WIRE_SNAPSHOT_REQUEST, receiving->from);
+		wire.snapshot_request.index = receiving->index;
+		wire.snapshot_request.term = receiving->term;
+		wire.snapshot_request.offset = receiving->requested;
+		wire.snapshot_request.size = WIRE_CHUNK_BYTES_MAX;
+		replica_send_wire(replica, &wire);
 		receiving->requested += WIRE_CHUNK_BYTES_MAX;
 		expect_piece(replica);
 	}
@@ -150,20 +92,21 @@ static void ask_ahead(struct replica *replica)
 static void receiving_end(struct replica *replica)
 {
 	replica->installing->receiving = (struct replica_receiving){0};
-	replica_ahead_drop(replica);
+	drop_ahead(replica);
 }
 
-int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message *wire)
+void replica_on_snapshot_chunk(struct replica *replica, const struct replica_frame *frame)
 {
+	const struct wire_message *wire = &frame->wire;
 	struct replica_receiving *receiving = &replica->installing->receiving;
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
 	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index ||
 	    wire->snapshot_chunk.term != receiving->term)
-		return 0;
+		return;
 	storage_received(replica->storage, &progress);
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || wire->snapshot_chunk.offset != progress.offset)
-		return 0; /* the piece is a duplicate, or an earlier piece was lost */
+		return; /* the piece is a duplicate, or an earlier piece was lost */
 	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data,
 				      wire->snapshot_chunk.size, &taken);
 	if (r == 0) {
@@ -175,30 +118,20 @@ int replica_on_snapshot_chunk(struct replica *replica, const struct wire_message
 			receiving->requested = wire->snapshot_chunk.offset + taken;
 		else
 			ask_ahead(replica);
-		return 0;
+		return;
 	}
 	if (r > 0)
-		replica_log_lasting(replica, ABOUT(receiving->index, wire->from), 4,
-				    "snapshot-refused", "discarded the snapshot of entry %ju from member %ju: %s",
-				    receiving->index, wire->from,
-				    storage_result_name(r));
-	if (r == STORAGE_E_VERSION) {
+		replica_log_lasting(replica, ABOUT(receiving->index, wire->from), 4, "snapshot-refused",
+				    "discarded the snapshot of entry %ju from member %ju: %s", receiving->index,
+				    wire->from, storage_result_name(r));
+	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, 0);
-		return replica->failed;
-	}
-	receiving_end(replica);
-	return r > 0 ? 0 : r; /* the leader's next snapshot offer restarts the transfer */
-}
-
-uint64_t replica_receiving_deadline_us(const struct replica *replica)
-{
-	const struct replica_receiving *receiving = &replica->installing->receiving;
-	return receiving->index != 0 ? receiving->again_us : UINT64_MAX;
+	replica_stop_on_error(replica, r);
+	receiving_end(replica); /* the leader's next offer restarts the transfer */
 }
 
 /* Loading --------------------------------------------------------------------------------------------- */
 
-/* Translates the state machine's result of loading an intact snapshot file into the replicator's result code. */
 static int machine_result(int r)
 {
 	if (r == -EPROTONOSUPPORT)
@@ -248,8 +181,7 @@ static int read_block(struct replica_restoring *restoring, const uint8_t **ret_b
 	int r = snapshot_reader_next(restoring->reader, ret_buf, ret_len);
 	if (r != 0 || !*ret_fed)
 		return r;
-	/* The state machine got the first blocks of the snapshot during the transfer. The checksum at the end of these blocks shows
-	 * whether the file on the disk has the same content. */
+	/* The checksum shows whether the file on the disk has the blocks that the machine got during the transfer. */
 	uint64_t offset = snapshot_reader_offset(restoring->reader);
 	bool is_other = offset > ahead->until ||
 			(offset == ahead->until && snapshot_reader_checksum(restoring->reader) != ahead->checksum);
@@ -281,16 +213,6 @@ static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 	return 0;
 }
 
-/* Decodes a snapshot's metadata. Returns 0, REPLICA_E_REFUSED or STORAGE_E_VERSION. The feature level is checked here, because the
- * snapshot's configuration may need a higher level than the file's header says. */
-static int read_meta(const struct replica *replica, const uint8_t *bytes, size_t len,
-		     struct replica_restoring *restoring)
-{
-	if (!snapshot_meta_decode_with_runs(bytes, len, &restoring->time_ms, &restoring->runs, &restoring->config))
-		return REPLICA_E_REFUSED;
-	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
-}
-
 /* Copies the snapshot's key list out of the reader's buffer. Returns 0 or -ENOMEM. */
 static int keep_keys(struct replica_installing *installing)
 {
@@ -305,45 +227,29 @@ static int keep_keys(struct replica_installing *installing)
 	return 0;
 }
 
-/* Opens the snapshot of log entry `index`, and reads the cluster configuration in it. */
+/* Opens the snapshot of entry `index`, and reads its metadata. The caller closes it, whatever the result. */
 static int restoring_open(struct replica *replica, uint64_t index)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
 	struct storage_snapshot_info info;
-	const uint8_t *config;
+	const uint8_t *meta;
 	*restoring = (struct replica_restoring){.index = index};
-	int r = snapshot_reader_new(replica->storage, index, &restoring->reader, &info, &config);
+	int r = snapshot_reader_new(replica->storage, index, &restoring->reader, &info, &meta);
 	if (r != 0)
 		return r;
-	r = read_meta(replica, config, info.config_size, restoring);
-	if (r == 0)
-		r = keep_keys(replica->installing);
 	restoring->config_index = info.config_index;
 	restoring->term = info.term;
-	if (r != 0)
-		restoring_close(replica);
-	return r;
+	if (!snapshot_meta_decode_with_runs(meta, info.config_size, &restoring->time_ms, &restoring->runs,
+					    &restoring->config))
+		return REPLICA_E_REFUSED;
+	/* The configuration may need a higher level than the file's header says. */
+	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION
+								    : keep_keys(replica->installing);
 }
 
-static int load_whole(struct replica *replica)
+int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_recovered *recovered, char *message)
 {
 	bool done;
-	int r = machine_result(
-		replica->machine->restore_begin(replica->machine_arg, replica->installing->restoring.index));
-	if (r != 0) {
-		restoring_close(replica);
-		return r;
-	}
-	r = restoring_feed(replica, SIZE_MAX, &done);
-	if (r == 0)
-		return restoring_end(replica);
-	restoring_drop(replica);
-	return r;
-}
-
-int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_config *ret_config,
-			  uint64_t *ret_config_index, char *message)
-{
 	if (replica->machine->restore_begin == NULL) {
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
 			       "the data directory holds a snapshot, but the state machine of this program cannot load "
@@ -352,21 +258,25 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_c
 	}
 	int r = restoring_open(replica, index);
 	if (r == 0)
-		r = load_whole(replica);
+		r = machine_result(replica->machine->restore_begin(replica->machine_arg, index));
+	if (r == 0) {
+		r = restoring_feed(replica, SIZE_MAX, &done);
+		if (r == 0)
+			r = restoring_end(replica);
+		else
+			restoring_drop(replica);
+	}
+	restoring_close(replica);
 	if (r != 0)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s",
-			       index, load_result_name(r));
-	if (r != 0)
-		return r == REPLICA_E_REFUSED ? r : replica_result_from_storage(r);
-	*ret_config = replica->installing->restoring.config;
-	*ret_config_index = replica->installing->restoring.config_index;
-	replica->applied = index;
-	return 0;
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s", index,
+			       load_result_name(r));
+	recovered->config = replica->installing->restoring.config;
+	recovered->config_index = replica->installing->restoring.config_index;
+	return r;
 }
 
 /* Installing ------------------------------------------------------------------------------------------ */
 
-/* Returns the event that tells the Raft core that the state machine has loaded the snapshot. */
 static struct raft_event installed_event(const struct replica *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing->restoring;
@@ -389,12 +299,11 @@ static bool is_to_be_loaded(const struct replica *replica, const struct raft_eve
 }
 
 /* Reports a snapshot to the core without loading it, so that the core learns that the snapshot's entries are committed. */
-static int tell_core(struct replica *replica, const struct raft_event *event)
+static void tell_core(struct replica *replica, const struct raft_event *event)
 {
 	replica->installing->unloaded_index = event->snapshot.index;
-	if (raft_snapshot_check(replica->core, event) != RAFT_OK || !replica_has_room(replica, event))
-		return 0;
-	return replica_tell_core(replica, event);
+	if (raft_snapshot_check(replica->core, event) == RAFT_OK && replica_has_room(replica, event))
+		replica_tell_core(replica, event);
 }
 
 /* Ignores offers of this snapshot for a while, and twice as long each time that it fails again. */
@@ -403,12 +312,12 @@ static void wait_after(struct replica *replica, const struct replica_receiving *
 	struct replica_refused *refused = &replica->installing->refused;
 	bool again = refused->index == received->index && refused->from == received->from;
 	unsigned times = again ? refused->times + 1 : 1;
-	unsigned doublings = times - 1 < REFUSED_DOUBLINGS ? times - 1 : REFUSED_DOUBLINGS;
+	uint64_t pause_us = (uint64_t)REPLICA_RETRY_US << min_u64(times - 1, REFUSED_DOUBLINGS);
 	*refused = (struct replica_refused){.index = received->index,
 					    .from = received->from,
 					    .times = times,
 					    .term = received->leader_term,
-					    .after_us = replica->now_us + ((uint64_t)REPLICA_RETRY_US << doublings)};
+					    .after_us = replica->now_us + pause_us};
 	replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
 }
 
@@ -417,30 +326,27 @@ static void refuse(struct replica *replica, const struct replica_receiving *rece
 {
 	uint64_t from = received->from;
 	wait_after(replica, received);
-	(void)storage_snapshot_distrust(replica->storage,
-					received->index); /* if this call fails, the rejected snapshot is loaded again at the next retry */
+	(void)storage_snapshot_distrust(replica->storage, received->index); /* else the next retry loads it again */
 	replica_log_lasting(
 		replica, ABOUT(received->index, from), 2, "snapshot-refused",
 		"the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the state "
 		"in it. This member's data is unchanged, and it requests a snapshot again in %ju s. Member %ju may "
 		"have faulty memory: restart that member, and test its memory if this happens again",
-		received->index, from,
-		(replica->installing->refused.after_us - replica->now_us) / 1000000u, from);
+		received->index, from, (replica->installing->refused.after_us - replica->now_us) / 1000000u, from);
 }
 
-/* Handles a snapshot that could not be opened or loaded, and is already closed. Returns a fatal error, or 0. */
-static int give_up(struct replica *replica, int r)
+/* Handles a snapshot that could not be opened or loaded, and is already closed. */
+static void give_up(struct replica *replica, int r)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
 	const struct replica_receiving received = restoring->received;
 	unsigned level = restoring->config.level;
 	if (r == REPLICA_E_REFUSED) {
 		refuse(replica, &received);
-		return 0;
+		return;
 	}
 	replica_log_lasting(replica, ABOUT(received.index, received.from), 4, "snapshot-refused",
-			    "cannot install the snapshot of entry %ju: %s", received.index,
-			    load_result_name(r));
+			    "cannot install the snapshot of entry %ju: %s", received.index, load_result_name(r));
 	if (r == -ENOMEM)
 		wait_after(replica, &received);
 	if (r == STORAGE_E_VERSION)
@@ -452,96 +358,89 @@ static int give_up(struct replica *replica, int r)
 		if (replica->installing->refused.times == 1)
 			replica->installing->refused.after_us = replica->installing->receive_after_us = replica->now_us;
 	}
-	return r == STORAGE_E_VERSION ? replica->failed : 0;
 }
 
-static int begin_installing(struct replica *replica, struct replica_receiving received)
+/* The state machine continues with what it has loaded during the transfer, or begins anew. */
+static int begin_loading(struct replica *replica)
 {
-	int r = restoring_open(replica, received.index);
-	replica->installing->restoring.received = received;
-	if (r == -ENOENT)
-		return 0; /* the storage has deleted the file in favour of a newer snapshot */
-	if (r != 0)
-		return give_up(replica, r);
-	struct raft_event event = installed_event(replica);
-	if (raft_snapshot_check(replica->core, &event) == RAFT_E_INVALID) {
-		restoring_close(replica);
-		return give_up(replica, REPLICA_E_REFUSED);
+	struct replica_installing *installing = replica->installing;
+	struct replica_restoring *restoring = &installing->restoring;
+	storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
+	if (installing->ahead.index != restoring->index || installing->ahead.term != restoring->term) {
+		drop_ahead(replica);
+		return machine_result(replica->machine->restore_begin(replica->machine_arg, restoring->index));
 	}
-	if (!is_to_be_loaded(replica, &event)) {
-		restoring_close(replica);
-		return tell_core(replica, &event);
-	}
-	if (!replica_has_room(replica, &event)) {
-		restoring_close(replica);
-		return 0; /* the disk lacks room now; the leader's next snapshot offer retries the installation */
-	}
-	storage_snapshot_abort(replica->storage); /* aborts any snapshot that this member is writing of its own, older state */
-	struct replica_restoring *restoring = &replica->installing->restoring;
-	if (!replica_ahead_take(replica, restoring->index, restoring->term, &restoring->ahead))
-		r = machine_result(replica->machine->restore_begin(replica->machine_arg, received.index));
-	if (r != 0) {
-		restoring_close(replica);
-		return give_up(replica, r);
-	}
-	replica->work_left = true;
+	restoring->ahead = installing->ahead;
+	installing->ahead.index = 0;
 	return 0;
 }
 
-/* Begins to load a snapshot whose file is durable here. */
-static int install(struct replica *replica, struct replica_receiving received)
+/* Begins to load a snapshot whose file is durable here. Without room on the disk, the leader's next offer retries. */
+static void install(struct replica *replica, struct replica_receiving received)
 {
 	replica->installing->receiving = (struct replica_receiving){0};
-	int r = begin_installing(replica, received);
-	if (!replica_is_restoring(replica))
-		replica_ahead_drop(replica);
-	return r;
+	int r = restoring_open(replica, received.index);
+	replica->installing->restoring.received = received;
+	struct raft_event event = installed_event(replica);
+	if (r == 0 && raft_snapshot_check(replica->core, &event) == RAFT_E_INVALID)
+		r = REPLICA_E_REFUSED;
+	bool is_needed = r == 0 && is_to_be_loaded(replica, &event);
+	bool begins = is_needed && replica_has_room(replica, &event);
+	if (begins)
+		r = begin_loading(replica);
+	if (begins && r == 0) {
+		replica->work_left = true;
+		return;
+	}
+	restoring_close(replica);
+	if (r == 0 && !is_needed)
+		tell_core(replica, &event);
+	else if (r != 0 && r != -ENOENT) /* the storage may have deleted the file in favour of a newer one */
+		give_up(replica, r);
+	drop_ahead(replica);
 }
 
-/* Completes a snapshot's installation after its last block was loaded. If the state machine rejects the snapshot, nothing changes.
- * Otherwise the Raft core must accept the snapshot, too. */
-static int finish(struct replica *replica, const struct raft_event *event)
+/* If the state machine rejects the snapshot, nothing changes. Otherwise the core must accept it, too. */
+static void finish(struct replica *replica, const struct raft_event *event)
 {
 	uint64_t index = event->snapshot.index, applied_before = replica->applied;
 	int r = restoring_end(replica);
-	if (r != 0)
-		return give_up(replica, r);
-	r = replica_step(replica, event, NULL, NULL);
-	if (r < 0)
-		return r;
-	raft_assert(r == RAFT_OK && replica->status.base_index == index && replica->applied < index);
+	if (r != 0) {
+		give_up(replica, r);
+		return;
+	}
+	replica_tell_core(replica, event);
+	if (replica->failed != 0)
+		return;
+	raft_assert(replica->status.base_index == index && replica->applied < index);
 	replica->applied = index;
 	replica->installing->refused = (struct replica_refused){0};
 	replica->installing->n_installed++;
-	/* Ignore snapshot offers for a while. The leader may needlessly offer a newer snapshot, because it does not know yet that this
-	 * member has installed one. */
+	/* The leader does not know of the installation yet, and may needlessly offer a newer snapshot. */
 	replica->installing->receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed",
-			  "installed the snapshot of entry %ju, term %ju", index,
-			  event->snapshot.term);
+			  "installed the snapshot of entry %ju, term %ju", index, event->snapshot.term);
 	replica_answer_installed(replica, applied_before);
-	return 0;
 }
 
-/* Loads the next part of a snapshot. Abandons the snapshot if this member's log has caught up meanwhile or this member leads, because
- * the member can then apply its log instead. */
-static int restoring_go_on(struct replica *replica)
+/* Loads the next slice. Abandons the snapshot if the log has caught up meanwhile, or if this member leads. */
+static void restoring_go_on(struct replica *replica)
 {
 	struct raft_event event = installed_event(replica);
-	bool done = false;
-	int r;
+	bool done = false, is_needed = is_to_be_loaded(replica, &event);
+	int r = is_needed ? restoring_feed(replica, REPLICA_SNAPSHOT_SLICE, &done) : 0;
 	replica->work_left = true;
-	if (!is_to_be_loaded(replica, &event)) {
-		restoring_drop(replica);
-		return tell_core(replica, &event);
+	if (is_needed && r == 0 && !done)
+		return;
+	if (done && replica_has_room(replica, &event)) {
+		finish(replica, &event);
+		return;
 	}
-	r = restoring_feed(replica, REPLICA_SNAPSHOT_SLICE, &done);
-	if (r == 0 && !done)
-		return 0;
-	if (r == 0 && replica_has_room(replica, &event))
-		return finish(replica, &event);
-	restoring_drop(replica);
-	return r != 0 ? give_up(replica, r) : 0; /* if the disk lacked room, the leader's next offer restarts the installation */
+	restoring_drop(replica); /* without room on the disk, the leader's next offer restarts the installation */
+	if (!is_needed)
+		tell_core(replica, &event);
+	else if (r != 0)
+		give_up(replica, r);
 }
 
 /* True if the offered snapshot is already on the disk, but not installed. If the disk has an even newer snapshot, *offered is changed to
@@ -569,8 +468,7 @@ static bool is_refused(const struct replica *replica, const struct replica_recei
 	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
 }
 
-/* Returns true if the current snapshot transfer makes progress. A leader sends a requested piece within an election timeout, but sends
- * nothing if it has deleted the snapshot file. */
+/* A leader sends a requested piece within an election timeout, but sends nothing if it has deleted the file. */
 static bool arrives(const struct replica *replica)
 {
 	const struct replica_receiving *receiving = &replica->installing->receiving;
@@ -579,26 +477,25 @@ static bool arrives(const struct replica *replica)
 		replica->now_us < receiving->first_us + replica->options.raft.election_timeout_min_us);
 }
 
-int replica_on_snapshot_offer(struct replica *replica, const struct wire_message *wire)
+void replica_on_snapshot_offer(struct replica *replica, const struct replica_frame *frame)
 {
+	const struct wire_message *wire = &frame->wire;
 	struct replica_receiving *receiving = &replica->installing->receiving;
 	uint64_t wanted = 0;
-	if (replica->machine->restore_begin == NULL || replica->installing->restoring.reader != NULL ||
+	if (replica->machine->restore_begin == NULL || replica_is_restoring(replica) ||
 	    wire->term < replica_term(replica) || replica_leads(replica) ||
 	    wire->snapshot_offer.index <= replica->status.commit)
-		return 0;
+		return;
 	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
 		receiving->from = wire->from;
 		receiving->leader_term = wire->term;
 		/* Update the snapshot's size, because the offer may come from a new sender whose file of the same snapshot differs. */
 		receiving->total = wire->snapshot_offer.size;
-		return 0; /* the offered snapshot is already being received, and lost pieces are requested again */
+		return; /* the offered snapshot is already being received, and lost pieces are requested again */
 	}
 	if (receiving->index > replica->status.commit && receiving->index < wire->snapshot_offer.index &&
 	    arrives(replica))
-		/* An offer of a newer snapshot is ignored until the running transfer ends, because frequent new snapshots would
-		 * otherwise keep restarting the transfer. */
-		return 0;
+		return; /* frequent new snapshots must not keep restarting the transfer */
 	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
 					    .term = wire->snapshot_offer.term,
 					    .total = wire->snapshot_offer.size,
@@ -606,62 +503,54 @@ int replica_on_snapshot_offer(struct replica *replica, const struct wire_message
 					    .leader_term = wire->term};
 	bool here = is_here(replica, &offered);
 	if (is_refused(replica, &offered))
-		return 0;
-	if (here)
-		return install(replica, offered);
+		return;
+	if (here) {
+		install(replica, offered);
+		return;
+	}
 	if (replica->now_us < replica->installing->receive_after_us)
-		return 0;
+		return;
 	replica_drop_unloaded(replica);
 	int r = storage_receive_begin(replica->storage, wire->snapshot_offer.index, wire->snapshot_offer.term, &wanted);
+	if (r != -ENOMEM && r != -EINVAL)
+		replica_stop_on_error(replica, r);
 	if (r != 0)
-		/* A busy or full storage is not fatal, because the leader repeats its snapshot offer. */
-		return r > 0 || r == -ENOMEM || r == -EINVAL ? 0 : r;
+		return; /* a busy or full storage is not fatal, because the leader repeats its offer */
 	offered.requested = wanted;
 	offered.first_us = wanted == 0 ? replica->now_us : 0;
 	*receiving = offered;
 	replica_log_about(replica, ABOUT(receiving->index, receiving->from), 6, "snapshot-receive",
 			  "receiving the snapshot of entry %ju, %ju bytes, from member %ju, starting at byte %ju",
-			  receiving->index, receiving->total,
-			  receiving->from, wanted);
+			  receiving->index, receiving->total, receiving->from, wanted);
 	ask_ahead(replica);
-	return 0;
 }
 
-int replica_tend_installing(struct replica *replica)
+void replica_tend_installing(struct replica *replica)
 {
 	struct replica_receiving *receiving = &replica->installing->receiving;
 	struct storage_snapshot_progress progress;
-	if (replica->installing->restoring.reader != NULL)
-		return restoring_go_on(replica);
+	if (replica_is_restoring(replica))
+		restoring_go_on(replica);
 	if (receiving->index == 0)
-		return 0;
+		return;
 	storage_received(replica->storage, &progress);
-	if (progress.phase == STORAGE_SNAPSHOT_IDLE) {
-		if (progress.result == 0)
-			return install(replica, *receiving);
+	if (progress.phase == STORAGE_SNAPSHOT_IDLE && progress.result == 0) {
+		install(replica, *receiving);
+	} else if (progress.phase == STORAGE_SNAPSHOT_IDLE) {
 		if (progress.result == STORAGE_E_FULL)
 			replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
-		receiving_end(replica); /* The disk was full or the received file was invalid. The leader will offer a snapshot again. */
-		return 0;
-	}
-	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
-		/* The disk is busy and cannot take more pieces of the snapshot. The transfer continues when the pending disk operation
-		 * completes. */
-		expect_piece(replica);
-		return 0;
-	}
-	if (progress.offset >= receiving->total) {
-		/* The snapshot transfer cannot continue, because the present sender's file is shorter than the part already received
-		 * from an earlier sender. */
-		storage_receive_abort(replica->storage);
+		receiving_end(replica); /* the disk was full or the file was invalid; the leader will offer again */
+	} else if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
+		expect_piece(replica); /* the transfer continues when the disk has caught up */
+	} else if (progress.offset >= receiving->total) {
+		storage_receive_abort(replica->storage); /* this sender's file is shorter than what an earlier one has sent */
 		receiving_end(replica);
-		return 0;
+	} else {
+		receiving->in_vain |= replica->now_us >= receiving->again_us;
+		if (replica->now_us >= receiving->again_us)
+			receiving->requested = progress.offset;
+		ask_ahead(replica);
 	}
-	receiving->in_vain |= replica->now_us >= receiving->again_us;
-	if (replica->now_us >= receiving->again_us)
-		receiving->requested = progress.offset;
-	ask_ahead(replica);
-	return 0;
 }
 
 /* Aborts receiving a snapshot whose entries this member has already applied. The transfer would never end, because the leader stops
@@ -689,10 +578,4 @@ void replica_drop_unloaded(struct replica *replica)
 		return;
 	(void)storage_snapshot_drop(replica->storage, installing->unloaded_index);
 	installing->unloaded_index = 0;
-}
-
-void replica_installing_fini(struct replica *replica)
-{
-	free(replica->installing->keys);
-	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
 }

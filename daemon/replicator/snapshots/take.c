@@ -1,12 +1,11 @@
 /*
  * Takes snapshots, compacts the log up to them, and sends them to members that need compacted entries.
  *
- * The state machine freezes its state in constant time. The bytes are produced in slices on the caller's thread, and written by the
- * disk's background queue. The threads share no state, so the simulator runs the same code.
- *
- * This file does not know what a snapshot's bytes mean.
+ * The state machine freezes its state in constant time. The bytes are produced in slices on the caller's thread, and written by the disk's
+ * background queue. The threads share no state, so the simulator runs the same code.
  */
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/snapshots/snapshots.h"
 
@@ -14,13 +13,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The pause between writing two slices of a snapshot. The pause limits the writing to 320 MiB/s, which leaves CPU and disk time for
- * clients. There is no pause while clients wait for the snapshot. */
+/* The pause between two slices limits the writing to 320 MiB/s, which leaves CPU and disk time for clients. */
 #define PACE_US 800u
 
 #define SENDING_KEEP_US 10000000u /* an idle snapshot file is closed after this time, so that its space can be freed */
-/* The sender of a snapshot verifies this many blocks of the file for each piece that it sends. A piece holds fewer blocks, so the
- * verification catches up if the receiver has skipped ahead. */
+/* Blocks verified for each piece sent. A piece holds fewer, so the verification catches up if the receiver skips ahead. */
 #define BLOCKS_PER_PIECE 2u
 
 static void taking_end(struct replica *replica)
@@ -46,7 +43,6 @@ void replica_set_snapshot_limits(struct replica *replica, uint64_t log_bytes, ui
 	replica->options.snapshot_log_percent = log_percent;
 }
 
-/* Makes a snapshot due at once, whatever the size of the log. */
 static void replica_want_snapshot(struct replica *replica)
 {
 	replica->taking->wanted = true;
@@ -65,55 +61,42 @@ int replica_snapshot(struct replica *replica)
 	return 0;
 }
 
-/* Returns the log size at which a snapshot is due. This threshold grows with the state, so that log and snapshots together stay within a
- * multiple of the state's size. */
-static uint64_t log_share(const struct replica *replica, const struct storage_snapshot_info *newest)
-{
-	uint64_t share = newest->file_bytes / 100 * replica->options.snapshot_log_percent;
-	return share > replica->options.snapshot_log_bytes ? share : replica->options.snapshot_log_bytes;
-}
-
-uint64_t replica_snapshot_due_bytes(const struct replica *replica)
+struct storage_snapshot_info replica_newest_snapshot(const struct replica *replica)
 {
 	struct storage_snapshot_info newest = {0};
-	(void)storage_snapshot_newest(replica->storage, &newest); /* without a snapshot, `newest` stays zero */
-	return log_share(replica, &newest);
+	(void)storage_snapshot_newest(replica->storage, &newest);
+	return newest;
 }
 
-/* True if entries were applied since the newest snapshot. */
-static bool has_news(const struct replica *replica, struct storage_snapshot_info *ret_newest)
+/* The size of the log at which a snapshot is due. It grows with the state, so that the directory stays within a multiple of that. */
+uint64_t replica_snapshot_due_bytes(const struct replica *replica)
 {
-	*ret_newest = (struct storage_snapshot_info){0};
-	bool any = storage_snapshot_newest(replica->storage, ret_newest);
-	return replica->applied > 0 && (!any || replica->applied > ret_newest->index);
+	uint64_t share = replica_newest_snapshot(replica).file_bytes / 100 * replica->options.snapshot_log_percent;
+	return max_u64(share, replica->options.snapshot_log_bytes);
 }
 
 static bool is_due(const struct replica *replica)
 {
-	struct storage_snapshot_info newest;
-	if (!has_news(replica, &newest))
+	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
+	if (replica->applied <= newest.index)
 		return false;
 	if (newest.index < replica->status.base_index)
 		return true; /* the snapshot that precedes the log is damaged, so a restart would find no state */
-	if (replica->taking->wanted || newest.index < replica->damage->at ||
-	    (newest.index < replica->damage->until && replica->applied >= replica->damage->until))
+	if (replica->taking->wanted || newest.index < replica->steps->damaged_at ||
+	    (newest.index < replica->steps->damaged_until && replica->applied >= replica->steps->damaged_until))
 		return true;
 	if (storage_needs_compaction(replica->storage, replica->applied))
 		return true; /* a snapshot is due early, because the disk may fill up before the log reaches its usual size limit */
-	return log_bytes(replica) >= log_share(replica, &newest);
+	return log_bytes(replica) >= replica_snapshot_due_bytes(replica);
 }
 
-/* Compares the log's size with the size at which a snapshot is due. A leader refuses proposals at twice that size. Followers allow a
- * little more, so that the leader stops first.
- *
- * The log always counts as fitting if no entry was applied since the newest snapshot, because no new snapshot could shorten the log. The
- * limit for uncommitted entries then bounds the log. */
+/* A leader refuses proposals at twice the due size. Followers allow a little more, so that the leader stops first. The log always fits if
+ * no new snapshot could shorten it; the limit for uncommitted entries then bounds it. */
 static enum replica_log_size measure_log(const struct replica *replica)
 {
-	struct storage_snapshot_info newest;
-	if (!has_news(replica, &newest))
+	if (replica->applied <= replica_newest_snapshot(replica).index)
 		return REPLICA_LOG_FITS;
-	uint64_t share = log_share(replica, &newest), bytes = log_bytes(replica);
+	uint64_t share = replica_snapshot_due_bytes(replica), bytes = log_bytes(replica);
 	if (bytes / 5 >= share / 2)
 		return REPLICA_LOG_LIMIT;
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
@@ -125,15 +108,9 @@ static void tend_log_size(struct replica *replica)
 	replica->log_size = measure_log(replica);
 	if (before != REPLICA_LOG_FITS || replica->log_size == REPLICA_LOG_FITS)
 		return;
-	replica->taking->moved_us = replica->now_us;
+	replica->snapshot_moved_us = replica->now_us;
 	replica_log(replica, 5, "log-outgrown",
 		    "the log exceeds its share of the disk: new entries wait until a snapshot is written");
-}
-
-bool replica_log_waits_in_vain(const struct replica *replica)
-{
-	return replica->log_size != REPLICA_LOG_FITS &&
-	       replica->now_us - replica->taking->moved_us > replica->options.raft.election_timeout_max_us;
 }
 
 _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE +
@@ -141,9 +118,8 @@ _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONF
 		       (size_t)REPLICA_SNAPSHOT_SLICE,
 	       "the buffer for a slice holds the meta data");
 
-/* Begins a snapshot. Returns 0 without beginning one if memory or disk space is short, or if a received snapshot is still being removed.
- * The caller then retries a second later. */
-static int taking_begin(struct replica *replica)
+/* Begins a snapshot. If memory or room is short, or a received snapshot is being removed, it is retried a second later. */
+static void taking_begin(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
 	uint64_t index = replica->applied;
@@ -163,7 +139,8 @@ static int taking_begin(struct replica *replica)
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
 		taking_end(replica);
-		return r == -ENOMEM || r > 0 ? 0 : r;
+		replica_stop_on_error(replica, r != -ENOMEM ? r : 0);
+		return;
 	}
 	taking->index = index;
 	taking->filled = taking->taken = 0;
@@ -171,7 +148,6 @@ static int taking_begin(struct replica *replica)
 	taking->read_all = taking->wanted = false;
 	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_room ? 7 : 6, "snapshot",
 			  "writing a snapshot of the state after entry %ju", begin.index);
-	return 0;
 }
 
 static bool needs_slice(const struct replica_taking *taking)
@@ -184,12 +160,11 @@ uint64_t replica_taking_deadline_us(const struct replica *replica)
 	const struct replica_taking *taking = replica->taking;
 	if (needs_slice(taking))
 		return taking->next_us;
-	/* If a snapshot failed on a full disk, wake up in time to retry it, because a cluster of one member may have no other event that
-	 * triggers the retry. */
+	/* A cluster of one member may have no other event that triggers the retry on a full disk. */
 	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
-static int produce_slice(struct replica *replica)
+static bool produce_slice(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
 	taking->filled = replica->machine->snapshot_read(replica->machine_arg, taking->snapshot, taking->buf,
@@ -199,85 +174,76 @@ static int produce_slice(struct replica *replica)
 			replica, 2, "bad-machine",
 			"snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact",
 			taking->filled, REPLICA_SNAPSHOT_SLICE);
-		return -EOVERFLOW;
+		replica->failed = -EOVERFLOW;
+		return false;
 	}
 	taking->taken = 0;
 	taking->read_all = taking->filled == 0;
 	taking->next_us = replica->now_us + (replica->log_size == REPLICA_LOG_FITS ? PACE_US : 0);
-	return 0;
+	return true;
 }
 
 /* Passes the current slice of the snapshot to the storage. Produces the next slice once the storage has taken the whole current slice. */
-static int taking_feed(struct replica *replica)
+static void taking_feed(struct replica *replica)
 {
 	struct replica_taking *taking = replica->taking;
 	size_t n = 0;
-	int r = 0;
-	if (needs_slice(taking)) {
-		if (replica->now_us < taking->next_us)
-			return 0;
-		r = produce_slice(replica);
-		if (r != 0)
-			return r;
-	}
+	int r;
+	if (needs_slice(taking) && (replica->now_us < taking->next_us || !produce_slice(replica)))
+		return;
 	if (taking->taken < taking->filled) {
 		r = storage_snapshot_write(replica->storage, taking->buf + taking->taken,
 					   taking->filled - taking->taken, &n);
 		taking->taken += n;
 		if (n > 0)
-			taking->moved_us = replica->now_us;
+			replica->snapshot_moved_us = replica->now_us;
 		if (n > 0 && taking->taken < taking->filled)
-			/* The storage took only part of the snapshot's current slice, so ask for another turn of the event loop at once.
-			 * In all other cases a timer or a completed disk write starts the next turn. */
-			replica->work_left = true;
+			replica->work_left = true; /* otherwise a timer or a completed write starts the next turn */
 	} else {
 		replica_drop_unloaded(replica);
 		r = storage_snapshot_finish(replica->storage);
 		taking->finishing = true;
 		taking_end(replica);
 	}
-	raft_assert(r <= 0); /* a positive result means an aborted snapshot, and this function is never called for an aborted snapshot */
-	return r;
+	raft_assert(r <= 0); /* the caller has seen that the snapshot was not aborted */
+	replica_stop_on_error(replica, r);
 }
 
 /* Finds the entry up to which the log can be compacted. Usually that is the last entry of the older of the two stored snapshots. The
  * newer snapshot is used if the log between the two snapshots is damaged, or if disk space is short. */
 static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
-	struct storage_snapshot_info newest;
-	uint64_t known = replica->taking->known_index;
-	bool needs_room = storage_needs_compaction(replica->storage, replica->applied);
-	bool has_newest =
-		(needs_room || replica->damage->until != 0) && storage_snapshot_newest(replica->storage, &newest);
-	bool skips_damage = has_newest && replica->damage->until != 0 && newest.index >= replica->damage->at;
-	bool makes_room = has_newest && needs_room && newest.index == known;
-	if (!skips_damage && !makes_room)
+	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
+	bool skips_damage = replica->steps->damaged_until != 0 && newest.index >= replica->steps->damaged_at;
+	bool makes_room = newest.index == replica->taking->known_index &&
+			  storage_needs_compaction(replica->storage, replica->applied);
+	if (newest.index == 0 || (!skips_damage && !makes_room))
 		return storage_snapshot_keeps(replica->storage, ret_index, ret_term);
 	*ret_index = newest.index;
 	*ret_term = newest.term;
 	return true;
 }
 
-static int compact(struct replica *replica)
+static void compact(struct replica *replica)
 {
 	uint64_t index, term;
 	if (!is_superfluous(replica, &index, &term))
-		return 0;
+		return;
 	/* Wait until the entries are durable in the log, because otherwise the snapshot file would be their only copy. */
 	if (index > replica->applied || index > replica->status.durable_index)
-		return 0;
-	/* After a start, the core's log begins at the newest snapshot, but the log on the disk begins earlier. So the storage is
-	 * compacted even if the core has nothing to drop. */
+		return;
+	/* After a start the log on the disk begins earlier than the core's, so the core may have nothing to drop. */
 	int r = storage_compact(replica->storage, index, term);
+	if (r != 0)
+		replica->failed = r;
 	if (r != 0 || index <= replica->status.base_index)
-		return r;
-	if (index >= replica->damage->until)
-		replica->damage->until = replica->damage->at = 0;
+		return;
+	if (index >= replica->steps->damaged_until)
+		replica->steps->damaged_until = replica->steps->damaged_at = 0;
 	raft_compact(replica->core, index);
 	raft_get_own_status(replica->core, &replica->status);
-	replica_log_about(replica, ABOUT_ENTRY(index), 7, "compacted",
-			  "compacted the log; it begins after entry %ju", index);
-	return 0;
+	replica_log_about(replica, ABOUT_ENTRY(index), 7, "compacted", "compacted the log; it begins after entry %ju",
+			  index);
 }
 
 static void note_given_up(struct replica *replica, const struct storage_snapshot_progress *progress)
@@ -308,15 +274,14 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 	/* The next snapshot may begin as soon as the log is large enough. */
 	replica->taking->retry_us = replica->now_us;
 	replica_log_about(replica, ABOUT_ENTRY(newest.index), 6, "snapshot-durable",
-			  "wrote the snapshot of entry %ju, %ju bytes", newest.index,
-			  newest.file_bytes);
+			  "wrote the snapshot of entry %ju, %ju bytes", newest.index, newest.file_bytes);
 }
 
-int replica_tend_taking(struct replica *replica)
+void replica_tend_taking(struct replica *replica)
 {
 	struct storage_snapshot_progress progress;
 	if (replica->machine->snapshot_take == NULL)
-		return 0;
+		return;
 	storage_snapshot_written(replica->storage, &progress);
 	if (replica->taking->snapshot != NULL && progress.phase != STORAGE_SNAPSHOT_WRITING) {
 		taking_end(replica); /* the storage has aborted the snapshot */
@@ -324,14 +289,15 @@ int replica_tend_taking(struct replica *replica)
 	}
 	note_finished(replica, &progress);
 	/* The log is compacted before a snapshot begins, because the freed disk space may make the snapshot unnecessary. */
-	int r = compact(replica);
-	if (r == 0 && replica->taking->snapshot != NULL)
-		r = taking_feed(replica);
-	else if (r == 0 && progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
+	compact(replica);
+	if (replica->failed != 0)
+		return;
+	if (replica->taking->snapshot != NULL)
+		taking_feed(replica);
+	else if (progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
 		 replica->now_us >= replica->taking->retry_us && is_due(replica))
-		r = taking_begin(replica);
+		taking_begin(replica);
 	tend_log_size(replica);
-	return r;
 }
 
 /* Sending --------------------------------------------------------------------------------------------- */
@@ -356,14 +322,10 @@ static bool is_damage(int r)
 static void replace_damaged(struct replica *replica, uint64_t index)
 {
 	const struct snapshot_reader *reader = replica->sending->reader;
-	uint64_t offset =
-		/* if the snapshot file's header is damaged, no reader could be created, and the damage is reported at offset 0 */
-		reader != NULL ? snapshot_reader_offset(reader) : 0;
+	uint64_t offset = reader != NULL ? snapshot_reader_offset(reader) : 0;
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
-		/* The damaged file stays, because another reader has it open. The next request for the snapshot will find the damage
-		 * again. */
-		return;
+		return; /* another reader has the file open; the next request finds the damage again */
 	replica_log_about(replica, ABOUT_ENTRY(index), 2, "damaged",
 			  "the file snapshot-%016jx is damaged or unreadable at offset %ju. This member sends it to "
 			  "nobody and writes a new snapshot",
@@ -391,8 +353,8 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 	}
 	if (r != 0) {
 		sending_end(replica);
-		replica_log(replica, 6, "snapshot-gone", "cannot send the snapshot of entry %ju: %s",
-			    index, r > 0 ? storage_result_name(r) : strerror(-r));
+		replica_log(replica, 6, "snapshot-gone", "cannot send the snapshot of entry %ju: %s", index,
+			    r > 0 ? storage_result_name(r) : strerror(-r));
 		return false;
 	}
 	sending->index = info.index;
@@ -401,9 +363,7 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 	return sending->term == term;
 }
 
-/* Continues verifying the snapshot file that is being sent, at most up to offset `end`. Returns 0 if no damage was found. After a
- * transfer is resumed, pieces of the file may be sent before they are verified. That is safe, because the receiver verifies the whole
- * file itself. */
+/* Verifies the file, at most up to `end`. A resumed transfer may send unverified pieces, but the receiver verifies them, too. */
 static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 {
 	for (unsigned k = 0; k < BLOCKS_PER_PIECE && snapshot_reader_offset(reader) < end; k++) {
@@ -416,18 +376,17 @@ static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 	return 0;
 }
 
-void replica_on_snapshot_request(struct replica *replica, const struct wire_message *wire)
+void replica_on_snapshot_request(struct replica *replica, const struct replica_frame *frame)
 {
+	const struct wire_message *wire = &frame->wire;
 	struct replica_sending *sending = replica->sending;
 	uint64_t offset = wire->snapshot_request.offset;
-	uint32_t wanted = wire->snapshot_request.size;
 	size_t n = 0;
 	if (!sending_open(replica, wire->snapshot_request.index, wire->snapshot_request.term, offset) ||
 	    offset >= sending->total)
 		return;
 	sending->used_us = replica->now_us;
-	if (wanted > sending->total - offset)
-		wanted = (uint32_t)(sending->total - offset);
+	uint32_t wanted = (uint32_t)min_u64(wire->snapshot_request.size, sending->total - offset);
 	int r = snapshot_reader_raw(sending->reader, offset, sending->buf, wanted, &n);
 	if (r == 0)
 		r = verify_piece(sending->reader, offset + n);
@@ -437,8 +396,8 @@ void replica_on_snapshot_request(struct replica *replica, const struct wire_mess
 	}
 	if (r != 0 || n == 0) {
 		replica_log_lasting(replica, ABOUT_NOTHING, 3, "snapshot-unreadable",
-				    "cannot read the snapshot of entry %ju at offset %ju: %s",
-				    sending->index, offset, strerror(-r));
+				    "cannot read the snapshot of entry %ju at offset %ju: %s", sending->index, offset,
+				    strerror(-r));
 		return;
 	}
 	struct wire_message chunk = replica_wire_message(replica, WIRE_SNAPSHOT_CHUNK, wire->from);
