@@ -173,7 +173,8 @@ FAST_LINKER = $(eval FAST_LINKER := $$(if $$(shell command -v ld.gold),-fuse-ld=
 # In archives, or every unit test would hold them.
 $(eval $(call archive,unit,$(UNIT_LIB) $(RAFTCTL_PURE)))
 $(eval $(call archive,linearizability,$(LINEARIZABILITY)))
-# These link the part of the simulator, or of raftd, that they test.
+# These link the part of the simulator, or of a program, that they test.
+$(OUT)/tests/test_wires: $(call obj,bridge/common/wires.c)
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/applications.c daemon/admission.c)
 $(OUT)/tests/%: $(OUT)/obj/tests/unit/%.o $(foreach l,unit front engine clients,$(OUT)/lib$(l).a) $(LIBS) $(OUT)/liblinearizability.a

@@ -1,6 +1,8 @@
 /* See monitor.h. daemon/metrics/README.md lists the names; a test compares the two. */
 #include "bridge/monitor.h"
 
+#include "bridge/base/memory.h"
+#include "bridge/common/wires.h"
 #include "bridge/engine/stats.h"
 #include "daemon/base/clock.h"
 #include "daemon/config/config.h"
@@ -184,7 +186,10 @@ static void render_queues(const struct monitor *monitor, struct metrics_text *te
 	const struct engine_stats engine = engine_get_stats(monitor->sources.engine);
 	struct session_queues queues = engine.queues;
 	struct watches_stats watches = engine.watches;
+	uint64_t frames_bytes = 0;
 
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		frames_bytes += engine_get_member(monitor->sources.engine, k, clock_now_ms()).id != 0 ? WIRES_MEMBER_BYTES : 0;
 	metrics_family(text, FAMILY(GAUGE, "queue_items",
 				    "Items that wait: writes to be sent, writes to be answered, reads."));
 	labelled(text, "queue", "writes_waiting", queues.writes_waiting);
@@ -201,16 +206,19 @@ static void render_queues(const struct monitor *monitor, struct metrics_text *te
 		text,
 		FAMILY(GAUGE, "queue_bytes",
 		       "Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
-		       "clients that do not read, unread answers with subscriptions."));
+		       "clients that do not read, unread answers with subscriptions; all that clients cause, with the "
+		       "most that libzmq may hold."));
 	labelled(text, "queue", "writes_waiting", queues.waiting_bytes);
 	labelled(text, "queue", "writes_sent", queues.sent_bytes);
 	labelled(text, "queue", "input", clients.input_bytes);
 	labelled(text, "queue", "output", clients.output_bytes);
+	labelled(text, "queue", "all_clients", memory_used() + frames_bytes);
 	metrics_family(text, FAMILY(GAUGE, "queue_limit_bytes", "Limit of raftkv_bridge_queue_bytes."));
 	labelled(text, "queue", "writes_waiting", queues.waiting_bytes_max);
 	labelled(text, "queue", "writes_sent", queues.sent_bytes_max);
 	labelled(text, "queue", "input", clients.input_bytes_max);
 	labelled(text, "queue", "output", clients.output_bytes_max);
+	labelled(text, "queue", "all_clients", clients.memory_max + frames_bytes);
 	metrics_single(text,
 		       FAMILY(GAUGE, "watches", "Watches of clients, and of the bridge itself for keys that are held."),
 		       watches.watches);

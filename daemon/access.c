@@ -138,7 +138,8 @@ static void follow_keys(struct access *access)
 int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
 	const struct member *member = access->member;
-	struct transport_options options = {.use = TRANSPORT_SERVER, .listen = member->own->client};
+	struct transport_options options = {
+		.use = TRANSPORT_SERVER, .listen = member->own->client, .memory_max = access->clients->transport_max};
 	/* member_keys_new fails here only if the key files have changed since the replicator read them. */
 	const struct member_key_source files = {.config_path = member->config_path};
 	int r = member_keys_new(&files, member->config, member->own->id, CLIENT_ROLES, &access->keys, message);
@@ -311,6 +312,8 @@ bool access_identify(struct access *access, const struct transport_event *event)
 	if (event->type == TRANSPORT_STRANGER_CLOSED)
 		service_log(4, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address,
 			    event->text);
+	if (event->type == TRANSPORT_OVERFULL)
+		service_log(4, "client-closed", "closed a connection from %s: %s", event->address, event->text);
 	access->caller_line = event->key_line;
 	access->caller_address = event->address;
 	access->caller = event->key_line != NULL ? callers_of(access, event->key_line) : KV_CALLER_ANYBODY;

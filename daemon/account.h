@@ -2,8 +2,8 @@
  * Counts and limits the memory that clients make a member allocate. This covers pending requests, and replies until libzmq has written
  * them. `make check-layering` refuses any other allocation in the files that serve clients.
  *
- * No client can take all the memory. A client's replies may use at most as much memory as stays free afterwards. For its requests, the
- * limit is a quarter of that. Each client is also guaranteed a small amount.
+ * No client can take all the memory. A client's replies may use at most as much shared memory as stays free afterwards. For its requests,
+ * the limit is a quarter of that. The last sixth of the account is not shared: it is kept for clients that use little.
  *
  * What this must not know: what is stored in the memory, and who the clients are.
  */
@@ -15,10 +15,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#define ACCOUNT_SHARED_MAX ((uint64_t)160 * 1024 * 1024)
-#define ACCOUNT_ASSURED                                                                                                \
-	((uint64_t)32 *                                                                                                \
-	 1024) /* bytes that each client may always use for replies, even when the shared memory is used up; requests get half as much */
+#define ACCOUNT_MAX ((uint64_t)192 * 1024 * 1024) /* the limit of a member that has enough memory */
+#define ACCOUNT_LITTLE ((uint64_t)32 * 1024)	  /* for the replies of a client; for its requests, half as much is little */
 /* bytes charged extra per allocation, for its slot in a queue and for the time spent scanning that queue */
 #define ACCOUNT_BLOCK_OVERHEAD 1024U
 
@@ -26,16 +24,16 @@
  * multiplied by the factor, fits into the account's free memory. */
 enum account_use { ACCOUNT_REPLY = 1, ACCOUNT_REQUEST = 4 };
 
-/* Zero-initialise. */
 struct account {
-	uint64_t used;
+	uint64_t used, max;
 };
 
 /* Returns true if a client may allocate `bytes` more. `part` is the number of bytes already charged to that client. */
 static inline bool account_has_room(const struct account *account, uint64_t part, enum account_use use, uint64_t bytes)
 {
-	return part + bytes <= (use == ACCOUNT_REPLY ? ACCOUNT_ASSURED : ACCOUNT_ASSURED / 2) ||
-	       account->used + bytes + ((part + bytes) * use) <= ACCOUNT_SHARED_MAX;
+	if (part + bytes <= (use == ACCOUNT_REPLY ? ACCOUNT_LITTLE : ACCOUNT_LITTLE / 2))
+		return account->used + bytes <= account->max;
+	return account->used + bytes + ((part + bytes) * use) <= account->max / 6 * 5;
 }
 
 /* Charges a client for memory that the caller allocates itself, such as a slot in a queue. Returns false if the client would exceed its

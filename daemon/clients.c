@@ -10,6 +10,12 @@
 /* Retry interval for a client whose send queue is full. ZeroMQ does not signal when a single connection's queue has room again. */
 #define RETRY_US 1000u
 #define WRITTEN_US 100000u /* interval at which an idle member frees large replies that libzmq has written */
+#define UNREAD_US 1000000U /* a client does not read if a reply has waited for this long */
+
+/* Clients may cause half of a member's memory, but within these bounds. */
+#define MEMORY_MIN (KV_KEPT_MEMORY_MAX + (UINT64_C(256) << 20))
+#define MEMORY_MAX (KV_KEPT_MEMORY_MAX + ACCOUNT_MAX + TRANSPORT_MAX)
+#define TRANSPORT_MAX (UINT64_C(512) << 20) /* enough for 4,096 connections */
 
 #define ROOM_MIN 512u
 #define FIRST_SIZE_MAX ((size_t)128 * 1024)
@@ -17,11 +23,31 @@
 /* The buffer of a reply frame, allocated from the account. libzmq sends it without copying. */
 struct reply {
 	STAILQ_ENTRY(reply) link;
+	uint64_t sent_us;
 	atomic_bool returned; /* set when libzmq has written the bytes, or the connection has ended */
 	uint8_t bytes[];
 };
 
 _Static_assert(KV_FRAME_SIZE_MAX == TRANSPORT_CLIENT_FRAME_MAX, "the transport takes every frame");
+
+void clients_init(struct clients *clients, const struct member *member, uint64_t memory)
+{
+	/* All members keep the same for sessions and watches, so only the other two parts shrink on a small host. */
+	uint64_t rest = min_u64(max_u64(memory / 2, MEMORY_MIN), MEMORY_MAX) - KV_KEPT_MEMORY_MAX;
+	clients->member = member;
+	clients->account.max = rest * ACCOUNT_MAX / (ACCOUNT_MAX + TRANSPORT_MAX);
+	clients->transport_max = rest - clients->account.max;
+}
+
+uint64_t clients_memory(const struct clients *clients)
+{
+	return kv_store_kept_memory(clients->member->store) + clients->account.used + clients->transport_max;
+}
+
+uint64_t clients_memory_max(const struct clients *clients)
+{
+	return KV_KEPT_MEMORY_MAX + clients->account.max + clients->transport_max;
+}
 
 struct client *clients_find(struct clients *clients, uint64_t connection)
 {
@@ -69,8 +95,10 @@ static bool client_send(struct client *client)
 	client->blocked = r == -EAGAIN;
 	if (client->blocked)
 		return false;
-	if (r < 0)
+	client->gone = r < 0;
+	if (client->gone)
 		client->all->dropped_frames++; /* the client has disconnected; after reconnecting it retries in the same session */
+	reply->sent_us = clock_us(CLOCK_MONOTONIC);
 	STAILQ_INSERT_TAIL(&client->unwritten, reply, link);
 	client->gathering = NULL;
 	client->frame = (struct kv_frame){.len = 0};
@@ -84,6 +112,19 @@ static void client_free_written(struct client *client)
 		STAILQ_REMOVE_HEAD(&client->unwritten, link);
 		account_free(&client->all->account, &client->kept, reply);
 	}
+}
+
+/* Closes the connection of a client that does not read. libzmq then returns its replies. */
+static void client_close_if_unread(struct client *client)
+{
+	struct reply *oldest = STAILQ_FIRST(&client->unwritten);
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
+	if (oldest == NULL || now_us < oldest->sent_us + UNREAD_US)
+		return;
+	oldest->sent_us = now_us; /* the time from which the next attempt counts */
+	transport_hang_up(client->all->transport, client->connection);
+	service_log_lasting(4, "client-closed", NULL,
+			    "closed the connection of a client that does not read its replies, because others need the memory");
 }
 
 static void log_refused_connections(struct clients *clients)
@@ -100,14 +141,18 @@ static void log_refused_connections(struct clients *clients)
 uint64_t clients_tend(struct clients *clients)
 {
 	uint64_t wait_us = NO_TURN;
+	bool is_short = clients->n_slots == CLIENTS_MAX ||
+			!account_has_room(&clients->account, 0, ACCOUNT_REQUEST, KV_FRAME_SIZE_MAX);
 	for (unsigned k = 0; k < clients->n_slots; k++) {
 		struct client *client = &clients->slots[k];
 		if (client->all == NULL)
 			continue;
 		client_free_written(client);
+		if (is_short)
+			client_close_if_unread(client);
 		if (!client_send(client) || !client_has_room(client))
 			wait_us = RETRY_US;
-		else if (client->kept > ACCOUNT_ASSURED && !STAILQ_EMPTY(&client->unwritten))
+		else if (client->kept > ACCOUNT_LITTLE && !STAILQ_EMPTY(&client->unwritten))
 			wait_us = min_u64(wait_us, WRITTEN_US);
 		else if (client->waiting == 0 && client->kept == 0)
 			client->all = NULL;

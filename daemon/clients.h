@@ -22,6 +22,7 @@ struct client {
 	struct clients *all; /* NULL: the slot is free */
 	uint64_t connection;
 	bool blocked;	    /* the client's send queue was full at the last attempt, so the frame is kept and gets no large replies */
+	bool gone;	    /* the connection had ended at the last attempt */
 	uint32_t waiting;   /* number of pending requests; reads.c and writes.c update it */
 	uint64_t returning; /* expected bytes of values in the replies to the client's pending writes */
 	uint64_t read_round;	 /* the last value of reads.round in which the client used up a turn's share of work */
@@ -37,6 +38,7 @@ struct clients {
 	const struct member *member;
 	struct transport *transport;
 	struct account account;
+	uint64_t transport_max; /* the most that libzmq keeps for clients, besides the replies in the account */
 	uint64_t frames, frame_bytes, bad_frames; /* received */
 	uint64_t dropped_frames;		  /* replies dropped because the client is gone or does not read */
 	uint64_t refused_connections;		  /* the count when refused connections were last logged */
@@ -44,10 +46,17 @@ struct clients {
 	struct client slots[CLIENTS_MAX];
 };
 
+/* Sets the limit for all memory that clients can cause. `memory` is what the member may use in all. */
+void clients_init(struct clients *clients, const struct member *member, uint64_t memory);
+/* The sum of all memory that clients have caused, and its limit. libzmq's queues count with the most that they may hold. */
+uint64_t clients_memory(const struct clients *clients);
+uint64_t clients_memory_max(const struct clients *clients);
+
 /* Returns the client of this connection, and adds it if it is new. Returns NULL if all slots are in use. */
 struct client *clients_find(struct clients *clients, uint64_t connection);
 unsigned clients_count(const struct clients *clients);
-/* Sends the collected replies, and forgets idle clients. Returns a short timeout while any client has no room for replies. */
+/* Sends the collected replies, and forgets idle clients. When memory or slots are short, closes the connections of clients that do not
+ * read. Returns a short timeout while any client has no room for replies. */
 uint64_t clients_tend(struct clients *clients);
 void clients_fini(struct clients *clients);
 

@@ -78,9 +78,10 @@ void limit_configure(struct limit *limit)
 	unsigned sharing = count_neighbours(config, limit->member->own);
 	uint64_t memory = service_memory(sharing, SERVICE_MEMORY_HARD);
 
+	limit->fast_bytes = service_memory(sharing, SERVICE_MEMORY_FAST);
 	limit->store_max = config->store_max;
 	if (config->store_max == 0)
-		limit->store_max = service_memory(sharing, SERVICE_MEMORY_FAST) / 100u * DEFAULT_PERCENT;
+		limit->store_max = limit->fast_bytes / 100u * DEFAULT_PERCENT;
 	/* The store may use this member's estimated share of the host's memory, or store_max if that is larger. In both cases it must
 	 * fit into the host's total memory. */
 	limit->bearable_bytes = min_u64(max_u64(limit->store_max, memory - min_u64(memory / 4, REST_MAX)),

@@ -14,6 +14,7 @@
 struct limit {
 	struct member *member;
 	uint64_t store_max;
+	uint64_t fast_bytes;	 /* the member's share of the memory that can be used without being throttled */
 	uint64_t bearable_bytes; /* the largest store that the host has memory for */
 	uint64_t checked_bytes;	 /* the store's size at the last check of the host's memory */
 	bool full_logged;

@@ -263,8 +263,9 @@ static bool server_join_parts(struct server *server)
 	struct access *access = &server->access;
 	struct writes *writes = &server->writes;
 	struct reads *reads = &server->reads;
-	server->manager.member = clients->member = member;
+	server->manager.member = member;
 	limit_init(limit, member);
+	clients_init(clients, member, limit->fast_bytes);
 	*access = (struct access){.member = member, .clients = clients};
 	reads_init(reads, member, clients, writes);
 	server->machine = (struct machine){.member = member, .limit = limit, .writes = writes, .reads = reads};

@@ -205,18 +205,20 @@ static void render_queues(const struct view *view)
 	labelled(view, "queue", "reads", CLIENTS_WAITING_MAX);
 	begin(view, METRICS_GAUGE, "raftkv_queue_bytes",
 	      "Bytes of entries that are uncommitted, wait to be written or are cached; of clients' requests and "
-	      "replies that wait; of replies and changes that the store keeps.");
+	      "replies that wait; of replies and changes that the store keeps; of all that clients cause, with the "
+	      "most that libzmq may hold.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes);
 	labelled(view, "queue", "log_writes", view->more.write_queue_bytes);
 	labelled(view, "queue", "log_cache", view->status->log_cache_bytes);
 	labelled(view, "queue", "clients", health->clients->account.used);
 	labelled(view, "queue", "sessions", kv_store_kept_memory(health->member->store));
+	labelled(view, "queue", "all_clients", clients_memory(health->clients));
 	begin(view, METRICS_GAUGE, "raftkv_queue_limit_bytes", "Limit of raftkv_queue_bytes.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_writes", view->more.uncommitted_bytes_max);
 	labelled(view, "queue", "log_cache", view->more.log_cache_bytes_max);
-	labelled(view, "queue", "clients",
-		 ACCOUNT_SHARED_MAX + (CLIENTS_MAX + (CLIENTS_MAX + CHANGES_WAITS_MAX) / 2) * ACCOUNT_ASSURED);
+	labelled(view, "queue", "all_clients", clients_memory_max(health->clients));
+	labelled(view, "queue", "clients", health->clients->account.max);
 	labelled(view, "queue", "sessions", KV_KEPT_MEMORY_MAX);
 }
 

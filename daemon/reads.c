@@ -213,6 +213,11 @@ static void refuse_batch(struct reads *reads, struct batch *batch, int why)
 static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work_end)
 {
 	uint64_t *answered = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
+	if (batch->client->gone) { /* nobody would get the values */
+		reads->member->work += batch->n;
+		refuse_batch(reads, batch, REPLICATOR_E_LOST);
+		return;
+	}
 	timing_end(&reads->timing, batch->ticket, true);
 	for (unsigned k = 0; batch->n > 0 && client_has_room(batch->client) && member_turn_work(reads->member) < work_end;
 	     k++) {

@@ -1,9 +1,26 @@
 #include "bridge/common/wires.h"
 
+#include "bridge/base/memory.h"
+
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
+
+#define UNSENT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* for one member; the engine tries again later */
+
+/* A frame that libzmq sends without copying, so that it stays in the account of memory. */
+struct unsent {
+	STAILQ_ENTRY(unsent) link;
+	size_t size;
+	atomic_bool returned; /* set when libzmq has written or dropped the bytes */
+	uint8_t bytes[];
+};
+
+struct unsent_queue {
+	STAILQ_HEAD(, unsent) frames;
+	size_t bytes;
+};
 
 struct wire {
 	uint64_t id; /* the connection's id; 0 if the engine wants no connection to this member */
@@ -18,7 +35,20 @@ struct wires {
 	struct wires_options options;
 	struct transport *transport;
 	struct wire all[RAFT_MEMBERS_MAX];
+	struct unsent_queue unsent[RAFT_MEMBERS_MAX]; /* libzmq may return a frame after its wire has ended */
 };
+
+static void free_sent(struct wires *wires)
+{
+	struct unsent *frame;
+	for (struct unsent_queue *queue = wires->unsent; queue < wires->unsent + RAFT_MEMBERS_MAX; queue++) {
+		while ((frame = STAILQ_FIRST(&queue->frames)) != NULL && atomic_load(&frame->returned)) {
+			STAILQ_REMOVE_HEAD(&queue->frames, link);
+			queue->bytes -= frame->size;
+			memory_free(frame);
+		}
+	}
+}
 
 static bool is_keyed(const void *config, const char *endpoint)
 {
@@ -47,22 +77,26 @@ int wires_new(const struct wires_options *options, struct wires **ret_wires)
 	char message[TRANSPORT_MESSAGE_SIZE];
 	const struct transport_options transport = {
 		.use = TRANSPORT_CLIENT, .is_keyed = is_keyed, .arg = options->config, .keys = &options->access->keys};
-	struct wires *wires = calloc(1, sizeof *wires);
+	struct wires *wires = memory_zero(1, sizeof *wires);
 	int r = wires != NULL ? transport_open(&transport, NULL, 0, &wires->transport, message) : -ENOMEM;
 	if (r < 0) {
-		free(wires);
+		memory_free(wires);
 		return r;
 	}
 	wires->options = *options;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		STAILQ_INIT(&wires->unsent[k].frames);
 	*ret_wires = wires;
 	return 0;
 }
 
 struct wires *wires_free(struct wires *wires)
 {
-	if (wires != NULL)
-		wires->transport->ops->close(wires->transport);
-	free(wires);
+	if (wires == NULL)
+		return NULL;
+	wires->transport->ops->close(wires->transport);
+	free_sent(wires);
+	memory_free(wires);
 	return NULL;
 }
 
@@ -100,12 +134,26 @@ static void on_disconnect(void *arg, unsigned member)
 
 static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
 {
-	const struct wires *wires = arg;
-	uint8_t *buf = wires->transport->ops->prepare(wires->transport, size);
-	if (buf == NULL)
+	struct wires *wires = arg;
+	struct unsent_queue *queue = &wires->unsent[member];
+	free_sent(wires);
+	if (queue->bytes + size > UNSENT_BYTES_MAX)
+		return -EAGAIN;
+	struct unsent *copy = memory_get(sizeof *copy + size);
+	if (copy == NULL || !transport_lend(wires->transport, copy->bytes, size, &copy->returned)) {
+		memory_free(copy);
 		return -ENOMEM;
-	memcpy(buf, frame, size);
-	return wires->transport->ops->send(wires->transport, wires->all[member].id);
+	}
+	memcpy(copy->bytes, frame, size);
+	copy->size = size;
+	int r = wires->transport->ops->send(wires->transport, wires->all[member].id);
+	if (r < 0) {
+		memory_free(copy); /* libzmq has returned it already */
+		return r;
+	}
+	STAILQ_INSERT_TAIL(&queue->frames, copy, link);
+	queue->bytes += size;
+	return 0;
 }
 
 struct engine_links wires_links(struct wires *wires)
@@ -152,8 +200,10 @@ static void take_event(struct wires *wires, struct engine *engine, unsigned memb
 bool wires_receive(struct wires *wires, struct engine *engine, uint64_t now_ms)
 {
 	struct transport_event event;
-	if (wires->transport->ops->receive(wires->transport, &event) != 1)
+	if (wires->transport->ops->receive(wires->transport, &event) != 1) {
+		free_sent(wires);
 		return false;
+	}
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && event.peer != 0; k++) {
 		if (wires->all[k].id == event.peer) {
 			take_event(wires, engine, k, &event, now_ms);

@@ -9,6 +9,10 @@
 #include "bridge/common/access.h"
 #include "bridge/engine/engine.h"
 
+/* The most that frames from and to one member take outside memory_used(). Besides libzmq's queue, these are a frame that arrives, the
+ * frame that the engine has read last, and the frame that it fills. */
+#define WIRES_MEMBER_BYTES ((TRANSPORT_RECEIVED_FRAMES + 3) * (uint64_t)TRANSPORT_CLIENT_FRAME_MAX)
+
 struct wires;
 
 struct wires_options {

@@ -802,6 +802,7 @@ struct clients_stats clients_get_stats(const struct clients *clients)
 		.output_bytes = clients->output_bytes + engine_kept_bytes(clients->options.engine) +
 				resp_all_kept_bytes(clients->resp),
 		.output_bytes_max = OUTPUT_BYTES_MAX,
+		.memory_max = MEMORY_MAX,
 		.shed = clients->shed,
 		.redis = resp_get_stats(clients->resp),
 	};

@@ -53,6 +53,7 @@ struct clients_stats {
 	/* memory of requests that are incomplete, or that wait until their client reads its answers */
 	uint64_t input_bytes, input_bytes_max;
 	uint64_t output_bytes, output_bytes_max; /* memory used for unread answers, subscriptions and watched keys */
+	uint64_t memory_max;			 /* the limit for memory_used() */
 	uint64_t shed;				 /* connections that were closed because the total memory exceeded a limit */
 	struct resp_stats redis;
 };

@@ -333,6 +333,8 @@ static void take_news(struct replica *replica, const struct transport_event *new
 		replica_log(replica, 4, "refused-handshake", "closed a connection from %s in its handshake: %s",
 			    news->address, news->text);
 		break;
+	case TRANSPORT_OVERFULL: /* only at the port for clients */
+		break;
 	}
 }
 

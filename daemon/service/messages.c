@@ -118,6 +118,7 @@ static const struct {
 	{"far-term", "999f5058e5614d1fa50e0481b3709d65"},
 	{"bad-frame", "e61c06e0130d4513843a2856546e7f5d"},
 	{"connections-refused", "5d0c2a9b7e314f6c8a1be3f07d92c6e4"},
+	{"client-closed", "b1c47e0a93d5426f8e27a6d40c5f9138"},
 	{"bad-request-frame", "614d283578b244919e5e417c21af45fe"},
 	{"feature-level", "1d93e9ee36d1445b8d86421061982c6d"},
 	{"raises-feature-level", "f846a5d963124d9b984a217216f5f83c"},

@@ -27,6 +27,7 @@ enum transport_event_type {
 	TRANSPORT_PEER_REFUSED,	     /* not connected: peer refused the handshake; refusal says why */
 	TRANSPORT_KEY_REMOVED,	     /* closed the connection from address, because its key was removed; text is the key */
 	TRANSPORT_STRANGER_CLOSED,   /* a connection from address has ended before its first frame; text says why */
+	TRANSPORT_OVERFULL,	     /* closed the connection from address to keep memory_max; text says why */
 };
 enum transport_refusal {
 	TRANSPORT_REFUSAL_KEY,	     /* it does not accept the key of this process */
@@ -111,8 +112,10 @@ enum transport_use {
 };
 
 #define TRANSPORT_CLIENT_FRAME_MAX (4u * 1024u * 1024u) /* between a client and a member */
-/* A server refuses connections while the process has this many descriptors, so that members and files find one. */
-#define TRANSPORT_DESCRIPTORS_MAX 4096u
+#define TRANSPORT_CONNECTION_BYTES (UINT64_C(96) * 1024) /* libzmq's buffers and empty queues for one connection */
+/* A server refuses connections while the process has this many descriptors, so that a quarter of memory_max is left for frames. */
+#define TRANSPORT_DESCRIPTORS_MAX(memory_max) ((memory_max) / 4 * 3 / TRANSPORT_CONNECTION_BYTES)
+#define TRANSPORT_RECEIVED_FRAMES 16U /* libzmq queues this many frames of a connection, and then reads only one more */
 #define TRANSPORT_MESSAGE_SIZE 256u
 
 /* The keys are all zero for a transport without keys. */
@@ -120,6 +123,7 @@ struct transport_options {
 	enum transport_use use;
 	const char *listen;	 /* NULL for a client */
 	const char *also_listen; /* a second endpoint, or NULL */
+	uint64_t memory_max;	 /* of a server: the most that libzmq may keep for its connections and their frames; 0: no limit */
 	/* Of which endpoints, here and at peers, connections use keys. NULL: of none. arg lives as long as the transport. */
 	bool (*is_keyed)(const void *arg, const char *endpoint);
 	const void *arg;
@@ -136,6 +140,8 @@ void transport_set_keys(struct transport *transport, const struct transport_keys
 /* As prepare, but with the caller's bytes, which are not copied. Any thread sets *returned when they are no longer needed: also when the frame
  * is refused, and at the latest in close. False: no memory. */
 bool transport_lend(struct transport *transport, uint8_t *data, size_t len, atomic_bool *returned);
+/* Closes an accepted connection soon. The request may be lost, and can be repeated. The other end may connect again. */
+void transport_hang_up(struct transport *transport, uint64_t connection);
 /* Connections that a server has refused for lack of descriptors. */
 uint64_t transport_count_refused(struct transport *transport);
 

@@ -13,9 +13,9 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/transport/accepted.h"
 #include "daemon/transport/endpoint.h"
 #include "daemon/transport/lookup.h"
-#include "daemon/transport/strangers.h"
 #include "daemon/transport/zap.h"
 #include "daemon/transport/zmq_context.h"
 
@@ -47,8 +47,8 @@ struct zmq_socket {
 	enum zmq_socket_kind kind;
 	struct zmq_context *context;
 	void *handle;
-	void *monitor;		     /* the reading end of the monitor, or NULL */
-	struct strangers *strangers; /* of a ROUTER */
+	void *monitor;		   /* the reading end of the monitor, or NULL */
+	struct accepted *accepted; /* of a ROUTER */
 	int fd;
 	int monitor_fd;
 	int link_fd;	       /* an epoll descriptor over monitor_fd and the lookup's, or -1 */
@@ -63,7 +63,7 @@ struct zmq_socket {
 	unsigned n_failed;		   /* handshakes since the last link */
 	bool refused;			   /* the handshake under way fails, for a reason that is known */
 	enum transport_refusal refusal;
-	uint64_t n_drained; /* ROUTER: ended connections whose frames were all received */
+	const char *sender_key_text; /* of the last received message; NULL: its endpoint uses no keys */
 	struct key sender_key;
 	bool has_received;
 	zmq_msg_t received; /* the payload that the caller looks at, if has_received */
@@ -109,10 +109,10 @@ int zmq_socket_bind_also(struct zmq_socket *socket, const char *endpoint, bool k
 	return r < 0 ? r : bind_endpoint(socket, endpoint, keyed);
 }
 
-struct strangers *zmq_socket_strangers(const struct zmq_socket *socket)
+struct accepted *zmq_socket_accepted(const struct zmq_socket *socket)
 {
-	raft_assert(socket->strangers != NULL);
-	return socket->strangers;
+	raft_assert(socket->accepted != NULL);
+	return socket->accepted;
 }
 
 static int watch(int epoll_fd, int fd)
@@ -151,7 +151,6 @@ static int open_handles(struct zmq_context *context, const struct zmq_socket_opt
 			struct zmq_socket *socket)
 {
 	bool router = options->kind == ZMQ_SOCKET_ROUTER;
-	const struct strangers_options limits = {(uint64_t)options->frame_size_max, options->descriptors_max};
 
 	socket->handle = zmq_socket(context->handle, router ? ZMQ_ROUTER : ZMQ_DEALER);
 	if (socket->handle == NULL)
@@ -163,7 +162,7 @@ static int open_handles(struct zmq_context *context, const struct zmq_socket_opt
 	if (r == 0 && options->monitor)
 		r = zmq_open_monitor(context, socket->handle, MONITOR_EVENTS, 0, &socket->monitor, &socket->monitor_fd);
 	if (r == 0 && router)
-		r = strangers_start(context, socket->handle, &limits, &socket->strangers);
+		r = accepted_start(context, socket->handle, options, &socket->accepted);
 	if (r == 0 && router)
 		r = endpoint != NULL ? bind_endpoint(socket, endpoint, options->keyed) : 0;
 	else if (r == 0)
@@ -218,7 +217,7 @@ struct zmq_socket *zmq_socket_free(struct zmq_socket *socket)
 	if (socket == NULL)
 		return NULL;
 	drop_received(socket);
-	strangers_stop(socket->strangers);
+	accepted_stop(socket->accepted);
 	if (socket->monitor != NULL) {
 		/* In this order: an event without a reader blocks libzmq's I/O thread. */
 		(void)zmq_socket_monitor(socket->handle, NULL, 0); /* switches it off */
@@ -297,7 +296,11 @@ static int read_events(void *handle)
 
 bool zmq_socket_has_frame(struct zmq_socket *socket)
 {
-	return (read_events(socket->handle) & ZMQ_POLLIN) != 0;
+	bool has_frame = (read_events(socket->handle) & ZMQ_POLLIN) != 0;
+
+	if (!has_frame && socket->accepted != NULL)
+		accepted_note_empty(socket->accepted);
+	return has_frame;
 }
 
 bool zmq_socket_pending(struct zmq_socket *socket)
@@ -320,77 +323,59 @@ void zmq_socket_connect_now(struct zmq_socket *socket)
 
 /* Receiving -------------------------------------------------------------------------------------------- */
 
-/* The identity that a ROUTER puts in front of each message. 1, 0 or negative errno; *ret_valid: it is one that
- * struct zmq_identity can hold, and a payload follows. */
-static int receive_identity(struct zmq_socket *socket, struct zmq_identity *ret_from, bool *ret_valid)
+/* Takes the identity that a ROUTER puts in front of each message out of `part`, and receives the next part in its place. Returns false if
+ * struct zmq_identity cannot hold the identity. */
+static bool take_identity(struct zmq_socket *socket, zmq_msg_t *part, struct zmq_identity *ret_from)
 {
-	zmq_msg_t part;
-	int r = zmq_receive_part(socket->handle, &part);
+	size_t size = zmq_msg_size(part);
 
-	if (r != 1)
-		return r;
-	size_t size = zmq_msg_size(&part);
-	bool more = zmq_msg_more(&part) != 0;
-	bool valid = more && size > 0 && size <= ZMQ_IDENTITY_MAX;
-	if (valid) {
-		ret_from->size = (uint8_t)size;
-		memcpy(ret_from->bytes, zmq_msg_data(&part), size);
-	} else if (more) {
-		zmq_drain_parts(socket->handle);
-	}
-	(void)zmq_msg_close(&part);
-	*ret_valid = valid;
-	return 1;
+	if (zmq_msg_more(part) == 0 || size == 0 || size > ZMQ_IDENTITY_MAX)
+		return false;
+	ret_from->size = (uint8_t)size;
+	memcpy(ret_from->bytes, zmq_msg_data(part), size);
+	(void)zmq_msg_close(part); /* fails only for an invalid message */
+	int r = zmq_receive_part(socket->handle, part);
+	raft_assert(r == 1); /* libzmq delivers only whole messages */
+	return true;
 }
 
-/* One message, good or bad. 1: good, in socket->received; 0: nothing now; negative errno. *ret_valid as above. */
-static int receive_message(struct zmq_socket *socket, struct zmq_identity *ret_from, bool *ret_valid)
+/* Returns false if the frame that a ROUTER has received must be dropped. */
+static bool note_frame(struct zmq_socket *socket, const struct zmq_identity *from)
 {
-	ret_from->size = 0;
-	if (socket->kind == ZMQ_SOCKET_ROUTER) {
-		uint64_t n_ended = strangers_count_ended(socket->strangers);
-		int r = receive_identity(socket, ret_from, ret_valid);
-		if (r == 0)
-			socket->n_drained = n_ended;
-		if (r != 1 || !*ret_valid)
-			return r;
-	}
-	int r = zmq_receive_part(socket->handle, &socket->received);
-	if (r != 1)
-		return r;
-	*ret_valid = zmq_msg_more(&socket->received) == 0;
-	if (*ret_valid) {
-		socket->has_received = true;
-		return 1;
-	}
-	(void)zmq_msg_close(&socket->received);
-	zmq_drain_parts(socket->handle);
-	return 1;
+	/* zap.c writes the User-Id for every connection, so that none can bring its own. It is empty without keys. */
+	const char *text = socket->keyed ? zmq_msg_gets(&socket->received, "User-Id") : "";
+
+	if (text == NULL)
+		text = "nobody was asked";
+	socket->sender_key_text = text[0] != '\0' ? text : NULL;
+	return accepted_note_frame(socket->accepted, zmq_identity_number(from), zmq_msg_get(&socket->received, ZMQ_SRCFD),
+				   zmq_msg_size(&socket->received), socket->sender_key_text != NULL);
 }
 
 int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from, const uint8_t **ret_data,
 		       size_t *ret_len)
 {
-	raft_assert(socket->handle != NULL);
-	drop_received(socket);
+	bool router = socket->kind == ZMQ_SOCKET_ROUTER;
+
 	for (unsigned skipped = 0; skipped < SKIPPED_MAX; skipped++) {
 		struct zmq_identity from = {0};
-		bool valid = false;
-		int r = receive_message(socket, &from, &valid);
+		drop_received(socket);
+		int r = zmq_receive_part(socket->handle, &socket->received);
+		if (r == 0 && router)
+			accepted_note_empty(socket->accepted);
 		if (r != 1)
 			return r;
-		if (!valid) {
-			socket->bad_messages++;
-			continue;
+		socket->has_received = true;
+		bool valid = !router || take_identity(socket, &socket->received, &from);
+		if (zmq_msg_more(&socket->received) != 0) {
+			zmq_drain_parts(socket->handle);
+		} else if (valid && (!router || note_frame(socket, &from))) {
+			*ret_from = from;
+			*ret_data = zmq_msg_data(&socket->received);
+			*ret_len = zmq_msg_size(&socket->received);
+			return 1;
 		}
-		raft_assert(socket->has_received);
-		if (socket->strangers != NULL)
-			strangers_note_frame(socket->strangers, zmq_identity_number(&from),
-					     zmq_msg_get(&socket->received, ZMQ_SRCFD));
-		*ret_from = from;
-		*ret_data = zmq_msg_data(&socket->received);
-		*ret_len = zmq_msg_size(&socket->received);
-		return 1;
+		socket->bad_messages++;
 	}
 	return 0; /* for now: zmq_socket_pending says that there is more */
 }
@@ -406,23 +391,12 @@ const char *zmq_socket_sender_address(struct zmq_socket *socket)
 
 const struct key *zmq_socket_sender_key(struct zmq_socket *socket)
 {
-	raft_assert(socket->has_received && socket->kind == ZMQ_SOCKET_ROUTER);
-	if (!socket->keyed)
-		return NULL;
-	/* zap.c writes it for every connection, so that none can bring its own. It is empty without keys. */
-	const char *text = zmq_msg_gets(&socket->received, "User-Id");
-	if (text != NULL && text[0] == '\0')
-		return NULL;
-	if (text == NULL || !key_parse(text, strlen(text), &socket->sender_key))
-		memset(&socket->sender_key, 0,
-		       sizeof(socket->sender_key)); /* nobody was asked: a key that nobody has */
-	return &socket->sender_key;
-}
+	const char *text = socket->sender_key_text;
 
-void zmq_socket_hang_up(struct zmq_socket *socket)
-{
-	raft_assert(socket->has_received);
-	strangers_hang_up(zmq_socket_strangers(socket), zmq_msg_get(&socket->received, ZMQ_SRCFD), socket->n_drained);
+	raft_assert(socket->has_received && socket->kind == ZMQ_SOCKET_ROUTER);
+	if (text != NULL && !key_parse(text, strlen(text), &socket->sender_key))
+		socket->sender_key = (struct key){0}; /* a key that nobody has */
+	return text != NULL ? &socket->sender_key : NULL;
 }
 
 uint64_t zmq_socket_bad_messages(const struct zmq_socket *socket)

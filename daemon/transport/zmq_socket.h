@@ -18,7 +18,7 @@
 #include <stdint.h>
 #include <string.h>
 
-struct strangers;
+struct accepted;
 struct zmq_socket;
 struct zmq_context; /* what the sockets of a transport share: one I/O thread, and the keys */
 
@@ -42,7 +42,7 @@ struct zmq_socket_options {
 	bool immediate;		  /* queue only to established connections */
 	bool monitor;		  /* DEALER only: report when the connection is ready for use, and when it is lost */
 	bool keyed;		  /* connections to the endpoint are encrypted, and both ends prove their keys */
-	unsigned descriptors_max; /* ROUTER only: see strangers.h */
+	uint64_t memory_max;	  /* ROUTER only: see transport_options */
 };
 
 #define ZMQ_IDENTITY_MAX 7u /* libzmq gives out 5 bytes. With its size an identity is a number of 64 bits */
@@ -73,7 +73,7 @@ int zmq_socket_bind_also(struct zmq_socket *socket, const char *endpoint, bool k
 	__attribute__((warn_unused_result));
 
 /* ROUTER only: the watch over its connections. */
-struct strangers *zmq_socket_strangers(const struct zmq_socket *socket);
+struct accepted *zmq_socket_accepted(const struct zmq_socket *socket);
 
 /* Descriptors to watch for reading: the socket's, and the monitor's or -1. They are edge-triggered. */
 int zmq_socket_fd(const struct zmq_socket *socket);
@@ -94,8 +94,6 @@ int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from,
 const char *zmq_socket_sender_address(struct zmq_socket *socket);
 /* The public key that the sender has proved, valid until the next receive. NULL: the message came to an endpoint without keys. */
 const struct key *zmq_socket_sender_key(struct zmq_socket *socket);
-/* Closes the connection of the last received message soon, as strangers_hang_up says. The other end may connect again. */
-void zmq_socket_hang_up(struct zmq_socket *socket);
 
 /* Sends one frame, copying data. 0; -EAGAIN: queue full, not connected or no memory, dropped; -EHOSTUNREACH: that identity
  * is gone. */

@@ -11,8 +11,8 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/keys/guard.h"
+#include "daemon/transport/accepted.h"
 #include "daemon/transport/endpoint.h"
-#include "daemon/transport/strangers.h"
 #include "daemon/transport/wire.h"
 #include "daemon/transport/zmq_context.h"
 
@@ -28,15 +28,14 @@ static const struct {
 	struct zmq_socket_options router, dealer;
 } uses[] = {
 	[TRANSPORT_MEMBER] = {.router = {.send_queue_frames = 1,
-					 .receive_queue_frames = 16,
+					 .receive_queue_frames = TRANSPORT_RECEIVED_FRAMES,
 					 .frame_size_max = WIRE_FRAME_SIZE_MAX},
 			      .dealer = {.send_queue_frames = 256, .receive_queue_frames = 1, .frame_size_max = 4096}},
 	[TRANSPORT_SERVER] = {.router = {.send_queue_frames = 32,
-					 .receive_queue_frames = 16,
-					 .frame_size_max = TRANSPORT_CLIENT_FRAME_MAX,
-					 .descriptors_max = TRANSPORT_DESCRIPTORS_MAX}},
+					 .receive_queue_frames = TRANSPORT_RECEIVED_FRAMES,
+					 .frame_size_max = TRANSPORT_CLIENT_FRAME_MAX}},
 	[TRANSPORT_CLIENT] = {.dealer = {.send_queue_frames = 4096,
-					 .receive_queue_frames = 4096,
+					 .receive_queue_frames = TRANSPORT_RECEIVED_FRAMES,
 					 .frame_size_max = TRANSPORT_CLIENT_FRAME_MAX}},
 };
 
@@ -45,8 +44,8 @@ static const struct {
 
 /* Where events come from. Each source is a bit in a set; the peer in slot k is source k. */
 #define SOURCE_ROUTER TRANSPORT_PEERS_MAX
-#define SOURCE_STRANGERS (SOURCE_ROUTER + 1u)
-#define SOURCES (SOURCE_STRANGERS + 1u)
+#define SOURCE_REPORTS (SOURCE_ROUTER + 1u)
+#define SOURCES (SOURCE_REPORTS + 1u)
 #define BIT(source) (UINT64_C(1) << (source))
 #define WATCHED_LINK 0x100u /* added to the source in the epoll descriptor: the monitor of that peer */
 
@@ -67,7 +66,7 @@ struct zmq_transport {
 	struct key_guard *guard; /* NULL: no endpoint uses keys */
 	int epoll_fd;
 
-	uint64_t ready;	      /* sources that may have frames, or reports of strangers */
+	uint64_t ready;	      /* sources that may have frames, or reports of closed connections */
 	uint64_t ready_links; /* peers whose monitors may have events */
 	uint64_t unconnected; /* peers */
 	unsigned next_source; /* the sources take turns */
@@ -75,7 +74,7 @@ struct zmq_transport {
 
 	bool has_prepared;
 	zmq_msg_t prepared;
-	struct stranger_report report; /* of the last event, as key_text */
+	struct accepted_report report; /* of the last event, as key_text */
 	char key_text[KEY_TEXT_SIZE];
 	struct peer peers[TRANSPORT_PEERS_MAX];
 };
@@ -285,35 +284,28 @@ static void identify(struct zmq_transport *transport, struct transport_event *ev
 		event->sender = event->key_line->member;
 		return;
 	}
-	zmq_socket_hang_up(transport->router);
+	transport_hang_up(&transport->base, event->connection);
 	*event = (struct transport_event){
 		.type = TRANSPORT_KEY_REMOVED, .address = event->address, .text = key_format(key, transport->key_text)};
 }
 
-static bool take_stranger(struct zmq_transport *transport, struct transport_event *ret_event)
+static bool take_report(struct zmq_transport *transport, struct transport_event *ret_event)
 {
-	static const char *const reasons[] = {
-		[STRANGER_OTHER_MECHANISM] = "only one of the two ends uses keys for this port",
-		[STRANGER_OTHER_CLUSTER] = "it expects another cluster key",
-		[STRANGER_LARGE] = "it sent more than a handshake has",
-		[STRANGER_CROWD] = "too many connections wait there for their handshake",
-	};
-	struct stranger_report *report = &transport->report;
+	struct accepted_report *report = &transport->report;
 
-	if (!strangers_take_report(zmq_socket_strangers(transport->router), report)) {
-		transport->ready &= ~BIT(SOURCE_STRANGERS);
+	if (!accepted_take_report(zmq_socket_accepted(transport->router), report)) {
+		transport->ready &= ~BIT(SOURCE_REPORTS);
 		return false;
 	}
-	*ret_event = (struct transport_event){
-		.type = TRANSPORT_STRANGER_CLOSED, .address = report->address, .text = reasons[report->why]};
+	*ret_event = (struct transport_event){.type = report->type, .address = report->address, .text = report->why};
 	/* While the cluster's key is replaced, all try both. */
-	return report->why != STRANGER_OTHER_CLUSTER || transport->context->keys.n_cluster_keys < 2;
+	return !report->expects_other_key || transport->context->keys.n_cluster_keys < 2;
 }
 
 static bool take_event(struct zmq_transport *transport, unsigned source, struct transport_event *ret_event)
 {
-	if (source == SOURCE_STRANGERS)
-		return take_stranger(transport, ret_event);
+	if (source == SOURCE_REPORTS)
+		return take_report(transport, ret_event);
 	if ((transport->ready & BIT(source)) != 0 && take_frame(transport, source, ret_event)) {
 		if (source == SOURCE_ROUTER)
 			identify(transport, ret_event);
@@ -356,7 +348,7 @@ static bool transport_pending(struct transport *base)
 {
 	struct zmq_transport *transport = from_base(base);
 
-	for (uint64_t left = transport->ready & ~BIT(SOURCE_STRANGERS); left != 0; left &= left - 1)
+	for (uint64_t left = transport->ready & ~BIT(SOURCE_REPORTS); left != 0; left &= left - 1)
 		if (!zmq_socket_has_frame(socket_of(transport, first_source(left))))
 			transport->ready &= ~BIT(first_source(left));
 	return (transport->ready | transport->ready_links) != 0;
@@ -395,17 +387,18 @@ static bool is_keyed(const struct zmq_transport *transport, const char *endpoint
 	return transport->is_keyed != NULL && transport->is_keyed(transport->arg, endpoint);
 }
 
-static int open_router(struct zmq_transport *transport, const char *endpoint)
+static int open_router(struct zmq_transport *transport, const char *endpoint, uint64_t memory_max)
 {
 	struct zmq_socket_options options = uses[transport->use].router;
 
 	options.kind = ZMQ_SOCKET_ROUTER;
+	options.memory_max = memory_max;
 	options.keyed = is_keyed(transport, endpoint);
 	int r = zmq_socket_open(transport->context, &options, endpoint, &transport->router);
 	if (r == 0)
 		r = watch(transport, zmq_socket_fd(transport->router), SOURCE_ROUTER);
 	if (r == 0)
-		r = watch(transport, strangers_report_fd(zmq_socket_strangers(transport->router)), SOURCE_STRANGERS);
+		r = watch(transport, accepted_report_fd(zmq_socket_accepted(transport->router)), SOURCE_REPORTS);
 	transport->ready |= BIT(SOURCE_ROUTER); /* look once, whatever the descriptor says */
 	return r;
 }
@@ -533,7 +526,7 @@ static int open_all(struct zmq_transport *transport, const struct transport_opti
 	if (r < 0)
 		return fail(ret_message, r, "start", "ZeroMQ");
 	if (options->listen != NULL)
-		r = open_router(transport, options->listen);
+		r = open_router(transport, options->listen, options->memory_max);
 	if (r < 0)
 		return fail(ret_message, r, "listen on", options->listen);
 	if (options->also_listen != NULL)
@@ -578,7 +571,12 @@ void transport_set_keys(struct transport *base, const struct transport_keys *key
 	zmq_context_set_keys(from_base(base)->context, keys);
 }
 
+void transport_hang_up(struct transport *base, uint64_t connection)
+{
+	accepted_hang_up(zmq_socket_accepted(from_base(base)->router), connection);
+}
+
 uint64_t transport_count_refused(struct transport *base)
 {
-	return strangers_count_refused(zmq_socket_strangers(from_base(base)->router));
+	return accepted_count_refused(zmq_socket_accepted(from_base(base)->router));
 }

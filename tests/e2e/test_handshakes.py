@@ -13,7 +13,7 @@ from test_keys import WithKeys
 
 MIB = 1024 * 1024
 COUNT = 1500  # number of unfinished connections that a test opens to each port
-STRANGERS_MAX = 512  # limit of unfinished handshakes per port, from daemon/transport/strangers.h
+STRANGERS_MAX = 512  # limit of unfinished handshakes per port, from daemon/transport/accepted.c
 COMMAND_SIZE = 4_000_000  # size of an oversized handshake command; it stays below the frame size limit of both ports
 REQUEST_LEADER = 7  # from kv/protocol/request.h
 

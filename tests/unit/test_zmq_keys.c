@@ -7,6 +7,8 @@
 
 #include <stdlib.h>
 
+#define MEMORY_MAX (UINT64_C(16) << 20)
+
 /* A ROUTER socket with keys. It has its own context, so it shares no state with the clients. */
 struct server {
 	struct zmq_context *context;
@@ -42,6 +44,7 @@ static void server_bind(struct server *server, bool keyed)
 {
 	struct zmq_socket_options options = router_options;
 	options.keyed = keyed;
+	options.memory_max = MEMORY_MAX;
 	int64_t deadline = now_ms() + DEADLINE_MS; /* retry, because libzmq frees the previous socket's port in the background */
 	while (zmq_socket_open(server->context, &options, server->endpoint, &server->router) != 0)
 		assert_true(now_ms() < deadline);
@@ -198,10 +201,46 @@ static void test_a_removed_key_loses_its_connection(void **state)
 	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_UP);
 	key_guard_set(server.guard, make_ring(&server.cluster_public, ""));
 	assert_int_equal(send_text(client.dealer, NULL, "hello"), 0);
-	assert_null(key_guard_find(server.guard, take_key(server.router, "hello")));
-	zmq_socket_hang_up(server.router);
+	struct zmq_identity from = assert_takes(server.router, "hello");
+	assert_null(key_guard_find(server.guard, zmq_socket_sender_key(server.router)));
+	hang_up(server.router, from);
 	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_DOWN);
 	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_REFUSED);
+	client_close(&client);
+	server_close(&server);
+}
+
+/* CURVE adds 33 bytes to a frame. If they counted as held, a connection with keys would seem to hold 10 MB here, and would be closed
+ * together with the one that really holds too much. */
+static void test_delivered_frames_with_keys_are_not_held(void **state)
+{
+	(void)state;
+	static const uint8_t part[FRAME_SIZE_MAX];
+	struct server server;
+	struct client client;
+	char plain[64];
+	uint16_t port = free_port(AF_INET);
+
+	client_new(&client);
+	server_open(&server, client.line);
+	(void)snprintf(plain, sizeof plain, "tcp://127.0.0.1:%u", port);
+	assert_int_equal(zmq_socket_bind_also(server.router, plain, false), 0);
+	client_connect(&client, &server, true);
+	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_UP);
+	for (unsigned round = 0; round < 300; round++) {
+		for (unsigned k = 0; k < 1000; k++)
+			assert_int_equal(send_text(client.dealer, NULL, "x"), 0);
+		for (unsigned k = 0; k < 1000; k++)
+			assert_takes(server.router, "x");
+	}
+	int holder = raw_connect(port);
+	assert_true(raw_handshake(holder, NULL, 0));
+	for (unsigned n = 0; raw_frame(holder, ZMTP_MORE, part, sizeof part); n++)
+		assert_true(n < 5000);
+	close(holder);
+	assert_int_equal(zmq_socket_link_event(client.dealer), ZMQ_LINK_NONE);
+	(void)wait_readable(zmq_socket_monitor_fd(client.dealer), 100);
+	assert_int_equal(zmq_socket_link_event(client.dealer), ZMQ_LINK_NONE);
 	client_close(&client);
 	server_close(&server);
 }
@@ -389,6 +428,7 @@ int main(void)
 		cmocka_unit_test(test_an_unknown_key_is_refused_until_it_is_added),
 		cmocka_unit_test(test_a_key_of_another_role_is_refused),
 		cmocka_unit_test(test_a_removed_key_loses_its_connection),
+		cmocka_unit_test(test_delivered_frames_with_keys_are_not_held),
 		cmocka_unit_test(test_both_ends_use_keys_or_neither),
 		cmocka_unit_test(test_one_socket_serves_ports_with_and_without_keys),
 		cmocka_unit_test(test_a_plain_connection_cannot_claim_a_key),

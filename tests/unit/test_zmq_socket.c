@@ -447,6 +447,7 @@ static int find_other_end(int fd)
 static void hang_up_after_the_end(bool frame_is_read_first)
 {
 	struct pair pair;
+	struct zmq_identity ended = {0};
 	int own[2];
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, own), 0);
 	pair_open(&pair);
@@ -456,7 +457,7 @@ static void hang_up_after_the_end(bool frame_is_read_first)
 	for (int64_t deadline = now_ms() + DEADLINE_MS; !zmq_socket_pending(pair.router); sched_yield())
 		assert_true(now_ms() < deadline);
 	if (frame_is_read_first)
-		assert_takes(pair.router, "last");
+		ended = assert_takes(pair.router, "last");
 	int accepted = find_other_end(fd);
 	assert_true(accepted >= 0);
 	close(fd);
@@ -464,13 +465,12 @@ static void hang_up_after_the_end(bool frame_is_read_first)
 		assert_true(now_ms() < deadline);
 	assert_int_equal(dup2(own[0], accepted), accepted);
 	if (!frame_is_read_first)
-		assert_takes(pair.router, "last");
-	zmq_socket_hang_up(pair.router);
+		ended = assert_takes(pair.router, "last");
+	hang_up(pair.router, ended);
 
 	/* Connections are closed in order, so the end of this one shows that the first request is done. */
 	assert_int_equal(send_text(pair.dealer, NULL, "next"), 0);
-	assert_takes(pair.router, "next");
-	zmq_socket_hang_up(pair.router);
+	hang_up(pair.router, assert_takes(pair.router, "next"));
 	assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
 
 	assert_int_equal(send(accepted, "x", 1, MSG_NOSIGNAL), 1);

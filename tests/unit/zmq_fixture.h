@@ -4,6 +4,7 @@
 #ifndef TESTS_UNIT_ZMQ_FIXTURE_H
 #define TESTS_UNIT_ZMQ_FIXTURE_H
 
+#include "daemon/transport/accepted.h"
 #include "daemon/transport/zmq_socket.h"
 #include "tests/unit/zmtp_raw.h"
 
@@ -52,7 +53,7 @@ static inline bool take(struct zmq_socket *socket, struct zmq_identity *ret_from
 	return false;
 }
 
-static inline void assert_takes(struct zmq_socket *socket, const char *text)
+static inline struct zmq_identity assert_takes(struct zmq_socket *socket, const char *text)
 {
 	struct zmq_identity from;
 	const uint8_t *data;
@@ -60,6 +61,12 @@ static inline void assert_takes(struct zmq_socket *socket, const char *text)
 	assert_true(take(socket, &from, &data, &len));
 	assert_int_equal(len, strlen(text));
 	assert_memory_equal(data, text, len);
+	return from;
+}
+
+static inline void hang_up(struct zmq_socket *router, struct zmq_identity connection)
+{
+	accepted_hang_up(zmq_socket_accepted(router), zmq_identity_number(&connection));
 }
 
 static inline enum zmq_socket_link wait_link(struct zmq_socket *socket)
