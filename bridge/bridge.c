@@ -10,7 +10,6 @@
 #include "bridge/common/wires.h"
 #include "bridge/monitor.h"
 #include "bridge/remember.h"
-#include "bridge/usage.h"
 #include "bridge/front/sockets.h"
 #include "daemon/base/minmax.h"
 #include "daemon/config/config.h"
@@ -19,6 +18,7 @@
 
 #include <errno.h>
 #include <event2/event.h>
+#include <event2/event_struct.h>
 #include <getopt.h>
 #include <malloc.h>
 #include <signal.h>
@@ -40,6 +40,8 @@
 struct bridge {
 	struct config config;
 	const char *config_path;
+	const char *socket_path; /* NULL: the one in the configuration */
+	bool checks_config;
 	struct sockets sockets;
 	struct event_base *base;
 	struct access access; /* the keys for the members */
@@ -47,29 +49,19 @@ struct bridge {
 	struct pool pool;
 	struct engine *engine;
 	struct clients *clients;
-	struct monitor *monitor; /* NULL: no metrics are served */
-	struct usage usage;
-	struct event *timer;
-	uint64_t timer_ms; /* when it fires; UINT64_MAX: it is not set */
-	struct event *signals[2];
-	struct event *reload;
+	struct monitor *monitor;
+	struct event timer, terminate, interrupt, reload, watchdog, frames; /* event_base_free removes them */
+	uint64_t timer_ms;						    /* when the timer fires; UINT64_MAX: it is not set */
 	struct config_watch file;
-	struct event *watchdog;
-	struct event *frames;
 	bool has_frames; /* wires_receive is due */
 	uint64_t now_ms;
-	uint64_t stop_ms;      /* when to end in any case; 0: not stopping */
-	uint64_t hurry_ms;     /* when no connection may send more; 0: that was said, or the bridge is not stopping */
+	bool stopping;
+	uint64_t stop_ms;      /* when to end in any case; UINT64_MAX while the bridge is not stopping */
+	uint64_t hurry_ms;     /* when no connection may send more; UINT64_MAX before the stop, and after that time */
 	uint64_t leader_shown; /* in the status line; 0: none */
 };
 
 /* Options ---------------------------------------------------------------------------------------------- */
-
-struct options {
-	const char *config_path;
-	const char *socket_path;
-	bool check_config;
-};
 
 static void print_usage(FILE *file)
 {
@@ -87,25 +79,24 @@ static void print_usage(FILE *file)
 }
 
 /* Returns -1 to go on, else the exit code. */
-static int parse_options(int argc, char **argv, struct options *ret_options)
+static int parse_options(int argc, char **argv, struct bridge *bridge)
 {
 	static const struct option longs[] = {
 		{"config", required_argument, NULL, 'c'}, {"socket", required_argument, NULL, 's'},
 		{"check-config", no_argument, NULL, 'k'}, {"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'v'},	  {NULL, 0, NULL, 0},
 	};
-	struct options options = {.config_path = "/etc/raft/raft.conf"};
 	int c;
 	while ((c = getopt_long(argc, argv, "c:s:h", longs, NULL)) != -1) {
 		switch (c) {
 		case 'c':
-			options.config_path = optarg;
+			bridge->config_path = optarg;
 			break;
 		case 's':
-			options.socket_path = optarg;
+			bridge->socket_path = optarg;
 			break;
 		case 'k':
-			options.check_config = true;
+			bridge->checks_config = true;
 			break;
 		case 'h':
 			print_usage(stdout);
@@ -122,7 +113,6 @@ static int parse_options(int argc, char **argv, struct options *ret_options)
 		fprintf(stderr, "raft-bridge: '%s' is not an option; try --help\n", argv[optind]);
 		return EXIT_USAGE;
 	}
-	*ret_options = options;
 	return -1;
 }
 
@@ -173,10 +163,7 @@ static void on_note(void *arg, const struct engine_note *note)
 static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	struct bridge *bridge = arg;
-	if (id == USAGE_QUESTION_ID)
-		usage_take_reply(&bridge->usage, member, answer, bridge->now_ms);
-	else
-		monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
+	monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
 }
 
 static void on_leased(void *arg, uint64_t lease)
@@ -237,8 +224,8 @@ static void on_stop(evutil_socket_t signal_number, short what, void *arg)
 {
 	struct bridge *bridge = arg;
 	(void)what;
-	if (bridge->stop_ms != 0) {
-		bridge->stop_ms = 1; /* asked twice: at once */
+	if (bridge->stopping) {
+		bridge->stop_ms = 0; /* asked twice: at once */
 		return;
 	}
 	uint64_t bound =
@@ -249,7 +236,7 @@ static void on_stop(evutil_socket_t signal_number, short what, void *arg)
 		    clients_count(bridge->clients));
 	service_notify_stopping();
 	service_notify_extend_us((bound + 1000) * 1000);
-	monitor_note_stopping(bridge->monitor);
+	bridge->stopping = true;
 	clients_stop(bridge->clients);
 }
 
@@ -351,37 +338,24 @@ static void on_reload(evutil_socket_t signal_number, short what, void *arg)
 
 /* Life ------------------------------------------------------------------------------------------------- */
 
-static struct event *add_event(struct bridge *bridge, evutil_socket_t fd, short what, event_callback_fn callback,
-			       void *arg)
+static bool add_event(struct bridge *bridge, struct event *event, evutil_socket_t fd, short what,
+		      event_callback_fn callback, const struct timeval *interval)
 {
-	struct event *event = event_new(bridge->base, fd, what, callback, arg);
-	if (event != NULL && (what & EV_TIMEOUT) == 0 && event_add(event, NULL) < 0) {
-		event_free(event);
-		return NULL;
-	}
-	return event;
+	return event_assign(event, bridge->base, fd, (short)(what | EV_PERSIST), callback, bridge) == 0 &&
+	       event_add(event, interval) == 0;
 }
 
-static bool watch_process(struct bridge *bridge)
+static bool add_events(struct bridge *bridge)
 {
-	static const int numbers[] = {SIGTERM, SIGINT};
 	uint64_t watchdog_us = service_watchdog_interval_us();
 	struct timeval interval = {.tv_sec = (time_t)(watchdog_us / 1000000),
 				   .tv_usec = (suseconds_t)(watchdog_us % 1000000)};
-	for (unsigned k = 0; k < 2; k++) {
-		bridge->signals[k] = add_event(bridge, numbers[k], EV_SIGNAL | EV_PERSIST, on_stop, bridge);
-		if (bridge->signals[k] == NULL)
-			return false;
-	}
-	bridge->reload = add_event(bridge, SIGHUP, EV_SIGNAL | EV_PERSIST, on_reload, bridge);
-	bridge->timer = add_event(bridge, -1, EV_TIMEOUT, on_timer, bridge);
-	bridge->timer_ms = UINT64_MAX;
-	if (bridge->timer == NULL || bridge->reload == NULL)
-		return false;
-	if (watchdog_us == 0)
-		return true;
-	bridge->watchdog = add_event(bridge, -1, EV_TIMEOUT | EV_PERSIST, on_watchdog, bridge);
-	return bridge->watchdog != NULL && event_add(bridge->watchdog, &interval) == 0;
+	return event_assign(&bridge->timer, bridge->base, -1, 0, on_timer, bridge) == 0 &&
+	       add_event(bridge, &bridge->frames, wires_fd(bridge->wires), EV_READ, on_frames, NULL) &&
+	       add_event(bridge, &bridge->terminate, SIGTERM, EV_SIGNAL, on_stop, NULL) &&
+	       add_event(bridge, &bridge->interrupt, SIGINT, EV_SIGNAL, on_stop, NULL) &&
+	       add_event(bridge, &bridge->reload, SIGHUP, EV_SIGNAL, on_reload, NULL) &&
+	       (watchdog_us == 0 || add_event(bridge, &bridge->watchdog, -1, 0, on_watchdog, &interval));
 }
 
 static int start_engine(struct bridge *bridge, uint64_t nonce)
@@ -410,12 +384,12 @@ static int start_engine(struct bridge *bridge, uint64_t nonce)
 	if (r < 0)
 		return r;
 	engine.links = wires_links(bridge->wires);
-	bridge->frames = add_event(bridge, wires_fd(bridge->wires), EV_READ | EV_PERSIST, on_frames, bridge);
-	return bridge->frames == NULL ? -ENOMEM : engine_new(&engine, &bridge->engine);
+	return engine_new(&engine, &bridge->engine);
 }
 
-static int bridge_start(struct bridge *bridge, const char *socket_path)
+static int bridge_start(struct bridge *bridge)
 {
+	const char *socket_path = bridge->socket_path != NULL ? bridge->socket_path : bridge->config.bridge_socket;
 	uint64_t random[2];
 	if (getrandom(random, sizeof random, 0) != sizeof random)
 		return -EIO;
@@ -442,17 +416,10 @@ static int bridge_start(struct bridge *bridge, const char *socket_path)
 					  .config = &bridge->config,
 					  .clients = bridge->clients,
 					  .engine = bridge->engine,
-					  .pool = &bridge->pool};
-	r = monitor_new(&sources, &bridge->monitor);
-	if (r < 0)
-		return r;
-	return watch_process(bridge) ? 0 : -ENOMEM;
-}
-
-static void free_event(struct event *event)
-{
-	if (event != NULL)
-		event_free(event);
+					  .pool = &bridge->pool,
+					  .stopping = &bridge->stopping};
+	bridge->monitor = monitor_new(&sources);
+	return bridge->monitor != NULL && add_events(bridge) ? 0 : -ENOMEM;
 }
 
 static void bridge_fini(struct bridge *bridge)
@@ -460,15 +427,9 @@ static void bridge_fini(struct bridge *bridge)
 	monitor_free(bridge->monitor);
 	clients_free(bridge->clients);
 	engine_free(bridge->engine);
-	free_event(bridge->signals[0]);
-	free_event(bridge->signals[1]);
-	free_event(bridge->reload);
-	free_event(bridge->timer);
-	free_event(bridge->watchdog);
-	free_event(bridge->frames);
-	wires_free(bridge->wires);
 	if (bridge->base != NULL)
 		event_base_free(bridge->base);
+	wires_free(bridge->wires);
 	pool_fini(&bridge->pool);
 	sockets_close(&bridge->sockets);
 }
@@ -477,16 +438,12 @@ static void bridge_fini(struct bridge *bridge)
 
 static void set_timer(struct bridge *bridge, uint64_t due)
 {
-	if (bridge->stop_ms != 0)
-		due = min_u64(due,
-			      bridge->hurry_ms != 0 ? min_u64(bridge->hurry_ms, bridge->stop_ms) : bridge->stop_ms);
-	due = min_u64(due, min_u64(monitor_due_ms(bridge->monitor), bridge->usage.due_ms));
 	/* A timer that fires early does no harm, and most deadlines only move away. */
 	if (due >= bridge->timer_ms)
 		return;
 	uint64_t wait_ms = due > bridge->now_ms ? due - bridge->now_ms : 0;
 	struct timeval wait = {.tv_sec = (time_t)(wait_ms / 1000), .tv_usec = (suseconds_t)(wait_ms % 1000 * 1000)};
-	if (event_add(bridge->timer, &wait) == 0)
+	if (event_add(&bridge->timer, &wait) == 0)
 		bridge->timer_ms = due;
 }
 
@@ -519,8 +476,8 @@ static bool bridge_turn(struct bridge *bridge)
 	for (unsigned n = 0;
 	     bridge->has_frames && n < WIRES_EVENTS_PER_TURN && clients_work(bridge->clients) < work_max; n++)
 		bridge->has_frames = wires_receive(bridge->wires, bridge->engine, bridge->now_ms);
-	if (bridge->hurry_ms != 0 && bridge->now_ms >= bridge->hurry_ms) {
-		bridge->hurry_ms = 0;
+	if (bridge->now_ms >= bridge->hurry_ms) {
+		bridge->hurry_ms = UINT64_MAX;
 		clients_hurry(bridge->clients);
 	}
 	clients_resume(bridge->clients, bridge->now_ms);
@@ -528,19 +485,17 @@ static bool bridge_turn(struct bridge *bridge)
 	clients_flush(bridge->clients);
 	show_leader(bridge);
 	watch_file(bridge);
-	monitor_turn(bridge->monitor, bridge->now_ms);
-	usage_turn(&bridge->usage, bridge->clients, bridge->engine, bridge->now_ms);
+	uint64_t monitor_ms = monitor_end_turn(bridge->monitor, begin, bridge->now_ms);
 	uint64_t due_ms = engine_due_ms(bridge->engine, bridge->now_ms);
-	set_timer(bridge, due_ms);
+	set_timer(bridge, min_u64(min_u64(due_ms, monitor_ms), min_u64(bridge->hurry_ms, bridge->stop_ms)));
 	bridge->has_frames = wires_pending(bridge->wires);
-	monitor_end_turn(bridge->monitor, begin);
 	return clients_pending(bridge->clients) || bridge->has_frames || due_ms <= bridge->now_ms;
 }
 
 static int bridge_run(struct bridge *bridge)
 {
 	bool pending = bridge_turn(bridge);
-	while (bridge->stop_ms == 0 || (bridge->now_ms < bridge->stop_ms && clients_count(bridge->clients) > 0)) {
+	while (!bridge->stopping || (bridge->now_ms < bridge->stop_ms && clients_count(bridge->clients) > 0)) {
 		if (event_base_loop(bridge->base, EVLOOP_ONCE | (pending ? EVLOOP_NONBLOCK : 0)) < 0) {
 			service_log(3, "loop-failed", "the event loop failed: %s", strerror(errno));
 			return EXIT_IO;
@@ -565,22 +520,22 @@ static void keep_memory(void)
 int main(int argc, char **argv)
 {
 	static struct bridge bridge;
-	struct options options;
-	int r = parse_options(argc, argv, &options);
+	bridge.config_path = "/etc/raft/raft.conf";
+	bridge.timer_ms = bridge.hurry_ms = bridge.stop_ms = UINT64_MAX;
+	int r = parse_options(argc, argv, &bridge);
 	if (r >= 0)
 		return r;
-	if (options.check_config)
-		return config_read(options.config_path, &bridge.config, print_mistake, NULL) == 0 ? 0 : EXIT_CONFIG;
+	if (bridge.checks_config)
+		return config_read(bridge.config_path, &bridge.config, print_mistake, NULL) == 0 ? 0 : EXIT_CONFIG;
 	service_init("raft-bridge", 0, CONFIG_LOG_INFO);
-	config_watch_begin(&bridge.file, options.config_path);
-	if (config_read(options.config_path, &bridge.config, report_mistake, NULL) != 0)
+	config_watch_begin(&bridge.file, bridge.config_path);
+	if (config_read(bridge.config_path, &bridge.config, report_mistake, NULL) != 0)
 		return EXIT_CONFIG;
 	service_set_level((int)bridge.config.log_level);
-	bridge.config_path = options.config_path;
 	keep_memory();
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGHUP, SIG_IGN); /* until there is something to reload */
-	r = bridge_start(&bridge, options.socket_path != NULL ? options.socket_path : bridge.config.bridge_socket);
+	r = bridge_start(&bridge);
 	if (r == 0) {
 		const char *path = bridge.sockets.places[0].path;
 		service_log(5, "started", "serving clients at %s; %u members configured",

@@ -1,17 +1,17 @@
 /* See monitor.h. daemon/metrics/README.md lists the names; a test compares the two. */
 #include "bridge/monitor.h"
 
-#include "bridge/base/memory.h"
 #include "bridge/common/wires.h"
-#include "bridge/engine/stats.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 #include "daemon/config/config.h"
 #include "daemon/metrics/endpoint.h"
 #include "daemon/metrics/process.h"
 #include "daemon/page/page.h"
 #include "daemon/service/service.h"
 
-#include <errno.h>
+#include <event2/event.h>
+#include <event2/event_struct.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,16 +23,15 @@
 #define ASK_MS 2000u
 
 #define OVERVIEW_WAIT_MS 500u /* for the answers of one round */
+#define USAGE_SKIP_MS 60000u
 
 /* For the page in a browser, every member is asked for its status and its recent events. Nothing runs while nobody looks at the page. */
 struct overview {
-	struct engine *engine;
-	const char *cluster;
 	uint64_t round;
 	uint64_t deadline_ms; /* of the round that is under way; 0: none is */
 	struct overview_member {
-		uint64_t id; /* 0: none */
-		bool owes_status, owes_story, owes_applications;
+		uint64_t id;	  /* 0: none */
+		int n_unanswered; /* questions of this round */
 		bool told;
 		struct kv_member_status status;
 		uint64_t newest; /* the newest event of the member that is known */
@@ -41,17 +40,27 @@ struct overview {
 	struct kv_story story;		     /* of all members, and what this bridge has seen itself */
 };
 
+struct usage {
+	uint64_t due_ms;
+	uint64_t counted_ms;
+	uint64_t requests[KV_APPLICATIONS_MAX]; /* each application's number of requests at the time counted_ms */
+	/* A member whose release does not support usage reports gets no report until this time. The bridge then tries again, because the
+	 * member may have been upgraded. */
+	uint64_t skip_until_ms[RAFT_MEMBERS_MAX];
+};
+
 struct monitor {
 	struct monitor_sources sources;
 	struct metrics_endpoint *endpoint;
 	struct metrics_histogram turns;
 	uint64_t turn_us_max;
 	uint64_t started_us;
-	struct event *retry; /* of opening the endpoint, which may have failed */
+	bool serves;	    /* raft.conf has metrics_listen */
+	struct event retry; /* of opening the endpoint, which may have failed */
 	bool failed;
-	bool stopping;
 	uint64_t asks_ms; /* when the leader is asked next whether it still leads */
 	struct overview overview;
+	struct usage usage;
 };
 
 /* Metrics --------------------------------------------------------------------------------------------- */
@@ -80,10 +89,6 @@ static void render_members(const struct monitor *monitor, struct metrics_text *t
 	uint64_t now_ms = clock_now_ms();
 	char id[24];
 
-	metrics_single(text, FAMILY(GAUGE, "has_leader", "1 while the bridge knows a leader that it can send to."),
-		       has_leader(monitor));
-	metrics_single(text, FAMILY(GAUGE, "leader", "Id of the last known leader; 0: none."),
-		       engine_leader_id(engine));
 	for (unsigned pass = 0; pass < 2; pass++) {
 		metrics_family(
 			text,
@@ -114,177 +119,144 @@ static void render_sockets(const struct clients *clients, struct metrics_text *t
 		labelled(text, "socket", applications.rows[k].name, requests[k]);
 }
 
-static void render_redis(const struct clients_stats *clients, struct metrics_text *text)
-{
-	static const char *const kinds[RESP_KINDS] = {[RESP_KIND_READ] = "read",
-						      [RESP_KIND_WRITE] = "write",
-						      [RESP_KIND_PUBSUB] = "channel",
-						      [RESP_KIND_OTHER] = "other"};
-	metrics_family(text, FAMILY(GAUGE, "protocol_connections",
-				    "Connections that speak Redis's protocol, and all others."));
-	labelled(text, "protocol", "redis", clients->redis.connections);
-	labelled(text, "protocol", "line", clients->connections - clients->redis.connections);
-	metrics_family(text, FAMILY(COUNTER, "redis_commands_total",
-				    "Commands of Redis clients: on values, on channels, and others."));
-	for (unsigned kind = 0; kind < RESP_KINDS; kind++)
-		labelled(text, "kind", kinds[kind], clients->redis.commands[kind]);
-	metrics_single(text, FAMILY(COUNTER, "redis_errors_total", "Replies to Redis clients that are errors."),
-		       clients->redis.errors);
-}
+/* A metric without a family has the family of the one before it. */
+struct sample {
+	const struct metrics_family *family;
+	uint64_t number;
+	const char *label, *value;
+};
 
-static void render_requests(const struct monitor *monitor, struct metrics_text *text)
+static void render_numbers(const struct monitor *monitor, struct metrics_text *text)
 {
 	const struct engine_stats engine = engine_get_stats(monitor->sources.engine);
-	const struct session_counters *counters = &engine.counters;
-	struct clients_stats clients = clients_get_stats(monitor->sources.clients);
-
-	metrics_single(text, FAMILY(GAUGE, "connections", "Connections of clients."), clients.connections);
-	metrics_single(text,
-		       FAMILY(GAUGE, "connections_limit",
-			      "Limit of raftkv_bridge_connections. Further connections are refused."),
-		       clients.connections_max);
-	render_sockets(monitor->sources.clients, text);
-	metrics_single(text, FAMILY(COUNTER, "accepted_connections_total", "Connections accepted."), clients.accepted);
-	metrics_single(text,
-		       FAMILY(COUNTER, "closed_slow_connections_total",
-			      "Connections closed because too much waited for clients that did not read."),
-		       clients.shed);
-	render_redis(&clients, text);
-	metrics_family(text, FAMILY(GAUGE, "holds", "Keys that clients hold, and requests that wait for a key."));
-	labelled(text, "state", "held", engine.holds.held);
-	labelled(text, "state", "waiting", engine.holds.waiting);
-	metrics_single(text,
-		       FAMILY(GAUGE, "holds_limit",
-			      "Limit of both raftkv_bridge_holds together. Further requests are refused."),
-		       HOLDS_MAX);
-	metrics_single(text, FAMILY(COUNTER, "lost_holds_total", "Keys that clients lost while they held them."),
-		       engine.holds.lost);
-	metrics_family(text, FAMILY(COUNTER, "requests_total",
-				    "Requests received from clients: writes, linearizable reads, stale reads."));
-	labelled(text, "kind", "write", counters->writes);
-	labelled(text, "kind", "read", counters->reads);
-	labelled(text, "kind", "stale_read", counters->stale_reads);
-	metrics_family(text, FAMILY(COUNTER, "failed_requests_total",
-				    "Requests answered with an error at their deadline: certainly failed, or with an "
-				    "unknown outcome."));
-	labelled(text, "outcome", "failed", counters->failed);
-	labelled(text, "outcome", "unknown", counters->unknown);
-	metrics_single(text, FAMILY(COUNTER, "sent_frames_total", "Frames of requests sent to members."),
-		       counters->frames);
-	metrics_single(
-		text,
-		FAMILY(COUNTER, "window_restarts_total",
-		       "Times that all unanswered writes were sent again, for example after a change of the leader."),
-		counters->restarts);
-	metrics_single(text, FAMILY(COUNTER, "registered_sessions_total", "Sessions registered with the store."),
-		       counters->sessions);
-}
-
-static void render_queues(const struct monitor *monitor, struct metrics_text *text)
-{
-	struct clients_stats clients = clients_get_stats(monitor->sources.clients);
-	const struct engine_stats engine = engine_get_stats(monitor->sources.engine);
-	struct session_queues queues = engine.queues;
-	struct watches_stats watches = engine.watches;
+	const struct clients_stats clients = clients_get_stats(monitor->sources.clients);
+	struct service_stats journal;
 	uint64_t frames_bytes = 0;
-
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		frames_bytes += engine_get_member(monitor->sources.engine, k, clock_now_ms()).id != 0 ? WIRES_MEMBER_BYTES : 0;
-	metrics_family(text, FAMILY(GAUGE, "queue_items",
-				    "Items that wait: writes to be sent, writes to be answered, reads."));
-	labelled(text, "queue", "writes_waiting", queues.writes_waiting);
-	labelled(text, "queue", "writes_sent", queues.writes_sent);
-	labelled(text, "queue", "reads", queues.reads);
-	metrics_family(
-		text,
-		FAMILY(GAUGE, "queue_limit_items",
-		       "Limit of raftkv_bridge_queue_items. When a queue is full, the input of connections waits."));
-	labelled(text, "queue", "writes_waiting", queues.writes_waiting_max);
-	labelled(text, "queue", "writes_sent", queues.writes_sent_max);
-	labelled(text, "queue", "reads", queues.reads_max);
-	metrics_family(
-		text,
-		FAMILY(GAUGE, "queue_bytes",
-		       "Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
-		       "clients that do not read, unread answers with subscriptions; all that clients cause, with the "
-		       "most that libzmq may hold."));
-	labelled(text, "queue", "writes_waiting", queues.waiting_bytes);
-	labelled(text, "queue", "writes_sent", queues.sent_bytes);
-	labelled(text, "queue", "input", clients.input_bytes);
-	labelled(text, "queue", "output", clients.output_bytes);
-	labelled(text, "queue", "all_clients", memory_used() + frames_bytes);
-	metrics_family(text, FAMILY(GAUGE, "queue_limit_bytes", "Limit of raftkv_bridge_queue_bytes."));
-	labelled(text, "queue", "writes_waiting", queues.waiting_bytes_max);
-	labelled(text, "queue", "writes_sent", queues.sent_bytes_max);
-	labelled(text, "queue", "input", clients.input_bytes_max);
-	labelled(text, "queue", "output", clients.output_bytes_max);
-	labelled(text, "queue", "all_clients", clients.memory_max + frames_bytes);
-	metrics_single(text,
-		       FAMILY(GAUGE, "watches", "Watches of clients, and of the bridge itself for keys that are held."),
-		       watches.watches);
-	metrics_single(text,
-		       FAMILY(GAUGE, "watches_limit", "Limit of raftkv_bridge_watches. Further watches are refused."),
-		       watches.watches_max);
-	metrics_single(text,
-		       FAMILY(GAUGE, "watches_behind",
-			      "Watches that are behind and read changes from the logs of the members."),
-		       watches.behind);
-	metrics_single(text,
-		       FAMILY(COUNTER, "compacted_watches_total",
-			      "Watches that ended because changes were gone from the logs."),
-		       watches.compacted);
-	metrics_single(text, FAMILY(COUNTER, "told_changes_total", "Changes told to watches."), watches.told);
-	metrics_single(
-		text,
-		FAMILY(GAUGE, "changes_reach_entries",
-		       "How far back the leader can tell changes, in entries of its log. 0 while nobody watches."),
-		watches.reach_entries);
-	metrics_single(
-		text,
-		FAMILY(GAUGE, "changes_reach_seconds",
-		       "The same in seconds at the rate of the last minute. 0: unknown, or no entries were written."),
-		watches.reach_seconds);
-	metrics_single(text, FAMILY(GAUGE, "pool_bytes", "Memory in use for requests and buffers."),
-		       monitor->sources.pool->used_bytes);
+		frames_bytes += engine_get_member(monitor->sources.engine, k, 0).id != 0 ? WIRES_MEMBER_BYTES : 0;
+	service_get_stats(&journal);
+	/* clang-format off */
+	const struct sample samples[] = {
+		{FAMILY(GAUGE, "build_info", "Always 1. The label is the version of the program."),
+		 1, "version", RAFT_KV_VERSION},
+		{FAMILY(GAUGE, "has_leader", "1 while the bridge knows a leader that it can send to."),
+		 .number = has_leader(monitor)},
+		{FAMILY(GAUGE, "leader", "Id of the last known leader; 0: none."),
+		 .number = engine_leader_id(monitor->sources.engine)},
+		{FAMILY(GAUGE, "connections", "Connections of clients."), .number = clients.connections},
+		{FAMILY(GAUGE, "connections_limit", "Limit of raftkv_bridge_connections. Further connections are refused."),
+		 .number = clients.connections_max},
+		{FAMILY(COUNTER, "accepted_connections_total", "Connections accepted."), .number = clients.accepted},
+		{FAMILY(COUNTER, "closed_slow_connections_total",
+			"Connections closed because too much waited for clients that did not read."),
+		 .number = clients.shed},
+		{FAMILY(GAUGE, "protocol_connections", "Connections that speak Redis's protocol, and all others."),
+		 clients.redis.connections, "protocol", "redis"},
+		{NULL, clients.connections - clients.redis.connections, "protocol", "line"},
+		{FAMILY(COUNTER, "redis_commands_total", "Commands of Redis clients: on values, on channels, and others."),
+		 clients.redis.commands[RESP_KIND_READ], "kind", "read"},
+		{NULL, clients.redis.commands[RESP_KIND_WRITE], "kind", "write"},
+		{NULL, clients.redis.commands[RESP_KIND_PUBSUB], "kind", "channel"},
+		{NULL, clients.redis.commands[RESP_KIND_OTHER], "kind", "other"},
+		{FAMILY(COUNTER, "redis_errors_total", "Replies to Redis clients that are errors."),
+		 .number = clients.redis.errors},
+		{FAMILY(GAUGE, "holds", "Keys that clients hold, and requests that wait for a key."),
+		 engine.holds.held, "state", "held"},
+		{NULL, engine.holds.waiting, "state", "waiting"},
+		{FAMILY(GAUGE, "holds_limit", "Limit of both raftkv_bridge_holds together. Further requests are refused."),
+		 .number = HOLDS_MAX},
+		{FAMILY(COUNTER, "lost_holds_total", "Keys that clients lost while they held them."),
+		 .number = engine.holds.lost},
+		{FAMILY(COUNTER, "requests_total", "Requests received from clients: writes, linearizable reads, stale reads."),
+		 engine.counters.submitted[REQUEST_WRITE], "kind", "write"},
+		{NULL, engine.counters.submitted[REQUEST_READ], "kind", "read"},
+		{NULL, engine.counters.submitted[REQUEST_STALE], "kind", "stale_read"},
+		{FAMILY(COUNTER, "failed_requests_total",
+			"Requests answered with an error at their deadline: certainly failed, or with an unknown outcome."),
+		 engine.counters.failed, "outcome", "failed"},
+		{NULL, engine.counters.unknown, "outcome", "unknown"},
+		{FAMILY(COUNTER, "sent_frames_total", "Frames of requests sent to members."),
+		 .number = engine.counters.frames},
+		{FAMILY(COUNTER, "window_restarts_total",
+			"Times that all unanswered writes were sent again, for example after a change of the leader."),
+		 .number = engine.counters.restarts},
+		{FAMILY(COUNTER, "registered_sessions_total", "Sessions registered with the store."),
+		 .number = engine.counters.sessions},
+		{FAMILY(GAUGE, "queue_items", "Items that wait: writes to be sent, writes to be answered, reads."),
+		 engine.queues.writes_waiting, "queue", "writes_waiting"},
+		{NULL, engine.queues.writes_sent, "queue", "writes_sent"},
+		{NULL, engine.queues.reads, "queue", "reads"},
+		{FAMILY(GAUGE, "queue_limit_items",
+			"Limit of raftkv_bridge_queue_items. When a queue is full, the input of connections waits."),
+		 WRITES_WAITING_MAX, "queue", "writes_waiting"},
+		{NULL, WRITES_SENT_MAX, "queue", "writes_sent"},
+		{NULL, READS_MAX, "queue", "reads"},
+		{FAMILY(GAUGE, "queue_bytes",
+			"Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
+			"clients that do not read, unread answers with subscriptions; all that clients cause, with the "
+			"most that libzmq may hold."),
+		 engine.queues.waiting_bytes, "queue", "writes_waiting"},
+		{NULL, engine.queues.sent_bytes, "queue", "writes_sent"},
+		{NULL, clients.input_bytes, "queue", "input"},
+		{NULL, clients.output_bytes, "queue", "output"},
+		{NULL, memory_used() + frames_bytes, "queue", "all_clients"},
+		{FAMILY(GAUGE, "queue_limit_bytes", "Limit of raftkv_bridge_queue_bytes."),
+		 WRITES_WAITING_BYTES_MAX, "queue", "writes_waiting"},
+		{NULL, WRITES_SENT_BYTES_MAX, "queue", "writes_sent"},
+		{NULL, clients.input_bytes_max, "queue", "input"},
+		{NULL, clients.output_bytes_max, "queue", "output"},
+		{NULL, clients.memory_max + frames_bytes, "queue", "all_clients"},
+		{FAMILY(GAUGE, "watches", "Watches of clients, and of the bridge itself for keys that are held."),
+		 .number = engine.watches.watches},
+		{FAMILY(GAUGE, "watches_limit", "Limit of raftkv_bridge_watches. Further watches are refused."),
+		 .number = WATCHES_MAX},
+		{FAMILY(GAUGE, "watches_behind", "Watches that are behind and read changes from the logs of the members."),
+		 .number = engine.watches.behind},
+		{FAMILY(COUNTER, "compacted_watches_total", "Watches that ended because changes were gone from the logs."),
+		 .number = engine.watches.compacted},
+		{FAMILY(COUNTER, "told_changes_total", "Changes told to watches."), .number = engine.watches.told},
+		{FAMILY(GAUGE, "changes_reach_entries",
+			"How far back the leader can tell changes, in entries of its log. 0 while nobody watches."),
+		 .number = engine.watches.reach_entries},
+		{FAMILY(GAUGE, "changes_reach_seconds",
+			"The same in seconds at the rate of the last minute. 0: unknown, or no entries were written."),
+		 .number = engine.watches.reach_seconds},
+		{FAMILY(GAUGE, "pool_bytes", "Memory in use for requests and buffers."),
+		 .number = monitor->sources.pool->used_bytes},
+		{FAMILY(COUNTER, "journal_lines_total", "Lines written to the journal or stderr."), .number = journal.lines},
+		{FAMILY(COUNTER, "journal_suppressed_lines_total", "Repeated lines that were left out."),
+		 .number = journal.suppressed},
+		{FAMILY(COUNTER, "journal_dropped_lines_total", "Lines that were lost because nobody read the log."),
+		 .number = journal.dropped},
+	};
+	/* clang-format on */
+	for (const struct sample *sample = samples; sample < samples + sizeof samples / sizeof *samples; sample++) {
+		if (sample->family != NULL)
+			metrics_family(text, sample->family);
+		labelled(text, sample->label, sample->value, sample->number);
+	}
+	metrics_single_seconds(text,
+			       FAMILY(GAUGE, "journal_longest_write_seconds",
+				      "Longest time that the process waited for one line to be written."),
+			       journal.longest_us);
 }
 
 static void render(void *arg, struct metrics_text *text)
 {
 	const struct monitor *monitor = arg;
-	struct service_stats journal;
-
-	metrics_family(text, FAMILY(GAUGE, "build_info", "Always 1. The label is the version of the program."));
-	labelled(text, "version", RAFT_KV_VERSION, 1);
+	render_numbers(monitor, text);
 	render_members(monitor, text);
-	render_requests(monitor, text);
-	render_queues(monitor, text);
+	render_sockets(monitor->sources.clients, text);
 	metrics_family(text, FAMILY(HISTOGRAM, "loop_turn_duration_seconds",
 				    "Duration of each turn of the event loop, after its events."));
 	metrics_histogram(text, &monitor->turns);
 	metrics_single_seconds(text,
 			       FAMILY(GAUGE, "loop_stall_seconds", "Longest turn of the event loop since the start."),
 			       monitor->turn_us_max);
-	service_get_stats(&journal);
-	metrics_single(text, FAMILY(COUNTER, "journal_lines_total", "Lines written to the journal or stderr."),
-		       journal.lines);
-	metrics_single(text, FAMILY(COUNTER, "journal_suppressed_lines_total", "Repeated lines that were left out."),
-		       journal.suppressed);
-	metrics_single(
-		text,
-		FAMILY(COUNTER, "journal_dropped_lines_total", "Lines that were lost because nobody read the log."),
-		journal.dropped);
-	metrics_single_seconds(text,
-			       FAMILY(GAUGE, "journal_longest_write_seconds",
-				      "Longest time that the process waited for one line to be written."),
-			       journal.longest_us);
 	metrics_process(text, monitor->started_us);
 }
 
 /* The page ------------------------------------------------------------------------------------------------ */
-
-/* The id of a question is the number of its round, from 1 on, with its kind in the lowest bits. */
-enum question { ASK_STATUS, ASK_STORY, ASK_APPLICATIONS };
-#define KIND_BITS 2u
 
 /* A member with access keys writes a warning about a request that it does not know. */
 static bool may_know_applications(const struct overview_member *member)
@@ -292,80 +264,82 @@ static bool may_know_applications(const struct overview_member *member)
 	return member->status.told == 0 || kv_status_tells(&member->status, KV_FACT_identity);
 }
 
-static void overview_begin(struct overview *overview, uint64_t now_ms)
+/* The id of a question is the number of its round, from 1 on, and then one byte with the type of the request. */
+static void overview_ask(struct monitor *monitor, unsigned k, uint8_t type, const uint8_t *body, uint32_t size,
+			 uint64_t now_ms)
 {
+	struct overview *overview = &monitor->overview;
+	overview->all[k].n_unanswered +=
+		engine_ask(monitor->sources.engine, k, overview->round << 8 | type, type, body, size, now_ms);
+}
+
+static void overview_begin(struct monitor *monitor, uint64_t now_ms)
+{
+	struct overview *overview = &monitor->overview;
 	uint8_t story[KV_STORY_BODY_SIZE];
-	uint64_t id = ++overview->round << KIND_BITS;
+	overview->round++;
 	overview->applications.n = 0;
 	overview->deadline_ms = now_ms + OVERVIEW_WAIT_MS;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		struct overview_member *member = &overview->all[k];
-		struct engine_member known = engine_get_member(overview->engine, k, now_ms);
+		struct engine_member known = engine_get_member(monitor->sources.engine, k, now_ms);
 		if (member->id != known.id)
 			*member = (struct overview_member){.id = known.id};
-		kv_story_request_encode(story, member->newest);
 		member->told = false;
-		member->owes_status = known.up && engine_ask(overview->engine, k, id | ASK_STATUS, KV_REQUEST_STATUS,
-							     NULL, 0, now_ms);
-		member->owes_story = known.up && engine_ask(overview->engine, k, id | ASK_STORY, KV_REQUEST_STORY,
-							    story, sizeof story, now_ms);
-		member->owes_applications = known.up && known.leads && may_know_applications(member) &&
-					    engine_ask(overview->engine, k, id | ASK_APPLICATIONS,
-						       KV_REQUEST_APPLICATIONS, NULL, 0, now_ms);
+		member->n_unanswered = 0;
+		if (!known.up)
+			continue;
+		kv_story_request_encode(story, member->newest);
+		overview_ask(monitor, k, KV_REQUEST_STATUS, NULL, 0, now_ms);
+		overview_ask(monitor, k, KV_REQUEST_STORY, story, sizeof story, now_ms);
+		if (known.leads && may_know_applications(member))
+			overview_ask(monitor, k, KV_REQUEST_APPLICATIONS, NULL, 0, now_ms);
 	}
 }
 
-static void overview_take(struct overview *overview, unsigned k, uint64_t question, const struct kv_answer_body *answer,
+static void overview_take(struct overview *overview, unsigned k, uint8_t type, const struct kv_answer_body *answer,
 			  uint64_t now_ms)
 {
-	raft_assert(k < RAFT_MEMBERS_MAX);
 	struct overview_member *member = &overview->all[k];
-	uint64_t kind = question & ((1u << KIND_BITS) - 1);
-	if (question >> KIND_BITS != overview->round)
-		return;
-	bool good = answer->answer == KV_ANSWER_OK; /* members before 0.3 have no story */
-	if (kind == ASK_APPLICATIONS) {
-		member->owes_applications = false;
-		if (good)
-			(void)kv_applications_decode(answer->data, answer->size, &overview->applications);
-		return;
-	}
-	if (kind == ASK_STATUS) {
-		member->owes_status = false;
-		member->told = good && kv_status_decode(answer->data, answer->size, &member->status);
-		return;
-	}
-	member->owes_story = false;
-	if (good)
-		(void)kv_story_merge(&overview->story, member->id, answer->data, answer->size, now_ms,
-				     &member->newest); /* a malformed one adds nothing */
+	member->n_unanswered--;
+	if (answer->answer != KV_ANSWER_OK)
+		return; /* members before 0.3 have no story */
+	if (type == KV_REQUEST_STATUS)
+		member->told = kv_status_decode(answer->data, answer->size, &member->status);
+	else if (type == KV_REQUEST_APPLICATIONS)
+		(void)kv_applications_decode(answer->data, answer->size, &overview->applications);
+	else /* a malformed story adds nothing */
+		(void)kv_story_merge(&overview->story, member->id, answer->data, answer->size, now_ms, &member->newest);
 }
 
 /* Whether a round is under way, and every connected member has answered or the time is over. */
-static bool overview_is_complete(const struct overview *overview, uint64_t now_ms)
+static bool overview_is_complete(const struct monitor *monitor, uint64_t now_ms)
 {
-	if (overview->deadline_ms == 0 || now_ms >= overview->deadline_ms)
-		return overview->deadline_ms != 0;
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		if ((overview->all[k].owes_status || overview->all[k].owes_story ||
-		     overview->all[k].owes_applications) &&
-		    engine_get_member(overview->engine, k, now_ms).up)
+	const struct overview *overview = &monitor->overview;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && now_ms < overview->deadline_ms; k++)
+		if (overview->all[k].n_unanswered > 0 && engine_get_member(monitor->sources.engine, k, now_ms).up)
 			return false;
-	return true;
+	return overview->deadline_ms != 0;
 }
 
-/* Ends the round. */
-static void overview_write(struct overview *overview, struct metrics_text *text, uint64_t now_ms)
+/* Writes the page's state and ends the round. False: the members are being asked. */
+static bool write_state(void *arg, struct metrics_text *text)
 {
+	struct monitor *monitor = arg;
+	struct overview *overview = &monitor->overview;
 	struct page_member members[RAFT_MEMBERS_MAX];
-	struct page_state state = {.cluster = overview->cluster,
+	struct page_state state = {.cluster = monitor->sources.config->cluster_name,
 				   .members = members,
 				   .applications = &overview->applications,
 				   .story = &overview->story,
-				   .now_ms = now_ms};
+				   .now_ms = clock_now_ms()};
+	if (overview->deadline_ms == 0)
+		overview_begin(monitor, state.now_ms);
+	if (!overview_is_complete(monitor, state.now_ms))
+		return false;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		const struct overview_member *member = &overview->all[k];
-		struct engine_member known = engine_get_member(overview->engine, k, now_ms);
+		struct engine_member known = engine_get_member(monitor->sources.engine, k, state.now_ms);
 		if (member->id == 0 || member->id != known.id)
 			continue;
 		members[state.n_members++] = (struct page_member){.id = member->id,
@@ -376,47 +350,73 @@ static void overview_write(struct overview *overview, struct metrics_text *text,
 	}
 	overview->deadline_ms = 0;
 	page_write(&state, text);
-}
-
-/* False: the members are being asked. */
-static bool write_state(void *arg, struct metrics_text *text)
-{
-	struct monitor *monitor = arg;
-	uint64_t now_ms = clock_now_ms();
-	if (monitor->overview.deadline_ms == 0)
-		overview_begin(&monitor->overview, now_ms);
-	if (!overview_is_complete(&monitor->overview, now_ms))
-		return false;
-	overview_write(&monitor->overview, text, now_ms);
 	return true;
 }
+
+/* Reports to the members ------------------------------------------------------------------------------ */
+
+/* Tells all members how many connections and requests each application has on this host. The members add up the numbers of all hosts for
+ * operators. Nothing runs if the bridge has no application socket, and nothing is sent while no application is connected. */
+static void report_usage(struct monitor *monitor, uint64_t now_ms)
+{
+	struct usage *usage = &monitor->usage;
+	struct kv_applications applications;
+	uint64_t requests[KV_APPLICATIONS_MAX];
+	uint8_t body[KV_APPLICATIONS_MAX * KV_APPLICATION_SIZE];
+	uint64_t span_ms = now_ms > usage->counted_ms ? now_ms - usage->counted_ms : 1;
+	bool used = false;
+	clients_list_applications(monitor->sources.clients, &applications, requests);
+	for (unsigned k = 0; k < applications.n; k++) {
+		struct kv_application *row = &applications.rows[k];
+		row->requests_per_s = ((requests[k] - usage->requests[k]) * 1000 + span_ms - 1) / span_ms;
+		usage->requests[k] = requests[k];
+		used |= row->connections > 0 || row->requests_per_s > 0;
+	}
+	usage->counted_ms = now_ms;
+	usage->due_ms = applications.n > 0 ? now_ms + KV_USAGE_EVERY_MS : UINT64_MAX;
+	kv_applications_encode(body, &applications);
+	for (unsigned k = 0; used && k < RAFT_MEMBERS_MAX; k++)
+		/* A failure is ignored, because the next report follows soon. */
+		if (now_ms >= usage->skip_until_ms[k] && engine_get_member(monitor->sources.engine, k, now_ms).up)
+			(void)engine_ask(monitor->sources.engine, k, KV_REQUEST_USAGE, KV_REQUEST_USAGE, body,
+					 applications.n * KV_APPLICATION_SIZE, now_ms);
+}
+
+/* Turns ----------------------------------------------------------------------------------------------- */
 
 void monitor_reply(struct monitor *monitor, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms)
 {
-	if (monitor != NULL)
-		overview_take(&monitor->overview, member, id, answer, now_ms);
+	if (id == KV_REQUEST_USAGE && (answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED))
+		monitor->usage.skip_until_ms[member] = now_ms + USAGE_SKIP_MS;
+	else if (id != KV_REQUEST_USAGE && id >> 8 == monitor->overview.round)
+		overview_take(&monitor->overview, member, (uint8_t)id, answer, now_ms);
 }
 
-void monitor_turn(struct monitor *monitor, uint64_t now_ms)
+uint64_t monitor_begin_turn(const struct monitor *monitor)
 {
-	if (monitor == NULL)
-		return;
-	if (overview_is_complete(&monitor->overview, now_ms))
+	return monitor->serves ? clock_us(CLOCK_MONOTONIC) : 0;
+}
+
+uint64_t monitor_end_turn(struct monitor *monitor, uint64_t begin_us, uint64_t now_ms)
+{
+	if (now_ms >= monitor->usage.due_ms)
+		report_usage(monitor, now_ms);
+	if (!monitor->serves)
+		return monitor->usage.due_ms;
+	if (overview_is_complete(monitor, now_ms))
 		metrics_endpoint_resume(monitor->endpoint);
-	if (now_ms < monitor->asks_ms)
-		return;
-	monitor->asks_ms = now_ms + ASK_MS;
-	engine_probe(monitor->sources.engine, now_ms);
+	if (now_ms >= monitor->asks_ms) {
+		monitor->asks_ms = now_ms + ASK_MS;
+		engine_probe(monitor->sources.engine, now_ms);
+	}
+	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin_us, due_ms = min_u64(monitor->asks_ms, monitor->usage.due_ms);
+	metrics_count(&monitor->turns, us);
+	monitor->turn_us_max = max_u64(monitor->turn_us_max, us);
+	return monitor->overview.deadline_ms != 0 ? min_u64(due_ms, monitor->overview.deadline_ms) : due_ms;
 }
 
-uint64_t monitor_due_ms(const struct monitor *monitor)
-{
-	if (monitor == NULL)
-		return UINT64_MAX;
-	uint64_t overview_ms = monitor->overview.deadline_ms;
-	return overview_ms != 0 && overview_ms < monitor->asks_ms ? overview_ms : monitor->asks_ms;
-}
+/* The endpoint ---------------------------------------------------------------------------------------- */
 
 /* What this bridge has seen itself. */
 static void observe(void *arg, int level, const char *event, const struct service_fields *fields, const char *text)
@@ -433,14 +433,14 @@ static void observe(void *arg, int level, const char *event, const struct servic
 static bool check(void *arg, bool ready, struct metrics_text *text)
 {
 	const struct monitor *monitor = arg;
-	bool leader = has_leader(monitor);
+	bool leader = has_leader(monitor), stopping = *monitor->sources.stopping;
 
 	metrics_line(text, "[+]loop: turns");
 	if (!ready)
 		return true;
-	metrics_line(text, "[%c]clients: %s", monitor->stopping ? '-' : '+', monitor->stopping ? "it stops" : "served");
+	metrics_line(text, "[%c]clients: %s", stopping ? '-' : '+', stopping ? "it stops" : "served");
 	metrics_line(text, "[%c]leader: %s", leader ? '+' : '-', leader ? "known" : "none can be reached");
-	return leader && !monitor->stopping;
+	return leader && !stopping;
 }
 
 /* The address may come late after a boot, and clients are served without metrics, too: so it is tried again until it can be had. */
@@ -467,65 +467,35 @@ static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 		if (!monitor->failed)
 			service_log(3, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
 		monitor->failed = true;
-		(void)event_add(monitor->retry, &pause); /* an event that was added once can be added again */
+		(void)event_add(&monitor->retry, &pause); /* an event that was added once can be added again */
 	} else if (monitor->failed) {
 		service_log(5, "start-resumed", "metrics are served: the address can be had");
 	}
 }
 
-int monitor_new(const struct monitor_sources *sources, struct monitor **ret_monitor)
+struct monitor *monitor_new(const struct monitor_sources *sources)
 {
 	const struct config_listen *listen = &sources->config->bridge_metrics;
-
-	*ret_monitor = NULL;
-	if (listen->path[0] == '\0' && listen->host[0] == '\0')
-		return 0;
 	struct monitor *monitor = calloc(1, sizeof *monitor);
 	if (monitor == NULL)
-		return -ENOMEM;
+		return NULL;
 	monitor->sources = *sources;
 	monitor->started_us = clock_us(CLOCK_MONOTONIC);
-	monitor->overview.engine = sources->engine;
-	monitor->overview.cluster = sources->config->cluster_name;
-	monitor->retry = event_new(sources->base, -1, 0, open_endpoint, monitor);
-	if (monitor->retry == NULL) {
-		free(monitor);
-		return -ENOMEM;
+	monitor->serves = listen->path[0] != '\0' || listen->host[0] != '\0';
+	if (monitor->serves) {
+		(void)event_assign(&monitor->retry, sources->base, -1, 0, open_endpoint, monitor); /* a timer cannot be invalid */
+		service_set_observer(observe, monitor);
+		open_endpoint(-1, 0, monitor);
 	}
-	service_set_observer(observe, monitor);
-	open_endpoint(-1, 0, monitor);
-	*ret_monitor = monitor;
-	return 0;
+	return monitor;
 }
 
-struct monitor *monitor_free(struct monitor *monitor)
+void monitor_free(struct monitor *monitor)
 {
-	if (monitor == NULL)
-		return NULL;
-	service_set_observer(NULL, NULL);
-	event_free(monitor->retry);
-	metrics_endpoint_free(monitor->endpoint);
+	if (monitor != NULL && monitor->serves) {
+		service_set_observer(NULL, NULL);
+		event_del(&monitor->retry);
+		metrics_endpoint_free(monitor->endpoint);
+	}
 	free(monitor);
-	return NULL;
-}
-
-uint64_t monitor_begin_turn(const struct monitor *monitor)
-{
-	return monitor == NULL ? 0 : clock_us(CLOCK_MONOTONIC);
-}
-
-void monitor_end_turn(struct monitor *monitor, uint64_t begin)
-{
-	if (monitor == NULL)
-		return;
-	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin;
-	metrics_count(&monitor->turns, us);
-	if (us > monitor->turn_us_max)
-		monitor->turn_us_max = us;
-}
-
-void monitor_note_stopping(struct monitor *monitor)
-{
-	if (monitor != NULL)
-		monitor->stopping = true;
 }

@@ -1,7 +1,4 @@
-/*
- * What the bridge measures about itself, for Prometheus, and whether it is ready, where [bridge] metrics_listen says. What this
- * must not know: HTTP, requests.
- */
+/* What the bridge tells about itself: metrics, readiness and the page at [bridge] metrics_listen, and its applications' use to the members. */
 #ifndef RAFT_KV_BRIDGE_MONITOR_H
 #define RAFT_KV_BRIDGE_MONITOR_H
 
@@ -17,23 +14,18 @@ struct monitor_sources {
 	const struct clients *clients;
 	struct engine *engine;
 	const struct pool *pool;
+	const bool *stopping;
 };
 
-/* 0 and *ret_monitor, which is NULL when nothing is to be served; or negative errno. An address that cannot be had is tried again. */
-int monitor_new(const struct monitor_sources *sources, struct monitor **ret_monitor)
-	__attribute__((warn_unused_result));
-struct monitor *monitor_free(struct monitor *monitor); /* NULL is fine; returns NULL */
+/* Returns NULL without memory. An address that cannot be had is tried again. */
+struct monitor *monitor_new(const struct monitor_sources *sources);
+void monitor_free(struct monitor *monitor); /* NULL is fine */
 
-/* Around each turn of the loop; they do nothing without a monitor. */
+/* Call these around each turn of the loop. monitor_end_turn takes the result of monitor_begin_turn, and returns when the next turn is due. */
 uint64_t monitor_begin_turn(const struct monitor *monitor);
-void monitor_end_turn(struct monitor *monitor, uint64_t begin);
-/* An answer to a question of the page. */
+uint64_t monitor_end_turn(struct monitor *monitor, uint64_t begin_us, uint64_t now_ms);
+/* Takes the reply to a request that the monitor has sent with engine_ask. */
 void monitor_reply(struct monitor *monitor, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms);
-/* Answers the page when the members have. */
-void monitor_turn(struct monitor *monitor, uint64_t now_ms);
-uint64_t monitor_due_ms(const struct monitor *monitor); /* when monitor_turn wants to be called; UINT64_MAX: never */
-/* It stops, and is not ready any more. */
-void monitor_note_stopping(struct monitor *monitor);
 
 #endif

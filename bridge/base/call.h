@@ -16,7 +16,7 @@
 #define CALL_NO_MEMORY_TEXT "the bridge is short of memory; the request was not executed, try again"
 
 enum request_kind {
-	REQUEST_WRITE,	/* a put, delete or cas; the bridge numbers each write, so that it is applied at most once (engine/window.h) */
+	REQUEST_WRITE,	/* a put, delete or cas; the bridge numbers each write, so that it is applied at most once (engine/session.c) */
 	REQUEST_READ,	/* a read that the leader must answer, such as `get` */
 	REQUEST_STALE,	/* a read that any member may answer, such as `get -s` */
 	REQUEST_STATUS, /* a status query, which is sent to every member */

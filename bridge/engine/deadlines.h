@@ -1,43 +1,75 @@
-/*
- * A timer wheel for the deadlines of any number of requests. Adding or removing a deadline takes constant time.
- *
- * It does no I/O and reads no clock: the caller passes the time in.
- */
+/* A timer wheel for the deadlines of any number of requests. Setting or clearing a deadline takes constant time. Both structures begin
+ * zeroed. */
 #ifndef RAFT_KV_BRIDGE_ENGINE_DEADLINES_H
 #define RAFT_KV_BRIDGE_ENGINE_DEADLINES_H
 
+#include "daemon/base/minmax.h"
+
 #include <stdbool.h>
-#include <stdint.h>
+#include <stddef.h>
 #include <sys/queue.h>
 
-#define DEADLINES_SLOT_MS 8u /* a deadline is noticed at most this late */
-#define DEADLINES_SLOTS 1024u
+#define DEADLINES_SLOT_MS 8U /* a deadline is noticed at most this late */
+#define DEADLINES_SLOTS 1024U
 
-/* One timer of the timer wheel. The caller embeds it in its own object and zero-initialises it. After that, the caller only reads `ms`
- * and changes no field. */
 struct deadline {
-	TAILQ_ENTRY(deadline) entry;
+	LIST_ENTRY(deadline) entry;
 	uint64_t ms;
-	uint16_t slot; /* the index in `slots`, or DEADLINES_SLOTS if the deadline is in the list `passed` */
-	bool set;
 };
-TAILQ_HEAD(deadline_list, deadline);
 
 struct deadlines {
-	struct deadline_list slots[DEADLINES_SLOTS];
-	struct deadline_list passed;	     /* the expired deadlines that deadlines_take has not returned yet */
-	uint64_t used[DEADLINES_SLOTS / 64]; /* a bit for each slot of the timer wheel; the bit is set if the slot may contain a deadline */
-	uint64_t tick;			     /* the time up to which slots have been emptied, in units of DEADLINES_SLOT_MS */
-	uint64_t next;			     /* nothing is due before this tick; UINT64_MAX: no deadline is set */
+	/* A deadline that is more than one revolution away shares its slot with earlier deadlines, and is checked in each revolution. */
+	LIST_HEAD(, deadline) slots[DEADLINES_SLOTS];
+	LIST_HEAD(, deadline) passed; /* the expired deadlines that deadlines_take has not returned yet, the oldest first */
+	uint64_t next_ms;	      /* no deadline in `slots` is due before this time, which is a multiple of DEADLINES_SLOT_MS */
 };
 
-void deadlines_init(struct deadlines *deadlines);
-void deadlines_set(struct deadlines *deadlines, struct deadline *deadline, uint64_t ms); /* the deadline must not be set yet */
-void deadlines_clear(struct deadlines *deadlines, struct deadline *deadline); /* does nothing if the deadline is not set */
-/* Removes and returns a deadline that has passed, or returns NULL. */
-struct deadline *deadlines_take(struct deadlines *deadlines, uint64_t now_ms);
-/* Returns when deadlines_take must be called next, or UINT64_MAX if no deadline is set. The time may belong to a deadline that was
- * cleared since. */
-uint64_t deadlines_due_ms(const struct deadlines *deadlines);
+static inline bool deadline_is_set(const struct deadline *deadline)
+{
+	return deadline->entry.le_prev != NULL;
+}
+
+static inline void deadline_clear(struct deadline *deadline)
+{
+	if (deadline_is_set(deadline))
+		LIST_REMOVE(deadline, entry);
+	deadline->entry.le_prev = NULL;
+}
+
+static inline void deadlines_set(struct deadlines *deadlines, struct deadline *deadline, uint64_t ms)
+{
+	uint64_t tick = (ms + DEADLINES_SLOT_MS - 1) / DEADLINES_SLOT_MS;
+	deadline_clear(deadline);
+	deadline->ms = ms;
+	LIST_INSERT_HEAD(&deadlines->slots[tick % DEADLINES_SLOTS], deadline, entry);
+	deadlines->next_ms = min_u64(deadlines->next_ms, tick * DEADLINES_SLOT_MS);
+}
+
+/* Clears and returns a deadline that has passed. Call it until it returns NULL, and again at deadlines->next_ms. */
+static inline struct deadline *deadlines_take(struct deadlines *deadlines, uint64_t now_ms)
+{
+	struct deadline *deadline, *later;
+	while (LIST_EMPTY(&deadlines->passed) && deadlines->next_ms <= now_ms) {
+		/* After a long pause, one revolution finds all passed deadlines. */
+		uint64_t now = now_ms / DEADLINES_SLOT_MS, distance = 1;
+		uint64_t tick = now - min_u64(now - (deadlines->next_ms / DEADLINES_SLOT_MS), DEADLINES_SLOTS - 1);
+		for (deadline = LIST_FIRST(&deadlines->slots[tick % DEADLINES_SLOTS]); deadline != NULL;
+		     deadline = later) {
+			later = LIST_NEXT(deadline, entry);
+			if (deadline->ms > now_ms)
+				continue;
+			LIST_REMOVE(deadline, entry);
+			LIST_INSERT_HEAD(&deadlines->passed, deadline, entry);
+		}
+		while (distance <= DEADLINES_SLOTS &&
+		       LIST_EMPTY(&deadlines->slots[(tick + distance) % DEADLINES_SLOTS]))
+			distance++;
+		deadlines->next_ms = distance > DEADLINES_SLOTS ? UINT64_MAX : (tick + distance) * DEADLINES_SLOT_MS;
+	}
+	deadline = LIST_FIRST(&deadlines->passed);
+	if (deadline != NULL)
+		deadline_clear(deadline);
+	return deadline;
+}
 
 #endif

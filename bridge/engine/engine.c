@@ -1,6 +1,5 @@
 /*
- * The engine's turn and its streams. A stream is the queue of requests of one connection. session.c takes each request from here to the
- * members and back.
+ * The engine's turn and its streams. A stream is the queue of requests of one connection.
  *
  * A read sees the earlier writes of its connection, and no later write. Four rules ensure that:
  *
@@ -16,11 +15,9 @@
 
 #include "bridge/base/key_space.h"
 #include "daemon/base/hash.h"
-#include "daemon/base/minmax.h"
 
 #include <errno.h>
 
-#define REQUESTS_MAX 1024u		     /* the limit on the unanswered requests of one stream */
 /* A stream stops sending reads while the expected size of its outstanding answers reaches this many bytes. */
 #define VALUES_EXPECTED (2u * 1024u * 1024u)
 /* A stream may always have this many reads in flight, however large the expected values are. */
@@ -28,10 +25,12 @@
 /* The most reads that a stream may have in flight after a write. The number is limited because a write may have made the values much
  * larger than the stream expects. */
 #define READS_AFTER_WRITES_MAX 200u
-#define PACE_MS_MIN 2u			     /* After a throttled write, the pause lasts as long as the write took, plus this time. */
-/* the longest time that a throttled write waits for the answer to the previous throttled write */
-#define PACE_MS_MAX 100u
-#define MANY_KEYS 1u			     /* The key_hash of a request that may touch several keys. Real hashes are larger. */
+/* A bridge may always have this many unanswered writes that return stored values. Four bridges with 16 results of 1 MiB each fill the 64
+ * MiB that members keep for results. */
+#define RETURNING_MIN 16u
+#define RETURNING_BYTES_EXPECTED (16u * 1024u * 1024u)
+#define SEND_AGAIN_MS 2u
+#define MANY_KEYS 1u /* The key_hash of a request that may touch several keys. Real hashes are larger. */
 
 /* Requests -------------------------------------------------------------------------------------------- */
 
@@ -128,17 +127,6 @@ static void enlist(struct stream *stream, struct stream_list *list)
 
 /* The queue -------------------------------------------------------------------------------------------- */
 
-/* Updates the stream's counts of unanswered requests. `change` is 1 if the request was added, and -1 if the request was answered. */
-static void count_unanswered(struct stream *stream, const struct request *request, int change)
-{
-	if (request->kind == REQUEST_WRITE)
-		stream->n_writes = (uint16_t)(stream->n_writes + change);
-	else if (is_read(request))
-		stream->n_reads = (uint16_t)(stream->n_reads + change);
-	if (request->kind == REQUEST_STALE)
-		stream->n_stale = (uint16_t)(stream->n_stale + change);
-}
-
 static void append(struct stream *stream, struct request *request)
 {
 	request->stream = stream;
@@ -178,45 +166,6 @@ static bool keep(struct stream *stream, struct request *request, const uint8_t *
 	return true;
 }
 
-/* Pacing ---------------------------------------------------------------------------------------------- */
-
-/*
- * A write of 50 bytes can make every member rewrite a megabyte, or wait because a quota is nearly full. That delays all later writes of
- * the session, so the leader asks the bridge to throttle ("pace") the stream that sent the write. The throttled writes of all streams
- * are sent one at a time. While other streams are active, a pause follows each throttled write.
- */
-
-/* Returns true if writes are throttled now. Throttling stops while there is no leader, because a write that is held back in its stream
- * cannot time out. */
-static bool is_pacing(const struct engine *engine)
-{
-	return members_leader(engine->members, engine->now_ms) != MEMBERS_NONE;
-}
-
-static bool paced_write_may_go(const struct engine *engine)
-{
-	return engine->now_ms >= engine->pace_ms || !is_pacing(engine);
-}
-
-static void begin_paced(struct stream *stream, struct request *request)
-{
-	struct engine *engine = stream->engine;
-	if (stream->paced == 0)
-		engine->unpaced_ms = engine->now_ms;
-	request->paced = stream->paced > 0 && request->kind == REQUEST_WRITE && is_pacing(engine);
-	if (!request->paced)
-		return;
-	stream->paced--;
-	engine->pace_ms = engine->now_ms + PACE_MS_MAX;
-}
-
-static void end_paced(struct engine *engine, const struct request *write)
-{
-	bool others_are_active = engine->now_ms < engine->unpaced_ms + PACE_MS_MAX;
-	uint64_t pause_ms = others_are_active ? PACE_MS_MIN + engine->now_ms - write->since_ms : 0;
-	engine->pace_ms = min_u64(engine->pace_ms, engine->now_ms + pause_ms);
-}
-
 /* Answers ---------------------------------------------------------------------------------------------- */
 
 static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t size)
@@ -227,32 +176,37 @@ static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t s
 	request_release(options->pool, take_head(stream));
 }
 
-/* Marks `first` and the stream's later reads to be sent again. If `first` is a write, later writes are marked too. The caller has
- * already taken `first` out of the session. */
+/* Takes `first` and the stream's later reads out of the session, to be sent again. If `first` is a write, later writes go with it. */
 static void rewind_to(struct stream *stream, struct request *first)
 {
 	bool is_before_next = stream->next == NULL;
 	first->answer = ANSWER_NONE;
 	first->again = is_read(first);
-	for (struct request *request = first->next; request != NULL; request = request->next) {
+	for (struct request *request = first; request != NULL; request = request->next) {
 		is_before_next |= request == stream->next;
-		if (!request->in_session || (is_read(first) && !is_read(request)))
-			continue;
-		session_withdraw(stream->engine->session, request);
-		request->again = is_read(request);
-		stream->n_reads_sent = (uint16_t)(stream->n_reads_sent - request->again);
+		if (request->in_session && is_read(request)) {
+			reads_withdraw(stream->engine, request);
+			request->again = true;
+			stream->n_reads_sent--;
+		} else if (request->in_session && !is_read(first)) {
+			session_withdraw(stream->engine, request);
+			stream->n_writes_sent--;
+		}
 	}
 	if (is_before_next)
 		stream->next = first;
 	stream->rewound = true;
 }
 
+void stream_wake(struct stream *stream)
+{
+	enlist(stream, &stream->engine->resumed);
+}
+
 void stream_take_back(struct request *write)
 {
-	struct stream *stream = write->stream;
-	session_withdraw(stream->engine->session, write);
-	rewind_to(stream, write);
-	enlist(stream, &stream->engine->resumed);
+	rewind_to(write->stream, write);
+	stream_wake(write->stream);
 }
 
 /* Returns true if the answer to this read can be accepted: all earlier requests are answered, and the connection has room. Also updates
@@ -266,9 +220,9 @@ static bool takes_value(struct stream *stream, const struct request *request, ui
 
 static void finish(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
 {
-	count_unanswered(stream, request, -1);
-	if (request->paced)
-		end_paced(stream->engine, request);
+	stream->n_writes_sent -= request->kind == REQUEST_WRITE;
+	stream->n_reads -= is_read(request);
+	stream->n_stale -= request->kind == REQUEST_STALE;
 	if (request->kind == REQUEST_HOLD || request->repeats)
 		stream->exclusive = false;
 	if (request == stream->head) {
@@ -283,25 +237,47 @@ static void finish(struct stream *stream, struct request *request, const uint8_t
 	}
 }
 
-void stream_take_answer(struct request *request, const uint8_t *data, uint32_t size)
+void request_finish(struct engine *engine, struct request *request, const uint8_t *data, uint32_t size)
 {
 	struct stream *stream = request->stream;
 	raft_assert(request->answer != ANSWER_NONE);
-	if (is_read(request))
-		stream->n_reads_sent--;
+	deadline_clear(&request->deadline);
+	if (request->returns && request->in_session) {
+		engine->session.n_returning--;
+		expect(&engine->session.returned_bytes, size, 64);
+	}
+	if (request->own != NULL)
+		holds_written(engine->holds, request, data, size);
+	if (stream == NULL) {
+		request_release(engine->options.pool, request);
+		return;
+	}
+	stream->n_reads_sent -= is_read(request);
 	if (is_read(request) && request->answer != ANSWER_PROBLEM && !takes_value(stream, request, size))
 		rewind_to(stream, request);
 	else
 		finish(stream, request, data, size);
-	if (stream->next != NULL && stream->list != &stream->engine->starved)
-		enlist(stream, &stream->engine->resumed);
+	if (stream->next != NULL && stream->list != &engine->starved)
+		stream_wake(stream);
 }
 
-static void stream_fail(struct request *request, enum line_error error, const char *text)
+void request_fail(struct engine *engine, struct request *request, struct line_problem problem)
 {
+	static const struct line_problem partly = {
+		.error = LINE_E_UNKNOWN,
+		.text = "some of the keys were deleted, and others not; send the request again"};
+	if (request->answer != ANSWER_NONE)
+		return;
 	request->answer = ANSWER_PROBLEM;
-	request->problem = (struct line_problem){.error = error, .text = text};
-	stream_take_answer(request, NULL, 0);
+	request->problem = request->total > 0 ? partly : problem;
+	if (request->kind <= REQUEST_STALE)
+		*(request->problem.error == LINE_E_UNKNOWN ? &engine->counters.unknown : &engine->counters.failed) += 1;
+	request_finish(engine, request, NULL, 0);
+}
+
+static void refuse_as_busy(struct request *request, const char *text)
+{
+	request_fail(request->stream->engine, request, (struct line_problem){.error = LINE_E_BUSY, .text = text});
 }
 
 bool stream_add_answer(struct stream *stream, const struct answer *answer)
@@ -345,7 +321,7 @@ static void on_watch_ended(void *arg, const struct line_problem *why)
 {
 	struct stream *stream = arg;
 	stream->watch = NULL;
-	stream_fail(stream->head, why->error, why->text);
+	request_fail(stream->engine, stream->head, *why);
 }
 
 static bool watch_has_room(void *arg)
@@ -370,9 +346,8 @@ static void begin_watch(struct stream *stream, struct request *request)
 					.after = request->expected};
 	stream->watch = engine->stopping ? NULL : watch_open(engine->watches, &wish, engine->now_ms);
 	if (stream->watch == NULL)
-		stream_fail(request, LINE_E_BUSY,
-			    engine->stopping ? "the bridge is stopping; connect again"
-					     : "the bridge has no room for another watch; try again later");
+		refuse_as_busy(request, engine->stopping ? "the bridge is stopping; connect again"
+							 : "the bridge has no room for another watch; try again later");
 }
 
 void stream_end_watch(struct stream *stream)
@@ -380,7 +355,7 @@ void stream_end_watch(struct stream *stream)
 	stream->head->number = watch_close(stream->engine->watches, stream->watch);
 	stream->head->answer = ANSWER_OK;
 	stream->watch = NULL;
-	stream_take_answer(stream->head, NULL, 0);
+	request_finish(stream->engine, stream->head, NULL, 0);
 }
 
 /* Sending ---------------------------------------------------------------------------------------------- */
@@ -402,8 +377,7 @@ static uint32_t hash_keys(const struct request *request)
 	while (kv_steps_next(&steps, &step)) {
 		uint32_t before = hash;
 		hash = hash_key(step.key, step.key_size);
-		if ((before != 0 && before != hash) ||
-		    step.operation >= KV_STEP_COPY) /* Operations from KV_STEP_COPY upwards touch other keys besides step.key. */
+		if ((before != 0 && before != hash) || step.operation >= KV_STEP_COPY) /* Operations from KV_STEP_COPY upwards touch other keys besides step.key. */
 			return MANY_KEYS;
 	}
 	return hash != 0 ? hash : MANY_KEYS;
@@ -422,7 +396,7 @@ static bool requests_may_share_key(struct request *a, struct request *b)
 /* Returns true if an earlier, unanswered read may touch a key of this write. The write must then wait, or the read could see it. */
 static bool follows_read_of_its_key(const struct stream *stream, struct request *write)
 {
-	unsigned left = stream->n_reads;
+	int left = stream->n_reads;
 	for (struct request *request = stream->head; left > 0 && request != write; request = request->next) {
 		if (!is_read(request) || request->answer != ANSWER_NONE)
 			continue;
@@ -437,7 +411,7 @@ static bool follows_read_of_its_key(const struct stream *stream, struct request 
  * connection's output buffer must be read again. Until the stream's first answer arrives, all values are assumed to be large. */
 static bool expects_enough(const struct stream *stream, const struct request *read)
 {
-	uint64_t n = stream->n_reads_sent;
+	uint64_t n = (uint64_t)stream->n_reads_sent;
 	if (read->again)
 		return n > 0 && (n + 1) * stream->estimate > owner_room(stream);
 	if (read->follows_write && n >= READS_AFTER_WRITES_MAX)
@@ -450,7 +424,7 @@ static bool would_be_early(const struct stream *stream, const struct request *re
 {
 	if (read->kind == REQUEST_STALE)
 		return read->follows_write || stream->n_reads > stream->n_stale;
-	return read->follows_write && !members_orders_reads(stream->engine->members);
+	return read->follows_write && !stream->engine->members.orders_reads;
 }
 
 static bool waits_for_earlier(const struct stream *stream, struct request *request)
@@ -460,59 +434,69 @@ static bool waits_for_earlier(const struct stream *stream, struct request *reque
 	if (stream->exclusive || stream->rewound)
 		return true;
 	if (request->kind == REQUEST_WRITE)
-		return follows_read_of_its_key(stream, request);
+		return stream->n_writes_sent >= stream->write_limit || follows_read_of_its_key(stream, request);
 	return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
 }
 
-/* Returns true if the request may be sent now. If it must wait for room in the session, or because its stream is throttled, the stream
- * is put on the engine's waiting list for that cause. */
-static bool may_send(struct stream *stream, struct request *request)
+static bool has_room_for_values(const struct engine *engine)
 {
-	struct engine *engine = stream->engine;
-	if (waits_for_earlier(stream, request))
-		return false;
-	if (request->again && owner_room(stream) == 0)
-		stream->lacked_room = true;
-	else if (!session_has_room(engine->session))
-		enlist(stream, &engine->starved);
-	else if (request->returns && !session_has_room_for_values(engine->session))
-		enlist(stream, &engine->returning);
-	else if (stream->paced > 0 && request->kind == REQUEST_WRITE && !paced_write_may_go(engine))
-		enlist(stream, &engine->paced);
-	else
-		return true;
-	return false;
+	uint64_t n = engine->session.n_returning, size = engine->session.returned_bytes;
+	return n < RETURNING_MIN || (size > 0 && n * size < RETURNING_BYTES_EXPECTED);
 }
 
-static void begin_hold(struct engine *engine, struct request *request, uint64_t since_ms)
+/* Returns the list of the streams that wait for the room that this request needs in the session, or NULL if there is room. */
+static struct stream_list *lack_of_room(struct engine *engine, const struct request *request)
 {
-	if (engine->holds == NULL)
-		engine->holds = holds_new(engine);
-	if (engine->holds == NULL || !holds_submit(engine->holds, request, since_ms))
-		stream_fail(request, LINE_E_BUSY,
-			    "the clients of this host hold or wait for too many keys; the key is not held, try again "
-			    "later");
+	if (!session_has_room(engine))
+		return &engine->starved;
+	return request->returns && !has_room_for_values(engine) ? &engine->returning : NULL;
+}
+
+/* Returns true if the request need not wait any longer. It waits for room in the session for one timeout at most. */
+static bool may_send(struct stream *stream, struct request *request)
+{
+	struct stream_list *waiting = lack_of_room(stream->engine, request);
+	if (waits_for_earlier(stream, request))
+		return false;
+	if (request->again && owner_room(stream) == 0) {
+		stream->lacked_room = true;
+		return false;
+	}
+	if (waiting == NULL || request->overdue)
+		return true;
+	enlist(stream, waiting);
+	if (!deadline_is_set(&request->deadline))
+		timeouts_start(stream->engine, request);
+	return false;
 }
 
 static void send_request(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
+	bool fails = request->overdue && lack_of_room(engine, request) != NULL;
 	if (stream->lacked_room)
 		stream->room_since_ms = engine->now_ms;
-	uint64_t read_ms = request->since_ms > stream->room_since_ms ? request->since_ms : stream->room_since_ms;
-	stream->rewound = stream->lacked_room = false;
+	request->arrived_ms = max_u64(request->arrived_ms, stream->room_since_ms);
+	request->overdue = stream->rewound = stream->lacked_room = false;
+	deadline_clear(&request->deadline);
 	stream->exclusive = request->kind == REQUEST_HOLD || request->repeats;
-	begin_paced(stream, request);
-	if (is_read(request)) {
-		stream->n_reads_sent++;
+	stream->n_writes_sent += request->kind == REQUEST_WRITE;
+	stream->n_reads_sent += is_read(request);
+	if (fails) {
+		request_fail(engine, request, failure_of(engine, request, timeouts_note_failure(engine, request)));
+	} else if (request->kind == REQUEST_WRITE) {
+		session_submit(engine, request);
+	} else if (is_read(request)) {
 		request->expected_size = stream->estimate != 0 ? stream->estimate : engine->estimate;
-	}
-	if (request->kind == REQUEST_HOLD)
-		begin_hold(engine, request, session_write_begins_ms(engine->session, read_ms, engine->now_ms));
-	else if (request->kind == REQUEST_WATCH)
+		reads_submit(engine, request);
+	} else if (request->kind == REQUEST_STATUS) {
+		status_submit(engine, request);
+	} else if (request->kind == REQUEST_WATCH) {
 		begin_watch(stream, request);
-	else if (!session_submit(engine->session, request, read_ms, engine->now_ms))
-		stream_fail(request, LINE_E_BUSY, CALL_NO_MEMORY_TEXT);
+	} else if (!holds_submit(engine->holds, request)) {
+		refuse_as_busy(request, "the clients of this host hold or wait for too many keys; the key is not held, "
+					"try again later");
+	}
 }
 
 /* Sends the stream's requests in order, and stops at the first request that must wait. */
@@ -531,7 +515,7 @@ bool stream_takes(struct stream *stream)
 {
 	if (stream->next != NULL || stream->n_requests >= REQUESTS_MAX || stream->kept_bytes >= owner_room(stream))
 		return false;
-	if (session_has_room(stream->engine->session))
+	if (session_has_room(stream->engine))
 		return true;
 	enlist(stream, &stream->engine->starved);
 	return false;
@@ -545,10 +529,11 @@ bool stream_submit(struct stream *stream, const struct request_call *call, const
 	if (request == NULL)
 		return false;
 	stream->engine->now_ms = now_ms;
-	request->since_ms = read_ms;
-	request->follows_write = stream->n_writes > 0;
+	request->arrived_ms = read_ms;
+	request->follows_write = stream->n_writes_sent > 0;
 	append(stream, request);
-	count_unanswered(stream, request, 1);
+	stream->n_reads += is_read(request);
+	stream->n_stale += request->kind == REQUEST_STALE;
 	stream->next = request;
 	send_next(stream);
 	return true;
@@ -559,34 +544,28 @@ void stream_resume(struct stream *stream)
 	if (stream->watch != NULL && owner_room(stream) > 0)
 		watch_resume(stream->engine->watches, stream->watch);
 	if (stream->lacked_room && stream->list == NULL && owner_room(stream) > 0)
-		enlist(stream, &stream->engine->resumed);
+		stream_wake(stream);
 }
 
-static void go_on(struct stream *stream)
+/* Returns a stream that may be able to send its next request now, or NULL. */
+static struct stream *next_to_resume(const struct engine *engine)
 {
-	enlist(stream, NULL);
-	send_next(stream);
-	if (stream->engine->options.streams.ready != NULL)
-		stream->engine->options.streams.ready(stream->owner);
+	if (!TAILQ_EMPTY(&engine->starved) && session_has_room(engine))
+		return TAILQ_FIRST(&engine->starved);
+	if (!TAILQ_EMPTY(&engine->returning) && has_room_for_values(engine))
+		return TAILQ_FIRST(&engine->returning);
+	return TAILQ_FIRST(&engine->resumed);
 }
 
-static void streams_turn(struct engine *engine)
+static void resume_streams(struct engine *engine)
 {
-	while (!TAILQ_EMPTY(&engine->starved) && session_has_room(engine->session))
-		go_on(TAILQ_FIRST(&engine->starved));
-	while (!TAILQ_EMPTY(&engine->returning) && session_has_room_for_values(engine->session))
-		go_on(TAILQ_FIRST(&engine->returning));
-	while (!TAILQ_EMPTY(&engine->paced) && paced_write_may_go(engine))
-		go_on(TAILQ_FIRST(&engine->paced));
-	while (!TAILQ_EMPTY(&engine->resumed))
-		go_on(TAILQ_FIRST(&engine->resumed));
-}
-
-static bool streams_are_due(const struct engine *engine)
-{
-	return !TAILQ_EMPTY(&engine->resumed) ||
-	       (!TAILQ_EMPTY(&engine->starved) && session_has_room(engine->session)) ||
-	       (!TAILQ_EMPTY(&engine->returning) && session_has_room_for_values(engine->session));
+	struct stream *stream;
+	while ((stream = next_to_resume(engine)) != NULL) {
+		enlist(stream, NULL);
+		send_next(stream);
+		if (engine->options.streams.ready != NULL)
+			engine->options.streams.ready(stream->owner);
+	}
 }
 
 /* The life of a stream -------------------------------------------------------------------------------- */
@@ -596,7 +575,7 @@ struct stream *stream_new(struct engine *engine, void *owner)
 	size_t capacity;
 	struct stream *stream = pool_get(engine->options.pool, sizeof *stream, &capacity);
 	if (stream != NULL)
-		*stream = (struct stream){.engine = engine, .owner = owner};
+		*stream = (struct stream){.engine = engine, .owner = owner, .write_limit = REQUESTS_MAX};
 	return stream;
 }
 
@@ -606,13 +585,14 @@ void stream_give_up(struct stream *stream)
 		(void)watch_close(stream->engine->watches, stream->watch);
 	while (stream->head != NULL) {
 		struct request *request = take_head(stream);
-		/* Only reads are withdrawn from the session. A write that was submitted stays there until it completes. */
+		/* A write that was submitted stays in the session until it completes. */
 		if (request->in_session && is_read(request))
-			session_withdraw(stream->engine->session, request);
+			reads_withdraw(stream->engine, request);
 		request_release(stream->engine->options.pool, request);
 	}
 	enlist(stream, NULL);
-	*stream = (struct stream){.engine = stream->engine, .owner = stream->owner, .holds = stream->holds};
+	*stream = (struct stream){
+		.engine = stream->engine, .owner = stream->owner, .holds = stream->holds, .write_limit = REQUESTS_MAX};
 }
 
 struct stream *stream_free(struct stream *stream)
@@ -648,7 +628,7 @@ bool stream_awaits_key(const struct stream *stream)
 
 bool stream_is_paced(const struct stream *stream)
 {
-	return stream->paced > 0;
+	return stream->write_limit < REQUESTS_MAX;
 }
 
 size_t stream_request_bytes(const struct stream *stream)
@@ -676,166 +656,153 @@ int engine_new(const struct engine_options *options, struct engine **ret_engine)
 	TAILQ_INIT(&engine->resumed);
 	TAILQ_INIT(&engine->starved);
 	TAILQ_INIT(&engine->returning);
-	TAILQ_INIT(&engine->paced);
-	int r = members_new(&engine->options, &engine->members);
-	if (r == 0) {
-		engine->session = session_new(engine);
-		engine->watches = watches_new(engine->members, options->timeout_ms);
-		engine->holds = options->former_lease != 0 ? holds_new(engine) : NULL;
-		if (engine->session == NULL || engine->watches == NULL ||
-		    (options->former_lease != 0 && engine->holds == NULL))
-			r = -ENOMEM;
-	}
+	TAILQ_INIT(&engine->reads.all);
+	TAILQ_INIT(&engine->stale.all);
+	TAILQ_INIT(&engine->status.requests);
+	engine->reads.lane = &engine->lanes[REQUEST_READ];
+	engine->stale.lane = &engine->lanes[REQUEST_STALE];
+	session_start(engine);
+	engine->watches = watches_new(engine);
+	engine->holds = holds_new(engine);
+	int r = engine->watches == NULL || engine->holds == NULL ? -ENOMEM : members_start(engine);
 	*ret_engine = r == 0 ? engine : engine_free(engine);
 	return r;
 }
 
 struct engine *engine_free(struct engine *engine)
 {
+	struct request *request;
 	if (engine == NULL)
 		return NULL;
+	while ((request = TAILQ_FIRST(&engine->status.requests)) != NULL) {
+		TAILQ_REMOVE(&engine->status.requests, request, entry);
+		request->in_session = false;
+		request_release(engine->options.pool, request);
+	}
 	holds_free(engine->holds);
-	watches_free(engine->watches);
-	session_free(engine->session);
-	members_free(engine->members);
+	memory_free(engine->watches);
+	session_stop(engine);
+	members_stop(engine);
 	memory_free(engine);
 	return NULL;
-}
-
-void engine_configure(struct engine *engine, const struct kv_membership *configured)
-{
-	members_configure(engine->members, configured);
 }
 
 void engine_stop(struct engine *engine, uint64_t now_ms)
 {
 	engine->now_ms = now_ms;
 	engine->stopping = true;
-	if (engine->holds != NULL)
-		holds_stop(engine->holds, now_ms);
+	holds_stop(engine->holds);
 }
 
-/* What comes from members ------------------------------------------------------------------------------ */
-
-static void send_question(struct engine *engine, unsigned member)
-{
-	const struct question *question = &engine->questions[member];
-	if (question->type != 0 && members_is_up(engine->members, member))
-		(void)engine_ask(engine, member, question->id, question->type, question->body, question->size,
-				 engine->now_ms);
-}
-
-void engine_link(struct engine *engine, unsigned member, enum engine_link link, uint64_t now_ms)
-{
-	engine->now_ms = now_ms;
-	members_link(engine->members, member, link, now_ms);
-	if (link == ENGINE_LINK_UP)
-		send_question(engine, member);
-}
+/* Frames ---------------------------------------------------------------------------------------------- */
 
 static void take_reply(struct engine *engine, unsigned member, const struct kv_frame_item *item)
 {
-	const struct engine_events *events = &engine->options.events;
 	struct kv_answer_body answer;
+	unsigned type = request_id_type(item->id);
 	if (!kv_reply_decode(item->body, item->size, &answer))
 		return; /* a malformed reply is ignored, as if it had never arrived */
 	answer.pace = (item->type & KV_REPLY_PACE) != 0;
-	switch (request_id_type(item->id)) {
-	case ID_MEMBERS:
-		members_reply(engine->members, member, item->id, &answer, engine->now_ms);
-		break;
-	case ID_WATCH:
-		watches_reply(engine->watches, member, item->id, &answer, engine->now_ms);
-		break;
-	case ID_OWNER:
-		if (engine->questions[member].id == (item->id & ID_REST_MASK))
-			engine->questions[member].type = 0;
-		if (answer.answer == KV_ANSWER_NOT_LEADER || answer.answer == KV_ANSWER_UNKNOWN ||
-		    answer.answer == KV_ANSWER_LOST)
-			members_deny(engine->members, member, engine->now_ms);
-		if (events->replied != NULL)
-			events->replied(events->arg, member, item->id & ID_REST_MASK, &answer);
-		break;
-	default:
-		session_reply(engine->session, member, item->id, &answer, engine->now_ms);
-	}
+	if (type == ID_WRITE || type == ID_REGISTER)
+		session_reply(engine, member, item->id, &answer);
+	else if (type == ID_READ)
+		reads_reply(engine, member, item->id, &answer);
+	else if (type == ID_WATCH)
+		watches_reply(engine->watches, member, item->id, &answer);
+	else if (type == ID_STATUS)
+		status_reply(engine, member, item->id, &answer);
+	else
+		members_reply(engine, member, item->id, &answer);
 }
 
 void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame, size_t size, uint64_t now_ms)
 {
+	struct member *sender = &engine->members.all[member];
 	struct kv_frame_reader replies;
 	struct kv_frame_item item;
 	engine->now_ms = now_ms;
 	/* Check the lease of the held keys before reading a member's frame. The lease may have expired while the process was paused. A
 	 * client must then learn that it has lost its key before it gets any other answer. */
-	if (engine->holds != NULL && holds_due_ms(engine->holds) <= now_ms)
-		holds_turn(engine->holds, now_ms);
-	if (!members_read_frame(engine->members, member, frame, size, &replies, now_ms))
+	if (holds_due_ms(engine->holds) <= now_ms)
+		holds_turn(engine->holds);
+	int r = kv_frame_read(frame, size, KV_FRAME_REPLIES, engine->options.cluster, &replies);
+	if (r != KV_FRAME_OK) {
+		engine_log(engine,
+			   (struct engine_note){
+				   .level = 4, .event = "bad-reply-frame", .lasting = true, .peer = sender->id},
+			   "dropped an answer of %zu bytes from member %llu at %s: %s; check that both are of "
+			   "the same cluster and version",
+			   size, (unsigned long long)sender->id, sender->endpoint, kv_frame_result_name(r));
 		return;
+	}
+	sender->sent_ms = 0;
+	engine->members.news_ms = now_ms;
 	while (kv_frame_next(&replies, &item))
 		take_reply(engine, member, &item);
 }
 
-/* Turns ------------------------------------------------------------------------------------------------ */
+/* Sends the queue's reads to the member in as few frames as possible. The leader gets the writes first. */
+static void send_to(struct engine *engine, int member, struct read_queue *queue)
+{
+	for (bool is_all = member == MEMBERS_NONE; !is_all && engine->send_again_ms == 0;) {
+		unsigned k = (unsigned)member;
+		uint64_t first_write = engine->session.window.next, read_counter = engine->read_counter;
+		is_all = (queue == &engine->stale || session_add(engine, k)) && reads_add(engine, queue, k);
+		if (is_all && engine->members.all[k].frame.n_items == 0)
+			return;
+		if (members_send(engine, k)) {
+			engine->counters.frames++;
+		} else {
+			session_unsend(engine, first_write);
+			reads_unsend(engine, queue, read_counter);
+			engine->send_again_ms = engine->now_ms + SEND_AGAIN_MS;
+		}
+	}
+}
+
+/* Turns ----------------------------------------------------------------------------------------------- */
+
+static bool wants_leader(const struct engine *engine)
+{
+	return !window_is_empty(&engine->session.window) || !TAILQ_EMPTY(&engine->reads.all) || engine->wants_leader ||
+	       watches_want_leader(engine->watches);
+}
 
 void engine_turn(struct engine *engine, uint64_t now_ms)
 {
 	engine->now_ms = now_ms;
-	members_follow(engine->members, now_ms);
-	streams_turn(engine);
-	if (engine->holds != NULL)
-		holds_turn(engine->holds, now_ms);
-	watches_turn(engine->watches, now_ms);
-	session_turn(engine->session, now_ms);
+	members_follow(engine);
+	resume_streams(engine);
+	holds_turn(engine->holds);
+	watches_turn(engine->watches);
+	timeouts_turn(engine);
+	status_turn(engine);
+	session_turn(engine);
+	reads_turn(engine);
+	if (now_ms >= engine->send_again_ms)
+		engine->send_again_ms = 0;
+	send_to(engine, members_leader(engine), &engine->reads);
+	if (engine->stale.cursor != NULL)
+		send_to(engine, members_any(engine), &engine->stale);
+	members_turn(engine, wants_leader(engine));
 }
 
 uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 {
-	if (streams_are_due(engine))
-		return now_ms;
-	uint64_t due_ms = min_u64(session_due_ms(engine->session, now_ms), watches_due_ms(engine->watches, now_ms));
-	if (!TAILQ_EMPTY(&engine->paced))
-		due_ms = min_u64(due_ms, engine->pace_ms);
-	return engine->holds != NULL ? min_u64(due_ms, holds_due_ms(engine->holds)) : due_ms;
-}
-
-/* Access to individual members, and statistics ---------------------------------------------------------- */
-
-struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms)
-{
-	return members_describe(engine->members, member, now_ms);
-}
-
-void engine_want_leader(struct engine *engine, uint64_t not_id)
-{
-	engine->wants_leader = true;
-	members_pass_over(engine->members, not_id, engine->now_ms);
-}
-
-uint64_t engine_leader_id(const struct engine *engine)
-{
-	return members_leader_id(engine->members);
-}
-
-bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
-		uint64_t now_ms)
-{
-	return members_ask(engine->members, member, request_id(ID_OWNER, id), type, body, size, now_ms);
-}
-
-void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
-			uint32_t size, uint64_t now_ms)
-{
+	const struct session *session = &engine->session;
 	engine->now_ms = now_ms;
-	engine->questions[member] = (struct question){.id = id, .body = body, .size = size, .type = type};
-	send_question(engine, member);
-}
-
-void engine_probe(struct engine *engine, uint64_t now_ms)
-{
-	int leader = members_leader(engine->members, now_ms);
-	if (leader != MEMBERS_NONE)
-		members_poke(engine->members, (unsigned)leader, now_ms);
+	if (next_to_resume(engine) != NULL)
+		return now_ms;
+	uint64_t due_ms = min_u64(engine->deadlines.next_ms, members_due_ms(engine, wants_leader(engine)));
+	due_ms = min_u64(due_ms, lane_due_ms(engine, &engine->lanes[REQUEST_WRITE],
+					     session->window.n_in_flight > 0 || session->registers));
+	due_ms = min_u64(due_ms, lane_due_ms(engine, engine->reads.lane, engine->reads.n_in_flight > 0));
+	due_ms = min_u64(due_ms, lane_due_ms(engine, engine->stale.lane, engine->stale.n_in_flight > 0));
+	if (!TAILQ_EMPTY(&engine->status.requests))
+		due_ms = min_u64(due_ms, engine->status.deadline_ms);
+	if (engine->send_again_ms != 0)
+		due_ms = min_u64(due_ms, engine->send_again_ms);
+	return min_u64(due_ms, min_u64(watches_due_ms(engine->watches), holds_due_ms(engine->holds)));
 }
 
 struct watches *engine_watches(const struct engine *engine)
@@ -845,11 +812,15 @@ struct watches *engine_watches(const struct engine *engine)
 
 struct engine_stats engine_get_stats(const struct engine *engine)
 {
-	struct engine_stats stats = {.watches = watches_get_stats(engine->watches)};
-	session_get_stats(engine->session, &stats);
-	if (engine->holds != NULL)
-		stats.holds = holds_get_stats(engine->holds);
-	return stats;
+	const struct window *window = &engine->session.window;
+	return (struct engine_stats){.counters = engine->counters,
+				     .queues = {.writes_waiting = window->n_waiting,
+						.waiting_bytes = window->waiting_bytes,
+						.writes_sent = window->tail - window->head,
+						.sent_bytes = window->numbered_bytes,
+						.reads = engine->n_reads},
+				     .holds = holds_get_stats(engine->holds),
+				     .watches = watches_get_stats(engine->watches)};
 }
 
 size_t engine_kept_bytes(const struct engine *engine)

@@ -87,10 +87,10 @@ struct engine_options {
 	/* If set, the engine uses only the configured members, in their order, and looks for the leader only on demand. raftctl sets
 	 * this option. */
 	bool only_configured;
-	uint64_t former_lease;			/* 0: none */
-	uint64_t nonce;				/* random */
-	uint32_t timeout_ms;			/* the default timeout of a request */
-	uint32_t silence_ms;			/* a healthy member answers something within this time */
+	uint64_t former_lease; /* 0: none */
+	uint64_t nonce;	       /* random */
+	uint32_t timeout_ms;   /* the default timeout of a request */
+	uint32_t silence_ms;   /* a healthy member answers something within this time */
 };
 
 int engine_new(const struct engine_options *options, struct engine **ret_engine) __attribute__((warn_unused_result));
@@ -127,11 +127,11 @@ bool stream_add_answer(struct stream *stream, const struct answer *answer) __att
 void stream_resume(struct stream *stream); /* call when the connection may have room for answers again */
 void stream_end_watch(struct stream *stream);
 
-bool stream_is_idle(const struct stream *stream);      /* every request was answered */
-bool stream_watches(const struct stream *stream);      /* True if the stream's first request is a watch that has begun. */
-bool stream_holds(const struct stream *stream);	       /* True if the stream holds a key, or waits to hold a key. */
-bool stream_awaits_key(const struct stream *stream);   /* True if the stream's first request takes or releases a held key. */
-/* True if the stream's writes are sent one at a time, because they delay other streams. */
+bool stream_is_idle(const struct stream *stream);    /* every request was answered */
+bool stream_watches(const struct stream *stream);    /* True if the stream's first request is a watch that has begun. */
+bool stream_holds(const struct stream *stream);	     /* True if the stream holds a key, or waits to hold a key. */
+bool stream_awaits_key(const struct stream *stream); /* True if the stream's first request takes or releases a held key. */
+/* True if the stream may have fewer writes in flight than others, because its writes delay them. */
 bool stream_is_paced(const struct stream *stream);
 /* Returns the memory that the stream's requests use. The function walks the stream's whole queue. */
 size_t stream_request_bytes(const struct stream *stream);
@@ -146,8 +146,8 @@ struct engine_member {
 	uint64_t connection; /* This counter increases with each new connection to the member. */
 	bool up;
 	bool refused; /* the last connection failed because the access keys were rejected */
-	bool silent; /* the engine has waited at least silence_ms for an answer from this member */
-	bool leads;  /* the member itself has said that it leads */
+	bool silent;  /* the engine has waited at least silence_ms for an answer from this member */
+	bool leads;   /* the member itself has said that it leads */
 };
 struct engine_member engine_get_member(const struct engine *engine, unsigned member, uint64_t now_ms);
 uint64_t engine_leader_id(const struct engine *engine); /* returns 0 if no leader is known */
@@ -165,7 +165,90 @@ void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uin
 /* Asks the leader for a sign of life. While no requests are sent, this is the only way to notice that the leader has stopped answering. */
 void engine_probe(struct engine *engine, uint64_t now_ms);
 
-/* Returns the engine's watches, for use with the functions of watch.h, which need no stream. The engine's metrics are in stats.h. */
+/* Watches without a stream ---------------------------------------------------------------------------- */
+
+struct watches;
+struct watch;
 struct watches *engine_watches(const struct engine *engine);
+
+/* The callbacks of a subscriber. They must not open or close a watch. All but `event` may be NULL. */
+struct watch_events {
+	/* Reports a change to a key, in log order. The key includes the key prefix of the client's socket. If the watch was opened with
+	 * `list`, each existing key is reported first, as KV_EVENT_PUT. */
+	void (*event)(void *arg, const struct kv_event *event);
+	/* Reports that all changes up to log entry `index` were delivered. This callback runs when the watch catches up, after delivered
+	 * changes, and every five seconds while a leader with a majority confirms that nothing changed. */
+	void (*at)(void *arg, uint64_t index);
+	/* Reports that the watch has ended and is freed. The error LINE_E_COMPACTED in `why` means that the subscriber has missed
+	 * changes. */
+	void (*ended)(void *arg, const struct line_problem *why);
+	/* Returns false if the subscriber has no room for more events. Delivery then pauses until watch_resume is called, but one more
+	 * page of changes (256 KiB, or one change) may still arrive. */
+	bool (*has_room)(void *arg);
+};
+
+struct watch_wish {
+	const struct watch_events *events; /* must outlive the watch */
+	void *arg;
+	const uint8_t *prefix; /* the prefix of the watched keys, including the key prefix of the client's socket; watch_open copies it */
+	size_t prefix_size;
+	bool messages;	/* also deliver every KV_EVENT_MESSAGE, whatever its key; at most one watch may set this */
+	bool list;	/* report all existing keys first, and then the changes */
+	bool has_after; /* deliver the changes after log index `after`, instead of only future changes */
+	uint64_t after;
+};
+
+/* Opens a watch. Returns NULL without memory, or if there are too many watches. Without `has_after`, the watch begins at a log entry
+ * that the leader confirms after this call, and the first call of `at` reports that entry. Earlier changes are not delivered, so a
+ * subscriber that needs the keys' state reads them after that call. */
+struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms);
+/* Closes the watch without calling its `ended` callback. Returns the log index up to which all changes were delivered, or 0 if the watch
+ * had not begun. */
+uint64_t watch_close(struct watches *watches, struct watch *watch);
+/* From now on only the first `size` bytes of the prefix in the watch's wish select its changes. The watch must not have `list`. */
+void watch_use_prefix(struct watches *watches, struct watch *watch, size_t size);
+/* Call this when the subscriber has room for events again. */
+void watch_resume(struct watches *watches, struct watch *watch);
+
+/* Limits and numbers, for metrics --------------------------------------------------------------------- */
+
+#define WRITES_WAITING_MAX 65536u
+#define WRITES_WAITING_BYTES_MAX (64u * 1024u * 1024u)
+#define WRITES_SENT_MAX (KV_SESSION_WINDOW / 2)
+#define WRITES_SENT_BYTES_MAX (16u * 1024u * 1024u) /* more would only queue at the leader */
+#define READS_MAX 65536u
+#define HOLDS_MAX 65536u /* held and awaited keys together */
+#define WATCHES_MAX 262144u
+
+struct engine_stats {
+	struct engine_counters {
+		uint64_t submitted[REQUEST_STALE + 1]; /* by enum request_kind; a repeated read is counted each time */
+		uint64_t frames;		       /* frames of reads and writes that were sent */
+		uint64_t restarts;		       /* how often all unanswered writes were sent again */
+		uint64_t unknown, failed;	       /* requests answered with "unknown", and with other errors */
+		uint64_t sessions;		       /* the number of sessions registered */
+	} counters;
+	struct {
+		uint64_t writes_waiting, waiting_bytes; /* writes that have no sequence number in the session yet */
+		uint64_t writes_sent, sent_bytes;	/* writes that were sent, and are not yet known to be applied */
+		uint64_t reads;
+	} queues;
+	struct holds_stats {
+		uint64_t held, waiting; /* the numbers of clients that hold a lock, and that wait for a lock */
+		uint64_t lost;		/* the number of locks that clients have lost since the bridge started */
+		uint64_t renewed_ms;	/* when the last confirmed renewal of the locks' lease was submitted; 0: there is no lease */
+	} holds;
+	struct watches_stats {
+		uint64_t watches;
+		uint64_t behind;    /* watches that are catching up from the members' logs */
+		uint64_t compacted; /* watches that ended because changes were missing, since the start */
+		uint64_t told;	    /* changes delivered to all watches since the start */
+		/* The length of the leader's history of changes, as of its last answer. The seconds are estimated from the last minute's
+		 * write rate. 0: unknown. */
+		uint64_t reach_entries, reach_seconds;
+	} watches;
+};
+struct engine_stats engine_get_stats(const struct engine *engine);
+size_t engine_kept_bytes(const struct engine *engine); /* Returns the sum of stream_kept_bytes() over all streams. */
 
 #endif

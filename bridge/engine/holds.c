@@ -17,7 +17,6 @@
 #include "bridge/base/key_space.h"
 #include "daemon/base/bytes.h"
 #include "daemon/base/hash.h"
-#include "daemon/base/minmax.h"
 
 #define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* the limit for the total size of the keys and values of all holds */
 #define HOLDS_LEASE_MS 10000u
@@ -68,7 +67,11 @@ struct holds_write {
 };
 
 struct holds_outcome {
-	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN /* the write may have taken effect; if it has not, it never will */ } fate;
+	enum {
+		HOLDS_DONE,
+		HOLDS_REFUSED,
+		HOLDS_UNKNOWN /* the write may have taken effect; if it has not, it never will */
+	} fate;
 	/* For a lease write: the lease's id, or 0 if the lease does not exist. For a write to a key: the index of its log entry. */
 	uint64_t number;
 	struct kv_result result;
@@ -76,7 +79,7 @@ struct holds_outcome {
 };
 
 struct held_key {
-	TAILQ_ENTRY(held_key) bucket;
+	LIST_ENTRY(held_key) bucket;
 	TAILQ_ENTRY(held_key) all;
 	TAILQ_ENTRY(held_key) dirty; /* links the key into the list of keys to process in the next turn, while is_dirty is set */
 	struct holds *holds;
@@ -107,15 +110,15 @@ struct held_key {
 
 struct holds {
 	struct engine *engine;
-	TAILQ_HEAD(, held_key) buckets[HOLDS_BUCKETS];
+	LIST_HEAD(, held_key) buckets[HOLDS_BUCKETS];
 	TAILQ_HEAD(, held_key) keys;
 	TAILQ_HEAD(, held_key) dirty; /* the keys that must be processed in the next turn of the event loop */
 	struct deadlines deadlines;
 	struct holds_stats stats;
 	size_t bytes;
-	uint64_t now_ms;  /* the time of the last turn of the event loop */
-	bool lacks_watch; /* at least one key has no open watch */
-	uint64_t mend_ms; /* the earliest time for the next attempt to reopen the keys' watches */
+	uint64_t turned_ms; /* the time of the last holds_turn */
+	bool lacks_watch;   /* at least one key has no open watch */
+	uint64_t mend_ms;   /* the earliest time for the next attempt to reopen the keys' watches */
 
 	uint64_t lease;	     /* 0: none */
 	uint64_t renewed_ms; /* the time at which the last confirmed renewal of the lease was submitted */
@@ -137,7 +140,7 @@ static const struct line_problem lease_ended = {
 static struct held_key *find_key(struct holds *holds, const uint8_t *bytes, size_t size)
 {
 	struct held_key *key;
-	TAILQ_FOREACH(key, &holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], bucket)
+	LIST_FOREACH(key, &holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], bucket)
 	{
 		if (key->size == size && memcmp(key->bytes, bytes, size) == 0)
 			return key;
@@ -157,7 +160,7 @@ static struct held_key *make_key(struct holds *holds, const uint8_t *bytes, size
 	TAILQ_INIT(&key->lookers);
 	key->size = (uint16_t)size;
 	memcpy(key->bytes, bytes, size);
-	TAILQ_INSERT_TAIL(&holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], key, bucket);
+	LIST_INSERT_HEAD(&holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], key, bucket);
 	TAILQ_INSERT_TAIL(&holds->keys, key, all);
 	holds->bytes += size;
 	open_watch(key);
@@ -178,7 +181,7 @@ static void free_key(struct holds *holds, struct held_key *key)
 	raft_assert(key->holder == NULL && key->releaser == NULL && TAILQ_EMPTY(&key->waiting));
 	if (key->watch != NULL)
 		(void)watch_close(holds->engine->watches, key->watch);
-	TAILQ_REMOVE(&holds->buckets[hash_bytes(key->bytes, key->size) % HOLDS_BUCKETS], key, bucket);
+	LIST_REMOVE(key, bucket);
 	TAILQ_REMOVE(&holds->keys, key, all);
 	holds->bytes -= key->size;
 	memory_free(key);
@@ -189,7 +192,7 @@ static void free_key(struct holds *holds, struct held_key *key)
 static void free_hold(struct holds *holds, struct hold *hold)
 {
 	LIST_REMOVE(hold, owned);
-	deadlines_clear(&holds->deadlines, &hold->deadline);
+	deadline_clear(&hold->deadline);
 	holds->bytes -= hold->value_size;
 	memory_free(hold);
 }
@@ -216,7 +219,7 @@ static void answer_stream(const struct stream *stream, enum answer_kind kind, ui
 		return; /* no request awaits an answer, because the stream's requests were dropped when its client lost another key */
 	stream->head->answer = (uint8_t)kind;
 	stream->head->number = number;
-	stream_take_answer(stream->head, value, value_size);
+	request_finish(stream->engine, stream->head, value, value_size);
 }
 
 /* Answers a client's request without granting the key, and frees the request's hold. The kind ANSWER_VALUE tells the client that another
@@ -331,21 +334,20 @@ static void holds_try_all(struct holds *holds)
 static bool submit(struct holds *holds, struct holds_write *write, const struct request_call *call, bool urgent)
 {
 	struct engine *engine = holds->engine;
-	struct request *request = urgent || session_has_room(engine->session)
-					  ? request_new(engine->options.pool, call, &key_space_all)
-					  : NULL;
+	struct request *request =
+		urgent || session_has_room(engine) ? request_new(engine->options.pool, call, &key_space_all) : NULL;
 	if (request == NULL)
 		return false;
 	request->own = write;
 	request->urgent = urgent;
-	write->busy = session_submit(engine->session, request, engine->now_ms, engine->now_ms);
-	return write->busy;
+	write->busy = true;
+	session_submit(engine, request);
+	return true;
 }
 
 /* Submits a write that opens, renews or ends a lease. Returns false if there is no room. Renewals overtake all waiting writes, so that
  * clients do not lose their keys when the members are overloaded. */
-static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uint64_t lease, uint32_t lasts_ms,
-			    uint64_t now_ms)
+static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uint64_t lease, uint32_t lasts_ms)
 {
 	struct holds_write *write = holds->writes;
 	uint8_t lasts[KV_LEASE_VALUE_SIZE];
@@ -353,7 +355,7 @@ static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uin
 		write++;
 	if (write == holds->writes + HOLDS_LEASE_WRITES_MAX)
 		return false;
-	*write = (struct holds_write){.lease = lease, .handed_ms = now_ms, .kind = (uint8_t)kind};
+	*write = (struct holds_write){.lease = lease, .handed_ms = holds->engine->now_ms, .kind = (uint8_t)kind};
 	put_le32(lasts, lasts_ms);
 	const struct request_call call = {
 		.kind = REQUEST_WRITE, .operation = KV_LEASE, .expected = lease, .value = {lasts, sizeof lasts}};
@@ -377,60 +379,60 @@ static bool holds_lease_is_former(const struct holds *holds, uint64_t lease)
 }
 
 /* Gives up the bridge's current lease. Submits a write that makes the lease end `lasts_ms` after the members apply that write. */
-static void leave_lease(struct holds *holds, uint32_t lasts_ms, uint64_t now_ms)
+static void leave_lease(struct holds *holds, uint32_t lasts_ms)
 {
 	for (unsigned k = HOLDS_FORMER_MAX - 1; k > 0; k--)
 		holds->former[k] = holds->former[k - 1];
 	holds->former[0] = holds->lease;
 	/* The result is ignored, because a lease that is no longer renewed expires by itself. */
-	(void)hand_over_lease(holds, WRITE_END, holds->lease, lasts_ms, now_ms);
+	(void)hand_over_lease(holds, WRITE_END, holds->lease, lasts_ms);
 	holds->lease = 0;
-	holds->next_ms = now_ms;
+	holds->next_ms = holds->engine->now_ms;
 }
 
 /* Handles a lost lease: the store has forgotten it, or it was not renewed in time. */
-static void holds_lease_lose(struct holds *holds, const struct line_problem *why, uint64_t now_ms)
+static void holds_lease_lose(struct holds *holds, const struct line_problem *why)
 {
 	raft_assert(holds->lease != 0);
 	/* The lost lease is not ended at once, because clients need time to stop their work before other clients get their keys. */
-	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS, now_ms);
+	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS);
 	holds_lose_all(holds, why);
 }
 
 /* Renews the lease that the bridge had before its restart, so that clients have a whole lease period to reconnect. This is done only
  * once. */
-static void renew_former(struct holds *holds, uint64_t now_ms)
+static void renew_former(struct holds *holds)
 {
-	holds->renews_former = !hand_over_lease(holds, WRITE_RENEW, holds->former[0], HOLDS_LEASE_MS, now_ms);
+	holds->renews_former = !hand_over_lease(holds, WRITE_RENEW, holds->former[0], HOLDS_LEASE_MS);
 }
 
-static void renew(struct holds *holds, uint64_t now_ms)
+static void renew(struct holds *holds)
 {
 	if (TAILQ_EMPTY(&holds->keys)) {
-		leave_lease(holds, 0, now_ms);
+		leave_lease(holds, 0);
 		remember(holds, 0);
 		return;
 	}
-	(void)hand_over_lease(holds, WRITE_RENEW, holds->lease, HOLDS_LEASE_MS, now_ms);
-	holds->next_ms = now_ms + HOLDS_RENEW_MS;
+	(void)hand_over_lease(holds, WRITE_RENEW, holds->lease, HOLDS_LEASE_MS);
+	holds->next_ms = holds->engine->now_ms + HOLDS_RENEW_MS;
 }
 
-static void holds_lease_turn(struct holds *holds, uint64_t now_ms)
+static void holds_lease_turn(struct holds *holds)
 {
 	static const struct line_problem late = {
 		.error = LINE_E_LOST,
 		.text = "the members have not confirmed for 8 s that the key is still held; another "
 			"client may get it"};
-	if (holds->lease != 0 && now_ms >= holds->renewed_ms + HOLDS_LOST_MS)
-		holds_lease_lose(holds, &late, now_ms);
+	if (holds->lease != 0 && holds->engine->now_ms >= holds->renewed_ms + HOLDS_LOST_MS)
+		holds_lease_lose(holds, &late);
 	if (holds->renews_former)
-		renew_former(holds, now_ms);
-	if (now_ms < holds->next_ms)
+		renew_former(holds);
+	if (holds->engine->now_ms < holds->next_ms)
 		return;
 	if (holds->lease != 0)
-		renew(holds, now_ms);
+		renew(holds);
 	else if (!TAILQ_EMPTY(&holds->keys) && !holds->opening && !holds->engine->stopping)
-		holds->opening = hand_over_lease(holds, WRITE_OPEN, 0, HOLDS_LEASE_MS, now_ms);
+		holds->opening = hand_over_lease(holds, WRITE_OPEN, 0, HOLDS_LEASE_MS);
 }
 
 static uint64_t holds_lease_due_ms(const struct holds *holds)
@@ -440,12 +442,11 @@ static uint64_t holds_lease_due_ms(const struct holds *holds)
 	if (holds->lease == 0)
 		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys)
 			       ? UINT64_MAX
-			       : holds->now_ms + HOLDS_AGAIN_MS;
+			       : holds->turned_ms + HOLDS_AGAIN_MS;
 	return lost_ms < holds->next_ms ? lost_ms : holds->next_ms;
 }
 
-static void take_opened(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome,
-			uint64_t now_ms)
+static void take_opened(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome)
 {
 	static const struct line_problem too_many = {
 		.error = LINE_E_BUSY,
@@ -461,30 +462,29 @@ static void take_opened(struct holds *holds, const struct holds_write *write, co
 		holds->next_ms = write->handed_ms + HOLDS_RENEW_MS;
 		remember(holds, holds->lease);
 	}
-	holds_lease_turn(holds, now_ms);
+	holds_lease_turn(holds);
 	holds_try_all(holds);
 }
 
-static void take_renewed(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome,
-			 uint64_t now_ms)
+static void take_renewed(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome)
 {
 	if (write->lease != holds->lease || outcome->fate != HOLDS_DONE)
 		return;
 	if (outcome->number == 0)
-		holds_lease_lose(holds, &lease_ended, now_ms);
+		holds_lease_lose(holds, &lease_ended);
 	else if (write->handed_ms > holds->renewed_ms)
 		holds->renewed_ms = write->handed_ms;
 }
 
 /* Writes ----------------------------------------------------------------------------------------------- */
 
-static void hand_over(struct holds *holds, struct held_key *key, enum holds_write_kind kind, struct kv_step step,
-		      uint64_t now_ms)
+static void hand_over(struct holds *holds, struct held_key *key, enum holds_write_kind kind, struct kv_step step)
 {
 	step.key = key->bytes;
 	step.key_size = key->size;
 	step.flags |= KV_STEP_VALUE;
-	key->write = (struct holds_write){.key = key, .lease = step.lease, .handed_ms = now_ms, .kind = (uint8_t)kind};
+	key->write = (struct holds_write){
+		.key = key, .lease = step.lease, .handed_ms = holds->engine->now_ms, .kind = (uint8_t)kind};
 	const struct request_call call = {
 		.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
 	if (!submit(holds, &key->write, &call, false))
@@ -492,7 +492,7 @@ static void hand_over(struct holds *holds, struct held_key *key, enum holds_writ
 }
 
 /* Writes the key with the value of the first waiting hold, on condition that the key's revision is `revision`. */
-static void put_key(struct holds *holds, struct held_key *key, uint64_t revision, uint64_t now_ms)
+static void put_key(struct holds *holds, struct held_key *key, uint64_t revision)
 {
 	struct hold *first = TAILQ_FIRST(&key->waiting);
 	const struct kv_step step = {.operation = KV_STEP_PUT,
@@ -504,33 +504,31 @@ static void put_key(struct holds *holds, struct held_key *key, uint64_t revision
 				     .argument_size = first->value_size};
 	key->taker = first;
 	key->retake = 0;
-	hand_over(holds, key, revision != 0 ? WRITE_RETAKE : WRITE_TAKE, step, now_ms);
+	hand_over(holds, key, revision != 0 ? WRITE_RETAKE : WRITE_TAKE, step);
 	if (!key->write.busy)
 		key->taker = NULL;
 }
 
-static void drop_key(struct holds *holds, struct held_key *key, uint64_t now_ms)
+static void drop_key(struct holds *holds, struct held_key *key)
 {
 	hand_over(holds, key, WRITE_DROP,
-		  (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease},
-		  now_ms);
+		  (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease});
 }
 
 /* Reads the key with the step "delete it if it is absent", which changes nothing. A write is used instead of a read so that it is
  * ordered with this module's other writes. */
-static void look_at_key(struct holds *holds, struct held_key *key, uint64_t now_ms)
+static void look_at_key(struct holds *holds, struct held_key *key)
 {
-	hand_over(holds, key, WRITE_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT},
-		  now_ms);
+	hand_over(holds, key, WRITE_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT});
 }
 
 /* Submits the write that the key needs next, or frees the key. */
-static void proceed(struct holds *holds, struct held_key *key, uint64_t now_ms)
+static void proceed(struct holds *holds, struct held_key *key)
 {
 	if (key->write.busy)
 		return;
 	if (key->drop) {
-		drop_key(holds, key, now_ms);
+		drop_key(holds, key);
 		return;
 	}
 	if (key->holder != NULL) {
@@ -538,21 +536,21 @@ static void proceed(struct holds *holds, struct held_key *key, uint64_t now_ms)
 		answer_expired(holds, key, holder->token, holder->value, holder->value_size);
 		answer_lookers(holds, key, holder->token, holder->value, holder->value_size);
 	} else if (!TAILQ_EMPTY(&key->lookers)) {
-		look_at_key(holds, key, now_ms);
+		look_at_key(holds, key);
 		return;
 	}
 	struct hold *first = TAILQ_FIRST(&key->waiting);
 	if (key->holder != NULL) {
 		if (first != NULL && first->owner == key->holder->owner)
-			put_key(holds, key, key->holder->token, now_ms);
+			put_key(holds, key, key->holder->token);
 		else if (key->look)
-			look_at_key(holds, key, now_ms);
+			look_at_key(holds, key);
 		return;
 	}
 	if (first == NULL)
 		free_key(holds, key);
 	else if (holds->lease != 0 && !key->foreign)
-		put_key(holds, key, key->retake, now_ms);
+		put_key(holds, key, key->retake);
 }
 
 /* Outcomes --------------------------------------------------------------------------------------------- */
@@ -563,7 +561,7 @@ static void take_key(struct holds *holds, struct held_key *key, uint64_t token)
 	if (key->holder != NULL)
 		end_hold(holds, key, NULL);
 	stop_waiting(holds, taker);
-	deadlines_clear(&holds->deadlines, &taker->deadline);
+	deadline_clear(&taker->deadline);
 	taker->token = token;
 	key->holder = taker;
 	/* If the key's watch began after the key was written, a change between the write and the start of the watch may have been
@@ -612,7 +610,7 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 		answer_expired(holds, key, result->revision, result->value, result->value_size);
 }
 
-static void take_put(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome, uint64_t now_ms)
+static void take_put(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
 {
 	static const struct line_problem unsure = {.error = LINE_E_LOST,
 						   .text = "the members have forgotten what this host wrote last"};
@@ -636,7 +634,7 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 		key->drop = true;
 	} else if (result->status == KV_STEP_NOT_FOUND) {
 		if (key->write.lease == holds->lease)
-			holds_lease_lose(holds, &lease_ended, now_ms);
+			holds_lease_lose(holds, &lease_ended);
 	} else if (result->status != KV_STEP_OK) {
 		if (key->holder != NULL) {
 			key->changed = outcome->number;
@@ -699,13 +697,12 @@ void holds_written(struct holds *holds, const struct request *request, const uin
 	const struct holds_outcome taken = outcome_of(request, data, size), *outcome = &taken;
 	struct holds_write *write = request->own;
 	struct held_key *key = write->key;
-	uint64_t now_ms = holds->engine->now_ms;
 	raft_assert(write->busy);
 	write->busy = false;
 	if (write->kind == WRITE_OPEN)
-		take_opened(holds, write, outcome, now_ms);
+		take_opened(holds, write, outcome);
 	else if (write->kind == WRITE_RENEW)
-		take_renewed(holds, write, outcome, now_ms);
+		take_renewed(holds, write, outcome);
 	if (key == NULL)
 		return;
 	if (write->kind == WRITE_DROP)
@@ -713,7 +710,7 @@ void holds_written(struct holds *holds, const struct request *request, const uin
 	else if (write->kind == WRITE_LOOK)
 		take_look(holds, key, outcome);
 	else
-		take_put(holds, key, outcome, now_ms);
+		take_put(holds, key, outcome);
 	judge(holds, key);
 	mark(holds, key);
 }
@@ -770,8 +767,9 @@ static void release(struct holds *holds, struct held_key *key, uint64_t since_ms
 	mark(holds, key);
 }
 
-bool holds_submit(struct holds *holds, struct request *request, uint64_t since_ms)
+bool holds_submit(struct holds *holds, struct request *request)
 {
+	uint64_t since_ms = timeouts_begin_ms(holds->engine, request);
 	struct held_key *key = find_key(holds, request->bytes, request->key_size);
 	if (request->operation != KV_DELETE || key == NULL || key->holder == NULL ||
 	    key->holder->owner != request->stream)
@@ -855,11 +853,11 @@ static void open_watch(struct held_key *key)
 }
 
 /* Opens the missing watches again, and checks their keys for changes that were missed. */
-static void mend_watches(struct holds *holds, uint64_t now_ms)
+static void mend_watches(struct holds *holds)
 {
 	struct held_key *key;
 	holds->lacks_watch = false;
-	holds->mend_ms = now_ms + HOLDS_MEND_MS;
+	holds->mend_ms = holds->engine->now_ms + HOLDS_MEND_MS;
 	TAILQ_FOREACH(key, &holds->keys, all)
 	{
 		if (key->watch != NULL)
@@ -871,13 +869,13 @@ static void mend_watches(struct holds *holds, uint64_t now_ms)
 	}
 }
 
-void holds_forget(struct holds *holds, uint64_t now_ms)
+void holds_forget(struct holds *holds)
 {
 	static const struct line_problem restored = {
 		.error = LINE_E_LOST, .text = "the cluster was restored or founded anew; the key may be gone"};
 	struct held_key *key;
 	if (holds->lease != 0)
-		holds_lease_lose(holds, &restored, now_ms);
+		holds_lease_lose(holds, &restored);
 	memset(holds->former, 0, sizeof holds->former);
 	TAILQ_FOREACH(key, &holds->keys, all)
 	key->changed = 0; /* forget the index of the key's last change, because the new cluster's log indexes start over */
@@ -916,36 +914,36 @@ static bool is_idle(const struct holds *holds)
 	return TAILQ_EMPTY(&holds->keys) && holds->lease == 0 && !holds->renews_former;
 }
 
-void holds_turn(struct holds *holds, uint64_t now_ms)
+void holds_turn(struct holds *holds)
 {
 	TAILQ_HEAD(, held_key) dirty = TAILQ_HEAD_INITIALIZER(dirty);
 	struct deadline *deadline;
 	struct held_key *key;
 	if (is_idle(holds))
 		return;
-	if (holds->lacks_watch && now_ms >= holds->mend_ms)
-		mend_watches(holds, now_ms);
-	while ((deadline = deadlines_take(&holds->deadlines, now_ms)) != NULL)
+	if (holds->lacks_watch && holds->engine->now_ms >= holds->mend_ms)
+		mend_watches(holds);
+	while ((deadline = deadlines_take(&holds->deadlines, holds->engine->now_ms)) != NULL)
 		expire_hold(holds, hold_of_deadline(deadline));
-	holds_lease_turn(holds, now_ms);
+	holds_lease_turn(holds);
 	/* The queued keys are moved to a separate list, so that a key that proceed() queues again waits for the next turn of the event
 	 * loop. proceed() does that if it has no room to submit a write. */
 	TAILQ_CONCAT(&dirty, &holds->dirty, dirty);
 	while ((key = TAILQ_FIRST(&dirty)) != NULL) {
 		TAILQ_REMOVE(&dirty, key, dirty);
 		key->is_dirty = false;
-		proceed(holds, key, now_ms);
+		proceed(holds, key);
 	}
-	holds->now_ms = now_ms;
+	holds->turned_ms = holds->engine->now_ms;
 }
 
 uint64_t holds_due_ms(const struct holds *holds)
 {
 	if (is_idle(holds))
 		return UINT64_MAX;
-	uint64_t due_ms = min_u64(deadlines_due_ms(&holds->deadlines), holds_lease_due_ms(holds));
+	uint64_t due_ms = min_u64(holds->deadlines.next_ms, holds_lease_due_ms(holds));
 	if (!TAILQ_EMPTY(&holds->dirty) || holds->renews_former)
-		due_ms = min_u64(due_ms, holds->now_ms + HOLDS_AGAIN_MS);
+		due_ms = min_u64(due_ms, holds->turned_ms + HOLDS_AGAIN_MS);
 	return holds->lacks_watch ? min_u64(due_ms, holds->mend_ms) : due_ms;
 }
 
@@ -959,11 +957,8 @@ struct holds *holds_new(struct engine *engine)
 	holds->engine = engine;
 	holds->former[0] = engine->options.former_lease;
 	holds->renews_former = holds->former[0] != 0;
-	for (unsigned k = 0; k < HOLDS_BUCKETS; k++)
-		TAILQ_INIT(&holds->buckets[k]);
 	TAILQ_INIT(&holds->keys);
 	TAILQ_INIT(&holds->dirty);
-	deadlines_init(&holds->deadlines);
 	return holds;
 }
 
@@ -974,14 +969,14 @@ void holds_free(struct holds *holds)
 	memory_free(holds);
 }
 
-void holds_stop(struct holds *holds, uint64_t now_ms)
+void holds_stop(struct holds *holds)
 {
 	static const struct line_problem stopping = {.error = LINE_E_BUSY,
 						     .text = "the bridge stops; the key is not held, ask the next one"};
 	holds_refuse_all(holds, &stopping);
 	if (holds->lease != 0)
 		/* renew the lease now, so that clients have a whole lease period to reconnect after the bridge restarts */
-		holds->next_ms = now_ms;
+		holds->next_ms = holds->engine->now_ms;
 }
 
 struct holds_stats holds_get_stats(const struct holds *holds)

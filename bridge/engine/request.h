@@ -10,7 +10,6 @@
 #include "bridge/base/call.h"
 #include "bridge/base/memory.h"
 #include "bridge/engine/deadlines.h"
-#include "bridge/engine/window.h"
 #include "daemon/base/assert.h"
 #include "kv/protocol/request.h"
 
@@ -22,8 +21,19 @@ struct holds_write;
 struct stream;
 struct key_space;
 
+/* The state of a write in the window of the session (session.c). */
+struct window_write {
+	TAILQ_ENTRY(window_write) entry; /* while the write waits for a sequence number */
+	uint64_t sequence;		 /* 0: the write has no number */
+	uint32_t size;			 /* the size of the encoded command */
+	uint16_t copies;		 /* the copies that were sent and are not known to be refused. Saturates, and then never falls again. */
+	bool abandoned : 1;		 /* the client was answered "unknown" */
+	bool voided : 1;		 /* the client was answered a failure, and a no-op has replaced the command */
+	bool in_flight : 1;		 /* a copy of the current epoch is unanswered */
+};
+
 struct request {
-	struct request *next;	 /* in its stream */
+	struct request *next; /* in its stream */
 	/* the request queue of the client's connection; NULL if the connection is gone or no longer needs the answer */
 	struct stream *stream;
 	/* NULL unless the bridge itself makes this write to manage the keys that clients hold as locks. Such a write has no stream and
@@ -35,24 +45,21 @@ struct request {
 			TAILQ_ENTRY(request) entry;
 			uint64_t id;		/* the id with which the read was last sent; 0: the read is not in flight */
 			uint32_t expected_size; /* the size of the answer, estimated from earlier answers */
-			uint16_t slot;		/* the index in the session's table of reads */
+			uint16_t copies;	/* the number of times the read was sent, minus the number of refusals */
 			uint8_t member;		/* the member to which the read was last sent */
-			uint8_t cause;		/* the reason why a member last refused the read (enum kv_answer) */
-			uint32_t copies;	/* the number of times the read was sent, minus the number of refusals */
 		};
 	};
-	/* the timer for the request's timeout; it runs from when the session takes the request until the request is answered */
+	/* the timer for the request's timeout; it runs while the request waits for room in the session, and again while it is there */
 	struct deadline deadline;
-	/* The time at which the request arrived. On submission, it becomes the time at which the timeout starts. */
-	uint64_t since_ms;
-	uint64_t expected;	  /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
+	uint64_t arrived_ms;
+	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
 	/* the number that the answer to this request carries, usually a revision; its meaning depends on the kind of answer */
 	uint64_t number;
-	uint64_t total;		  /* the number of keys that a delete by prefix has removed so far */
+	uint64_t total; /* the number of keys that a delete by prefix has removed so far */
 	struct line_problem problem;
 	uint8_t *kept; /* a copy of the answer's data, kept until all earlier requests are answered; allocated from the pool */
 	uint32_t kept_size, kept_capacity;
-	uint32_t key_hash;   /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
+	uint32_t key_hash; /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
 	/* the size of the request's payload (a value, transaction steps or a range), which follows the key in bytes[] */
 	uint32_t asked_size;
 	uint32_t value_size; /* the number of bytes sent after the key: asked_size, or 0 once the write is replaced by a no-op */
@@ -64,14 +71,12 @@ struct request {
 	bool repeats;
 	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
-	bool returns; /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
-	bool urgent;  /* the write is sent ahead of all queued writes */
-	bool paced;   /* the write was sent while its connection's writes were throttled */
+	uint8_t cause; /* why a member last refused the request (enum kv_answer); 0: no member has */
+	bool returns;  /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
+	bool urgent;   /* the write is sent ahead of all queued writes */
 	bool in_session;
-	bool over_quota;    /* the write was refused because of a quota, not because the store is full */
-	/* The write was refused because it has a time to live, and the cluster has not yet confirmed its time with the clocks of a
-	 * majority. */
-	bool lacks_time;
+	bool overdue;	    /* the request has waited a whole timeout for room in the session */
+	uint8_t full;	    /* why the store last had no room for the write (enum full) */
 	bool again;	    /* the read was withdrawn, and must be sent again */
 	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
 	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
@@ -84,10 +89,6 @@ TAILQ_HEAD(request_list, request);
 static inline struct request *request_of_write(struct window_write *write)
 {
 	return (struct request *)(void *)((uint8_t *)write - offsetof(struct request, write));
-}
-static inline struct request *request_of_deadline(struct deadline *deadline)
-{
-	return (struct request *)(void *)((uint8_t *)deadline - offsetof(struct request, deadline));
 }
 
 /* Creates a request from a copy of the call and its data, and adds the key space's prefix to the keys. The call must have passed
@@ -117,6 +118,7 @@ static inline void request_release(struct pool *pool, struct request *request)
 {
 	if (request->in_session || request->stream != NULL)
 		return;
+	deadline_clear(&request->deadline);
 	pool_put(pool, request->kept, request->kept_capacity);
 	pool_put(pool, request, request->capacity);
 }
@@ -126,9 +128,9 @@ enum request_id_type {
 	ID_MEMBERS = 0,	 /* questions of members.c */
 	ID_REGISTER = 1, /* a request that registers the bridge's session; the low bits of the id hold the session's incarnation */
 	ID_WRITE = 2,	 /* the id holds the session's incarnation (5 bits), an epoch (12 bits) and a sequence number (44 bits) */
-	ID_READ = 3,	 /* the id holds a counter (45 bits) and the read's slot (16 bits) */
+	ID_READ = 3,	 /* the id holds a counter, whose low bits are the read's slot in the engine's table */
 	ID_STATUS = 4,	 /* the low bits of the id count the rounds of status requests */
-	ID_WATCH = 5,	 /* the id holds a counter and the watch's slot (8 bits); see watch.h */
+	ID_WATCH = 5,	 /* the id holds a counter and the watch's slot (8 bits) */
 	ID_OWNER = 7,	 /* engine_ask */
 };
 #define ID_TYPE_SHIFT 61u

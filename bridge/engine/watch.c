@@ -1,16 +1,17 @@
 /*
- * Watches. The sections are: the index of prefixes, subscribers, watches that are behind, the shared request, turns.
+ * Delivers changes of keys to subscribers, which are clients of any protocol or parts of the bridge itself.
  *
  * All watches that are up to date share one request, which the leader answers as soon as there is a change. Once a second, and after a
  * watch was opened, the bridge instead asks for a "confirmation": an answer that the leader has checked with a majority. Only a
  * confirmation proves that there were no further changes.
+ *
+ * A subscriber that wants older changes, or whose connection is slow, is "behind". It reads from the members' logs at its own pace, so the
+ * bridge buffers nothing for it and other subscribers do not wait.
  */
-#include "bridge/engine/watch.h"
+#include "bridge/engine/internal.h"
 
-#include "bridge/engine/members.h"
-#include "bridge/engine/request.h"
+#include "daemon/base/bytes.h"
 #include "daemon/base/hash.h"
-#include "daemon/base/minmax.h"
 #include "kv/protocol/watch.h"
 
 #define WATCH_CONFIRM_MS 1000u /* The bridge asks the leader at this interval to confirm that no change was missed. */
@@ -20,6 +21,7 @@
 #define WATCH_READS_MAX 8u     /* the limit for requests in flight of all watches that are catching up */
 /* Each request id contains a slot number. This slot number marks the request that all up-to-date watches share. */
 #define WATCH_STREAM_SLOT 255u
+#define WATCH_BUCKETS 16384u
 #define RATE_MS 60000u
 /* The most bytes that one answer from the leader may deliver to all subscribers together. More would stall the bridge. */
 #define TOLD_BYTES_MAX (64u * 1024u * 1024u)
@@ -47,12 +49,11 @@ struct watch_listing {
 };
 
 struct watch {
-	TAILQ_ENTRY(watch) in_group;
+	LIST_ENTRY(watch) in_all, in_bucket;
 	/* Links the watch into the list for its state. It is unlinked while it has a request in flight, or its subscriber has no room. */
 	TAILQ_ENTRY(watch) in_list;
 	/* Links the watch into the list of watches that got changes and must still be told the log index that they have reached. */
 	TAILQ_ENTRY(watch) in_touched;
-	struct watch_group *group;
 	const struct watch_events *events;
 	void *arg;
 	struct watch_listing *listing;
@@ -69,25 +70,11 @@ struct watch {
 	uint8_t state;
 	uint8_t slot; /* 1 + the index of the watch's request in watches->reads; 0: no request is in flight */
 	bool is_listed, is_touched;
-	bool lists, has_after;
-};
-TAILQ_HEAD(watch_queue, watch);
-
-/* All subscribers of one prefix. */
-struct watch_group {
-	struct watch_group *next; /* the next group in the same hash bucket */
-	struct watch_queue watches;
-	size_t size;
+	bool has_after;
+	uint16_t size; /* of the prefix */
 	uint8_t prefix[];
 };
-
-struct watch_index {
-	struct watch_group **buckets; /* a hash table of the watched prefixes; its size is 0 or a power of two */
-	size_t n_buckets, n_groups;
-	uint32_t of_size[KV_KEY_SIZE_MAX + 1]; /* for each length, the number of watched prefixes of that length */
-	uint16_t sizes[KV_KEY_SIZE_MAX + 1];   /* the lengths of the watched prefixes, ascending */
-	unsigned n_sizes;
-};
+TAILQ_HEAD(watch_queue, watch);
 
 /* The "cover" is the short list of prefixes for which the leader is asked. Every subscriber's prefix begins with one of them. */
 struct watch_cover {
@@ -102,14 +89,13 @@ struct watch_stream {
 	struct kv_watch_position position;
 	struct watch_cover cover;
 	bool uncovered;	     /* a subscriber's prefix is missing from the prefixes that the bridge requests from the leader */
-	size_t cover_groups; /* the number of distinct watched prefixes when `cover` was chosen */
+	bool may_narrow;     /* a watch has ended since `cover` was chosen */
+	uint64_t cover_ms;   /* when `cover` was chosen */
 	uint64_t id;	     /* the id of the request in flight; 0: none */
 	uint64_t told_bytes; /* the bytes of the leader's last answer that were delivered, summed over all subscribers */
-	unsigned member;
-	uint64_t generation;
-	/* Identifies, by its members_generation, the last leader whose release was too old for KV_WATCH_MESSAGES. Requests to that
-	 * leader omit the flag. This loses nothing, because no messages are published under such a leader. */
-	uint64_t older_generation;
+	/* The leader's release is too old for KV_WATCH_MESSAGES, so requests omit the flag. This loses nothing, because no messages are
+	 * published under such a leader. */
+	bool leader_is_old;
 	uint64_t sent_ms;
 	bool asks_messages;    /* the request in flight has KV_WATCH_MESSAGES */
 	bool waits;	       /* the leader delays its answer to the request in flight until there is a change */
@@ -123,122 +109,24 @@ struct watch_read {
 	struct watch *watch; /* the watch that sent this request; NULL: this slot holds no request */
 	uint64_t id;
 	unsigned member;
-	uint64_t generation;
 	uint64_t sent_ms;
 };
 
 struct watches {
-	struct members *members;
-	uint64_t timeout_ms;
-	struct watch_index index;
+	struct engine *engine;
+	LIST_HEAD(, watch) all, buckets[WATCH_BUCKETS]; /* the buckets are a hash table of the watches, by their prefixes */
+	uint32_t of_size[KV_KEY_SIZE_MAX + 1];		/* for each length, the number of watches whose prefix has that length */
 	/* The queue `following` is sorted by the time at which each watch was last told the log index, oldest first. */
 	struct watch_queue starting, following, behind, touched;
 	struct watch *listener; /* the one watch that receives published (pub/sub) messages; NULL: there is none */
 	struct watch_stream stream;
 	struct watch_read reads[WATCH_READS_MAX];
-	uint64_t founding; /* Identifies, by its members_founding, the cluster whose log the positions of all watches refer to. */
-	uint64_t counter;  /* a counter that gives each watch request a unique id */
+	uint64_t counter; /* a counter that gives each watch request a unique id */
 	uint64_t behind_retry_ms;
 	uint64_t rate_ms, rate_index; /* an earlier time and the log index at that time, from which the log's growth rate is computed */
 	uint64_t rate;		      /* the growth of the log, in entries per thousand seconds */
 	struct watches_stats stats;
 };
-
-/* The index: a key's subscribers are found with one lookup for each prefix length in use ------------- */
-
-static struct watch_group **bucket_of(const struct watch_index *index, const uint8_t *prefix, size_t size)
-{
-	return &index->buckets[hash_bytes(prefix, size) & (index->n_buckets - 1)];
-}
-
-static struct watch_group *watch_index_find(const struct watch_index *index, const uint8_t *prefix, size_t size)
-{
-	struct watch_group *group = index->n_buckets > 0 ? *bucket_of(index, prefix, size) : NULL;
-	while (group != NULL && (group->size != size || memcmp(group->prefix, prefix, size) != 0))
-		group = group->next;
-	return group;
-}
-
-static bool grow(struct watch_index *index)
-{
-	struct watch_index grown = *index;
-	if (index->n_groups < index->n_buckets)
-		return true;
-	grown.n_buckets = index->n_buckets == 0 ? 16 : 2 * index->n_buckets;
-	grown.buckets = memory_zero(grown.n_buckets, sizeof(void *));
-	if (grown.buckets == NULL)
-		return index->n_buckets > 0;
-	for (size_t k = 0; k < index->n_buckets; k++) {
-		struct watch_group *next, *group = index->buckets[k];
-		for (; group != NULL; group = next) {
-			struct watch_group **bucket = bucket_of(&grown, group->prefix, group->size);
-			next = group->next;
-			group->next = *bucket;
-			*bucket = group;
-		}
-	}
-	memory_free(index->buckets);
-	index->buckets = grown.buckets;
-	index->n_buckets = grown.n_buckets;
-	return true;
-}
-
-static void list_sizes(struct watch_index *index)
-{
-	index->n_sizes = 0;
-	for (unsigned size = 0; size <= KV_KEY_SIZE_MAX; size++)
-		if (index->of_size[size] > 0)
-			index->sizes[index->n_sizes++] = (uint16_t)size;
-}
-
-static struct watch_group *add_group(struct watch_index *index, const uint8_t *prefix, size_t size)
-{
-	struct watch_group *group = grow(index) ? memory_get(sizeof *group + size) : NULL;
-	if (group == NULL)
-		return NULL;
-	struct watch_group **bucket = bucket_of(index, prefix, size);
-	*group = (struct watch_group){.next = *bucket, .size = size};
-	TAILQ_INIT(&group->watches);
-	if (size > 0)
-		memcpy(group->prefix, prefix, size);
-	*bucket = group;
-	index->n_groups++;
-	if (index->of_size[size]++ == 0)
-		list_sizes(index);
-	return group;
-}
-
-static void watch_index_remove(struct watch_index *index, struct watch *watch)
-{
-	struct watch_group *group = watch->group;
-	TAILQ_REMOVE(&group->watches, watch, in_group);
-	if (!TAILQ_EMPTY(&group->watches))
-		return;
-	struct watch_group **link = bucket_of(index, group->prefix, group->size);
-	while (*link != group)
-		link = &(*link)->next;
-	*link = group->next;
-	index->n_groups--;
-	if (--index->of_size[group->size] == 0)
-		list_sizes(index);
-	memory_free(group);
-}
-
-/* Adds the watch under this prefix, or moves it there. If memory is short, returns false and changes nothing. */
-static bool watch_index_add(struct watch_index *index, struct watch *watch, const uint8_t *prefix, size_t size)
-{
-	raft_assert(size <= KV_KEY_SIZE_MAX);
-	struct watch_group *group = watch_index_find(index, prefix, size);
-	if (group == NULL)
-		group = add_group(index, prefix, size);
-	if (group == NULL || group == watch->group)
-		return group != NULL;
-	if (watch->group != NULL)
-		watch_index_remove(index, watch);
-	watch->group = group;
-	TAILQ_INSERT_TAIL(&group->watches, watch, in_group);
-	return true;
-}
 
 /* Choosing the few prefixes for which the leader is asked ----------------------------------------------- */
 
@@ -251,29 +139,38 @@ static bool watch_cover_has(const struct watch_cover *cover, const uint8_t *pref
 }
 
 /* Fills `cover` with all watched prefixes, each cut to `size_max` bytes. Returns false if too many distinct prefixes remain. */
-static bool cover_with(struct watch_cover *cover, const struct watch_index *index, size_t size_max)
+static bool cover_with(struct watches *watches, size_t size_max)
 {
+	struct watch_cover *cover = &watches->stream.cover;
 	cover->n = 0;
-	for (size_t k = 0; k < index->n_buckets; k++)
-		for (const struct watch_group *group = index->buckets[k]; group != NULL; group = group->next) {
-			size_t size = group->size < size_max ? group->size : size_max;
-			if (watch_cover_has(cover, group->prefix, size))
-				continue;
-			if (cover->n == KV_WATCH_PREFIXES_MAX)
-				return false;
-			cover->size[cover->n] = (uint16_t)size;
-			memcpy(cover->prefix[cover->n++], group->prefix, size);
-		}
+	for (const struct watch *watch = LIST_FIRST(&watches->all); watch != NULL; watch = LIST_NEXT(watch, in_all)) {
+		size_t size = min_u64(watch->size, size_max);
+		if (watch_cover_has(cover, watch->prefix, size))
+			continue;
+		if (cover->n == KV_WATCH_PREFIXES_MAX)
+			return false;
+		cover->size[cover->n] = (uint16_t)size;
+		memcpy(cover->prefix[cover->n++], watch->prefix, size);
+	}
 	return true;
 }
 
-static void watch_cover_choose(struct watch_cover *cover, const struct watch_index *index)
+/* The prefixes requested from the leader stay as they are, unless they miss a subscriber's prefix or a watch has ended.
+ * Choosing them reads all watches, so ended watches cause it at most once a second. */
+static void choose_cover(struct watches *watches)
 {
 	static const uint16_t sizes[] = {
 		KV_KEY_SIZE_MAX, 256, 128, 64, 48, 32, 24, 20, 16, 14, 12, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0};
-	for (unsigned k = 0; !cover_with(cover, index, sizes[k]); k++)
+	struct watch_stream *stream = &watches->stream;
+	if (!stream->uncovered &&
+	    (!stream->may_narrow || watches->engine->now_ms < stream->cover_ms + WATCH_CONFIRM_MS))
+		return;
+	for (unsigned k = 0; !cover_with(watches, sizes[k]); k++)
 		/* The loop ends at length 0 at the latest, because all prefixes are then cut to the one empty prefix. */
 		raft_assert(sizes[k] > 0);
+	stream->cover_ms = watches->engine->now_ms;
+	stream->uncovered = stream->may_narrow = false;
+	stream->id = 0; /* the request in flight must be replaced, because it asks for the old prefixes */
 }
 
 /* Subscribers ----------------------------------------------------------------------------------------- */
@@ -290,8 +187,7 @@ static bool watch_has_room(const struct watch *watch)
 /* Returns KV_WATCH_MESSAGES if a request for this watch needs that flag. The watch may be NULL. */
 static uint8_t watch_messages_flag(const struct watches *watches, const struct watch *watch)
 {
-	bool is_known = watches->stream.older_generation != members_generation(watches->members);
-	return watch != NULL && watch == watches->listener && is_known ? KV_WATCH_MESSAGES : 0;
+	return watch != NULL && watch == watches->listener && !watches->stream.leader_is_old ? KV_WATCH_MESSAGES : 0;
 }
 
 static uint64_t watch_next_id(struct watches *watches, unsigned slot)
@@ -327,9 +223,9 @@ static void watch_tell(struct watches *watches, struct watch *watch, const struc
 	watch->events->event(watch->arg, event);
 }
 
-static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t index, uint64_t now_ms)
+static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t index)
 {
-	watch->at_ms = now_ms;
+	watch->at_ms = watches->engine->now_ms;
 	watch->at_index = index;
 	if (watch->state == WATCH_FOLLOWING)
 		/* moves the watch to the end of its list, which keeps the list sorted by at_ms */
@@ -340,28 +236,27 @@ static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t
 
 /* Continues the watch from its position. An up-to-date watch joins the request to the leader that such watches share. Any other watch
  * catches up from the members' logs. */
-static void watch_go_on(struct watches *watches, struct watch *watch, uint64_t now_ms)
+static void watch_go_on(struct watches *watches, struct watch *watch)
 {
 	const struct watch_stream *stream = &watches->stream;
 	/* All up-to-date watches share one request to the leader. This watch can join them if that request covers the watch's prefix and
 	 * is not ahead of the watch. If the request's position lies inside a log entry, the watch must have passed that whole entry. */
 	bool joins = stream->known && watch->position.skip == 0 &&
 		     watch->position.after >= stream->position.after + (stream->position.skip > 0) &&
-		     watch_cover_has(&stream->cover, watch->group->prefix, watch->group->size);
+		     watch_cover_has(&stream->cover, watch->prefix, watch->size);
 	watch_enlist(watches, watch, joins ? WATCH_FOLLOWING : WATCH_BEHIND);
 	if (joins)
-		watch_tell_at(watches, watch, watch->position.after, now_ms);
+		watch_tell_at(watches, watch, watch->position.after);
 }
 
 /* Opening and ending ----------------------------------------------------------------------------------- */
 
-struct watches *watches_new(struct members *members, uint64_t timeout_ms)
+struct watches *watches_new(struct engine *engine)
 {
 	struct watches *watches = memory_zero(1, sizeof *watches);
 	if (watches == NULL)
 		return NULL;
-	watches->members = members;
-	watches->timeout_ms = timeout_ms;
+	watches->engine = engine;
 	TAILQ_INIT(&watches->starting);
 	TAILQ_INIT(&watches->following);
 	TAILQ_INIT(&watches->behind);
@@ -369,45 +264,42 @@ struct watches *watches_new(struct members *members, uint64_t timeout_ms)
 	return watches;
 }
 
-struct watches *watches_free(struct watches *watches)
+static void index_add(struct watches *watches, struct watch *watch, size_t size)
 {
-	if (watches == NULL)
-		return NULL;
-	raft_assert(watches->stats.watches == 0);
-	memory_free(watches->index.buckets);
-	memory_free(watches);
-	return NULL;
+	watch->size = (uint16_t)size;
+	watches->of_size[size]++;
+	LIST_INSERT_HEAD(&watches->buckets[hash_bytes(watch->prefix, size) % WATCH_BUCKETS], watch, in_bucket);
+}
+
+static void index_remove(struct watches *watches, struct watch *watch)
+{
+	watches->of_size[watch->size]--;
+	LIST_REMOVE(watch, in_bucket);
 }
 
 struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms)
 {
 	struct watch_stream *stream = &watches->stream;
-	struct watch *watch = watches->stats.watches < WATCHES_MAX ? memory_zero(1, sizeof *watch) : NULL;
-	if (watch == NULL)
+	raft_assert(wish->prefix_size <= KV_KEY_SIZE_MAX);
+	struct watch *watch =
+		watches->stats.watches < WATCHES_MAX ? memory_zero(1, sizeof *watch + wish->prefix_size) : NULL;
+	if (watch != NULL && wish->list)
+		watch->listing = memory_zero(1, sizeof *watch->listing);
+	if (watch == NULL || (wish->list && watch->listing == NULL)) {
+		memory_free(watch);
 		return NULL;
+	}
 	watch->events = wish->events;
 	watch->arg = wish->arg;
-	watch->lists = wish->list;
 	watch->has_after = wish->has_after;
 	watch->position.after = wish->after;
 	watch->opened_ms = now_ms;
 	watch->serial = stream->serial + 1;
-	if (wish->list)
-		watch->listing = memory_zero(1, sizeof *watch->listing);
-	if ((wish->list && watch->listing == NULL) ||
-	    !watch_index_add(&watches->index, watch, wish->prefix, wish->prefix_size)) {
-		memory_free(watch->listing);
-		memory_free(watch);
-		return NULL;
-	}
-	stream->uncovered |= !watch_cover_has(&stream->cover, wish->prefix, wish->prefix_size);
-	/* The first watch resets the log position that all watches share, because the cluster may have been founded again while no watch
-	 * was open. */
-	if (watches->stats.watches++ == 0) {
-		watches->founding = members_founding(watches->members);
-		stream->known = false;
-		stream->id = 0;
-	}
+	put_bytes(watch->prefix, wish->prefix, wish->prefix_size);
+	index_add(watches, watch, wish->prefix_size);
+	LIST_INSERT_HEAD(&watches->all, watch, in_all);
+	stream->uncovered |= !watch_cover_has(&stream->cover, watch->prefix, watch->size);
+	watches->stats.watches++;
 	if (wish->messages) {
 		raft_assert(watches->listener == NULL);
 		watches->listener = watch;
@@ -417,20 +309,24 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 	return watch;
 }
 
-bool watch_set_prefix(struct watches *watches, struct watch *watch, const uint8_t *prefix, size_t prefix_size)
+static struct watch *end_read(struct watch_read *read)
 {
-	if (!watch_index_add(&watches->index, watch, prefix, prefix_size))
-		return false;
+	struct watch *watch = read->watch;
+	read->watch = NULL;
+	watch->slot = 0;
+	return watch;
+}
+
+void watch_use_prefix(struct watches *watches, struct watch *watch, size_t size)
+{
+	index_remove(watches, watch);
+	index_add(watches, watch, size);
 	/* The watch requests in flight are dropped, because they ask for the watch's old prefix. */
 	watches->stream.uncovered = true;
 	watches->stream.id = 0;
 	watches->stream.confirmed_ms = 0;
-	if (watch->slot > 0) {
-		watches->reads[watch->slot - 1].watch = NULL;
-		watch->slot = 0;
-		watch_resume(watches, watch);
-	}
-	return true;
+	if (watch->slot > 0)
+		watch_resume(watches, end_read(&watches->reads[watch->slot - 1]));
 }
 
 uint64_t watch_close(struct watches *watches, struct watch *watch)
@@ -443,9 +339,14 @@ uint64_t watch_close(struct watches *watches, struct watch *watch)
 	if (watch->is_touched)
 		TAILQ_REMOVE(&watches->touched, watch, in_touched);
 	watch_unlist(watches, watch);
-	watch_index_remove(&watches->index, watch);
-	raft_assert(watches->stats.watches > 0);
-	watches->stats.watches--;
+	index_remove(watches, watch);
+	LIST_REMOVE(watch, in_all);
+	watches->stream.may_narrow = true;
+	if (--watches->stats.watches == 0) { /* the shared request stops, so its position and its prefixes will be out of date */
+		watches->stream.known = false;
+		watches->stream.id = 0;
+		watches->stream.cover.n = 0;
+	}
 	memory_free(watch->listing);
 	memory_free(watch);
 	return at;
@@ -473,128 +374,115 @@ static const struct line_problem compacted = {.error = LINE_E_COMPACTED,
 					      .text = "changes after your position are gone from the log, or you read "
 						      "too slowly; begin again with 'watch -i' or 'scan'"};
 
-static bool may_ask(const struct watches *watches, const struct watch *watch, unsigned member, uint64_t now_ms)
+/* Returns true if the watch reads a page of keys next, and not a page of changes. */
+static bool reads_keys(const struct watch *watch)
 {
-	return (watch->refused >> member & 1) == 0 && members_id(watches->members, member) != 0 &&
-	       members_is_up(watches->members, member) && !members_is_silent(watches->members, member, now_ms);
+	return watch->state == WATCH_LISTING && watch->listing->until == 0;
 }
 
 /* Chooses the member to read from: the leader first, and other members if the leader no longer has the changes that the watch needs. */
-static int choose_member(const struct watches *watches, const struct watch *watch, uint64_t now_ms)
+static int choose_member(const struct watches *watches, const struct watch *watch)
 {
-	int leader = members_leader(watches->members, now_ms);
-	if (watch->state == WATCH_LISTING && watch->listing->until == 0)
+	int leader = members_leader(watches->engine);
+	if (reads_keys(watch) || (leader != MEMBERS_NONE && (watch->refused >> leader & 1) == 0))
 		return leader;
-	if (leader != MEMBERS_NONE && may_ask(watches, watch, (unsigned)leader, now_ms))
-		return leader;
-	for (unsigned k = 0; k < members_count(watches->members); k++)
-		if (may_ask(watches, watch, k, now_ms))
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		if ((watch->refused >> k & 1) == 0 && members_is_heard(watches->engine, k))
 			return (int)k;
 	return MEMBERS_NONE;
 }
 
+/* Notes that the member cannot supply the changes that the watch needs next. */
+static void note_refusal(struct watches *watches, struct watch *watch, unsigned member)
+{
+	if (watch->refused == 0)
+		watch->refused_ms = watches->engine->now_ms;
+	watch->refused |= 1u << member;
+}
+
 /* Ends a watch whose changes no member can supply: all members have refused it, or some have and the rest did not help within the
  * timeout. Returns true if the watch has ended. */
-static bool give_up(struct watches *watches, struct watch *watch, uint64_t now_ms)
+static bool give_up(struct watches *watches, struct watch *watch)
 {
 	bool all = true;
 	if (watch->refused == 0)
 		return false; /* the watch keeps waiting, because no member has refused to supply its changes */
-	for (unsigned k = 0; k < members_count(watches->members); k++)
-		all = all && (members_id(watches->members, k) == 0 || (watch->refused >> k & 1) != 0);
-	if (!all && now_ms < watch->refused_ms + watches->timeout_ms)
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		all = all && (watches->engine->members.all[k].id == 0 || (watch->refused >> k & 1) != 0);
+	if (!all && watches->engine->now_ms < watch->refused_ms + watches->engine->options.timeout_ms)
 		return false;
 	watch_end(watches, watch, watch->refused == watch->unknown ? &watch_unknown_request : &compacted);
 	return true;
 }
 
-static bool ask_range(struct watches *watches, const struct watch *watch, unsigned member, uint64_t id)
+static bool ask_keys(struct watches *watches, const struct watch *watch, unsigned member, uint64_t id)
 {
 	const struct watch_listing *listing = watch->listing;
-	const struct watch_group *group = watch->group;
 	uint8_t end[KV_KEY_SIZE_MAX];
 	const struct kv_range range = {.flags = listing->begun ? KV_RANGE_AFTER : 0,
-				       .from = listing->begun ? listing->last : group->prefix,
-				       .from_size = listing->begun ? listing->last_size : group->size,
+				       .from = listing->begun ? listing->last : watch->prefix,
+				       .from_size = listing->begun ? listing->last_size : watch->size,
 				       .end = end,
-				       .end_size = kv_prefix_end(group->prefix, group->size, end)};
-	uint8_t *body = members_add(watches->members, member, id, KV_REQUEST_RANGE,
+				       .end_size = kv_prefix_end(watch->prefix, watch->size, end)};
+	uint8_t *body = members_add(watches->engine, member, id, KV_REQUEST_RANGE,
 				    KV_RANGE_BODY_SIZE(range.from_size, range.end_size));
 	if (body != NULL)
 		kv_range_encode(body, &range);
-	return body != NULL;
+	return members_send(watches->engine, member);
 }
 
-static bool ask_changes(struct watches *watches, const struct watch *watch, unsigned member, uint64_t id)
+static bool ask_changes(struct watches *watches, const struct kv_watch *request, unsigned member, uint64_t id)
 {
-	struct kv_watch request = {.position = watch->position, .flags = KV_WATCH_STALE, .n_prefixes = 1};
-	request.flags |= watch_messages_flag(watches, watch);
-	request.prefixes[0] = (struct kv_watch_prefix){watch->group->prefix, (uint16_t)watch->group->size};
-	uint8_t *body = members_add(watches->members, member, id, KV_REQUEST_WATCH, (uint32_t)kv_watch_size(&request));
+	uint8_t *body = members_add(watches->engine, member, id, KV_REQUEST_WATCH, (uint32_t)kv_watch_size(request));
 	if (body != NULL)
-		kv_watch_encode(body, &request);
-	return body != NULL;
+		kv_watch_encode(body, request);
+	return members_send(watches->engine, member);
 }
 
-static void ask(struct watches *watches, struct watch *watch, unsigned slot, unsigned member, uint64_t now_ms)
+static void ask(struct watches *watches, struct watch *watch, unsigned slot, unsigned member)
 {
-	struct watch_read *read = &watches->reads[slot];
-	bool lists = watch->state == WATCH_LISTING && watch->listing->until == 0;
 	uint64_t id = watch_next_id(watches, slot);
-	bool added = lists ? ask_range(watches, watch, member, id) : ask_changes(watches, watch, member, id);
-	if (!added || members_send(watches->members, member, now_ms) < 0) {
-		watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
+	const struct kv_watch request = {.position = watch->position,
+					 .flags = KV_WATCH_STALE | watch_messages_flag(watches, watch),
+					 .n_prefixes = 1,
+					 .prefixes = {{watch->prefix, watch->size}}};
+	if (!(reads_keys(watch) ? ask_keys(watches, watch, member, id) : ask_changes(watches, &request, member, id))) {
+		watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 		return;
 	}
 	watch_unlist(watches, watch);
 	watch->slot = (uint8_t)(slot + 1);
-	*read = (struct watch_read){.watch = watch,
-				    .id = id,
-				    .member = member,
-				    .generation = members_generation(watches->members),
-				    .sent_ms = now_ms};
+	watches->reads[slot] =
+		(struct watch_read){.watch = watch, .id = id, .member = member, .sent_ms = watches->engine->now_ms};
 }
 
-static struct watch *end_read(struct watch_read *read)
-{
-	struct watch *watch = read->watch;
-	read->watch = NULL;
-	watch->slot = 0;
-	return watch;
-}
-
-static void check_reads(struct watches *watches, uint64_t now_ms)
+static void check_reads(struct watches *watches)
 {
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
 		struct watch_read *read = &watches->reads[k];
-		if (read->watch != NULL &&
-		    (read->generation != members_generation(watches->members) ||
-		     !members_is_up(watches->members, read->member) || now_ms >= read->sent_ms + WATCH_ANSWER_MS))
+		if (read->watch != NULL && (!watches->engine->members.all[read->member].up ||
+					    watches->engine->now_ms >= read->sent_ms + WATCH_ANSWER_MS))
 			watch_resume(watches, end_read(read));
 	}
 }
 
-static void watch_behind_turn(struct watches *watches, uint64_t now_ms)
+static void watch_behind_turn(struct watches *watches)
 {
-	check_reads(watches, now_ms);
-	if (!members_is_confirmed(watches->members))
-		/* Watches do not catch up until the new leader has reported the membership. The membership shows whether the cluster was
-		 * founded again, which would make the watches' log positions meaningless. */
-		return;
-	for (unsigned slot = 0; slot < WATCH_READS_MAX && now_ms >= watches->behind_retry_ms; slot++) {
+	check_reads(watches);
+	for (unsigned slot = 0; slot < WATCH_READS_MAX && watches->engine->now_ms >= watches->behind_retry_ms; slot++) {
 		struct watch *watch;
-		while (watches->reads[slot].watch == NULL && now_ms >= watches->behind_retry_ms &&
+		while (watches->reads[slot].watch == NULL && watches->engine->now_ms >= watches->behind_retry_ms &&
 		       (watch = TAILQ_FIRST(&watches->behind)) != NULL) {
 			if (!watch_has_room(watch)) {
 				/* watch_resume puts the watch back into its list when the subscriber has room for more changes */
 				watch_unlist(watches, watch);
 				continue;
 			}
-			int member = choose_member(watches, watch, now_ms);
+			int member = choose_member(watches, watch);
 			if (member != MEMBERS_NONE)
-				ask(watches, watch, slot, (unsigned)member, now_ms);
-			else if (!give_up(watches, watch, now_ms))
-				watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
+				ask(watches, watch, slot, (unsigned)member);
+			else if (!give_up(watches, watch))
+				watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 		}
 	}
 }
@@ -626,7 +514,7 @@ static bool is_told(const struct watch *watch, const struct kv_event *event)
 
 /* Continues a watch's initial listing of keys. Call this when the subscriber has received all changes to the keys listed so far, up to
  * log entry listing->until. */
-static void finish_changes(struct watches *watches, struct watch *watch, uint64_t now_ms)
+static void finish_changes(struct watches *watches, struct watch *watch)
 {
 	struct watch_listing *listing = watch->listing;
 	listing->applied = listing->until;
@@ -638,46 +526,43 @@ static void finish_changes(struct watches *watches, struct watch *watch, uint64_
 	}
 	memory_free(watch->listing);
 	watch->listing = NULL;
-	watch_go_on(watches, watch, now_ms);
+	watch_go_on(watches, watch);
 }
 
-static void take_changes(struct watches *watches, struct watch *watch, unsigned member, struct kv_watch_page page,
-			 uint64_t now_ms)
+static void take_changes(struct watches *watches, struct watch *watch, unsigned member, struct kv_watch_page page)
 {
 	struct kv_event event;
 	uint64_t before = watch->position.after;
 	uint32_t skip = watch->position.skip;
 	if (page.begin > page.position.after) {
-		watch->refused_ms = watch->refused == 0 ? now_ms : watch->refused_ms;
-		watch->refused |= 1u << member;
+		note_refusal(watches, watch, member);
 		watch_resume(watches, watch);
 		return;
 	}
 	bool has_moved = page.position.after != before || page.position.skip != skip;
 	if (has_moved)
 		watch->refused = watch->unknown = 0;
-	else if (give_up(watches, watch, now_ms))
+	else if (give_up(watches, watch))
 		return; /* give_up has ended the watch, because no member can supply the watch's changes */
 	while (kv_watch_event_decode(&page, &event))
 		if (is_told(watch, &event))
 			watch_tell(watches, watch, &event);
 	watch->position = page.position;
 	if (watch->listing != NULL && page.position.after >= watch->listing->until) {
-		finish_changes(watches, watch, now_ms);
+		finish_changes(watches, watch);
 		return;
 	}
 	if (watch->listing != NULL)
 		watch_enlist(watches, watch, WATCH_LISTING);
 	else
-		watch_go_on(watches, watch, now_ms);
+		watch_go_on(watches, watch);
 	/* A member that has no new changes for a watch that is catching up lags behind the leader. So the bridge pauses before it asks
 	 * again. */
 	if (watch->state != WATCH_FOLLOWING && !has_moved)
-		watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
+		watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 }
 
-static void take_keys(struct watches *watches, struct watch *watch, struct kv_range_page page, uint64_t applied,
-		      uint64_t now_ms)
+static void take_keys(struct watches *watches, struct watch *watch, struct kv_range_page page, uint64_t applied)
 {
 	struct watch_listing *listing = watch->listing;
 	struct kv_item item;
@@ -701,62 +586,47 @@ static void take_keys(struct watches *watches, struct watch *watch, struct kv_ra
 	/* The watch goes on at once if this page of keys is the first, or if the store has not advanced since the previous page.
 	 * Otherwise the watch first reads the changes to the keys that it has already listed. */
 	if (first || listing->applied >= applied)
-		finish_changes(watches, watch, now_ms);
+		finish_changes(watches, watch);
 	else
 		watch_enlist(watches, watch, WATCH_LISTING);
 }
 
-static void take_refusal(struct watches *watches, struct watch *watch, unsigned member, uint8_t why, uint64_t now_ms)
+static void take_refusal(struct watches *watches, struct watch *watch, unsigned member, uint8_t why)
 {
-	if ((why == KV_ANSWER_BAD_REQUEST || why == KV_ANSWER_REFUSED) && watch->state == WATCH_LISTING &&
-	    watch->listing->until == 0) {
+	bool is_unknown = why == KV_ANSWER_BAD_REQUEST || why == KV_ANSWER_REFUSED;
+	if (is_unknown && reads_keys(watch)) {
 		watch_end(watches, watch, &watch_unknown_request);
 		return;
 	}
-	if (why == KV_ANSWER_BAD_REQUEST || why == KV_ANSWER_REFUSED) {
-		watch->refused_ms = watch->refused == 0 ? now_ms : watch->refused_ms;
-		watch->refused |= 1u << member;
+	if (is_unknown) {
+		note_refusal(watches, watch, member);
 		watch->unknown |= 1u << member;
 	} else if (why == KV_ANSWER_NOT_LEADER || why == KV_ANSWER_LOST) {
-		members_deny(watches->members, member, now_ms);
+		members_deny(watches->engine, member);
 	}
 	watch_resume(watches, watch);
-	watches->behind_retry_ms = now_ms + WATCH_RETRY_MS;
+	watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 }
 
-static void watch_behind_take(struct watches *watches, struct watch_read *read, const struct kv_answer_body *answer,
-			      uint64_t now_ms)
+static void watch_behind_take(struct watches *watches, struct watch_read *read, const struct kv_answer_body *answer)
 {
 	struct watch *watch = end_read(read);
-	bool lists = watch->state == WATCH_LISTING && watch->listing->until == 0;
+	bool lists = reads_keys(watch);
 	struct kv_watch_page changes;
 	struct kv_range_page keys;
 	if (answer->answer != KV_ANSWER_OK)
-		take_refusal(watches, watch, read->member, answer->answer, now_ms);
+		take_refusal(watches, watch, read->member, answer->answer);
 	else if (lists && kv_range_page_decode(answer->data, answer->size, &keys))
-		take_keys(watches, watch, keys, answer->number, now_ms);
+		take_keys(watches, watch, keys, answer->number);
 	else if (!lists && kv_watch_page_decode(answer->data, answer->size, &changes))
-		take_changes(watches, watch, read->member, changes, now_ms);
+		take_changes(watches, watch, read->member, changes);
 	else
 		watch_resume(watches, watch);
 }
 
 /* The shared request ---------------------------------------------------------------------------------- */
 
-static void choose_cover(struct watches *watches)
-{
-	struct watch_stream *stream = &watches->stream;
-	/* The prefixes requested from the leader stay as they are, unless they miss a subscriber's prefix or the number of watched
-	 * prefixes has halved. With fewer watched prefixes, a narrower request may suffice. */
-	if (!stream->uncovered && watches->index.n_groups > stream->cover_groups / 2)
-		return;
-	watch_cover_choose(&stream->cover, &watches->index);
-	stream->cover_groups = watches->index.n_groups;
-	stream->uncovered = false;
-	stream->id = 0; /* the request in flight must be replaced, because it asks for the old prefixes */
-}
-
-static void send_stream(struct watches *watches, unsigned member, bool waits, uint64_t now_ms)
+static void send_stream(struct watches *watches, unsigned member, bool waits)
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_watch watch = {.flags = waits ? KV_WATCH_WAIT : 0, .n_prefixes = stream->cover.n};
@@ -768,41 +638,35 @@ static void send_stream(struct watches *watches, unsigned member, bool waits, ui
 	for (unsigned k = 0; k < watch.n_prefixes; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){stream->cover.prefix[k], stream->cover.size[k]};
 	uint64_t id = watch_next_id(watches, WATCH_STREAM_SLOT);
-	uint8_t *body = members_add(watches->members, member, id, KV_REQUEST_WATCH, (uint32_t)kv_watch_size(&watch));
-	if (body != NULL)
-		kv_watch_encode(body, &watch);
-	if (body == NULL || members_send(watches->members, member, now_ms) < 0) {
-		stream->retry_ms = now_ms + WATCH_RETRY_MS;
+	if (!ask_changes(watches, &watch, member, id)) {
+		stream->retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 		return;
 	}
 	stream->id = id;
-	stream->member = member;
 	stream->asks_messages = (watch.flags & KV_WATCH_MESSAGES) != 0;
 	stream->waits = waits;
 	stream->poked = false;
-	stream->sent_ms = now_ms;
+	stream->sent_ms = watches->engine->now_ms;
 	stream->serial += !waits;
 }
 
-static void watch_stream_turn(struct watches *watches, uint64_t now_ms)
+static void watch_stream_turn(struct watches *watches)
 {
 	struct watch_stream *stream = &watches->stream;
-	int leader = members_leader(watches->members, now_ms);
+	int leader = members_leader(watches->engine);
 	choose_cover(watches);
-	if (stream->generation != members_generation(watches->members))
-		stream->id = 0;
-	stream->generation = members_generation(watches->members);
-	if (leader == MEMBERS_NONE || !members_is_confirmed(watches->members) || now_ms < stream->retry_ms)
+	if (leader == MEMBERS_NONE || watches->engine->now_ms < stream->retry_ms)
 		return;
 	const struct watch *newest = TAILQ_LAST(&watches->starting, watch_queue);
-	bool asked = stream->id != 0 && !stream->waits && now_ms < stream->sent_ms + WATCH_CONFIRM_MS;
-	bool confirm = !stream->known || now_ms >= stream->confirmed_ms + WATCH_CONFIRM_MS ||
+	bool asked = stream->id != 0 && !stream->waits && watches->engine->now_ms < stream->sent_ms + WATCH_CONFIRM_MS;
+	bool confirm = !stream->known || watches->engine->now_ms >= stream->confirmed_ms + WATCH_CONFIRM_MS ||
 		       (newest != NULL && newest->serial > stream->serial);
 	if (confirm ? !asked : stream->id == 0)
-		send_stream(watches, (unsigned)leader, !confirm, now_ms);
+		send_stream(watches, (unsigned)leader, !confirm);
 	/* The leader may rightly delay its answer for a long time. Ask it for a sign of life, so that it is not taken for unresponsive. */
-	if (stream->id != 0 && !stream->poked && now_ms >= stream->sent_ms + members_silence_ms(watches->members) / 2) {
-		members_poke(watches->members, (unsigned)leader, now_ms);
+	if (stream->id != 0 && !stream->poked &&
+	    watches->engine->now_ms >= stream->sent_ms + watches->engine->options.silence_ms / 2) {
+		members_poke(watches->engine, (unsigned)leader);
 		stream->poked = true;
 	}
 }
@@ -811,7 +675,7 @@ static uint64_t watch_stream_due_ms(const struct watches *watches)
 {
 	const struct watch_stream *stream = &watches->stream;
 	uint64_t due = stream->confirmed_ms + WATCH_CONFIRM_MS;
-	uint64_t poke = stream->sent_ms + members_silence_ms(watches->members) / 2;
+	uint64_t poke = stream->sent_ms + watches->engine->options.silence_ms / 2;
 	if (stream->id != 0 && !stream->waits)
 		due = stream->sent_ms + WATCH_CONFIRM_MS;
 	if (stream->id != 0 && !stream->poked && poke < due)
@@ -861,48 +725,49 @@ static void tell_follower(struct watches *watches, struct watch *watch, const st
 
 static void tell_event(struct watches *watches, const struct kv_event *event)
 {
-	const struct watch_index *index = &watches->index;
 	if (event->kind == KV_EVENT_MESSAGE) {
 		if (watches->listener != NULL)
 			tell_follower(watches, watches->listener, event);
 		return;
 	}
-	for (unsigned k = 0; k < index->n_sizes && index->sizes[k] <= event->key_size; k++) {
-		struct watch_group *group = watch_index_find(index, event->key, index->sizes[k]);
-		struct watch *watch = group != NULL ? TAILQ_FIRST(&group->watches) : NULL;
-		for (; watch != NULL; watch = TAILQ_NEXT(watch, in_group))
-			tell_follower(watches, watch, event);
+	for (size_t size = 0; size <= event->key_size; size++) {
+		if (watches->of_size[size] == 0)
+			continue;
+		struct watch *watch = LIST_FIRST(&watches->buckets[hash_bytes(event->key, size) % WATCH_BUCKETS]);
+		for (; watch != NULL; watch = LIST_NEXT(watch, in_bucket))
+			if (watch->size == size && memcmp(watch->prefix, event->key, size) == 0)
+				tell_follower(watches, watch, event);
 	}
 }
 
 /* Tells the watches that got changes which log index they have reached. If the page ends inside a log entry, they are told after a later
  * page. */
-static void tell_end(struct watches *watches, uint64_t now_ms)
+static void tell_end(struct watches *watches)
 {
 	const struct kv_watch_position *position = &watches->stream.position;
 	struct watch *watch;
 	while (position->skip == 0 && (watch = TAILQ_FIRST(&watches->touched)) != NULL) {
 		TAILQ_REMOVE(&watches->touched, watch, in_touched);
 		watch->is_touched = false;
-		watch_tell_at(watches, watch, position->after, now_ms);
+		watch_tell_at(watches, watch, position->after);
 	}
 }
 
 /* Tells the current log index to watches that got no changes for a while. Call this only after the leader has confirmed that no change
  * was missed. */
-static void tell_idle(struct watches *watches, uint64_t now_ms)
+static void tell_idle(struct watches *watches)
 {
 	uint64_t after = watches->stream.position.after;
 	uint64_t reach = watches->stats.reach_entries / REACH_PARTS;
 	struct watch *watch;
-	while ((watch = TAILQ_FIRST(&watches->following)) != NULL && watch->at_ms < now_ms &&
-	       (now_ms >= watch->at_ms + WATCH_AT_MS || after > watch->at_index + reach))
-		watch_tell_at(watches, watch, after > watch->position.after ? after : watch->position.after, now_ms);
+	while ((watch = TAILQ_FIRST(&watches->following)) != NULL && watch->at_ms < watches->engine->now_ms &&
+	       (watches->engine->now_ms >= watch->at_ms + WATCH_AT_MS || after > watch->at_index + reach))
+		watch_tell_at(watches, watch, after > watch->position.after ? after : watch->position.after);
 }
 
 /* Starts the watches that wait for a majority-confirmed answer, which has now arrived. A watch that was opened after the answer was
  * requested keeps waiting. */
-static void start_watches(struct watches *watches, uint64_t applied, uint64_t now_ms)
+static void start_watches(struct watches *watches, uint64_t applied)
 {
 	/* The error for a watch that asks to start beyond the store's newest revision. Such a position cannot come from this cluster,
 	 * because the newest revision was read after the watch was opened. */
@@ -918,10 +783,10 @@ static void start_watches(struct watches *watches, uint64_t applied, uint64_t no
 		}
 		if (!watch->has_after)
 			watch->position.after = applied;
-		if (watch->lists)
+		if (watch->listing != NULL)
 			watch_enlist(watches, watch, WATCH_LISTING);
 		else
-			watch_go_on(watches, watch, now_ms);
+			watch_go_on(watches, watch);
 	}
 }
 
@@ -940,19 +805,19 @@ static void lose_history(struct watches *watches)
 	watches->stream.known = false;
 }
 
-static void note_rate(struct watches *watches, uint64_t begin, uint64_t now_ms)
+static void note_rate(struct watches *watches, uint64_t begin)
 {
 	uint64_t after = watches->stream.position.after;
 	watches->stats.reach_entries = after > begin ? after - begin : 0;
-	if (watches->rate_ms != 0 && now_ms < watches->rate_ms + RATE_MS)
+	if (watches->rate_ms != 0 && watches->engine->now_ms < watches->rate_ms + RATE_MS)
 		return;
 	if (watches->rate_ms != 0 && after > watches->rate_index)
-		watches->rate = (after - watches->rate_index) * 1000000 / (now_ms - watches->rate_ms);
-	watches->rate_ms = now_ms;
+		watches->rate = (after - watches->rate_index) * 1000000 / (watches->engine->now_ms - watches->rate_ms);
+	watches->rate_ms = watches->engine->now_ms;
 	watches->rate_index = after;
 }
 
-static void take_page(struct watches *watches, struct kv_watch_page page, uint64_t applied, uint64_t now_ms)
+static void take_page(struct watches *watches, struct kv_watch_page page, uint64_t applied)
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_event event;
@@ -966,14 +831,14 @@ static void take_page(struct watches *watches, struct kv_watch_page page, uint64
 		tell_event(watches, &event);
 	stream->position = page.position;
 	stream->known = true;
-	note_rate(watches, page.begin, now_ms);
-	tell_end(watches, now_ms);
+	note_rate(watches, page.begin);
+	tell_end(watches);
 	if (waited)
 		return;
-	stream->confirmed_ms = now_ms;
-	start_watches(watches, applied, now_ms);
+	stream->confirmed_ms = watches->engine->now_ms;
+	start_watches(watches, applied);
 	if (page.position.skip == 0 && page.position.after >= applied)
-		tell_idle(watches, now_ms);
+		tell_idle(watches);
 }
 
 static void end_unknown(struct watches *watches)
@@ -983,8 +848,7 @@ static void end_unknown(struct watches *watches)
 		watch_end(watches, watch, &watch_unknown_request);
 }
 
-static void watch_stream_take(struct watches *watches, unsigned member, const struct kv_answer_body *answer,
-			      uint64_t now_ms)
+static void watch_stream_take(struct watches *watches, unsigned member, const struct kv_answer_body *answer)
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_watch_page page;
@@ -992,25 +856,25 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 		if (kv_watch_page_decode(answer->data, answer->size, &page)) {
-			take_page(watches, page, answer->number, now_ms);
+			take_page(watches, page, answer->number);
 			return;
 		}
 		break;
 	case KV_ANSWER_NOT_LEADER:
 	case KV_ANSWER_LOST:
 	case KV_ANSWER_UNKNOWN:
-		members_deny(watches->members, member, now_ms);
+		members_deny(watches->engine, member);
 		return;
 	/* The leader's release is too old for this request. Running watches stay open, and continue under a later leader. */
 	case KV_ANSWER_BAD_REQUEST:
 	case KV_ANSWER_REFUSED:
 		if (stream->asks_messages) {
-			stream->older_generation = stream->generation;
+			stream->leader_is_old = true;
 			stream->confirmed_ms = 0; /* makes the bridge ask the leader again at once, without KV_WATCH_MESSAGES */
 			return;
 		}
 		end_unknown(watches);
-		stream->retry_ms = now_ms + WATCH_CONFIRM_MS;
+		stream->retry_ms = watches->engine->now_ms + WATCH_CONFIRM_MS;
 		return;
 	case KV_ANSWER_BUSY:
 	case KV_ANSWER_NOT_READY:
@@ -1018,89 +882,72 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 	case KV_ANSWER_DISK_FULL:
 		break;
 	}
-	stream->retry_ms = now_ms + WATCH_RETRY_MS;
+	stream->retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 }
 
 /* Turns ------------------------------------------------------------------------------------------------ */
 
-void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer,
-		   uint64_t now_ms)
+void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	unsigned slot = (unsigned)(id & 0xff);
 	if (slot == WATCH_STREAM_SLOT && id == watches->stream.id)
-		watch_stream_take(watches, member, answer, now_ms);
+		watch_stream_take(watches, member, answer);
 	else if (slot < WATCH_READS_MAX && watches->reads[slot].watch != NULL && watches->reads[slot].id == id)
-		watch_behind_take(watches, &watches->reads[slot], answer, now_ms);
+		watch_behind_take(watches, &watches->reads[slot], answer);
 }
 
-static void end_late(struct watches *watches, uint64_t now_ms)
+void watches_follow_leader(struct watches *watches)
+{
+	watches->stream.id = 0;
+	watches->stream.leader_is_old = false;
+	for (unsigned k = 0; k < WATCH_READS_MAX; k++)
+		if (watches->reads[k].watch != NULL)
+			watch_resume(watches, end_read(&watches->reads[k]));
+}
+
+/* Ends the watches, because their log positions mean nothing in the new log. Watches that have no position yet are kept. */
+void watches_forget(struct watches *watches)
+{
+	static const struct line_problem replaced = {
+		.error = LINE_E_COMPACTED,
+		.text = "the cluster was founded anew, restored or recovered; begin again with 'watch -i' or 'scan'"};
+	watches->stream.known = false;
+	watches->stream.id = 0;
+	watches->rate_ms = 0;
+	for (struct watch *next, *watch = LIST_FIRST(&watches->all); watch != NULL; watch = next) {
+		next = LIST_NEXT(watch, in_all);
+		if (watch->state != WATCH_STARTING || watch->has_after)
+			watch_end(watches, watch, &replaced);
+	}
+}
+
+void watches_turn(struct watches *watches)
 {
 	static const struct line_problem late = {
 		.error = LINE_E_NO_QUORUM,
 		.text = "no leader with a majority within request_timeout_ms; see 'status' and try again"};
 	struct watch *watch;
-	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL && now_ms >= watch->opened_ms + watches->timeout_ms)
+	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL &&
+	       watches->engine->now_ms >= watch->opened_ms + watches->engine->options.timeout_ms)
 		watch_end(watches, watch, &late);
+	if (watches->stats.watches == 0 || watches->engine->members.unconfirmed)
+		return;
+	watch_stream_turn(watches);
+	watch_behind_turn(watches);
 }
 
-/* Ends the watches if the cluster was founded again, because their log positions mean nothing in the new log. Watches that have no
- * position yet are kept. */
-static void check_founding(struct watches *watches)
-{
-	static const struct line_problem replaced = {
-		.error = LINE_E_COMPACTED,
-		.text = "the cluster was founded anew, restored or recovered; begin again with 'watch -i' or 'scan'"};
-	uint64_t founding = members_founding(watches->members);
-	if (watches->founding == founding)
-		return;
-	watches->founding = founding;
-	watches->stream.known = false;
-	watches->stream.id = 0;
-	watches->rate_ms = 0;
-	for (size_t k = 0; k < watches->index.n_buckets; k++) {
-		struct watch_group *next_group, *group = watches->index.buckets[k];
-		for (; group != NULL; group = next_group) {
-			struct watch *next, *watch = TAILQ_FIRST(&group->watches);
-			next_group = group->next;
-			for (; watch != NULL; watch = next) { /* `next` is saved first, because ending the last watch frees the group */
-				next = TAILQ_NEXT(watch, in_group);
-				if (watch->state != WATCH_STARTING || watch->has_after)
-					watch_end(watches, watch, &replaced);
-			}
-		}
-	}
-}
-
-void watches_turn(struct watches *watches, uint64_t now_ms)
-{
-	check_founding(watches);
-	if (watches->stats.watches == 0) {
-		watches->stream.known = false;
-		watches->stream.id = 0;
-		watches->stream.cover.n = 0;
-		return;
-	}
-	end_late(watches, now_ms);
-	if (watches->stats.watches == 0)
-		return;
-	watch_stream_turn(watches, now_ms);
-	watch_behind_turn(watches, now_ms);
-}
-
-uint64_t watches_due_ms(const struct watches *watches, uint64_t now_ms)
+uint64_t watches_due_ms(const struct watches *watches)
 {
 	const struct watch *first = TAILQ_FIRST(&watches->starting);
 	if (watches->stats.watches == 0)
 		return UINT64_MAX;
-	uint64_t due = first != NULL ? first->opened_ms + watches->timeout_ms : UINT64_MAX;
-	uint64_t stream = watch_stream_due_ms(watches), behind = watch_behind_due_ms(watches);
-	if (members_leader(watches->members, now_ms) == MEMBERS_NONE)
-		/* no timer is needed while the leader is unknown, because a reply that names a leader wakes the engine */
-		stream = UINT64_MAX;
-	if (!members_is_confirmed(watches->members))
-		/* Watches wait until the leader reports the membership. They need no timer, because that report wakes the engine. */
-		stream = behind = UINT64_MAX;
-	return max_u64(min_u64(due, min_u64(stream, behind)), now_ms + 1);
+	uint64_t due = first != NULL ? first->opened_ms + watches->engine->options.timeout_ms : UINT64_MAX;
+	/* Waiting for the leader and for its report of the membership needs no timer, because a reply wakes the engine. */
+	if (!watches->engine->members.unconfirmed)
+		due = min_u64(due, watch_behind_due_ms(watches));
+	if (!watches->engine->members.unconfirmed && members_leader(watches->engine) != MEMBERS_NONE)
+		due = min_u64(due, watch_stream_due_ms(watches));
+	return max_u64(due, watches->engine->now_ms + 1);
 }
 
 bool watches_want_leader(const struct watches *watches)
@@ -1112,7 +959,6 @@ struct watches_stats watches_get_stats(const struct watches *watches)
 {
 	struct watches_stats stats = watches->stats;
 	const struct watch *watch;
-	stats.watches_max = WATCHES_MAX;
 	TAILQ_FOREACH(watch, &watches->behind, in_list)
 	stats.behind++;
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++)

@@ -300,7 +300,7 @@ static void on_lost(void *owner, const struct line_problem *why)
 
 static void on_ready(void *owner)
 {
-	client_continue(owner, clock_now_ms());
+	client_continue(owner, ((struct client *)owner)->clients->now_ms);
 }
 
 const struct stream_events clients_stream_events = {
@@ -818,6 +818,7 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 	 * fresh work budget, because they would starve if new input used up the budget in every turn. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	clients->work = 0;
+	clients->now_ms = now_ms;
 	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.turn_work) {
 		TAILQ_REMOVE(&ready, client, ready);
 		client->is_ready = false;

@@ -179,24 +179,23 @@ static void follow_wish(struct clients *clients, const struct resp_wish *wish, u
 	static const struct watch_events events = {
 		.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room};
 	struct notify *notify = &clients->notify;
-	size_t prefix_size = wish->keys ? 0 : sizeof no_keys;
 	if (!notify->has_begun && wish->after < notify->after)
 		close_watch(clients);
 	if (notify->watch == NULL && now_ms >= notify->open_ms) {
 		const struct watch_wish wanted = {.events = &events,
 						  .arg = clients,
 						  .prefix = no_keys,
-						  .prefix_size = prefix_size,
+						  .prefix_size = sizeof no_keys,
 						  .messages = true,
 						  .has_after = wish->after != RESP_AFTER_NOW,
 						  .after = wish->after != RESP_AFTER_NOW ? wish->after : 0};
 		notify->watch = watch_open(engine_watches(clients->options.engine), &wanted, now_ms);
 		notify->after = wish->after;
 		notify->open_ms = now_ms + OPEN_AGAIN_MS;
-	} else if (notify->watch != NULL && notify->has_keys != wish->keys) {
-		notify->has_gap |=
-			!watch_set_prefix(engine_watches(clients->options.engine), notify->watch, no_keys, prefix_size);
+		notify->has_keys = false;
 	}
+	if (notify->watch != NULL && notify->has_keys != wish->keys)
+		watch_use_prefix(engine_watches(clients->options.engine), notify->watch, wish->keys ? 0 : sizeof no_keys);
 	notify->has_keys = wish->keys;
 }
 

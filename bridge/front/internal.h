@@ -5,7 +5,7 @@
 #define RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 
 #include "bridge/base/key_space.h"
-#include "bridge/engine/stats.h"
+#include "bridge/engine/engine.h"
 #include "bridge/front/client.h"
 #include "bridge/line/line_protocol.h"
 #include "bridge/resp/resp.h"
@@ -119,6 +119,7 @@ struct clients {
 	uint32_t n;
 	uint64_t accepted;
 	uint64_t started_ms;
+	uint64_t now_ms; /* the time of this turn of the event loop */
 	bool stopping;
 	uint32_t work; /* the units of work spent in this turn of the event loop; options.turn_work is the limit */
 	size_t input_bytes;

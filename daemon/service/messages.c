@@ -146,7 +146,6 @@ static const struct {
 	{"session-registered", "4d1130e254784f6b94157823897d11c1"},
 	{"session-expired", "17297a36c0c243d39c60b7f47d6b8a17"},
 	{"session-broken", "5f6e17218d984d59b43b573bac785471"},
-	{"broken-answer", "ac5737bd9f12425fbb607ea9a3034ea9"},
 	{"socket", "c2d15e67461f434daabe2552b13bb92f"},
 	{"accept-failed", "b276fa7e56b64b958f0448bf52a190e4"},
 	{"too-many-connections", "964165ecfcc34c1b90089636645205a7"},

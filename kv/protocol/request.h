@@ -179,7 +179,7 @@ bool kv_transfer_decode(const uint8_t *body, size_t size, uint64_t *ret_target);
  *   DUMP, LOG: data as below */
 #define KV_REPLY_HEADER_SIZE 24u
 /* A flag in the type of a reply's item, which clients before 0.5 ignore. The write rewrites large values, or has to wait at the edge of a
- * quota. The bridge should send the next writes of that connection one at a time, so that they do not delay other connections. */
+ * quota. The bridge should keep few writes of that connection in flight, so that they do not delay other connections. */
 #define KV_REPLY_PACE 1u
 struct kv_answer_body {
 	uint8_t answer; /* enum kv_answer */

@@ -12,7 +12,7 @@
  */
 #include "tests/sim/hosts_internal.h"
 
-#include "bridge/engine/stats.h"
+#include "bridge/engine/engine.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fault_steps.h"
 

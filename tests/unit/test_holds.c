@@ -35,12 +35,11 @@ struct world {
 };
 static struct world *current;
 
-bool take_write(struct session *session, struct request *request, uint64_t read_ms, uint64_t now_ms)
+void take_write(struct engine *engine, struct request *request)
 {
-	(void)session, (void)read_ms, (void)now_ms;
+	(void)engine;
 	assert_true(current->n_writes < WRITES_MAX);
 	current->writes[current->n_writes++] = request;
-	return true;
 }
 
 struct watch *open_fake_watch(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms)
@@ -120,6 +119,7 @@ static void execute_and(struct world *world, const struct kv_step *change)
 	struct request *request = world->writes[0];
 	uint8_t results[256] = {0};
 
+	world->engine->now_ms = world->now_ms;
 	memmove(world->writes, world->writes + 1, --world->n_writes * sizeof(void *));
 	const struct kv_reply reply =
 		bench_apply(&world->bench, &(struct kv_command){.operation = request->operation,
@@ -146,7 +146,7 @@ static void execute(struct world *world)
 static void turn(struct world *world)
 {
 	world->engine->now_ms = world->now_ms;
-	holds_turn(world->engine->holds, world->now_ms);
+	holds_turn(world->engine->holds);
 }
 
 /* Runs the bridge and executes its writes until nothing is pending. The clock does not advance. */
@@ -439,7 +439,7 @@ static void who_waits_hears_of_changes_in_a_new_cluster(void **state)
 	ask(&world, 0, "k", "v", 60000);
 	settle(&world);
 	tell_change(&world, KV_EVENT_PUT, world.bench.index + 1000);
-	holds_forget(world.engine->holds, world.now_ms);
+	holds_forget(world.engine->holds);
 	settle(&world);
 	(void)run(&world.bench, STEP(KV_STEP_DELETE, "k"));
 	tell_change(&world, KV_EVENT_DELETE, world.bench.index);

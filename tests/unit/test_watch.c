@@ -1,5 +1,5 @@
 /*
- * Tests the bridge's watches (bridge/engine/watch.h) against members that lag, compact their logs and change leader. Each subscriber
+ * Tests the bridge's watches (bridge/engine/watch.c) against members that lag, compact their logs and change leader. Each subscriber
  * must get every change of its keys once and in order, or an error.
  */
 #include "bridge/engine/watch.c"
@@ -47,7 +47,8 @@ struct flight {
 };
 
 struct world {
-	uint64_t seed, now_ms, generation, confirmed, founding;
+	struct engine engine;
+	uint64_t seed;
 	struct kv_store *store;
 	struct raft_entry log[ENTRIES + 1];
 	uint64_t last;
@@ -55,18 +56,17 @@ struct world {
 	size_t n_told;
 	struct {
 		uint64_t applied, first;
-		bool up, old;
+		bool old;
 	} members[MEMBERS];
-	int leader;
 	struct flight flights[FLIGHT_MAX];
-	unsigned n_flights, added;
+	unsigned n_flights;
 	struct watches *watches;
 	struct subscriber subscribers[SUBSCRIBERS];
 	unsigned compacted;
 	bool calm;
 	bool replaced; /* a new cluster has replaced the old, and has not answered yet */
 };
-static struct world *world; /* global, because the fakes of members.h need it */
+static struct world *world; /* global, because the fakes of members.c need it */
 
 static unsigned pick(unsigned below)
 {
@@ -78,78 +78,43 @@ static unsigned pick(unsigned below)
 
 /* Instead of members.c --------------------------------------------------------------------------------- */
 
-int members_leader(const struct members *members, uint64_t now_ms)
+void members_poke(struct engine *engine, unsigned member)
 {
-	(void)members, (void)now_ms;
-	return world->leader;
+	(void)engine, (void)member;
 }
-uint64_t members_generation(const struct members *members)
+
+void members_deny(struct engine *engine, unsigned member)
 {
-	(void)members;
-	return world->generation;
+	(void)engine, (void)member;
 }
-bool members_is_confirmed(const struct members *members)
+
+bool members_send(struct engine *engine, unsigned member)
 {
-	(void)members;
-	return world->confirmed == world->generation;
-}
-uint64_t members_founding(const struct members *members)
-{
-	(void)members;
-	return world->founding;
-}
-unsigned members_count(const struct members *members)
-{
-	(void)members;
-	return MEMBERS;
-}
-uint64_t members_id(const struct members *members, unsigned member)
-{
-	(void)members;
-	return member + 1;
-}
-bool members_is_up(const struct members *members, unsigned member)
-{
-	(void)members;
-	return world->members[member].up;
-}
-bool members_is_silent(const struct members *members, unsigned member, uint64_t now_ms)
-{
-	(void)members, (void)member, (void)now_ms;
-	return false;
-}
-uint64_t members_silence_ms(const struct members *members)
-{
-	(void)members;
-	return SILENCE_MS;
-}
-void members_poke(struct members *members, unsigned member, uint64_t now_ms)
-{
-	(void)members, (void)member, (void)now_ms;
-}
-void members_deny(struct members *members, unsigned member, uint64_t now_ms)
-{
-	(void)members, (void)member, (void)now_ms;
-}
-uint8_t *members_add(struct members *members, unsigned member, uint64_t id, uint8_t type, uint32_t size)
-{
-	(void)members;
-	if (world->n_flights == FLIGHT_MAX || size > sizeof world->flights[0].body)
-		return NULL;
+	struct kv_frame *frame = &engine->members.all[member].frame;
 	struct flight *flight = &world->flights[world->n_flights];
-	*flight = (struct flight){.member = member, .id = id, .type = type, .size = size};
-	world->added++;
-	return flight->body;
+	struct kv_frame_reader reader;
+	struct kv_frame_item item;
+	assert_int_equal(frame->n_items, 1);
+	kv_frame_finish(frame, KV_FRAME_REQUESTS, 1);
+	assert_int_equal(kv_frame_read(frame->buf, frame->len, KV_FRAME_REQUESTS, 1, &reader), KV_FRAME_OK);
+	assert_true(kv_frame_next(&reader, &item));
+	bool fits = world->n_flights < FLIGHT_MAX && item.size <= sizeof flight->body;
+	if (fits) {
+		*flight = (struct flight){.member = member, .id = item.id, .type = item.type, .size = item.size};
+		memcpy(flight->body, item.body, item.size);
+		flight->due_ms = engine->now_ms + 1 + pick(6);
+		if (world->calm || pick(30) > 0) /* the request is delivered, except that one in 30 is lost while `calm` is false */
+			world->n_flights++;
+	}
+	kv_frame_free(frame);
+	return fits;
 }
-int members_send(struct members *members, unsigned member, uint64_t now_ms)
+
+static void elect(int leader)
 {
-	(void)members, (void)member;
-	assert_int_equal(world->added, 1);
-	world->added = 0;
-	world->flights[world->n_flights].due_ms = now_ms + 1 + pick(6);
-	if (world->calm || pick(30) > 0) /* the request is delivered, except that one in 30 is lost while `calm` is false */
-		world->n_flights++;
-	return 0;
+	world->engine.members.leader = leader;
+	world->engine.members.unconfirmed = true;
+	watches_follow_leader(world->watches);
 }
 
 /* The members ------------------------------------------------------------------------------------------ */
@@ -165,20 +130,20 @@ static int read_world(void *arg, uint64_t first_index, struct raft_entry *ret_en
 
 static void reply(const struct flight *flight, const struct kv_answer_body *answer)
 {
-	watches_reply(world->watches, flight->member, flight->id, answer, world->now_ms);
+	watches_reply(world->watches, flight->member, flight->id, answer);
 }
 
 /* Returns false if the request stays pending until a key changes. */
 static bool answer_flight(const struct flight *flight)
 {
 	static uint8_t page[KV_RANGE_DATA_SIZE_MAX + KV_WATCH_DATA_SIZE_MAX];
-	bool leads = (int)flight->member == world->leader;
+	bool leads = (int)flight->member == world->engine.members.leader;
 	uint64_t applied = world->members[flight->member].applied;
 	struct kv_answer_body answer = {.answer = KV_ANSWER_OK, .number = applied, .data = page};
 	struct kv_range range;
 	struct kv_range_page range_page;
 	struct kv_watch watch;
-	if (!world->members[flight->member].up)
+	if (!world->engine.members.all[flight->member].up)
 		return true;
 	if (world->members[flight->member].old) {
 		reply(flight, &(struct kv_answer_body){.answer = KV_ANSWER_BAD_REQUEST});
@@ -214,7 +179,7 @@ static void deliver(void)
 {
 	for (unsigned k = world->n_flights; k > 0; k--) {
 		struct flight flight = world->flights[k - 1];
-		if (flight.due_ms > world->now_ms)
+		if (flight.due_ms > world->engine.now_ms)
 			continue;
 		world->flights[k - 1] = world->flights[--world->n_flights];
 		if (!answer_flight(&flight))
@@ -370,7 +335,7 @@ static void subscribe(struct subscriber *subscriber)
 					.list = subscriber->lists,
 					.has_after = at > 0,
 					.after = at};
-	subscriber->watch = watch_open(world->watches, &wish, world->now_ms);
+	subscriber->watch = watch_open(world->watches, &wish, world->engine.now_ms);
 	assert_non_null(subscriber->watch);
 }
 
@@ -396,12 +361,11 @@ static void disturb(void)
 {
 	unsigned k = pick(MEMBERS);
 	if (pick(300) == 0) { /* change the leader, or leave the cluster without a leader */
-		world->leader = pick(4) == 0 ? MEMBERS_NONE : (int)k;
-		world->generation++;
-		world->members[k].up = true;
+		elect(pick(4) == 0 ? MEMBERS_NONE : (int)k);
+		world->engine.members.all[k].up = true;
 	}
-	if (pick(200) == 0 && (int)k != world->leader)
-		world->members[k].up = !world->members[k].up;
+	if (pick(200) == 0 && (int)k != world->engine.members.leader)
+		world->engine.members.all[k].up = !world->engine.members.all[k].up;
 	if (pick(500) == 0)
 		world->members[k].old = !world->members[k].old;
 	if (pick(150) == 0)
@@ -411,21 +375,21 @@ static void disturb(void)
 
 static void step(void)
 {
-	world->now_ms += 1 + pick(10);
+	world->engine.now_ms += 1 + pick(10);
 	if (!world->calm)
 		disturb();
 	for (unsigned k = 0; !world->calm && k < pick(4) && world->last < ENTRIES; k++)
 		write_something();
 	for (unsigned k = 0; k < MEMBERS; k++)
-		if (world->calm || (int)k == world->leader || pick(10) == 0)
+		if (world->calm || (int)k == world->engine.members.leader || pick(10) == 0)
 			world->members[k].applied = world->last;
 	deliver();
 	if (!world->replaced && pick(3) == 0)
-		world->confirmed = world->generation;
+		world->engine.members.unconfirmed = false;
 	for (unsigned k = 0; k < SUBSCRIBERS; k++)
 		tend_subscriber(&world->subscribers[k]);
-	watches_turn(world->watches, world->now_ms);
-	(void)watches_due_ms(world->watches, world->now_ms);
+	watches_turn(world->watches);
+	(void)watches_due_ms(world->watches);
 }
 
 static void compare_copy(const struct subscriber *subscriber)
@@ -446,11 +410,13 @@ static void begin_world(uint64_t seed)
 {
 	world = calloc(1, sizeof *world);
 	world->seed = (seed + 1) * 0x9e3779b97f4a7c15u;
-	world->now_ms = 1000;
+	world->engine.now_ms = 1000;
 	world->store = kv_store_new();
-	world->watches = watches_new(NULL, 2000);
+	world->engine.options = (struct engine_options){.timeout_ms = 2000, .silence_ms = SILENCE_MS};
+	world->watches = watches_new(&world->engine);
 	for (unsigned k = 0; k < MEMBERS; k++) {
-		world->members[k].up = true;
+		world->engine.members.all[k].id = k + 1;
+		world->engine.members.all[k].up = true;
 		world->members[k].first = 1;
 	}
 	for (unsigned k = 0; k < 30; k++)
@@ -470,13 +436,12 @@ static void run_world(uint64_t seed)
 	while (world->last < ENTRIES)
 		step();
 	world->calm = true;
-	world->leader = 1;
-	world->generation++;
+	elect(1);
 	for (unsigned k = 0; k < MEMBERS; k++) {
-		world->members[k].up = true;
+		world->engine.members.all[k].up = true;
 		world->members[k].old = false;
 	}
-	for (uint64_t end_ms = world->now_ms + 20000; world->now_ms < end_ms;)
+	for (uint64_t end_ms = world->engine.now_ms + 20000; world->engine.now_ms < end_ms;)
 		step();
 	for (unsigned k = 0; k < SUBSCRIBERS; k++) {
 		struct subscriber *subscriber = &world->subscribers[k];
@@ -486,8 +451,8 @@ static void run_world(uint64_t seed)
 			compare_copy(subscriber);
 		assert_int_equal(watch_close(world->watches, subscriber->watch), world->last);
 	}
-	watches_turn(world->watches, world->now_ms);
-	watches_free(world->watches);
+	watches_turn(world->watches);
+	memory_free(world->watches);
 	forget_log();
 }
 
@@ -514,11 +479,10 @@ static void found_anew(unsigned entries)
 	for (unsigned k = 0; k < MEMBERS; k++) {
 		world->members[k].applied = world->last;
 		world->members[k].first = 1;
-		world->members[k].up = true;
+		world->engine.members.all[k].up = true;
 	}
 	world->n_flights = 0;
-	world->leader = 0;
-	world->generation++;
+	elect(0);
 	world->replaced = true;
 }
 
@@ -532,17 +496,19 @@ static void a_new_founding_ends_what_has_begun(void **state)
 			step();
 		world->calm = true;
 		found_anew(seed % 2 == 0 ? 20 : 800);
-		for (unsigned k = 0; k < 5; k++) /* no request is sent until the cluster is identified */
-			watches_turn(world->watches, world->now_ms += 300);
+		for (unsigned k = 0; k < 5; k++) { /* no request is sent until the cluster is identified */
+			world->engine.now_ms += 300;
+			watches_turn(world->watches);
+		}
 		assert_int_equal(world->n_flights, 0);
 		struct watches_stats before = watches_get_stats(world->watches);
 		for (unsigned k = 0; k < SUBSCRIBERS; k++) {
 			const struct watch *watch = world->subscribers[k].watch;
 			begun += watch != NULL && (watch->state != WATCH_STARTING || watch->has_after);
 		}
-		world->founding++;
-		world->confirmed = world->generation;
-		watches_turn(world->watches, world->now_ms);
+		watches_forget(world->watches);
+		world->engine.members.unconfirmed = false;
+		watches_turn(world->watches);
 		struct watches_stats after = watches_get_stats(world->watches);
 		assert_int_equal(after.compacted - before.compacted, begun);
 		assert_int_equal(after.watches, before.watches - begun);
@@ -550,7 +516,7 @@ static void a_new_founding_ends_what_has_begun(void **state)
 		for (unsigned k = 0; k < SUBSCRIBERS; k++)
 			if (world->subscribers[k].watch != NULL)
 				(void)watch_close(world->watches, world->subscribers[k].watch);
-		watches_free(world->watches);
+		memory_free(world->watches);
 		forget_log();
 		free(world);
 	}
@@ -596,33 +562,33 @@ static void a_large_value_is_told_to_few_at_once(void **state)
 	}
 	assert_in_range(told, 1, 64);
 	assert_int_equal(told + behind, READERS);
-	watches_free(watches);
+	memory_free(watches);
 	forget_log();
 	free(world);
 }
 
 static void few_prefixes_cover_all(void **state)
 {
-	struct watch_index index = {.n_groups = 0};
-	struct watch_cover *cover = calloc(1, sizeof *cover);
-	struct watch *watches = calloc(1000, sizeof *watches);
+	struct engine *engine = calloc(1, sizeof *engine);
+	struct watches *watches = watches_new(engine);
+	const struct watch_cover *cover = &watches->stream.cover;
 	char name[40];
 	(void)state;
 	for (unsigned k = 0; k < 1000; k++) {
-		int size = snprintf(name, sizeof name, "%s/service-%u", k % 2 == 0 ? "blue" : "green", k);
-		assert_true(watch_index_add(&index, &watches[k], (const uint8_t *)name, (size_t)size));
-		watch_cover_choose(cover, &index);
+		size_t size = (size_t)snprintf(name, sizeof name, "%s/service-%u", k % 2 == 0 ? "blue" : "green", k);
+		assert_non_null(watch_open(
+			watches, &(struct watch_wish){.prefix = (const uint8_t *)name, .prefix_size = size}, 1));
+		choose_cover(watches);
 		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
-		assert_true(watch_cover_has(cover, (const uint8_t *)name, (size_t)size));
+		assert_true(watch_cover_has(cover, (const uint8_t *)name, size));
 	}
 	/* The bridge merges the watched prefixes into shorter ones to fit them into one request. The merged prefixes must still exclude
 	 * an unrelated key. */
 	assert_false(watch_cover_has(cover, (const uint8_t *)"red/service-1", 13));
-	for (unsigned k = 0; k < 1000; k++)
-		watch_index_remove(&index, &watches[k]);
-	memory_free(index.buckets);
-	free(watches);
-	free(cover);
+	while (!LIST_EMPTY(&watches->all))
+		(void)watch_close(watches, LIST_FIRST(&watches->all));
+	memory_free(watches);
+	free(engine);
 }
 
 int main(void)
