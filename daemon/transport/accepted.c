@@ -30,15 +30,18 @@
 /* A stranger is a connection that has sent no frame yet, and is young enough to be in its handshake. */
 #define STRANGER_MS (ZMQ_HANDSHAKE_MS + 1000)
 #define STRANGERS_MAX 512U
-#define STRANGERS_FRAMES 2U   /* strangers may together send as many bytes as this many frames of the maximum size */
-#define STRANGERS_COUNT_MS 2  /* the interval at which their bytes are counted, while they are more than STRANGERS_FRAMES */
-#define HANDSHAKE_BYTES 2048U /* an upper bound for a handshake; a connection that holds less is never closed for its bytes */
+#define STRANGERS_FRAMES 2U /* strangers may together send as many bytes as this many frames of the maximum size */
+#define STRANGERS_COUNT_MS                                                                                             \
+	2 /* the interval at which their bytes are counted, while they are more than STRANGERS_FRAMES */
+#define HANDSHAKE_BYTES                                                                                                \
+	2048U /* an upper bound for a handshake; a connection that holds less is never closed for its bytes */
 
-#define LOOK_CPU_MS 8		     /* the processor time of the process between two looks at its resident memory */
+#define LOOK_CPU_MS 8		      /* the processor time of the process between two looks at its resident memory */
 #define COUNT_GROWTH_BYTES (4U << 20) /* the growth of that memory between two counts of all connections' bytes */
-#define MARGIN_PARTS 16U /* one part of memory_max is for ended connections, and one for bytes that arrive between two counts */
+#define MARGIN_PARTS                                                                                                   \
+	16U /* one part of memory_max is for ended connections, and one for bytes that arrive between two counts */
 
-#define CURVE_BYTES 33U /* what CURVE adds to each frame */
+#define CURVE_BYTES 33U	 /* what CURVE adds to each frame */
 #define READ_BYTES 8192U /* libzmq reads into buffers of this size, and a small frame keeps its whole buffer */
 #define DESCRIPTOR_SLOTS 8192U
 
@@ -63,7 +66,8 @@ struct accepted {
 	uint64_t frame_size_max, memory_max;
 	void *router, *monitor;
 	int monitor_fd;
-	int owner_fd, thread_fd; /* a socket pair: the thread sends reports, and the owner the numbers of connections to close */
+	int owner_fd,
+		thread_fd; /* a socket pair: the thread sends reports, and the owner the numbers of connections to close */
 	pthread_t thread;
 	bool started;
 
@@ -234,12 +238,14 @@ static void close_marked(struct accepted *accepted)
 {
 	struct connection *next;
 
-	for (struct connection *connection = TAILQ_FIRST(&accepted->connections); connection != NULL; connection = next) {
+	for (struct connection *connection = TAILQ_FIRST(&accepted->connections); connection != NULL;
+	     connection = next) {
 		struct connection closed = *connection;
 		next = TAILQ_NEXT(connection, link);
 		if (!closed.to_close)
 			continue;
-		forget(accepted, connection); /* first, because the end of the connection makes the owner reset ended_bytes */
+		forget(accepted,
+		       connection); /* first, because the end of the connection makes the owner reset ended_bytes */
 		close_connection(closed.fd, closed.cookie);
 	}
 }
@@ -248,7 +254,8 @@ static void mark_asked(struct accepted *accepted, uint64_t number)
 {
 	struct connection *connection;
 
-	TAILQ_FOREACH(connection, &accepted->connections, link) {
+	TAILQ_FOREACH(connection, &accepted->connections, link)
+	{
 		const struct slot *slot = find_slot(accepted, connection);
 		connection->to_close |= slot != NULL && atomic_load(&slot->connection) == number;
 	}
@@ -264,7 +271,8 @@ static uint64_t limit_strangers(struct accepted *accepted)
 	uint64_t n = 0;
 	struct connection *connection;
 
-	TAILQ_FOREACH(connection, &accepted->connections, link) {
+	TAILQ_FOREACH(connection, &accepted->connections, link)
+	{
 		if (now_ms >= connection->since_ms + STRANGER_MS || find_slot(accepted, connection) != NULL)
 			connection->is_stranger = false;
 		if (connection->is_stranger && !connection->to_close && n++ >= max) {
@@ -294,14 +302,16 @@ static void limit_bytes(struct accepted *accepted, bool only_strangers, uint64_t
 	struct connection *connection;
 	uint64_t sum = 0;
 
-	TAILQ_FOREACH(connection, &accepted->connections, link) {
+	TAILQ_FOREACH(connection, &accepted->connections, link)
+	{
 		if (connection->to_close || (only_strangers && !connection->is_stranger))
 			continue;
 		connection->held_bytes = count_held(accepted, connection);
 		sum += connection->held_bytes;
 	}
 	for (uint64_t large = sum > max ? sum : 0; large > 0 && sum > target; large /= 2) {
-		TAILQ_FOREACH(connection, &accepted->connections, link) {
+		TAILQ_FOREACH(connection, &accepted->connections, link)
+		{
 			if (connection->to_close || (only_strangers && !connection->is_stranger) ||
 			    connection->held_bytes < large || sum <= target)
 				continue;
@@ -340,7 +350,7 @@ static void limit_memory(struct accepted *accepted)
 		return;
 	accepted->uncounted_growth = 0;
 	TAILQ_FOREACH(connection, &accepted->connections, link)
-		room -= connection->to_close ? 0 : min_u64(room, TRANSPORT_CONNECTION_BYTES);
+	room -= connection->to_close ? 0 : min_u64(room, TRANSPORT_CONNECTION_BYTES);
 	limit_bytes(accepted, false, room, room / 2, "libzmq holds too much for clients, and most for this one");
 }
 
@@ -392,7 +402,8 @@ static void *run(void *arg)
 			limit_memory(accepted);
 		close_marked(accepted);
 		int wait_ms = lacks_timer ? LOOK_CPU_MS : -1;
-		(void)poll(fds, 3, crowded ? STRANGERS_COUNT_MS : wait_ms); /* a failure only causes another iteration */
+		(void)poll(fds, 3,
+			   crowded ? STRANGERS_COUNT_MS : wait_ms); /* a failure only causes another iteration */
 	}
 	if (timer_fd >= 0) {
 		(void)timer_delete(timer); /* neither call fails for what open_cpu_timer has made */
@@ -485,7 +496,8 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 	bool is_behind = accepted->backlog_bytes > accepted->frame_size_max;
 
 	if (atomic_load(&slot->connection) == connection || take_slot(slot, connection, fd))
-		atomic_fetch_add(&slot->received_bytes, body + (body > UINT8_MAX ? 9 : 2)); /* with ZMTP's flags and size */
+		atomic_fetch_add(&slot->received_bytes,
+				 body + (body > UINT8_MAX ? 9 : 2)); /* with ZMTP's flags and size */
 	accepted->backlog_bytes += size + READ_BYTES;
 	/* ended_bytes alone would drop frames for nothing: it includes unfinished frames, which libzmq has freed. */
 	return !is_behind || accepted->memory_max == 0 ||

@@ -42,6 +42,7 @@ void accepted_hang_up(struct accepted *accepted, uint64_t connection);
 /* Returns a file descriptor that is readable while accepted_take_report has a report to return. */
 int accepted_report_fd(const struct accepted *accepted);
 bool accepted_take_report(struct accepted *accepted, struct accepted_report *ret);
-uint64_t accepted_count_refused(const struct accepted *accepted); /* counts connections refused for lack of descriptors */
+uint64_t
+accepted_count_refused(const struct accepted *accepted); /* counts connections refused for lack of descriptors */
 
 #endif

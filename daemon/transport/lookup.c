@@ -108,7 +108,7 @@ static void *run(void *arg)
 		if (lookup->connected)
 			(void)pthread_cond_wait(&lookup->changed, &lookup->mutex);
 		else if (clock_ms(CLOCK_MONOTONIC) < lookup->due_ms)
-			(void)pthread_cond_timedwait(&lookup->changed, &lookup->mutex, &due);
+			(void)pthread_cond_clockwait(&lookup->changed, &lookup->mutex, CLOCK_MONOTONIC, &due);
 		else
 			look_up(lookup);
 	}
@@ -120,7 +120,6 @@ static void *run(void *arg)
 int lookup_new(const char *endpoint, struct lookup **ret)
 {
 	struct lookup *lookup = calloc(1, sizeof(*lookup));
-	pthread_condattr_t attr;
 	pthread_t thread;
 
 	if (lookup == NULL)
@@ -135,10 +134,7 @@ int lookup_new(const char *endpoint, struct lookup **ret)
 		return r;
 	}
 	(void)pthread_mutex_init(&lookup->mutex, NULL); /* With glibc, initializing a mutex or a condition variable cannot fail. */
-	(void)pthread_condattr_init(&attr);
-	(void)pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	(void)pthread_cond_init(&lookup->changed, &attr);
-	(void)pthread_condattr_destroy(&attr);
+	(void)pthread_cond_init(&lookup->changed, NULL);
 	int r = thread_start(&thread, "raft-lookup", run, lookup);
 	if (r < 0) {
 		destroy(lookup);

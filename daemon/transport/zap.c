@@ -1,4 +1,3 @@
-/* See zap.h. */
 #include "daemon/transport/zap.h"
 
 #include "daemon/base/assert.h"
@@ -112,15 +111,13 @@ static void *run(void *arg)
 
 int zap_start(void *zmq_context, struct key_guard *guard, struct zap **ret)
 {
-	static const int no_linger = 0;
 	struct zap *zap = calloc(1, sizeof(*zap));
 
 	raft_assert(zmq_context != NULL && guard != NULL);
 	if (zap == NULL)
 		return -ENOMEM;
 	*zap = (struct zap){.guard = guard, .socket = zmq_socket(zmq_context, ZMQ_REP)};
-	int r = zap->socket == NULL || zmq_setsockopt(zap->socket, ZMQ_LINGER, &no_linger, sizeof(no_linger)) < 0 ||
-				zmq_bind(zap->socket, "inproc://zeromq.zap.01") < 0
+	int r = zap->socket == NULL || zmq_bind(zap->socket, "inproc://zeromq.zap.01") < 0
 			? -zmq_errno()
 			: thread_start(&zap->thread, "raft-keys", run, zap);
 	if (r < 0) {

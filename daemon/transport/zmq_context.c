@@ -32,7 +32,7 @@ int zmq_context_new(struct zmq_context **ret)
 		free(context);
 		return r;
 	}
-	(void)zmq_ctx_set(context->handle, ZMQ_BLOCKY, 0); /* cannot fail */
+	(void)zmq_ctx_set(context->handle, ZMQ_BLOCKY, 0); /* sets ZMQ_LINGER of all sockets to 0; cannot fail */
 	*ret = context;
 	return 0;
 }
@@ -70,7 +70,6 @@ struct int_option {
 
 /* Never add ZMQ_HEARTBEAT_*: with heartbeats libzmq 4.3.4 aborts. */
 static const struct int_option fixed_options[] = {
-	{ZMQ_LINGER, 0},
 	{ZMQ_IPV6, 1},
 	{ZMQ_BACKLOG, 2048},
 	{ZMQ_RECONNECT_IVL, 20},
@@ -192,8 +191,6 @@ int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int 
 	if (monitor == NULL)
 		return zmq_error();
 	int r = zmq_set_int(monitor, ZMQ_RCVHWM, queue_events);
-	if (r == 0)
-		r = zmq_set_int(monitor, ZMQ_LINGER, 0);
 	if (r == 0 && zmq_connect(monitor, endpoint) < 0)
 		r = zmq_error();
 	return r == 0 ? zmq_get_fd(monitor, ret_fd) : r;

@@ -48,7 +48,4 @@ int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int 
 /* Returns the monitor's next ZMQ_EVENT_*, or 0. */
 unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value);
 
-/* Sends a message without copying its data, and closes the message. Results are as for zmq_socket_send. */
-int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity *to, zmq_msg_t *message);
-
 #endif

@@ -22,8 +22,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
-#include <unistd.h>
 #include <zmq.h>
 
 #define MONITOR_EVENTS                                                                                                 \
@@ -51,7 +49,6 @@ struct zmq_socket {
 	struct accepted *accepted; /* of a ROUTER */
 	int fd;
 	int monitor_fd;
-	int link_fd;	       /* an epoll descriptor over monitor_fd and the lookup's, or -1 */
 	struct lookup *lookup; /* of the name in a DEALER's endpoint, or NULL */
 	bool link_up;
 	bool link_lost;			   /* and zmq_socket_connect_now() was not called since */
@@ -89,11 +86,14 @@ static int set_client_keys(struct zmq_socket *socket)
 }
 
 /* One line in raft.conf says where to listen and where to connect to. It may hold a name, which may have several addresses. */
-static int bind_endpoint(struct zmq_socket *socket, const char *endpoint, bool keyed)
+int zmq_socket_bind(struct zmq_socket *socket, const char *endpoint, bool keyed)
 {
 	struct endpoint_addresses addresses;
-	int r = set_server_keys(socket, keyed);
+	int r = endpoint_check(endpoint);
 
+	raft_assert(socket->kind == ZMQ_SOCKET_ROUTER);
+	if (r == 0)
+		r = set_server_keys(socket, keyed);
 	if (r == 0)
 		r = endpoint_resolve_local(endpoint, &addresses);
 	for (unsigned k = 0; r == 0 && k < addresses.n; k++)
@@ -102,38 +102,10 @@ static int bind_endpoint(struct zmq_socket *socket, const char *endpoint, bool k
 	return r;
 }
 
-int zmq_socket_bind_also(struct zmq_socket *socket, const char *endpoint, bool keyed)
-{
-	raft_assert(socket->kind == ZMQ_SOCKET_ROUTER);
-	int r = endpoint_check(endpoint);
-	return r < 0 ? r : bind_endpoint(socket, endpoint, keyed);
-}
-
 struct accepted *zmq_socket_accepted(const struct zmq_socket *socket)
 {
 	raft_assert(socket->accepted != NULL);
 	return socket->accepted;
-}
-
-static int watch(int epoll_fd, int fd)
-{
-	struct epoll_event event = {.events = EPOLLIN};
-
-	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
-}
-
-/* The owner watches one descriptor for links, and need not know that names are looked up. */
-static int open_lookup(struct zmq_socket *socket, const char *endpoint)
-{
-	raft_assert(socket->monitor != NULL); /* it tells when to look no longer */
-	int r = lookup_new(endpoint, &socket->lookup);
-	if (r < 0)
-		return r;
-	socket->link_fd = epoll_create1(EPOLL_CLOEXEC);
-	if (socket->link_fd < 0)
-		return -errno;
-	r = watch(socket->link_fd, socket->monitor_fd);
-	return r == 0 ? watch(socket->link_fd, lookup_fd(socket->lookup)) : r;
 }
 
 static int connect_to(struct zmq_socket *socket, const char *endpoint)
@@ -147,9 +119,9 @@ static int connect_to(struct zmq_socket *socket, const char *endpoint)
 	return r == 0 && zmq_connect(socket->handle, endpoint) < 0 ? zmq_error() : r;
 }
 
-static int open_handles(struct zmq_context *context, const struct zmq_socket_options *options, const char *endpoint,
-			struct zmq_socket *socket)
+static int open_handles(struct zmq_socket *socket, const struct zmq_socket_options *options, const char *endpoint)
 {
+	struct zmq_context *context = socket->context;
 	bool router = options->kind == ZMQ_SOCKET_ROUTER;
 
 	socket->handle = zmq_socket(context->handle, router ? ZMQ_ROUTER : ZMQ_DEALER);
@@ -163,21 +135,23 @@ static int open_handles(struct zmq_context *context, const struct zmq_socket_opt
 		r = zmq_open_monitor(context, socket->handle, MONITOR_EVENTS, 0, &socket->monitor, &socket->monitor_fd);
 	if (r == 0 && router)
 		r = accepted_start(context, socket->handle, options, &socket->accepted);
-	if (r == 0 && router)
-		r = endpoint != NULL ? bind_endpoint(socket, endpoint, options->keyed) : 0;
-	else if (r == 0)
-		r = endpoint_has_name(endpoint) ? open_lookup(socket, endpoint) : connect_to(socket, endpoint);
-	return r;
+	if (r < 0)
+		return r;
+	if (router)
+		return zmq_socket_bind(socket, endpoint, options->keyed);
+	if (!endpoint_has_name(endpoint))
+		return connect_to(socket, endpoint);
+	raft_assert(socket->monitor != NULL); /* it tells when to look no longer */
+	return lookup_new(endpoint, &socket->lookup);
 }
 
 int zmq_socket_open(struct zmq_context *context, const struct zmq_socket_options *options, const char *endpoint,
 		    struct zmq_socket **ret)
 {
-	raft_assert(context != NULL && options != NULL);
-	raft_assert(endpoint != NULL || options->kind == ZMQ_SOCKET_ROUTER);
+	raft_assert(context != NULL && options != NULL && endpoint != NULL);
 	raft_assert(options->kind == ZMQ_SOCKET_DEALER || !options->monitor); /* of which connection would it speak? */
 
-	int r = endpoint != NULL ? endpoint_check(endpoint) : 0;
+	int r = endpoint_check(endpoint);
 	if (r < 0)
 		return r;
 	struct zmq_socket *socket = calloc(1, sizeof(*socket));
@@ -188,8 +162,7 @@ int zmq_socket_open(struct zmq_context *context, const struct zmq_socket_options
 	socket->keyed = options->keyed && options->kind == ZMQ_SOCKET_DEALER;
 	socket->fd = -1;
 	socket->monitor_fd = -1;
-	socket->link_fd = -1;
-	r = open_handles(context, options, endpoint, socket);
+	r = open_handles(socket, options, endpoint);
 	if (r < 0) {
 		(void)zmq_socket_free(socket); /* always NULL */
 		return r;
@@ -226,8 +199,6 @@ struct zmq_socket *zmq_socket_free(struct zmq_socket *socket)
 	if (socket->handle != NULL)
 		close_handle(socket->handle);
 	lookup_free(socket->lookup);
-	if (socket->link_fd >= 0)
-		(void)close(socket->link_fd); /* holds no data */
 	free(socket);
 	return NULL;
 }
@@ -279,7 +250,12 @@ int zmq_socket_fd(const struct zmq_socket *socket)
 int zmq_socket_monitor_fd(const struct zmq_socket *socket)
 {
 	raft_assert((socket->monitor_fd >= 0) == (socket->monitor != NULL));
-	return socket->link_fd >= 0 ? socket->link_fd : socket->monitor_fd;
+	return socket->monitor_fd;
+}
+
+int zmq_socket_lookup_fd(const struct zmq_socket *socket)
+{
+	return socket->lookup != NULL ? lookup_fd(socket->lookup) : -1;
 }
 
 /* Works off the mailbox completely, whatever else; 0 on failure: the next call on the socket meets the error. */
@@ -301,13 +277,6 @@ bool zmq_socket_has_frame(struct zmq_socket *socket)
 	if (!has_frame && socket->accepted != NULL)
 		accepted_note_empty(socket->accepted);
 	return has_frame;
-}
-
-bool zmq_socket_pending(struct zmq_socket *socket)
-{
-	if (zmq_socket_has_frame(socket))
-		return true;
-	return socket->monitor != NULL && (read_events(socket->monitor) & ZMQ_POLLIN) != 0;
 }
 
 void zmq_socket_connect_now(struct zmq_socket *socket)
@@ -377,7 +346,7 @@ int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from,
 		}
 		socket->bad_messages++;
 	}
-	return 0; /* for now: zmq_socket_pending says that there is more */
+	return 0; /* for now: zmq_socket_has_frame says that there is more */
 }
 
 const char *zmq_socket_sender_address(struct zmq_socket *socket)
@@ -438,18 +407,6 @@ int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity
 	if (r == -EAGAIN)
 		(void)zmq_socket_revive(socket);
 	return r;
-}
-
-int zmq_socket_send(struct zmq_socket *socket, const struct zmq_identity *to, const uint8_t *data, size_t len)
-{
-	zmq_msg_t message;
-
-	raft_assert(data != NULL || len == 0);
-	if (zmq_msg_init_size(&message, len) < 0)
-		return -EAGAIN; /* dropped for want of memory: to the caller the same as a full queue */
-	if (len > 0)
-		memcpy(zmq_msg_data(&message), data, len);
-	return zmq_socket_send_message(socket, to, &message);
 }
 
 /* Connections ------------------------------------------------------------------------------------------ */

@@ -3,7 +3,7 @@
  *
  * ZMQ_FD signals changes, not states: a message may be waiting while the descriptor stays silent, and any
  * call on the socket may consume the signal. So: every use goes through these functions, each re-reads
- * ZMQ_EVENTS, and before sleeping the owner asks zmq_socket_pending(). Other folders use transport.h.
+ * ZMQ_EVENTS, and before sleeping the owner asks zmq_socket_has_frame(). Other folders use transport.h.
  *
  * ZeroMQ's own heartbeats are never switched on: libzmq 4.3.4 aborts (see README.md).
  * A socket belongs to one thread.
@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <zmq.h>
 
 struct accepted;
 struct zmq_socket;
@@ -61,32 +62,30 @@ static inline uint64_t zmq_identity_number(const struct zmq_identity *identity)
 }
 
 /* endpoint (tcp:// or ipc:///) is bound by a ROUTER, connected by a DEALER. A name in it is looked up at once for a ROUTER; for a
- * DEALER, which then needs a monitor, in the background and as often as it takes. A ROUTER without an endpoint (NULL) does not listen
- * yet. 0 or negative errno (EADDRINUSE, EINVAL …).
+ * DEALER, which then needs a monitor, in the background and as often as it takes. 0 or negative errno (EADDRINUSE, EINVAL …).
  * A stale ipc path is replaced; one that is served is -EADDRINUSE, one that is not a socket -EEXIST, one over 107 bytes
  * -ENAMETOOLONG. -ENOKEY: the endpoint uses keys, and the context has none for it. */
 int zmq_socket_open(struct zmq_context *context, const struct zmq_socket_options *options, const char *endpoint,
 		    struct zmq_socket **ret) __attribute__((warn_unused_result));
 struct zmq_socket *zmq_socket_free(struct zmq_socket *socket);
-/* ROUTER only: one endpoint more. Some may use keys while others do not. As above. */
-int zmq_socket_bind_also(struct zmq_socket *socket, const char *endpoint, bool keyed)
+/* ROUTER only: listens at one endpoint more. Some may use keys while others do not. As above. */
+int zmq_socket_bind(struct zmq_socket *socket, const char *endpoint, bool keyed)
 	__attribute__((warn_unused_result));
 
 /* ROUTER only: the watch over its connections. */
 struct accepted *zmq_socket_accepted(const struct zmq_socket *socket);
 
-/* Descriptors to watch for reading: the socket's, and the monitor's or -1. They are edge-triggered. */
+/* Descriptors to watch for reading: the socket's, the monitor's or -1, and the name lookup's or -1. The first two are edge-triggered. */
 int zmq_socket_fd(const struct zmq_socket *socket);
 int zmq_socket_monitor_fd(const struct zmq_socket *socket);
+int zmq_socket_lookup_fd(const struct zmq_socket *socket);
 
-/* True when a frame or a monitor event can be taken now. Ask after the last use in a loop turn, before sleeping. */
-bool zmq_socket_pending(struct zmq_socket *socket);
-/* The same without the monitor. */
+/* True when a frame can be taken now. Ask after the last use in a loop turn, before sleeping. */
 bool zmq_socket_has_frame(struct zmq_socket *socket);
 
 /* Receives one message of exactly one payload frame; others are drained, counted (zmq_socket_bad_messages), skipped. 1:
  * *ret_data, *ret_len are valid until the next receive on this socket; 0: nothing now, or enough skipped for one call
- * (then zmq_socket_pending is true). Negative errno: socket unusable. */
+ * (then zmq_socket_has_frame is true). Negative errno: socket unusable. */
 int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from, const uint8_t **ret_data,
 		       size_t *ret_len);
 
@@ -95,9 +94,8 @@ const char *zmq_socket_sender_address(struct zmq_socket *socket);
 /* The public key that the sender has proved, valid until the next receive. NULL: the message came to an endpoint without keys. */
 const struct key *zmq_socket_sender_key(struct zmq_socket *socket);
 
-/* Sends one frame, copying data. 0; -EAGAIN: queue full, not connected or no memory, dropped; -EHOSTUNREACH: that identity
- * is gone. */
-int zmq_socket_send(struct zmq_socket *socket, const struct zmq_identity *to, const uint8_t *data, size_t len);
+/* Sends one frame, and closes the message. 0; -EAGAIN: queue full or not connected, dropped; -EHOSTUNREACH: that identity is gone. */
+int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity *to, zmq_msg_t *message);
 
 enum zmq_socket_link {
 	ZMQ_LINK_NONE,

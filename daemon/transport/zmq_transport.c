@@ -47,7 +47,7 @@ static const struct {
 #define SOURCE_REPORTS (SOURCE_ROUTER + 1u)
 #define SOURCES (SOURCE_REPORTS + 1u)
 #define BIT(source) (UINT64_C(1) << (source))
-#define WATCHED_LINK 0x100u /* added to the source in the epoll descriptor: the monitor of that peer */
+#define WATCHED_LINK 0x100u /* added to the source in the epoll descriptor: the monitor or name lookup of that peer */
 
 /* A slot; free while it has no dealer. */
 struct peer {
@@ -420,6 +420,7 @@ static void close_peer(struct zmq_transport *transport, struct peer *peer)
 
 	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_fd(peer->dealer), NULL); /* if it is there */
 	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_monitor_fd(peer->dealer), NULL);
+	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_lookup_fd(peer->dealer), NULL);
 	transport->ready &= others;
 	transport->ready_links &= others;
 	transport->unconnected &= others;
@@ -450,6 +451,8 @@ static int open_peer(struct zmq_transport *transport, uint64_t id, const char *e
 	transport->unconnected |= BIT(source);
 	note_link_ready(transport, BIT(source)); /* look once, whatever the descriptor says */
 	r = watch(transport, zmq_socket_monitor_fd(peer->dealer), WATCHED_LINK + source);
+	if (r == 0 && zmq_socket_lookup_fd(peer->dealer) >= 0)
+		r = watch(transport, zmq_socket_lookup_fd(peer->dealer), WATCHED_LINK + source);
 	if (r == 0 && transport->use == TRANSPORT_CLIENT) /* members send nothing back to members */
 		r = watch(transport, zmq_socket_fd(peer->dealer), source);
 	if (r < 0)
@@ -486,9 +489,8 @@ static void transport_connect_now(struct transport *base, uint64_t id)
 	if (peer == NULL)
 		return;
 	zmq_socket_connect_now(peer->dealer);
-	note_link_ready(
-		transport,
-		peer_bit(transport, peer)); /* it looked for events, and the descriptor does not repeat itself */
+	/* The socket has looked for events, and its descriptor does not repeat itself. */
+	note_link_ready(transport, peer_bit(transport, peer));
 }
 
 static const struct transport_ops zmq_transport_ops = {
@@ -505,24 +507,15 @@ static const struct transport_ops zmq_transport_ops = {
 	.connect_now = transport_connect_now,
 };
 
-/* Before any endpoint is bound. */
-static int prepare_keys(struct zmq_transport *transport, const struct transport_options *options)
-{
-	transport->is_keyed = options->is_keyed;
-	transport->arg = options->arg;
-	transport->guard = options->guard;
-	if (options->keys != NULL)
-		zmq_context_set_keys(transport->context, options->keys);
-	return options->guard != NULL ? zmq_context_set_guard(transport->context, options->guard) : 0;
-}
-
 static int open_all(struct zmq_transport *transport, const struct transport_options *options,
 		    const struct transport_peer *peers, unsigned n_peers, char *ret_message)
 {
 	transport->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	int r = transport->epoll_fd < 0 ? -errno : zmq_context_new(&transport->context);
-	if (r == 0)
-		r = prepare_keys(transport, options);
+	if (r == 0 && options->keys != NULL)
+		zmq_context_set_keys(transport->context, options->keys);
+	if (r == 0 && options->guard != NULL) /* before any endpoint is bound */
+		r = zmq_context_set_guard(transport->context, options->guard);
 	if (r < 0)
 		return fail(ret_message, r, "start", "ZeroMQ");
 	if (options->listen != NULL)
@@ -530,8 +523,7 @@ static int open_all(struct zmq_transport *transport, const struct transport_opti
 	if (r < 0)
 		return fail(ret_message, r, "listen on", options->listen);
 	if (options->also_listen != NULL)
-		r = zmq_socket_bind_also(transport->router, options->also_listen,
-					 is_keyed(transport, options->also_listen));
+		r = zmq_socket_bind(transport->router, options->also_listen, is_keyed(transport, options->also_listen));
 	if (r < 0)
 		return fail(ret_message, r, "listen on", options->also_listen);
 	for (unsigned k = 0; k < n_peers; k++) {
@@ -557,6 +549,9 @@ int transport_open(const struct transport_options *options, const struct transpo
 	transport->base.ops = &zmq_transport_ops;
 	transport->epoll_fd = -1;
 	transport->use = options->use;
+	transport->is_keyed = options->is_keyed;
+	transport->arg = options->arg;
+	transport->guard = options->guard;
 	int r = open_all(transport, options, peers, n_peers, ret_message);
 	if (r < 0) {
 		transport_close(&transport->base);

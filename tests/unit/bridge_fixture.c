@@ -314,7 +314,7 @@ static void pump_fd(struct fixture *fixture, int fd, short events, int wait_ms)
 		struct fake_member *member = &fixture->members[k];
 		if (member->socket == NULL || member->silent)
 			continue;
-		busy = busy || zmq_socket_pending(member->socket);
+		busy = busy || zmq_socket_has_frame(member->socket);
 		fds[n++] = (struct pollfd){.fd = zmq_socket_fd(member->socket), .events = POLLIN};
 	}
 	if (fd >= 0)

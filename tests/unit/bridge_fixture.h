@@ -6,11 +6,11 @@
 #ifndef RAFT_KV_TESTS_BRIDGE_FIXTURE_H
 #define RAFT_KV_TESTS_BRIDGE_FIXTURE_H
 
-#include "daemon/transport/zmq_socket.h"
 #include "kv/protocol/admin.h"
-#include "kv/store/range.h"
 #include "kv/protocol/request.h"
+#include "kv/store/range.h"
 #include "kv/store/store.h"
+#include "tests/unit/zmq_send.h"
 
 #include <stdbool.h>
 #include <stddef.h>

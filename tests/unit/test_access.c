@@ -2,9 +2,9 @@
  * Tests access keys against a real raftd: the requests that each role may send, removed keys, and missing or broken key files.
  */
 #include "daemon/transport/curve.h"
-#include "daemon/transport/zmq_socket.h"
 #include "kv/protocol/access.h"
 #include "kv/protocol/request.h"
+#include "tests/unit/zmq_send.h"
 #include "tests/unit/zmtp_raw.h"
 
 #include <setjmp.h>

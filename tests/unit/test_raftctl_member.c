@@ -2,10 +2,10 @@
  * raftctl member against a pretended member that answers what the test says: a change counts as made when a committed membership shows
  * it, not when any entry stands where it stood.
  */
-#include "daemon/transport/zmq_socket.h"
 #include "kv/protocol/admin.h"
 #include "kv/protocol/replication.h"
 #include "kv/protocol/request.h"
+#include "tests/unit/zmq_send.h"
 
 #include <poll.h>
 #include <setjmp.h>
@@ -162,7 +162,7 @@ static int run(struct fixture *f, const char *verb, const char *id)
 		serve(f);
 		struct pollfd fds[] = {{.fd = zmq_socket_fd(f->member), .events = POLLIN},
 				       {.fd = fd, .events = POLLIN}};
-		(void)poll(fds, 2, zmq_socket_pending(f->member) ? 0 : -1);
+		(void)poll(fds, 2, zmq_socket_has_frame(f->member) ? 0 : -1);
 		if (fds[1].revents == 0)
 			continue;
 		ssize_t n = read(fd, f->output + size, sizeof f->output - 1 - size);

@@ -8,8 +8,8 @@
 #include <errno.h>
 
 #define MIB ((size_t)1024 * 1024)
-#define FRAMES_MAX 400U	   /* far more than the limits allow */
-#define KERNEL_FRAMES 48U  /* more than the kernel's buffers hold */
+#define FRAMES_MAX 400U	       /* far more than the limits allow */
+#define KERNEL_FRAMES 48U      /* more than the kernel's buffers hold */
 #define REFUSALS_IN_A_ROW 200U /* a queue that refuses for this many milliseconds is full */
 
 static const uint8_t frame[MIB];

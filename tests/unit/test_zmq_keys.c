@@ -159,7 +159,7 @@ static void test_an_unknown_key_is_refused_until_it_is_added(void **state)
 	assert_string_equal(refused.address, "127.0.0.1");
 	assert_true(!refused.has_line);
 	assert_true(send_text(client.dealer, NULL, "hello") < 0);
-	assert_false(zmq_socket_pending(server.router));
+	assert_false(zmq_socket_has_frame(server.router));
 	key_guard_set(server.guard, make_ring(&server.cluster_public, client.line));
 	wait_up(client.dealer);
 	assert_int_equal(send_text(client.dealer, NULL, "hello"), 0);
@@ -224,7 +224,7 @@ static void test_delivered_frames_with_keys_are_not_held(void **state)
 	client_new(&client);
 	server_open(&server, client.line);
 	(void)snprintf(plain, sizeof plain, "tcp://127.0.0.1:%u", port);
-	assert_int_equal(zmq_socket_bind_also(server.router, plain, false), 0);
+	assert_int_equal(zmq_socket_bind(server.router, plain, false), 0);
 	client_connect(&client, &server, true);
 	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_UP);
 	for (unsigned round = 0; round < 300; round++) {
@@ -260,7 +260,7 @@ static void test_both_ends_use_keys_or_neither(void **state)
 		client_connect(&client, &server, server_keyed == 0);
 		assert_int_equal(wait_link(client.dealer), ZMQ_LINK_REFUSED);
 		assert_int_equal(zmq_socket_refusal(client.dealer), TRANSPORT_REFUSAL_HANDSHAKE);
-		assert_false(zmq_socket_pending(server.router));
+		assert_false(zmq_socket_has_frame(server.router));
 		client_close(&client);
 		server_close(&server);
 	}
@@ -280,7 +280,7 @@ static void test_one_socket_serves_ports_with_and_without_keys(void **state)
 	client_connect(&client, &server, true);
 	memcpy(keyed, server.endpoint, sizeof keyed);
 	(void)snprintf(server.endpoint, sizeof server.endpoint, "tcp://127.0.0.1:%u", free_port(AF_INET));
-	assert_int_equal(zmq_socket_bind_also(server.router, server.endpoint, false), 0);
+	assert_int_equal(zmq_socket_bind(server.router, server.endpoint, false), 0);
 	client_connect(&plain, &server, false);
 	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_UP);
 	assert_int_equal(wait_link(plain.dealer), ZMQ_LINK_UP);
@@ -290,7 +290,7 @@ static void test_one_socket_serves_ports_with_and_without_keys(void **state)
 	assert_null(take_key(server.router, "without"));
 	(void)snprintf(server.endpoint, sizeof server.endpoint, "tcp://127.0.0.1:%u", free_port(AF_INET));
 	/* A port with keys can be added after a port without keys. */
-	assert_int_equal(zmq_socket_bind_also(server.router, server.endpoint, true), 0);
+	assert_int_equal(zmq_socket_bind(server.router, server.endpoint, true), 0);
 	plain.dealer = zmq_socket_free(plain.dealer);
 	client_connect(&plain, &server, false);
 	assert_int_equal(wait_link(plain.dealer), ZMQ_LINK_REFUSED);
@@ -312,7 +312,7 @@ static void test_a_plain_connection_cannot_claim_a_key(void **state)
 	client_new(&client);
 	server_open(&server, client.line);
 	(void)snprintf(server.endpoint, sizeof server.endpoint, "tcp://127.0.0.1:%u", free_port(AF_INET));
-	assert_int_equal(zmq_socket_bind_also(server.router, server.endpoint, false), 0);
+	assert_int_equal(zmq_socket_bind(server.router, server.endpoint, false), 0);
 	memcpy(ready + len, key_format(&client.keys.own_public, text), 44);
 	int fd = raw_connect((uint16_t)atoi(strrchr(server.endpoint, ':') + 1));
 	assert_true(fd >= 0);

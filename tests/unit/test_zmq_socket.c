@@ -47,7 +47,7 @@ static void test_a_burst_arrives_whole_when_every_wake_up_drains(void **state)
 		while (zmq_socket_receive(pair.router, &from, &data, &len) == 1)
 			assert_is_number(data, len, received++);
 	}
-	assert_false(zmq_socket_pending(pair.router));
+	assert_false(zmq_socket_has_frame(pair.router));
 	pair_close(&pair);
 }
 
@@ -63,7 +63,7 @@ static void test_a_burst_arrives_whole_when_pending_is_asked_before_sleeping(voi
 	size_t len;
 	uint32_t received = 0, wakes = 0;
 	while (received < BURST) {
-		if (!zmq_socket_pending(pair.router)) {
+		if (!zmq_socket_has_frame(pair.router)) {
 			assert_true(wait_readable(zmq_socket_fd(pair.router), DEADLINE_MS));
 			wakes++;
 		}
@@ -96,7 +96,7 @@ static void test_a_send_may_take_the_signal_but_not_the_message(void **state)
 		int r = send_text(pair.router, &from, "unrelated");
 		assert_true(r == 0 || r == -EAGAIN);
 	}
-	assert_true(zmq_socket_pending(pair.router)); /* silent, and yet */
+	assert_true(zmq_socket_has_frame(pair.router)); /* silent, and yet */
 	assert_takes(pair.router, "second");
 	pair_close(&pair);
 }
@@ -454,7 +454,7 @@ static void hang_up_after_the_end(bool frame_is_read_first)
 	int fd = raw_connect(pair.port);
 	assert_true(raw_handshake(fd, NULL, 0));
 	assert_true(raw_frame(fd, 0, "last", 4));
-	for (int64_t deadline = now_ms() + DEADLINE_MS; !zmq_socket_pending(pair.router); sched_yield())
+	for (int64_t deadline = now_ms() + DEADLINE_MS; !zmq_socket_has_frame(pair.router); sched_yield())
 		assert_true(now_ms() < deadline);
 	if (frame_is_read_first)
 		ended = assert_takes(pair.router, "last");
@@ -523,7 +523,7 @@ static void test_links_go_down_and_up_with_the_other_side(void **state)
 	for (unsigned n = 0; n < 3; n++) {
 		pair.router = zmq_socket_free(pair.router);
 		assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
-		assert_false(zmq_socket_pending(pair.dealer));
+		assert_false(zmq_socket_has_frame(pair.dealer));
 		int64_t deadline = now_ms() + DEADLINE_MS; /* libzmq closes in the background */
 		while (zmq_socket_open(pair.context, &router_options, pair.endpoint, &pair.router) != 0)
 			assert_true(now_ms() < deadline);
@@ -613,8 +613,8 @@ static void test_the_descriptors_rest_when_there_is_nothing(void **state)
 	assert_takes(pair.router, "one");
 	assert_int_equal(zmq_socket_receive(pair.router, &from, &data, &len), 0);
 	assert_int_equal(zmq_socket_link_event(pair.dealer), ZMQ_LINK_NONE);
-	assert_false(zmq_socket_pending(pair.router));
-	assert_false(zmq_socket_pending(pair.dealer));
+	assert_false(zmq_socket_has_frame(pair.router));
+	assert_false(zmq_socket_has_frame(pair.dealer));
 	assert_false(wait_readable(zmq_socket_fd(pair.router), 20));
 	assert_false(wait_readable(zmq_socket_monitor_fd(pair.dealer), 20));
 	assert_int_equal(zmq_socket_monitor_fd(pair.router), -1);

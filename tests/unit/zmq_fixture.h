@@ -5,7 +5,7 @@
 #define TESTS_UNIT_ZMQ_FIXTURE_H
 
 #include "daemon/transport/accepted.h"
-#include "daemon/transport/zmq_socket.h"
+#include "tests/unit/zmq_send.h"
 #include "tests/unit/zmtp_raw.h"
 
 #include <setjmp.h>
@@ -47,7 +47,7 @@ static inline bool take(struct zmq_socket *socket, struct zmq_identity *ret_from
 		assert_true(r >= 0);
 		if (r == 1)
 			return true;
-		if (!zmq_socket_pending(socket))
+		if (!zmq_socket_has_frame(socket))
 			wait_readable(zmq_socket_fd(socket), 100);
 	} while (now_ms() < deadline);
 	return false;
