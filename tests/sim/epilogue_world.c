@@ -305,11 +305,17 @@ static bool has_work(const struct process *process)
 					    replica_deadline_us(process->replica) <= process->world->now_us);
 }
 
+static bool has_old_data(const struct process *process)
+{
+	return process->is_former ||
+	       (process->world->is_begun_anew && process_status(process).commit < RAFT_RECOVERY_GAP);
+}
+
 static void turn(struct process *process)
 {
 	const struct world *world = process->world;
 	int r = replica_process(process->replica, world->now_us, world->now_us / 1000);
-	if (r == REPLICATOR_E_REMOVED && world->is_begun_anew && process_status(process).commit < RAFT_RECOVERY_GAP)
+	if (r == REPLICATOR_E_REMOVED && has_old_data(process))
 		process_stop(process);
 	else if (r != 0)
 		sim_fail(world->sim, "epilogue: member %" PRIu64 " stops: %s", process->id, replicator_result_name(r));

@@ -2,11 +2,13 @@
  * A log that begins anew behind a snapshot and then stays as it is: a follower is cut off until its leader's log does not lead to it any
  * more, and when it comes back the snapshot that it gets is all that there is, for no client asks for anything.
  */
+#include "tests/sim/check.h"
 #include "tests/sim/fault_steps.h"
 
 #define MILLISECOND 1000u
 #define SECOND 1000000u
 #define IDLE_US (4 * SECOND) /* from when it is back */
+#define LOOK_US (20 * MILLISECOND) /* well below the time after which a record is proved */
 #define BURST 8u
 #define BURST_SIZE 64u
 
@@ -17,6 +19,7 @@ enum step {
 	STEP_SILENCE,  /* … its clients fall silent … */
 	STEP_SNAPSHOT, /* … and it writes another one */
 	STEP_TALK,
+	STEP_KILL, /* the follower dies as soon as its log has begun anew, before anything proves that record */
 };
 #define STEP_US (400 * MILLISECOND)
 #define AWAY_US ((STEP_SNAPSHOT + 2) * STEP_US)
@@ -36,7 +39,17 @@ int sim_fault_idle_install(struct sim *sim, const struct sim_fault *fault)
 	for (unsigned step = STEP_FIRST; step <= STEP_SNAPSHOT; step++)
 		sim_fault_idle_later(sim, (step + 1) * STEP_US, leader, step);
 	sim_fault_idle_later(sim, AWAY_US + IDLE_US, leader, STEP_TALK);
+	if (fault->b % 2 == 0)
+		sim_fault_idle_later(sim, AWAY_US, member, STEP_KILL);
 	return 1;
+}
+
+static void kill_after_reset(struct sim *sim, unsigned member)
+{
+	if (sim->checks->members[member].shadow.newest_resets)
+		(void)sim_fault_crash(sim, member, SIM_KILL, LOOK_US);
+	else if (sim->silent)
+		sim_fault_idle_later(sim, LOOK_US, member, STEP_KILL);
 }
 
 void sim_fault_idle_step(struct sim *sim, unsigned member, uint64_t number)
@@ -58,6 +71,9 @@ void sim_fault_idle_step(struct sim *sim, unsigned member, uint64_t number)
 		return;
 	case STEP_TALK:
 		sim_fault_talk(sim);
+		return;
+	case STEP_KILL:
+		kill_after_reset(sim, member);
 		return;
 	}
 }

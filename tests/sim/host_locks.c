@@ -136,13 +136,15 @@ static bool awaits_news(struct host *host, struct host_locker *locker)
 static void go_on(struct host *host, struct host_locker *locker, struct host_socket *socket)
 {
 	const struct sim *sim = host->sim;
-	bool is_due = sim->silent || locker->next_us <= sim->now_us;
+	/* Half of the locks are left alone while their host is cut off, so that only the end of the lease takes them away. */
+	bool stays = locker->phase == PHASE_HOLDS && locker->token % 2 == 0 && host->cut_us > sim->now_us;
+	bool is_due = sim->silent || (locker->next_us <= sim->now_us && !stays);
 	bool is_free = locker->phase == PHASE_HOLDS && !locker->writes;
 	if (is_free)
 		socket->waiting_since_us = sim->now_us;
 	else
 		host_check_patience(host, socket, locker->phase == PHASE_ASKED ? WAIT_MS_MAX : 0);
-	if (is_free && !sim->silent && host_below(host, 100) == 0)
+	if (is_free && !sim->silent && !stays && host_below(host, 100) == 0)
 		sabotage(host, locker->lock);
 	if (is_free && (!is_due || locker->changed_us != 0) && host_below(host, 8) == 0) {
 		host_say(host, socket, "txn if lock-%u %" PRIu64 " put guarded 1", locker->lock, locker->token);
