@@ -6,12 +6,9 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
-#include "bridge/raftctl/call.h"
 #include "bridge/raftctl/data.h"
-#include "bridge/raftctl/fail.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
-#include "daemon/base/clock.h"
 #include "daemon/base/hash.h"
 #include "daemon/metrics/json.h"
 #include "kv/protocol/backup.h"
@@ -20,7 +17,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,11 +27,9 @@
 
 #define BACKUPS_PATH_SIZE (CONFIG_PATH_MAX + CONFIG_NAME_MAX + 40u)
 #define TRIES 5u
-#define READER_POLL_US 20000u
 
 struct backup {
-	struct ctl_call call;
-	const struct ctl *ctl;
+	struct ctl *ctl;
 	FILE *file;
 	XXH3_state_t *hash;
 	struct kv_backup_header header; /* header.applied identifies the snapshot of the store that the member keeps for this backup. */
@@ -49,24 +43,27 @@ static int take_piece(struct backup *backup, bool *ret_state_dropped)
 	uint8_t body[KV_BACKUP_BODY_SIZE];
 	const struct kv_backup_request request = {
 		.pin = backup->header.applied, .offset = backup->offset, .size = KV_PAGE_SIZE_MAX};
-	struct kv_answer_body answer;
-	struct ctl_question question = {.type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
+	const struct ctl_question question = {.member = backup->ctl->options.id,
+					      .type = KV_REQUEST_BACKUP,
+					      .body = body,
+					      .size = sizeof body,
+					      .handles_refusal = true};
+	const struct kv_answer_body *answer = &backup->ctl->answer;
 	kv_backup_encode(body, &request);
-	backup->call.deadline_us = ctl_deadline_us(backup->ctl);
-	int code = ctl_call_any(&backup->call, &question, &answer);
+	int code = ctl_ask(backup->ctl, &question);
 	if (code != CTL_OK)
 		return code;
-	*ret_state_dropped = answer.answer == KV_ANSWER_NOT_FOUND;
+	*ret_state_dropped = answer->answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_state_dropped)
 		return CTL_OK;
-	if (answer.answer != KV_ANSWER_OK)
-		return ctl_call_refused(&answer);
-	if (answer.size < KV_BACKUP_DATA_HEADER_SIZE)
+	if (answer->answer != KV_ANSWER_OK)
+		return ctl_refused(backup->ctl);
+	if (answer->size < KV_BACKUP_DATA_HEADER_SIZE)
 		return ctl_unreadable_answer();
-	const uint8_t *bytes = answer.data + KV_BACKUP_DATA_HEADER_SIZE;
-	size_t size = answer.size - KV_BACKUP_DATA_HEADER_SIZE;
-	backup->header.applied = answer.number;
-	backup->header.size = get_le64(answer.data);
+	const uint8_t *bytes = answer->data + KV_BACKUP_DATA_HEADER_SIZE;
+	size_t size = answer->size - KV_BACKUP_DATA_HEADER_SIZE;
+	backup->header.applied = answer->number;
+	backup->header.size = get_le64(answer->data);
 	if (backup->header.applied == 0)
 		return ctl_fail(CTL_FAILED, "the store is empty. There is nothing to back up");
 	if (size > backup->header.size - backup->offset || (size == 0 && backup->offset < backup->header.size))
@@ -101,7 +98,7 @@ static int write_header(struct backup *backup)
 	struct kv_member_status status;
 	/* raftctl asks for the member's status after the last piece, so that the time in the status is not earlier than any entry in the
 	 * backup. */
-	int code = ctl_ask_status(backup->ctl, &backup->call, &status);
+	int code = ctl_ask_status(backup->ctl, &status);
 	if (code != CTL_OK)
 		return code;
 	backup->header.identity = status.identity;
@@ -114,50 +111,21 @@ static int write_header(struct backup *backup)
 	return CTL_OK;
 }
 
-static int fetch_with_retries(struct backup *backup)
-{
-	for (unsigned tries = 0; tries < TRIES; tries++) {
-		bool state_dropped = false;
-		int code = fetch_from_start(backup, &state_dropped);
-		if (code != CTL_OK)
-			return code;
-		if (!state_dropped)
-			return write_header(backup);
-	}
-	return ctl_fail(CTL_FAILED,
-			"the backup was too slow: in %u attempts, too many writes came meanwhile. Try again when there "
-			"is less load",
-			TRIES);
-}
-
-/* Without --id, the backup comes from the leader, because the leader has applied every acknowledged write. */
-static int choose_member(struct ctl *ctl)
-{
-	struct ctl_links links;
-	uint64_t term;
-	if (ctl->options.id != 0)
-		return CTL_OK;
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
-	int code = CTL_FAILED;
-	if (ctl_open(ctl, 0, &links) == 0)
-		code = ctl_call_find_leader(&call, 0, &ctl->options.id, &term);
-	ctl_links_close(&links);
-	return code;
-}
-
 /* Fetches a complete backup from a member and writes it to `file`, which must be empty. */
 static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_header)
 {
-	struct ctl_links links;
-	struct backup backup = {.call.links = &links,
-				.ctl = ctl,
+	struct backup backup = {.ctl = ctl,
 				.file = file,
+				.hash = XXH3_createState(),
 				.header.cluster = kv_cluster_id(ctl->config.cluster_name)};
-	backup.hash = XXH3_createState();
-	if (backup.hash == NULL)
-		return ctl_out_of_memory();
-	int code = ctl_open(ctl, ctl->options.id, &links) == 0 ? fetch_with_retries(&backup) : CTL_FAILED;
-	ctl_links_close(&links);
+	int code = backup.hash != NULL ? CTL_OK : ctl_out_of_memory();
+	bool state_dropped = true;
+	for (unsigned tries = 0; code == CTL_OK && state_dropped && tries < TRIES; tries++)
+		code = fetch_from_start(&backup, &state_dropped);
+	if (code == CTL_OK && state_dropped)
+		code = ctl_too_slow("backup", TRIES);
+	if (code == CTL_OK)
+		code = write_header(&backup);
 	(void)XXH3_freeState(backup.hash);
 	*ret_header = backup.header;
 	return code;
@@ -186,11 +154,9 @@ static int rename_new(const char *from, const char *to)
 
 static int publish_backup(const struct ctl *ctl, const char *temporary, const char *path)
 {
-	char copy[BACKUPS_PATH_SIZE];
-	(void)snprintf(copy, sizeof copy, "%s", path);
 	int r = !ctl->options.force ? rename_new(temporary, path) : rename(temporary, path) < 0 ? -errno : 0;
 	if (r == 0)
-		r = ctl_sync_directory(dirname(copy));
+		r = ctl_sync_parent(path);
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", path, strerror(-r));
 }
 
@@ -278,8 +244,8 @@ static int open_for_reader(const struct ctl *ctl, const char *path)
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	int fd;
 	while ((fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0 && errno == ENXIO &&
-	       clock_us(CLOCK_MONOTONIC) < deadline_us)
-		(void)usleep(READER_POLL_US);
+	       ctl_pause(deadline_us))
+		;
 	if (fd >= 0)
 		(void)fcntl(fd, F_SETFL, O_APPEND); /* This clears O_NONBLOCK. */
 	return fd;
@@ -414,14 +380,13 @@ static int delete_oldest(struct old_backups *old, int fd, const char *directory,
 
 /* Deletes the oldest backups of the cluster with this identity, until `keep` backups are left, counting the new one. The oldest backup
  * is the one with the lowest revision, whatever its date. Also deletes the files that interrupted backups have left. */
-static int backups_prune(const char *new_path, const char *cluster, uint64_t identity, uint64_t keep)
+static int backups_prune(const char *directory, const char *new_path, const char *cluster, uint64_t identity,
+			 uint64_t keep)
 {
-	char directory[BACKUPS_PATH_SIZE];
 	struct old_backups old = {0};
 	const struct dirent *entry;
 	const char *new_name = strrchr(new_path, '/') + 1;
 	int code = CTL_OK;
-	(void)snprintf(directory, sizeof directory, "%.*s", (int)(new_name - 1 - new_path), new_path);
 	DIR *dir = opendir(directory);
 	if (dir == NULL)
 		return ctl_fail(CTL_FAILED, "cannot read %s: %s", directory, strerror(errno));
@@ -467,10 +432,7 @@ static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh)
 	if (json != NULL) {
 		json_begin_object(json, "backups");
 		json_bool(json, "fresh", fresh);
-		if (any)
-			json_u64(json, "age_seconds", age_s);
-		else
-			json_null(json, "age_seconds");
+		ctl_json_number(json, "age_seconds", any, age_s);
 		json_end_object(json);
 		return;
 	}
@@ -506,15 +468,19 @@ int ctl_backup(struct ctl *ctl)
 				"%s is a directory. Name a new file in it. Or add --keep N: then the file gets a name "
 				"with the date, and the newest N backups are kept",
 				target);
-	int code = choose_member(ctl);
+	/* Without --id, the backup comes from the leader, because the leader has applied every acknowledged write. */
+	int code = ctl->options.id != 0 ? CTL_OK : ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
 	if (code != CTL_OK)
 		return code;
+	if (ctl->options.id == 0)
+		ctl->options.id = ctl->answerer_id;
 	if (ctl->options.keep == 0)
 		return is_stream(target) ? open_stream(ctl, target) : backup_file(ctl, target, &header);
 	if (strlen(target) > CONFIG_PATH_MAX)
 		return ctl_fail(CTL_USAGE, "the name of the directory is too long");
 	backups_name(target, ctl->config.cluster_name, path);
 	code = backup_file(ctl, path, &header);
-	return code == CTL_OK ? backups_prune(path, ctl->config.cluster_name, header.identity, ctl->options.keep)
-			      : code;
+	return code == CTL_OK
+		       ? backups_prune(target, path, ctl->config.cluster_name, header.identity, ctl->options.keep)
+		       : code;
 }

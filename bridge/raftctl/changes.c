@@ -7,7 +7,7 @@
 
 #include "bridge/common/line.h"
 #include "bridge/raftctl/connection.h"
-#include "bridge/raftctl/items.h"
+#include "daemon/metrics/json.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -22,7 +22,7 @@ struct changes {
 	uint64_t n_printed;
 	uint64_t last_printed_revision;
 	bool wait_reported;
-	struct ctl_items items;
+	bool as_json;
 	bool has_unreadable_line;
 };
 
@@ -35,7 +35,7 @@ static void wait_for(struct changes *changes, const char *whom, const char *why)
 
 /* Prints one line of the watch as JSON, and decodes the line in place. The line is "PUT REVISION KEY VALUE", "DELETE REVISION KEY", "EXPIRE
  * REVISION KEY" or "AT REVISION". Returns false for a malformed line. */
-static bool print_json(struct ctl_items *items, char *text)
+static bool print_json(char *text)
 {
 	struct line line;
 	char event[16];
@@ -47,26 +47,24 @@ static bool print_json(struct ctl_items *items, char *text)
 		event[size] = (char)tolower(line.words[0].data[size]);
 	event[size] = '\0';
 	(void)line_read_u64(&line.words[1], &revision);
-	items->json.comma = false; /* Each line is a JSON document of its own. */
-	json_begin_object(&items->json, NULL);
-	json_string(&items->json, "event", event);
+	struct json json = ctl_json_begin();
+	json_string(&json, "event", event);
 	if (line.n_words > 2)
-		ctl_items_json(items, "key", line.words[2].data, line.words[2].size);
-	json_u64(&items->json, "revision", revision);
+		ctl_json_bytes(&json, "key", line.words[2].data, line.words[2].size);
+	json_u64(&json, "revision", revision);
 	if (line.n_words > 3)
-		ctl_items_json(items, "value", line.words[3].data, line.words[3].size);
+		ctl_json_bytes(&json, "value", line.words[3].data, line.words[3].size);
 	else if (line.n_words > 2)
-		json_null(&items->json, "value");
-	json_end_object(&items->json);
-	(void)putchar('\n');
+		json_null(&json, "value");
+	ctl_json_end(&json);
 	return true;
 }
 
 static void print_line(struct changes *changes, char *line)
 {
-	if (!changes->items.as_json)
+	if (!changes->as_json)
 		puts(line);
-	else if (!print_json(&changes->items, line))
+	else if (!print_json(line))
 		changes->has_unreadable_line = true;
 }
 
@@ -82,11 +80,11 @@ static bool print_end(struct changes *changes, char *line, bool is_position, uin
 }
 
 /* Prints the lines of the watch. Returns CTL_OK when --count is reached, and CTL_UNREACHABLE if the caller should reconnect. */
-static int print_lines(struct changes *changes, const struct ctl *ctl, char *line)
+static int print_lines(struct changes *changes, const struct ctl *ctl)
 {
 	const char *prefix = ctl->arguments[0];
 	bool is_complete = false;
-	do {
+	for (char *line; (line = connection_read(&changes->connection)) != NULL;) {
 		/* A stopping bridge ends the watch with "OK REVISION". raftctl then reconnects and continues from the last position. */
 		bool is_temporary = connection_is_temporary_error(line);
 		if (is_temporary && !is_complete)
@@ -123,7 +121,7 @@ static int print_lines(struct changes *changes, const struct ctl *ctl, char *lin
 		is_complete = ctl->options.count != 0 && changes->n_printed >= ctl->options.count;
 		if (is_complete && is_listed)
 			return CTL_OK;
-	} while (connection_read(&changes->connection, &line));
+	}
 	return is_complete ? CTL_OK : CTL_UNREACHABLE;
 }
 
@@ -132,19 +130,15 @@ static int watch_on_connection(struct changes *changes, const struct ctl *ctl)
 	const char *after = *changes->position != '\0' ? changes->position
 			    : ctl->n_arguments > 1     ? ctl->arguments[1]
 						       : NULL;
-	char *line;
 	bool lists = ctl->options.list && *changes->position == '\0';
-	if (!connection_begin(&changes->connection, lists ? "watch -i --" : "watch --") ||
-	    !connection_add(&changes->connection, ctl->arguments[0]) ||
-	    (after != NULL && !connection_add(&changes->connection, after)) ||
-	    !connection_ask(&changes->connection, &line))
+	if (!connection_send(&changes->connection, lists ? "watch -i --" : "watch --", ctl->arguments[0], after))
 		return CTL_UNREACHABLE;
-	return print_lines(changes, ctl, line);
+	return print_lines(changes, ctl);
 }
 
 int ctl_watch_keys(struct ctl *ctl)
 {
-	struct changes changes = {.connection = {.fd = -1}, .items = ctl_items_for(ctl)};
+	struct changes changes = {.connection = {.fd = -1}, .as_json = ctl->options.json};
 	int code = CTL_UNREACHABLE;
 	if (!connection_open(&changes.connection, ctl->options.config_path))
 		return ctl_fail(CTL_UNREACHABLE, "%s", changes.connection.error_text);

@@ -1,14 +1,10 @@
-/* See conf_edit.h. */
-#include "bridge/raftctl/conf_edit.h"
+/* Edits the members and their ports in the text of raft.conf. See init.h. */
+#include "bridge/raftctl/init.h"
 
-#include "bridge/raftctl/fail.h"
-#include "bridge/raftctl/files.h"
-#include "bridge/raftctl/places.h"
 #include "daemon/base/assert.h"
 #include "daemon/config/scan.h"
 #include "daemon/config/schema.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -175,20 +171,18 @@ static int write_members(struct refresh *refresh, const char *text, size_t len)
 }
 
 int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports,
-		      struct conf_text *ret)
+		      struct file_text *ret, bool *ret_changed)
 {
-	struct refresh refresh = {.membership = membership, .drop_keyed_ports = drop_keyed_ports};
-	char *old = NULL;
-	size_t old_len = 0;
-	int code = file_read(path, CONFIG_FILE_SIZE_MAX, &old, &old_len);
-	if (code != CTL_OK)
-		return code;
-	refresh.file = open_memstream(&ret->text, &ret->len);
-	if (refresh.file != NULL)
-		code = write_members(&refresh, old, old_len);
-	free(old);
-	ret->is_changed = refresh.changes > 0;
-	return file_close_text(refresh.file) == CTL_OK ? code : CTL_FAILED;
+	struct refresh refresh = {
+		.membership = membership, .drop_keyed_ports = drop_keyed_ports, .file = file_text_open(ret)};
+	struct file_text old;
+	int code = file_read(path, CONFIG_FILE_SIZE_MAX, &old);
+	if (code == CTL_OK)
+		code = write_members(&refresh, old.bytes, old.len);
+	free(old.bytes);
+	file_text_close(refresh.file);
+	*ret_changed = refresh.changes > 0;
+	return code;
 }
 
 /* Adding second ports --------------------------------------------------------------------------------- */
@@ -262,17 +256,17 @@ static void add_lines_after(FILE *file, const struct scan_item *item, const stru
 		fprintf(file, "also_%s = %s\n", item->key, endpoint);
 }
 
-int conf_edit_second_ports(const struct conf_text *old, const struct config *config, unsigned shift,
-			   struct conf_text *ret)
+int conf_edit_second_ports(const struct file_text *old, const struct config *config, unsigned shift,
+			   struct file_text *ret)
 {
 	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_mistake};
 	struct scan scan = {0};
 	unsigned number = 0;
 	size_t next = 0;
-	if (scan_bytes(&mistakes, old->text, old->len, &scan) != 0)
+	if (scan_bytes(&mistakes, old->bytes, old->len, &scan) != 0)
 		return ctl_out_of_memory();
-	FILE *file = open_memstream(&ret->text, &ret->len);
-	for (const char *line = old->text, *end = line + old->len; file != NULL && line < end;) {
+	FILE *file = file_text_open(ret);
+	for (const char *line = old->bytes, *end = line + old->len; line < end;) {
 		size_t size = line_size(line, end);
 		(void)fwrite(line, 1, size, file);
 		if (line[size - 1] != '\n')
@@ -283,5 +277,6 @@ int conf_edit_second_ports(const struct conf_text *old, const struct config *con
 		line += size;
 	}
 	scan_fini(&scan);
-	return file_close_text(file);
+	file_text_close(file);
+	return CTL_OK;
 }

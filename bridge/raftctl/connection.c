@@ -2,8 +2,9 @@
 #include "bridge/raftctl/connection.h"
 
 #include "bridge/common/line.h"
-#include "bridge/raftctl/fail.h"
-#include "daemon/config/config.h"
+#include "bridge/raftctl/files.h"
+#include "bridge/raftctl/raftctl.h"
+#include "daemon/base/minmax.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -52,10 +53,7 @@ void connection_close(struct connection *connection)
 {
 	if (connection->fd >= 0)
 		(void)close(connection->fd);
-	free(connection->line);
 	connection->fd = -1;
-	connection->line = NULL;
-	connection->len = connection->capacity = 0;
 }
 
 void connection_limit(const struct connection *connection, uint64_t ms)
@@ -65,70 +63,19 @@ void connection_limit(const struct connection *connection, uint64_t ms)
 	(void)setsockopt(connection->fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
 }
 
-/* Makes room for `size` more bytes in the line, and returns where they go. Returns NULL if memory is short. */
-static char *reserve(struct connection *connection, size_t size)
-{
-	if (connection->capacity - connection->len < size) {
-		size_t capacity = 2 * (connection->len + size);
-		char *line = realloc(connection->line, capacity);
-		if (line == NULL)
-			return NULL;
-		connection->line = line;
-		connection->capacity = capacity;
-	}
-	return connection->line + connection->len;
-}
-
-static bool add(struct connection *connection, const char *text, size_t size)
-{
-	char *at = reserve(connection, size);
-	if (at == NULL)
-		return false;
-	memcpy(at, text, size);
-	connection->len += size;
-	return true;
-}
-
-bool connection_begin(struct connection *connection, const char *text)
-{
-	connection->len = 0;
-	return add(connection, text, strlen(text));
-}
-
-bool connection_add_bytes(struct connection *connection, const uint8_t *data, size_t size)
-{
-	if (!add(connection, " ", 1) || reserve(connection, line_written_size(data, size)) == NULL)
-		return false;
-	connection->len += line_write_word((uint8_t *)connection->line + connection->len, data, size);
-	return true;
-}
-
-bool connection_add(struct connection *connection, const char *word)
-{
-	return connection_add_bytes(connection, (const uint8_t *)word, strlen(word));
-}
-
 static bool fail(struct connection *connection, int error)
 {
 	connection->last_errno = error;
 	(void)snprintf(connection->error_text, sizeof connection->error_text, "%s",
-		       error == EAGAIN	 ? "the bridge has not answered in time"
-		       : error == ENOMEM ? "out of memory"
-					 : "the bridge has closed the connection");
+		       error == EAGAIN ? "the bridge has not answered in time"
+				       : "the bridge has closed the connection");
 	return false;
 }
 
-bool connection_end(struct connection *connection)
+bool connection_write(struct connection *connection, const char *line, size_t len)
 {
-	return add(connection, "\n", 1);
-}
-
-bool connection_send(struct connection *connection)
-{
-	if (!connection_end(connection))
-		return fail(connection, ENOMEM);
-	for (size_t at = 0; at < connection->len;) {
-		ssize_t n = send(connection->fd, connection->line + at, connection->len - at, MSG_NOSIGNAL);
+	for (size_t at = 0; at < len;) {
+		ssize_t n = send(connection->fd, line + at, len - at, MSG_NOSIGNAL);
 		if (n < 0 && errno != EINTR)
 			return fail(connection, errno);
 		at += n > 0 ? (size_t)n : 0;
@@ -136,9 +83,19 @@ bool connection_send(struct connection *connection)
 	return true;
 }
 
-bool connection_ask(struct connection *connection, char **ret_line)
+bool connection_send(struct connection *connection, const char *command, const char *key, const char *value)
 {
-	return connection_send(connection) && connection_read(connection, ret_line);
+	struct file_text line;
+	FILE *file = file_text_open(&line);
+	(void)fputs(command, file);
+	ctl_add_word(file, key, strlen(key));
+	if (value != NULL)
+		ctl_add_word(file, value, strlen(value));
+	(void)fputc('\n', file);
+	file_text_close(file);
+	bool sent = connection_write(connection, line.bytes, line.len);
+	free(line.bytes);
+	return sent;
 }
 
 /* Returns true if the bridge closed the connection without reading all that was sent. The kernel reports that as EPIPE or ECONNRESET. */
@@ -148,28 +105,24 @@ bool connection_is_unread(const struct connection *connection)
 }
 
 /* Peeks first and then reads only one line. Later lines stay in the socket, so that poll still reports them. */
-bool connection_read(struct connection *connection, char **ret_line)
+char *connection_read(struct connection *connection)
 {
-	connection->len = 0;
-	for (;;) {
-		char *at = reserve(connection, READ_SIZE);
-		if (at == NULL)
-			return fail(connection, ENOMEM);
-		ssize_t n = recv(connection->fd, at, READ_SIZE, MSG_PEEK);
+	static char line[LINE_SIZE_MAX + READ_SIZE];
+	size_t len = 0;
+	while (len == 0 || line[len - 1] != '\n') {
+		char *at = line + len;
+		ssize_t n = recv(connection->fd, at, min_u64(READ_SIZE, sizeof line - len), MSG_PEEK);
 		const char *end = n > 0 ? memchr(at, '\n', (size_t)n) : NULL;
 		if (n > 0)
 			n = recv(connection->fd, at, end != NULL ? (size_t)(end - at) + 1 : (size_t)n, 0);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-			return fail(connection, n < 0 ? errno : 0);
-		connection->len += (size_t)n;
-		if (connection->line[connection->len - 1] == '\n') {
-			connection->line[connection->len - 1] = '\0';
-			*ret_line = connection->line;
-			return true;
+		if (n == 0 || (n < 0 && errno != EINTR)) {
+			(void)fail(connection, n < 0 ? errno : 0);
+			return NULL;
 		}
+		len += n > 0 ? (size_t)n : 0;
 	}
+	line[len - 1] = '\0';
+	return line;
 }
 
 bool connection_is_temporary_error(const char *answer)

@@ -17,8 +17,6 @@ static inline bool begins(const char *text, const char *prefix)
 
 struct connection {
 	int fd; /* -1: not connected */
-	char *line;
-	size_t len, capacity;
 	char error_text[384];
 	int last_errno; /* the errno of the last failure; 0 if the bridge closed the connection */
 };
@@ -29,19 +27,14 @@ void connection_close(struct connection *connection);
 /* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */
 void connection_limit(const struct connection *connection, uint64_t ms);
 
-/* Starts a request with `text`, which is not quoted. The add functions then append words, and quote them where necessary. */
-bool connection_begin(struct connection *connection, const char *text);
-bool connection_add(struct connection *connection, const char *word);
-bool connection_add_bytes(struct connection *connection, const uint8_t *data, size_t size);
-bool connection_end(struct connection *connection); /* Completes the request in connection->line without sending it. */
-bool connection_send(struct connection *connection);
-/* Sends the request and reads one line of answer, without its line feed. The line is valid until the next call. Returns false if the
- * connection is broken. */
-bool connection_ask(struct connection *connection, char **ret_line);
-/* Call this after connection_ask has failed. True means that the bridge stopped before it read the request, so nothing was executed. */
+/* The next three functions return false or NULL if the connection is broken. */
+bool connection_write(struct connection *connection, const char *line, size_t len);
+/* Sends `command` unchanged, and then the key and the value, which are quoted where necessary. The value may be NULL. */
+bool connection_send(struct connection *connection, const char *command, const char *key, const char *value);
+/* Reads the next line, without its line feed. The line is valid until the next call. */
+char *connection_read(struct connection *connection);
+/* Call this after a failure. True means that the bridge stopped before it read the request, so nothing was executed. */
 bool connection_is_unread(const struct connection *connection);
-/* Reads the next line from the bridge without sending a request. */
-bool connection_read(struct connection *connection, char **ret_line);
 
 /* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
 bool connection_is_temporary_error(const char *answer);

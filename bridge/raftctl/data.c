@@ -1,9 +1,9 @@
 /* See data.h. */
 #include "bridge/raftctl/data.h"
 
-#include "bridge/raftctl/links.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
 #include "kv/store/snapshot_stream.h"
@@ -13,7 +13,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -53,11 +52,8 @@ uint64_t ctl_data_owner(const struct ctl *ctl)
 /* raftctl takes a shared lock, so that several commands can read at once. A member takes an exclusive lock. */
 int ctl_data_hold(const char *directory, int *ret_fd)
 {
-	char path[CONFIG_PATH_MAX + 8];
 	*ret_fd = -1;
-	if (snprintf(path, sizeof path, "%s/lock", directory) >= (int)sizeof path)
-		return CTL_OK;
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	int fd = open(path_format("%s/lock", directory).text, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		/* No member has used the directory, or it is unreadable. Opening the disk reports the second case. */
 		return CTL_OK;
@@ -79,17 +75,6 @@ bool ctl_data_is_in_use(const char *directory)
 	return used;
 }
 
-static int report_open(const struct ctl *ctl, const char *directory, int r, const char *message)
-{
-	/* The message cannot name the other cluster, because data files hold only a hash of the cluster's name. */
-	if (r == STORAGE_E_WRONG_CLUSTER && strstr(message, "a cluster with another name") != NULL)
-		return ctl_fail(CTL_FAILED,
-				"%s has data of another cluster than %s, the one in %s. Use another directory, or the "
-				"configuration of that cluster",
-				directory, ctl->config.cluster_name, ctl->options.config_path);
-	return ctl_fail(CTL_FAILED, "%s: %s", directory, message[0] != '\0' ? message : ctl_data_error(r));
-}
-
 static int open_storage(const struct ctl *ctl, const char *directory, struct disk *disk,
 			const struct storage_options *options, struct storage **ret_storage,
 			struct storage_state *ret_state)
@@ -99,7 +84,13 @@ static int open_storage(const struct ctl *ctl, const char *directory, struct dis
 	if (r == 0)
 		return CTL_OK;
 	disk->ops->close(disk);
-	return report_open(ctl, directory, r, message);
+	/* The message cannot name the other cluster, because data files hold only a hash of the cluster's name. */
+	if (r == STORAGE_E_WRONG_CLUSTER && strstr(message, "a cluster with another name") != NULL)
+		return ctl_fail(CTL_FAILED,
+				"%s has data of another cluster than %s, the one in %s. Use another directory, or the "
+				"configuration of that cluster",
+				directory, ctl->config.cluster_name, ctl->options.config_path);
+	return ctl_fail(CTL_FAILED, "%s: %s", directory, message[0] != '\0' ? message : ctl_data_error(r));
 }
 
 int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
@@ -122,9 +113,9 @@ int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, str
 	return open_storage(ctl, directory, disk, &options, ret_storage, ret_state);
 }
 
-int ctl_sync_directory(const char *directory)
+int ctl_sync_parent(const char *path)
 {
-	int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int fd = open(path_beside(path, ".").text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
 		return -errno;
 	int r = fsync(fd) < 0 ? -errno : 0;
@@ -132,49 +123,55 @@ int ctl_sync_directory(const char *directory)
 	return r;
 }
 
-/* Reading the list of access keys --------------------------------------------------------------------- */
+/* Reading the log and the snapshot ------------------------------------------------------------------- */
 
 #define PAGE_ENTRIES 1024u
-#define PAGE_BYTES (4u * 1024u * 1024u)
+#define PAGE_BYTES (1024u * 1024u)
+
+int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
+		  int (*visit)(void *arg, uint64_t index, const struct raft_entry *entry), void *arg)
+{
+	static struct raft_entry entries[PAGE_ENTRIES];
+	int code = CTL_OK;
+	for (uint32_t n = 0; code == CTL_OK && first <= last; first += n) {
+		int r = storage_read(storage, first, (uint32_t)min_u64(last - first + 1, PAGE_ENTRIES), PAGE_BYTES,
+				     entries, &n);
+		if (r != 0 || n == 0)
+			return ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", first, ctl_data_error(r));
+		for (uint32_t k = 0; code == CTL_OK && k < n; k++)
+			code = visit(arg, first + k, &entries[k]);
+	}
+	return code;
+}
+
+int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader,
+			   uint64_t *ret_time_ms, struct raft_config *ret_config)
+{
+	struct storage_snapshot_info info;
+	const uint8_t *meta = NULL;
+	*ret_reader = NULL;
+	int r = snapshot_reader_new(storage, index, ret_reader, &info, &meta);
+	if (r == 0 && !snapshot_meta_decode(meta, info.config_size, ret_time_ms, ret_config))
+		r = STORAGE_E_CORRUPT;
+	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
+}
 
 /* Replaces *ring by the list of access keys in this configuration. Does nothing if the configuration has no list. */
 static int take_list(const struct raft_config *config, struct keyring **ring)
 {
 	if (config->keys_size == 0)
-		return 0;
+		return CTL_OK;
 	*ring = keyring_free(*ring);
-	return keyring_decode(config->keys, config->keys_size, ring) == -ENOMEM ? -ENOMEM : 0;
+	return keyring_decode(config->keys, config->keys_size, ring) == -ENOMEM ? ctl_out_of_memory() : CTL_OK;
 }
 
-static int read_snapshot(struct storage *storage, uint64_t index, struct keyring **ring)
+static int take_list_of_entry(void *ring, uint64_t index, const struct raft_entry *entry)
 {
-	struct snapshot_reader *reader = NULL;
-	struct storage_snapshot_info info;
 	struct raft_config config;
-	const uint8_t *meta = NULL;
-	uint64_t time_ms = 0;
-	int r = snapshot_reader_new(storage, index, &reader, &info, &meta);
-	if (r == 0)
-		r = snapshot_meta_decode(meta, info.config_size, &time_ms, &config) ? take_list(&config, ring)
-										    : STORAGE_E_CORRUPT;
-	(void)snapshot_reader_free(reader);
-	return r;
-}
-
-static int read_log(struct storage *storage, uint64_t index, uint64_t last, struct keyring **ring)
-{
-	static struct raft_entry entries[PAGE_ENTRIES];
-	struct raft_config config;
-	uint32_t n = 1;
-	int r = 0;
-	for (; r == 0 && n > 0 && index <= last; index += n) {
-		r = storage_read(storage, index, PAGE_ENTRIES, PAGE_BYTES, entries, &n);
-		for (uint32_t k = 0; r == 0 && k < n; k++)
-			if (entries[k].type == RAFT_ENTRY_CONFIG &&
-			    raft_config_decode(entries[k].data, entries[k].size, &config) == RAFT_CONFIG_OK)
-				r = take_list(&config, ring);
-	}
-	return r;
+	(void)index;
+	bool is_config = entry->type == RAFT_ENTRY_CONFIG &&
+			 raft_config_decode(entry->data, entry->size, &config) == RAFT_CONFIG_OK;
+	return is_config ? take_list(&config, (struct keyring **)ring) : CTL_OK;
 }
 
 int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
@@ -185,14 +182,22 @@ int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id
 	int code = ctl_data_open(ctl, directory, id, &storage, &state);
 	if (code != CTL_OK)
 		return code;
-	int r = state.snapshot_index > 0 ? read_snapshot(storage, state.snapshot_index, ret) : 0;
-	if (r == 0 && !state.snapshot_beyond_log)
-		r = read_log(storage, state.snapshot_index + 1, state.last_index, ret);
+	if (state.snapshot_index > 0) {
+		struct snapshot_reader *reader;
+		struct raft_config config = {0};
+		code = ctl_data_open_snapshot(storage, state.snapshot_index, &reader, &(uint64_t){0}, &config);
+		if (code == CTL_OK)
+			code = take_list(&config, ret);
+		(void)snapshot_reader_free(reader);
+	}
+	if (code == CTL_OK && !state.snapshot_beyond_log)
+		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, take_list_of_entry,
+				     (void *)ret);
 	storage_free(storage);
-	if (r == 0)
+	if (code == CTL_OK)
 		return CTL_OK;
 	*ret = keyring_free(*ret);
-	return ctl_fail(CTL_FAILED, "cannot read the list of keys in %s: %s", directory, ctl_data_error(r));
+	return ctl_fail(CTL_FAILED, "cannot read the list of keys in %s", directory);
 }
 
 /* Creating a data directory --------------------------------------------------------------------------- */

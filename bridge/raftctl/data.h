@@ -4,6 +4,7 @@
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_DATA_H
 #define RAFT_KV_BRIDGE_RAFTCTL_DATA_H
 
+#include "bridge/raftctl/files.h"
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/storage/storage.h"
 #include "kv/store/store.h"
@@ -25,6 +26,17 @@ int ctl_data_hold(const char *directory, int *ret_fd) __attribute__((warn_unused
 /* Opens the directory of a stopped member for reading, and prints any error. After CTL_OK the caller frees *ret_storage. */
 int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
 		  struct storage_state *ret_state) __attribute__((warn_unused_result));
+
+/* Calls `visit` for the log entries from `first` to `last`, until it returns an exit status other than CTL_OK. Prints any error. */
+int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
+		  int (*visit)(void *arg, uint64_t index, const struct raft_entry *entry), void *arg)
+	__attribute__((warn_unused_result));
+
+struct raft_config;
+struct snapshot_reader;
+/* Opens the snapshot, and reads its time and configuration. Prints any error. The caller frees *ret_reader in both cases. */
+int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader,
+			   uint64_t *ret_time_ms, struct raft_config *ret_config) __attribute__((warn_unused_result));
 
 /* Reads the newest list of access keys from the directory of a stopped member. *ret is NULL if its log has no list. */
 int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
@@ -52,7 +64,28 @@ struct kv_backup_header;
 int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store)
 	__attribute__((warn_unused_result));
 
-/* Syncs the directory, so that its file names survive a crash. Returns 0 or a negative errno. */
-int ctl_sync_directory(const char *directory) __attribute__((warn_unused_result));
+/* Syncs the directory that contains `path`, so that its file names survive a crash. Returns 0 or a negative errno. */
+int ctl_sync_parent(const char *path) __attribute__((warn_unused_result));
+
+/* Replacing a data directory by a new directory (replace.c) ------------------------------------------ */
+
+struct replacement {
+	const char *directory;
+	bool in_place;
+	struct path fresh; /* The caller writes the new files into this empty directory. */
+	struct path aside; /* The old files are moved to this directory. */
+};
+
+/* Creates the directory for the new files on the same file system, after removing the remains of an interrupted attempt. Prints any error
+ * and returns an exit status. */
+int replace_begin(const char *directory, struct replacement *ret) __attribute__((warn_unused_result));
+int replace_finish(const struct replacement *replacement) __attribute__((warn_unused_result));
+/* Removes the new files. Call this instead of replace_finish after a failure. */
+void replace_cancel(const struct replacement *replacement);
+
+/* Returns true if replace_finish was interrupted while it moved files. No member can start in such a directory. */
+bool replace_is_interrupted(const char *directory);
+/* Moves the remaining files after an interruption. */
+int replace_resume(const char *directory) __attribute__((warn_unused_result));
 
 #endif

@@ -6,9 +6,7 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
-#include "bridge/raftctl/call.h"
 #include "bridge/raftctl/data.h"
-#include "bridge/raftctl/items.h"
 #include "daemon/base/clock.h"
 #include "kv/protocol/backup.h"
 
@@ -21,8 +19,8 @@
 #define TRIES_MIN 5u
 
 struct dump {
-	struct ctl_call call;
-	const struct ctl *ctl;
+	struct ctl *ctl;
+	const char *prefix;    /* selects the keys of a backup */
 	FILE *file;	       /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
 	uint8_t refused_flags; /* KV_DUMP_ flags that are no longer sent, because an older member refused them. */
 	bool begun;
@@ -42,8 +40,7 @@ static void write_item(struct dump *dump, const struct kv_item *item)
 	if (item->deadline != 0 && item->lease == 0)
 		(void)fprintf(dump->file, "-t @%llu ", (unsigned long long)item->deadline);
 	ctl_print_word(dump->file, item->key, item->key_size);
-	(void)fputc(' ', dump->file);
-	ctl_print_word(dump->file, item->value, item->value_size);
+	ctl_add_word(dump->file, item->value, item->value_size);
 	(void)fputc('\n', dump->file);
 }
 
@@ -74,24 +71,26 @@ static int take_page(struct dump *dump, bool *ret_changed)
 		.key = dump->last_key,
 		.key_size = dump->last_key_size};
 	kv_dump_encode(body, &request);
-	struct ctl_question question = {
-		.type = KV_REQUEST_DUMP, .body = body, .size = KV_DUMP_BODY_SIZE(dump->last_key_size)};
-	struct kv_answer_body answer;
+	const struct ctl_question question = {.member = dump->ctl->options.id,
+					      .type = KV_REQUEST_DUMP,
+					      .body = body,
+					      .size = KV_DUMP_BODY_SIZE(dump->last_key_size),
+					      .handles_refusal = true};
+	const struct kv_answer_body *answer = &dump->ctl->answer;
 	struct kv_dump_page page;
-	dump->call.deadline_us = ctl_deadline_us(dump->ctl);
-	int code = ctl_call_any(&dump->call, &question, &answer);
+	int code = ctl_ask(dump->ctl, &question);
 	if (code != CTL_OK)
 		return code;
-	*ret_changed = dump->begun && answer.answer == KV_ANSWER_NOT_FOUND;
+	*ret_changed = dump->begun && answer->answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_changed)
 		return CTL_OK;
-	if (answer.answer == KV_ANSWER_BAD_REQUEST && (dump->refused_flags & KV_DUMP_DEADLINES) == 0) {
+	if (answer->answer == KV_ANSWER_BAD_REQUEST && (dump->refused_flags & KV_DUMP_DEADLINES) == 0) {
 		dump->refused_flags |= dump->refused_flags == 0 ? KV_DUMP_LEASES : KV_DUMP_DEADLINES;
 		return take_page(dump, ret_changed);
 	}
-	if (answer.answer != KV_ANSWER_OK)
-		return ctl_call_refused(&answer);
-	if (!kv_dump_page_decode(answer.data, answer.size, &page))
+	if (answer->answer != KV_ANSWER_OK)
+		return ctl_refused(dump->ctl);
+	if (!kv_dump_page_decode(answer->data, answer->size, &page))
 		return ctl_unreadable_answer();
 	*ret_changed = dump->begun && (page.applied != dump->applied || page.hash != dump->hash);
 	if (*ret_changed)
@@ -103,87 +102,54 @@ static int take_page(struct dump *dump, bool *ret_changed)
 	return write_page(dump, &page) ? CTL_OK : ctl_unreadable_answer();
 }
 
-/* Dumps all pages into an empty file. Sets *ret_changed if the member no longer has the version of the store that the first page came
- * from. The caller must then start again. */
-static int fetch_from_start(struct dump *dump, bool *ret_changed)
-{
-	dump->begun = false;
-	dump->last_key_size = 0;
-	do {
-		int code = take_page(dump, ret_changed);
-		if (code != CTL_OK || *ret_changed)
-			return code;
-	} while (dump->more);
-	return CTL_OK;
-}
-
-static int retry_all(struct dump *dump)
-{
-	uint64_t end_us = ctl_deadline_us(dump->ctl);
-	unsigned tries = 0;
-	while (tries < TRIES_MIN || clock_us(CLOCK_MONOTONIC) < end_us) {
-		bool changed = false;
-		FILE *file = tmpfile();
-		if (file == NULL)
-			return ctl_fail(CTL_FAILED, "cannot create a temporary file: %s", strerror(errno));
-		if (dump->file != NULL)
-			(void)fclose(dump->file); /* Discard the temporary file of the previous, failed attempt. */
-		dump->file = file;
-		int code = fetch_from_start(dump, &changed);
-		if (code != CTL_OK || !changed)
-			return code;
-		tries++;
-	}
-	return ctl_fail(CTL_FAILED,
-			"the dump was too slow: in %u attempts, too many writes came meanwhile. Try again when there "
-			"is less load",
-			tries);
-}
-
 static int print_file(FILE *file)
 {
 	char buf[65536];
+	size_t n;
 	if (fflush(file) != 0 || ferror(file) != 0 || fseek(file, 0, SEEK_SET) != 0)
 		return ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno));
-	for (;;) {
-		size_t n = fread(buf, 1, sizeof buf, file);
-		if (n == 0)
-			break;
-		if (fwrite(buf, 1, n, stdout) != n)
-			return CTL_OK; /* The write error is not lost, because raftctl checks stdout before it exits. */
-	}
+	while ((n = fread(buf, 1, sizeof buf, file)) > 0 && fwrite(buf, 1, n, stdout) == n)
+		; /* A write error is not lost, because raftctl checks stdout before it exits. */
 	if (ferror(file) != 0)
 		return ctl_mark_incomplete(ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno)));
 	return CTL_OK;
 }
 
-/* Dumping a backup ------------------------------------------------------------------------------------ */
+/* Dumps all pages into a temporary file, and prints that file. Sets *ret_changed and prints nothing if the member no longer has the state
+ * of the first page. */
+static int try_dump(struct ctl *ctl, bool *ret_changed)
+{
+	struct dump dump = {.ctl = ctl, .file = tmpfile(), .more = true};
+	int code = CTL_OK;
+	*ret_changed = false;
+	if (dump.file == NULL)
+		return ctl_fail(CTL_FAILED, "cannot create a temporary file: %s", strerror(errno));
+	while (code == CTL_OK && !*ret_changed && dump.more)
+		code = take_page(&dump, ret_changed);
+	if (code == CTL_OK && !*ret_changed)
+		code = print_file(dump.file);
+	(void)fclose(dump.file);
+	return code;
+}
 
-struct selection {
-	struct dump *dump;
-	const char *prefix;
-	size_t prefix_size;
-};
+/* Dumping a backup ------------------------------------------------------------------------------------ */
 
 static bool write_selected(void *arg, const struct kv_item *item)
 {
-	const struct selection *selection = arg;
-	/* Keys are sorted, so no later key begins with the prefix. */
-	if (item->key_size < selection->prefix_size ||
-	    memcmp(item->key, selection->prefix, selection->prefix_size) != 0)
-		return false;
-	write_item(selection->dump, item);
+	struct dump *dump = arg;
+	size_t size = strlen(dump->prefix);
+	if (item->key_size < size || memcmp(item->key, dump->prefix, size) != 0)
+		return false; /* Keys are sorted, so no later key begins with the prefix. */
+	write_item(dump, item);
 	return true;
 }
 
 /* The arguments are FILE and an optional PREFIX. */
-static int dump_backup(const struct ctl *ctl)
+static int dump_backup(struct ctl *ctl)
 {
 	struct kv_backup_header header;
 	struct kv_store *store = NULL;
-	struct dump dump = {.ctl = ctl, .file = stdout};
-	struct selection selection = {.dump = &dump, .prefix = ctl->n_arguments > 1 ? ctl->arguments[1] : ""};
-	selection.prefix_size = strlen(selection.prefix);
+	struct dump dump = {.ctl = ctl, .file = stdout, .prefix = ctl->n_arguments > 1 ? ctl->arguments[1] : ""};
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "name either a member with --id, or the file of a backup");
 	int code = ctl_read_backup(ctl->arguments[0], &header, &store);
@@ -193,8 +159,8 @@ static int dump_backup(const struct ctl *ctl)
 	if (snapshot == NULL)
 		code = ctl_out_of_memory();
 	else
-		kv_snapshot_walk(snapshot, (const uint8_t *)selection.prefix, selection.prefix_size, false,
-				 write_selected, &selection);
+		kv_snapshot_walk(snapshot, (const uint8_t *)dump.prefix, strlen(dump.prefix), false, write_selected,
+				 &dump);
 	kv_snapshot_free(snapshot);
 	kv_store_free(store);
 	return code;
@@ -202,20 +168,16 @@ static int dump_backup(const struct ctl *ctl)
 
 int ctl_dump(struct ctl *ctl)
 {
-	struct ctl_links links;
-	struct dump dump = {.ctl = ctl};
+	uint64_t end_us = ctl->deadline_us;
+	unsigned tries = 0;
 	if (ctl->n_arguments > 0)
 		return dump_backup(ctl);
 	if (ctl->options.id == 0)
 		return ctl_fail(CTL_USAGE, "--id N is missing: the member whose data to print. Or name a backup");
-	int code = CTL_FAILED;
-	dump.call.links = &links;
-	if (ctl_open(ctl, ctl->options.id, &links) == 0)
-		code = retry_all(&dump);
-	if (code == CTL_OK)
-		code = print_file(dump.file);
-	if (dump.file != NULL)
-		(void)fclose(dump.file);
-	ctl_links_close(&links);
-	return code;
+	for (bool changed; tries < TRIES_MIN || clock_us(CLOCK_MONOTONIC) < end_us; tries++) {
+		int code = try_dump(ctl, &changed);
+		if (code != CTL_OK || !changed)
+			return code;
+	}
+	return ctl_too_slow("dump", tries);
 }

@@ -3,7 +3,6 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 static void __attribute__((format(printf, 1, 0))) print_line(const char *format, va_list arguments)
@@ -35,19 +34,17 @@ int ctl_out_of_memory(void)
 	return ctl_fail(CTL_FAILED, "out of memory");
 }
 
-int ctl_path_too_long(void)
-{
-	return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
-}
-
 int ctl_unreadable_answer(void)
 {
 	return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
 }
 
-int ctl_sockets_failed(int negative_errno)
+int ctl_too_slow(const char *what, unsigned tries)
 {
-	return ctl_fail(CTL_FAILED, "cannot use the connections to the members: %s", strerror(-negative_errno));
+	return ctl_fail(CTL_FAILED,
+			"the %s was too slow: in %u attempts, too many writes came meanwhile. Try again when there is "
+			"less load",
+			what, tries);
 }
 
 void ctl_print_mistake(void *arg, const char *line)

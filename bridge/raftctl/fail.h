@@ -23,11 +23,10 @@ void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints the text like ctl_note, and returns `code`. */
 int ctl_fail(enum ctl_exit code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Each of the next four functions prints the error that its name describes, and returns the exit status for that error. */
+/* Each of the next functions prints the error that its name describes, and returns the exit status for that error. */
 int ctl_out_of_memory(void);
-int ctl_path_too_long(void);
 int ctl_unreadable_answer(void);
-int ctl_sockets_failed(int negative_errno);
+int ctl_too_slow(const char *what, unsigned tries);
 
 /* The next two functions are callbacks for config_read and keyring_read, which call them for each mistake in a file. */
 void ctl_print_mistake(void *arg, const char *line);

@@ -5,7 +5,6 @@
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/raftctl/key_list.h"
-#include "bridge/raftctl/next_start.h"
 #include "bridge/raftctl/survey.h"
 #include "bridge/raftctl/terminal.h"
 #include "daemon/metrics/json.h"
@@ -30,19 +29,14 @@ struct health {
 	enum key_lists keys;
 };
 
-static void find_joining(const struct ctl *ctl, struct health *health)
-{
-	for (unsigned k = 0; k < health->survey.links.n; k++)
-		for (uint32_t j = 0; j < ctl->membership.count; j++)
-			if (ctl->membership.members[j].id == health->survey.links.links[k].member->id)
-				health->joining[k] = ctl->membership.members[j].role == KV_MEMBER_JOINING;
-}
-
-static void check_next_starts(struct ctl *ctl, struct health *health)
+/* Adds the checks that the members cannot make themselves. */
+static void check_members(struct ctl *ctl, struct health *health)
 {
 	for (unsigned k = 0; k < health->survey.n_members; k++) {
 		const struct page_member *member = &health->survey.members[k];
+		const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
 		char *why = health->next_start_problem[k];
+		health->joining[k] = listed != NULL && listed->role == KV_MEMBER_JOINING;
 		if (!ctl_is_member_here(ctl, member->id) ||
 		    (member->told ? ctl_check_next_start(ctl, member->id, why)
 				  : ctl_check_start_files(ctl, member->id, why)))
@@ -90,7 +84,7 @@ static void print_text(const struct health *health)
 	static const char *const verdicts[] = {
 		[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
 	const struct survey *survey = &health->survey;
-	for (unsigned k = 0; k < survey->links.n; k++) {
+	for (unsigned k = 0; k < survey->n; k++) {
 		const struct page_member *member = &survey->members[k];
 		if (!survey_shows(survey, k))
 			continue;
@@ -118,53 +112,46 @@ static void print_text(const struct health *health)
 		     "'raftctl key save'");
 }
 
-/* Returns false if with_backups is set and the newest backup is too old. */
-static bool print_json(const struct health *health, bool with_backups)
+static void write_json(const struct health *health, struct json *json)
 {
 	const struct survey *survey = &health->survey;
 	uint64_t checks = health->checks;
-	struct json json = {.file = stdout};
-	json_begin_object(&json, NULL);
-	json_begin_array(&json, "members");
-	for (unsigned k = 0; k < survey->links.n; k++) {
+	json_begin_array(json, "members");
+	for (unsigned k = 0; k < survey->n; k++) {
 		const struct page_member *member = &survey->members[k];
 		uint64_t failed = member->told ? page_failed_checks(member) & checks : 0;
 		uint64_t unknown = member->told ? page_unknown_checks(member) & checks : 0;
 		char name[NAME_SIZE];
 		if (!survey_shows(survey, k))
 			continue;
-		json_begin_object(&json, NULL);
-		json_u64(&json, "id", survey->links.links[k].member->id);
-		json_bool(&json, "reachable", survey->members[k].told);
-		page_write_verdict(&json, health->healthy_word, judge(health, k));
-		json_begin_array(&json, "failed");
+		json_begin_object(json, NULL);
+		json_u64(json, "id", member->id);
+		json_bool(json, "reachable", survey->members[k].told);
+		page_write_verdict(json, health->healthy_word, judge(health, k));
+		json_begin_array(json, "failed");
 		for (uint64_t check = 1; check <= checks; check <<= 1)
 			if ((failed & check) != 0)
-				json_string(&json, NULL, kv_check_text(check, true));
+				json_string(json, NULL, kv_check_text(check, true));
 		if (health->joining[k])
-			json_string(&json, NULL, JOINING_NAME);
+			json_string(json, NULL, JOINING_NAME);
 		if (health->next_start_problem[k][0] != '\0')
-			json_string(&json, NULL, NEXT_START_NAME);
-		json_end_array(&json);
-		json_begin_array(&json, "unknown");
+			json_string(json, NULL, NEXT_START_NAME);
+		json_end_array(json);
+		json_begin_array(json, "unknown");
 		for (; unknown != 0; unknown &= unknown - 1)
-			json_string(&json, NULL, name_check(unknown & -unknown, name));
-		json_end_array(&json);
-		json_begin_array(&json, "alarms");
+			json_string(json, NULL, name_check(unknown & -unknown, name));
+		json_end_array(json);
+		json_begin_array(json, "alarms");
 		for (uint64_t alarms = survey->members[k].status.alarms; alarms != 0; alarms &= alarms - 1)
-			json_string(&json, NULL, kv_alarm_name(alarms & -alarms));
-		json_end_array(&json);
-		json_end_object(&json);
+			json_string(json, NULL, kv_alarm_name(alarms & -alarms));
+		json_end_array(json);
+		json_end_object(json);
 	}
-	json_end_array(&json);
+	json_end_array(json);
 	if (health->keys == KEY_LISTS_DIFFER)
-		json_bool(&json, "keys_differ", true);
+		json_bool(json, "keys_differ", true);
 	if (health->keys == KEY_LISTS_COPY_OUTDATED)
-		json_bool(&json, "keys_copy_outdated", true);
-	bool fresh = !with_backups || backups_report(survey->config->cluster_name, &json);
-	json_end_object(&json);
-	(void)putchar('\n');
-	return fresh;
+		json_bool(json, "keys_copy_outdated", true);
 }
 
 int ctl_health(struct ctl *ctl)
@@ -174,27 +161,23 @@ int ctl_health(struct ctl *ctl)
 	const struct survey *survey = &health.survey;
 	if (ctl->options.live && ctl->options.ready)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
-	int r = survey_take(ctl, &health.survey);
-	int code = CTL_FAILED; /* survey_take prints its own errors. */
-	if (r == 0) {
-		bool with_backups = !ctl->options.live && ctl->options.id == 0;
-		bool fresh = true;
-		if (!ctl->options.live) {
-			find_joining(ctl, &health);
-			check_next_starts(ctl, &health);
-		}
-		if (with_backups && ctl->config.keyed_ports.n_ranges > 0)
-			health.keys = key_lists_compare(ctl, &health.survey.links);
-		if (ctl->options.json)
-			fresh = print_json(&health, with_backups);
-		else
-			print_text(&health);
-		if (!ctl->options.json && with_backups)
-			fresh = backups_report(survey->config->cluster_name, NULL);
-		code = survey_reachable(survey) == 0 ? CTL_UNREACHABLE : fresh ? CTL_OK : CTL_NEGATIVE;
-		for (unsigned k = 0; k < survey->links.n && code == CTL_OK; k++)
-			code = !survey_shows(survey, k) || judge(&health, k) == PAGE_PASSES ? CTL_OK : CTL_NEGATIVE;
+	if (survey_take(ctl, &health.survey) != CTL_OK)
+		return CTL_FAILED;
+	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;
+	if (whole_cluster && ctl->config.keyed_ports.n_ranges > 0)
+		health.keys = key_lists_compare(ctl);
+	if (!ctl->options.live)
+		check_members(ctl, &health);
+	if (ctl->options.json) {
+		struct json json = ctl_json_begin();
+		write_json(&health, &json);
+		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, &json);
+		ctl_json_end(&json);
+	} else {
+		print_text(&health);
+		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, NULL);
 	}
-	ctl_links_close(&health.survey.links);
-	return code;
+	for (unsigned k = 0; k < survey->n; k++)
+		is_healthy &= !survey_shows(survey, k) || judge(&health, k) == PAGE_PASSES;
+	return survey_reachable(survey) == 0 ? CTL_UNREACHABLE : is_healthy ? CTL_OK : CTL_NEGATIVE;
 }

@@ -1,11 +1,7 @@
-/* See hostfiles.h. */
-#include "bridge/raftctl/hostfiles.h"
+/* Makes the access keys of hosts, and writes each host's files. See init.h. */
+#include "bridge/raftctl/init.h"
 
-#include "bridge/raftctl/fail.h"
-#include "bridge/raftctl/files.h"
-#include "bridge/raftctl/key_list.h"
 #include "bridge/raftctl/keyfiles.h"
-#include "bridge/raftctl/raftctl.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,244 +9,166 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The access keys of one host. Hosts share only the cluster key, which is not in this struct. */
-struct host_keys {
-	char name[KEY_COMMENT_MAX + 1]; /* authorized_keys shows this name beside the host's keys. */
-	char folder[FILES_PATH_MAX];	/* The host's files are written to this folder. */
-	bool has_operator;
-	struct key_pair bridge, operator, members[RAFT_MEMBERS_MAX];
+#define HOST_KEYS_MAX (RAFT_MEMBERS_MAX + 2)
+
+/* A host with its own access keys. Hosts share only the cluster key, which is not in this struct. */
+struct host {
+	struct place place;
+	struct path folder; /* The host's files are written to this folder. */
+	unsigned n_keys;
+	struct key_line lines[HOST_KEYS_MAX];
+	struct key_pair pairs[HOST_KEYS_MAX];
 };
 
-struct cluster_keys {
-	const char *cluster_name;
-	struct key_pair cluster;
-	struct places places;
-	struct host_keys hosts[RAFT_MEMBERS_MAX + 1]; /* hosts[k] belongs to places.places[k]. */
-};
+/* The files of one host ------------------------------------------------------------------------------ */
 
-/* Making keys ----------------------------------------------------------------------------------------- */
-
-static void name_host(struct host_keys *keys, const char *host)
+static int make_folder(const struct host_files *files, struct host *host)
 {
-	if (!endpoint_host_is_loopback(host)) /* A loopback address would not identify this host to other hosts. */
-		(void)snprintf(keys->name, sizeof keys->name, "%.100s", host);
-	else if (gethostname(keys->name, sizeof keys->name - 1) != 0)
-		(void)snprintf(keys->name, sizeof keys->name, "localhost");
+	const struct path hosts = path_beside(files->config_path, "hosts");
+	host->folder = host->place.here ? path_folder(files->config_path)
+					: path_format("%s/%s/", hosts.text, host->place.host);
+	if (host->place.here)
+		return CTL_OK;
+	int code = file_make_directory(hosts.text, 0700);
+	/* The mode must be 0755, because `scp -p` copies this directory's mode to /etc/raft on the other host. */
+	return code == CTL_OK ? file_make_directory(host->folder.text, 0755) : code;
 }
 
-static int make_host(struct host_keys *keys, const struct place *place)
+/* Makes a key for the bridge, a key for each member, and optionally a key for operators. Each key is named after the host. */
+static int make_keys(struct host *host, bool with_operator)
 {
-	int code = keyfiles_make_pair(&keys->bridge);
-	if (code == CTL_OK)
-		code = keyfiles_make_pair(&keys->operator);
-	for (unsigned k = 0; k < place->n_members && code == CTL_OK; k++)
-		code = keyfiles_make_pair(&keys->members[k]);
-	name_host(keys, place->host);
+	struct key_line line = {.role = KEY_CLIENT};
+	int code = CTL_OK;
+	if (!endpoint_host_is_loopback(
+		    host->place.host)) /* A loopback address would not identify this host to other hosts. */
+		(void)snprintf(line.comment, sizeof line.comment, "%.100s", host->place.host);
+	else if (gethostname(line.comment, sizeof line.comment - 1) != 0)
+		(void)snprintf(line.comment, sizeof line.comment, "localhost");
+	host->n_keys = 1 + host->place.n_members + (with_operator ? 1 : 0);
+	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++) {
+		code = keyfiles_make_pair(&host->pairs[k]);
+		line.role = k == 0 ? KEY_CLIENT : k <= host->place.n_members ? KEY_MEMBER : KEY_OPERATOR;
+		line.member = line.role == KEY_MEMBER ? host->place.member_ids[k - 1] : 0;
+		line.key = host->pairs[k].public_key;
+		host->lines[k] = line;
+	}
 	return code;
 }
 
-/* The text of authorized_keys ------------------------------------------------------------------------- */
-
-static struct key_line line_for(enum key_role role, uint64_t member, const struct key_pair *pair, const char *name)
+static int write_key(const struct host_files *files, const struct host *host, enum key_role role, uint64_t member,
+		     const struct key_pair *pair)
 {
-	struct key_line line = {.role = role, .member = member, .key = pair->public_key};
-	(void)snprintf(line.comment, sizeof line.comment, "%s", name);
-	return line;
+	static const char *const owners[] = {[KEY_CLUSTER] = "all members",
+					     [KEY_CLIENT] = "programs on this host",
+					     [KEY_OPERATOR] = "operators on this host"};
+	const struct path about = role == KEY_MEMBER
+					  ? path_format("member %" PRIu64 " of cluster %s", member, files->cluster_name)
+					  : path_format("%s of cluster %s", owners[role], files->cluster_name);
+	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair,
+				      files->replace);
 }
 
-static void print_pair(FILE *file, enum key_role role, uint64_t member, const struct key_pair *pair, const char *name)
+static int write_host(const struct host_files *files, const struct host *host, const struct key_pair *cluster,
+		      const struct file_text *authorized)
 {
-	struct key_line line = line_for(role, member, pair, name);
-	keyfiles_print_line(file, &line);
+	const struct path conf = path_format("%sraft.conf", host->folder.text);
+	if (host->place.here && files->replace)
+		keyfiles_remove_members(host->folder.text);
+	int code = host->place.n_members > 0 ? write_key(files, host, KEY_CLUSTER, 0, cluster) : CTL_OK;
+	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++)
+		code = write_key(files, host, host->lines[k].role, host->lines[k].member, &host->pairs[k]);
+	/* On the other host, the package has installed an operator.key that belongs to its default cluster. A placeholder overwrites that
+	 * key, so that raftctl does not use it. */
+	if (code == CTL_OK && host->lines[host->n_keys - 1].role != KEY_OPERATOR)
+		code = write_key(files, host, KEY_OPERATOR, 0, NULL);
+	if (code == CTL_OK)
+		code = keyfiles_write_authorized(path_format("%sauthorized_keys", host->folder.text).text, authorized,
+						 files->replace);
+	if (code == CTL_OK && !host->place.here)
+		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace},
+				  &files->conf);
+	return code;
 }
 
-static int format_authorized(const struct cluster_keys *keys, char **ret_text, size_t *ret_len)
+/* The files of a new cluster ------------------------------------------------------------------------- */
+
+static void format_authorized(const char *cluster_name, const struct key *cluster_key, const struct host *hosts,
+			      unsigned n, struct file_text *ret)
 {
-	const struct places *places = &keys->places;
-	FILE *file = open_memstream(ret_text, ret_len);
-	if (file == NULL)
-		return ctl_out_of_memory();
+	struct key_line cluster = {.role = KEY_CLUSTER, .key = *cluster_key};
+	FILE *file = file_text_open(ret);
 	fprintf(file,
 		"# Who may connect to the members of cluster %s when it is founded. Afterwards its log has the list.\n"
 		"# Each line has a role, a public key and a name. To change it: man raftctl, \"key\".\n\n",
-		keys->cluster_name);
-	print_pair(file, KEY_CLUSTER, 0, &keys->cluster, keys->cluster_name);
-	for (unsigned k = 0; k < places->n; k++)
-		for (unsigned j = 0; j < places->places[k].n_members; j++)
-			print_pair(file, KEY_MEMBER, places->places[k].member_ids[j], &keys->hosts[k].members[j],
-				   keys->hosts[k].name);
-	for (unsigned k = 0; k < places->n; k++)
-		print_pair(file, KEY_CLIENT, 0, &keys->hosts[k].bridge, keys->hosts[k].name);
-	for (unsigned k = 0; k < places->n; k++)
-		print_pair(file, KEY_OPERATOR, 0, &keys->hosts[k].operator, keys->hosts[k].name);
-	return file_close_text(file);
+		cluster_name);
+	(void)snprintf(cluster.comment, sizeof cluster.comment, "%s", cluster_name);
+	keyfiles_print_line(file, &cluster);
+	for (enum key_role role = KEY_MEMBER; role <= KEY_OPERATOR; role++)
+		for (const struct host *host = hosts; host < hosts + n; host++)
+			for (unsigned k = 0; k < host->n_keys; k++)
+				if (host->lines[k].role == role)
+					keyfiles_print_line(file, &host->lines[k]);
+	file_text_close(file);
 }
 
-/* Writing the files of a host ------------------------------------------------------------------------- */
-
-static int find_folder(const struct host_files *files, const struct place *place, char ret[FILES_PATH_MAX])
+int host_files_write_cluster(const struct host_files *files)
 {
-	char path[FILES_PATH_MAX], here[FILES_PATH_MAX];
-	places_folder(files->config_path, here, sizeof here);
-	memcpy(ret, here, strlen(here) + 1);
-	if (place->here)
-		return CTL_OK;
-	if (snprintf(path, sizeof path, "%shosts", here) >= (int)sizeof path ||
-	    snprintf(ret, FILES_PATH_MAX, "%shosts/%s/", here, place->host) >= (int)FILES_PATH_MAX)
-		return ctl_path_too_long();
-	int code = file_make_directory(path, 0700);
-	/* The mode must be 0755, because `scp -p` copies this directory's mode to /etc/raft on the other host. */
-	return code == CTL_OK ? file_make_directory(ret, 0755) : code;
-}
-
-static int write_pair(const struct host_files *files, const char *folder, const char *name, const char *what,
-		      const struct key_pair *pair)
-{
-	char about[320];
-	(void)snprintf(about, sizeof about, "%s of cluster %s", what, files->cluster_name);
-	return keyfiles_write_private(folder, name, about, pair, files->replace);
-}
-
-static int write_host_keys(const struct host_files *files, const struct cluster_keys *all, const struct host_keys *keys,
-			   const struct place *place)
-{
-	char name[64], what[64];
-	int code = CTL_OK;
-	if (place->n_members > 0)
-		code = write_pair(files, keys->folder, "cluster.key", "all members", &all->cluster);
-	for (unsigned k = 0; k < place->n_members && code == CTL_OK; k++) {
-		(void)snprintf(name, sizeof name, "member-%" PRIu64 ".key", place->member_ids[k]);
-		(void)snprintf(what, sizeof what, "member %" PRIu64, place->member_ids[k]);
-		code = write_pair(files, keys->folder, name, what, &keys->members[k]);
+	static struct host hosts[RAFT_MEMBERS_MAX + 1];
+	struct key_pair cluster;
+	struct file_text authorized = {0};
+	unsigned n = files->places.n;
+	bool has_member = false;
+	for (unsigned k = 0; k < n; k++) {
+		hosts[k].place = files->places.places[k];
+		has_member |= hosts[k].place.here;
 	}
-	if (code == CTL_OK)
-		code = write_pair(files, keys->folder, "bridge.key", "programs on this host", &keys->bridge);
-	if (code != CTL_OK)
-		return code;
-	if (keys->has_operator)
-		return write_pair(files, keys->folder, "operator.key", "operators on this host", &keys->operator);
-	/* On the other host, the package has installed an operator.key that belongs to its default cluster. This placeholder overwrites
-	 * that key, so that raftctl does not use it. */
-	return keyfiles_write_no_key(keys->folder, "operator.key", files->replace);
-}
-
-static int write_named(const char *folder, const char *name, const char *text, size_t len, bool replace)
-{
-	char path[FILES_PATH_MAX];
-	if (snprintf(path, sizeof path, "%s%s", folder, name) >= (int)sizeof path)
-		return ctl_path_too_long();
-	if (strcmp(name, "authorized_keys") == 0)
-		return keyfiles_write_authorized(path, text, len, replace);
-	return file_write(&(struct new_file){.path = path, .mode = 0644, .replace = replace}, text, len);
-}
-
-/* `authorized` is the text of the host's authorized_keys. */
-static int write_host(const struct host_files *files, const struct cluster_keys *all, unsigned k,
-		      const char *authorized, size_t authorized_len)
-{
-	const struct host_keys *keys = &all->hosts[k];
-	const struct place *place = &all->places.places[k];
-	if (place->here && files->replace)
-		keyfiles_remove_members(keys->folder);
-	int code = write_host_keys(files, all, keys, place);
-	if (code == CTL_OK)
-		code = write_named(keys->folder, "authorized_keys", authorized, authorized_len, files->replace);
-	if (code == CTL_OK && !place->here)
-		code = write_named(keys->folder, "raft.conf", files->text, files->len, files->replace);
-	return code;
-}
-
-/* The files of a new cluster -------------------------------------------------------------------------- */
-
-static int write_cluster(const struct host_files *files, struct cluster_keys *keys)
-{
-	char *text = NULL;
-	size_t len = 0;
-	int code = keyfiles_make_pair(&keys->cluster);
-	for (unsigned k = 0; k < keys->places.n && code == CTL_OK; k++) {
-		keys->hosts[k].has_operator = true;
-		code = make_host(&keys->hosts[k], &keys->places.places[k]);
+	if (!has_member)
+		hosts[n++].place = (struct place){.here = true};
+	int code = keyfiles_make_pair(&cluster);
+	if (code == CTL_OK && !has_member && files->replace)
+		code = keyfiles_put_cluster_key_aside(path_folder(files->config_path).text);
+	for (unsigned k = 0; k < n && code == CTL_OK; k++) {
+		code = make_keys(&hosts[k], true);
 		if (code == CTL_OK)
-			code = find_folder(files, &keys->places.places[k], keys->hosts[k].folder);
+			code = make_folder(files, &hosts[k]);
 	}
 	if (code == CTL_OK)
-		code = format_authorized(keys, &text, &len);
-	for (unsigned k = 0; k < keys->places.n && code == CTL_OK; k++)
-		code = write_host(files, keys, k, text, len);
-	free(text);
+		format_authorized(files->cluster_name, &cluster.public_key, hosts, n, &authorized);
+	for (unsigned k = 0; k < n && code == CTL_OK; k++)
+		code = write_host(files, &hosts[k], &cluster, &authorized);
+	free(authorized.bytes);
+	explicit_bzero(hosts, sizeof hosts);
+	explicit_bzero(&cluster, sizeof cluster);
 	return code;
 }
 
-int host_files_write_cluster(const struct host_files *files, const struct places *places)
+int host_files_check_config(void *arg, const char *path)
 {
-	struct cluster_keys *keys = calloc(1, sizeof *keys);
-	char folder[FILES_PATH_MAX];
-	bool here = false;
-	int code = CTL_OK;
-	if (keys == NULL)
-		return ctl_out_of_memory();
-	keys->cluster_name = files->cluster_name;
-	keys->places = *places;
-	for (unsigned k = 0; k < places->n; k++)
-		here = here || places->places[k].here;
-	if (!here)
-		keys->places.places[keys->places.n++] = (struct place){.here = true};
-	places_folder(files->config_path, folder, sizeof folder);
-	if (!here && files->replace)
-		code = keyfiles_put_cluster_key_aside(folder);
-	if (code == CTL_OK)
-		code = write_cluster(files, keys);
-	explicit_bzero(keys, sizeof *keys);
-	free(keys);
-	return code;
+	if (config_read(path, arg, ctl_print_mistake, NULL) == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
 }
-
-struct installation {
-	const struct host_files *files;
-	struct config *config;
-	struct places *places;
-};
 
 static int install_keys(void *arg, const char *path)
 {
-	struct installation *installation = arg;
-	if (config_read(path, installation->config, ctl_print_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
-	places_find(installation->config, installation->places);
-	return host_files_write_cluster(installation->files, installation->places);
+	struct host_files *files = arg;
+	if (host_files_check_config(&files->config, path) != CTL_OK)
+		return CTL_USAGE;
+	places_find(&files->config, &files->places);
+	return host_files_write_cluster(files);
 }
 
-int host_files_install(const struct host_files *files, bool replace_config, struct config *ret_config,
-		       struct places *ret_places)
+int host_files_install(struct host_files *files, bool replace_config)
 {
-	struct installation installation = {.files = files, .config = ret_config, .places = ret_places};
-	struct new_file config = {.path = files->config_path,
-				  .mode = 0644,
-				  .replace = replace_config,
-				  .check = install_keys,
-				  .arg = &installation};
-	return file_write(&config, files->text, files->len);
+	const struct new_file config = {.path = files->config_path,
+					.mode = 0644,
+					.replace = replace_config,
+					.check = install_keys,
+					.arg = files};
+	return file_write(&config, &files->conf);
 }
 
-/* The files of an additional host --------------------------------------------------------------------- */
-
-/* Makes the text of authorized_keys for the new host. `whole` is true if the host has a member and needs the whole list. */
-static int make_authorized(const struct key_list *list, bool whole, char **ret_text, size_t *ret_len)
-{
-	if (whole && !list->in_log)
-		return file_read(list->file_path, KEYRING_FILE_SIZE_MAX, ret_text, ret_len);
-	return keyfiles_format(list->ring, whole, ret_text, ret_len);
-}
-
-/* Refuses to overwrite the keys that an earlier run left in the folder, because the operator may not have copied them yet. */
-static int refuse_old(const struct host_files *files, const char *folder)
-{
-	char path[FILES_PATH_MAX];
-	if (files->replace || snprintf(path, sizeof path, "%sauthorized_keys", folder) >= (int)sizeof path ||
-	    access(path, F_OK) != 0)
-		return CTL_OK;
-	return ctl_fail(CTL_FAILED, "%s has keys that were made before. Delete the folder, or add --force", folder);
-}
+/* The files of an additional host -------------------------------------------------------------------- */
 
 static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 {
@@ -267,84 +185,58 @@ static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 	return code;
 }
 
-static int allow_host(struct key_list *list, const struct host_keys *host, uint64_t member)
+int host_files_write_host(const struct host_files *files, struct key_list *list, const struct place *place)
 {
-	const struct key_line lines[] = {line_for(KEY_CLIENT, 0, &host->bridge, host->name),
-					 line_for(KEY_MEMBER, member, &host->members[0], host->name),
-					 line_for(KEY_OPERATOR, 0, &host->operator, host->name)};
-	return key_list_change(list, &(struct key_change){.added = lines, .n_added = member != 0 ? 3 : 1});
-}
-
-static int add_host(const struct host_files *files, struct cluster_keys *keys, struct key_list *list)
-{
-	char *text = NULL;
-	size_t len = 0;
-	struct host_keys *host = &keys->hosts[0];
-	const struct place *place = &keys->places.places[0];
-	uint64_t member = place->member_ids[0];
+	struct host host = {.place = *place};
+	struct key_pair cluster;
+	struct file_text authorized = {0};
+	bool has_member = place->n_members > 0;
 	if (!list->is_member_host)
 		return ctl_fail(CTL_FAILED, "this host has no member. Run the command on the host of a member");
-	int code = member != 0 ? read_cluster_key(list, &keys->cluster) : CTL_OK;
+	int code = has_member ? read_cluster_key(list, &cluster) : CTL_OK;
 	if (code == CTL_OK)
-		code = find_folder(files, place, host->folder);
+		code = make_folder(files, &host);
+	/* The keys of an earlier run are not overwritten, because the operator may not have copied them yet. */
+	if (code == CTL_OK && !files->replace && path_exists(path_format("%sauthorized_keys", host.folder.text)))
+		code = ctl_fail(CTL_FAILED, "%s has keys that were made before. Delete the folder, or add --force",
+				host.folder.text);
 	if (code == CTL_OK)
-		code = refuse_old(files, host->folder);
+		code = make_keys(&host, has_member);
 	if (code == CTL_OK)
-		code = make_host(host, place);
+		code = key_list_change(list, &(struct key_change){.added = host.lines, .n_added = host.n_keys});
+	if (code == CTL_OK && has_member && !list->in_log)
+		code = file_read(list->file_path, KEYRING_FILE_SIZE_MAX, &authorized);
+	else if (code == CTL_OK)
+		keyfiles_format(list->ring, has_member, &authorized);
 	if (code == CTL_OK)
-		code = allow_host(list, host, member);
-	if (code == CTL_OK)
-		code = make_authorized(list, member != 0, &text, &len);
-	if (code == CTL_OK)
-		code = write_host(files, keys, 0, text, len);
-	free(text);
+		code = write_host(files, &host, &cluster, &authorized);
+	free(authorized.bytes);
+	explicit_bzero(&host, sizeof host);
+	explicit_bzero(&cluster, sizeof cluster);
 	return code;
 }
 
-int host_files_write_host(const struct host_files *files, struct key_list *list, const char *host, uint64_t member)
-{
-	struct cluster_keys *keys = calloc(1, sizeof *keys);
-	if (keys == NULL)
-		return ctl_out_of_memory();
-	struct place *place = &keys->places.places[0];
-	*place = (struct place){.n_members = member != 0 ? 1 : 0, .member_ids = {member}};
-	(void)snprintf(place->host, sizeof place->host, "%s", host);
-	keys->places.n = 1;
-	keys->hosts[0].has_operator = member != 0;
-	int code = add_host(files, keys, list);
-	explicit_bzero(keys, sizeof *keys);
-	free(keys);
-	return code;
-}
+/* Printing the next steps ---------------------------------------------------------------------------- */
 
-/* Printing the next steps ----------------------------------------------------------------------------- */
-
-bool host_files_print_copy(const char *config_path, const struct places *places, bool in_use, unsigned step)
+unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsigned step)
 {
-	char folder[FILES_PATH_MAX];
-	bool any = false;
-	places_folder(config_path, folder, sizeof folder);
-	for (unsigned k = 0; k < places->n; k++) {
-		if (places->places[k].here)
-			continue;
-		if (!any)
-			printf(in_use ? "%u. Copy the files to the other hosts. If one has settings of its own in "
-					"raft.conf, "
-					"add them again there, from raft.conf.old:\n"
-				      : "%u. Install the package on each host, then copy its files to it:\n",
-			       step);
-		any = true;
-		if (in_use) {
-			printf("     scp -p ");
-			places_print_target(places->places[k].host);
-			printf(":" CTL_CONFIG_FOLDER "raft.conf %shosts/%s/raft.conf.old\n", folder,
-			       places->places[k].host);
-		}
-		printf("     scp -rp %shosts/%s/* ", folder, places->places[k].host);
-		places_print_target(places->places[k].host);
-		printf(":" CTL_CONFIG_FOLDER "\n");
+	const struct path folder = path_beside(files->config_path, "hosts");
+	const struct places *places = &files->places;
+	if (places->n == 1 && places->places[0].here)
+		return step;
+	printf(in_use ? "%u. Copy the files to the other hosts. If one has settings of its own in raft.conf, add them "
+			"again there, from raft.conf.old:\n"
+		      : "%u. Install the package on each host, then copy its files to it:\n",
+	       step);
+	for (const struct place *place = places->places; place < places->places + places->n; place++) {
+		const struct path target = places_target(place->host);
+		if (!place->here && in_use)
+			printf("     scp -p %s:" CTL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text,
+			       folder.text, place->host);
+		if (!place->here)
+			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, place->host,
+			       target.text);
 	}
-	if (any)
-		printf("   They hold private keys. Delete them here afterwards:\n     rm -r %shosts\n", folder);
-	return any;
+	printf("   They hold private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
+	return step + 1;
 }

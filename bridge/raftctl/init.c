@@ -2,19 +2,10 @@
  * raftctl init: writes raft.conf for a new cluster, or updates its members from a running cluster. The text and its comments come from the
  * sample or from the existing file. The new file is installed only if raftd would accept it.
  */
-#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/init.h"
 
-#include "bridge/raftctl/call.h"
-#include "bridge/raftctl/conf_edit.h"
-#include "bridge/raftctl/files.h"
-#include "bridge/raftctl/hostfiles.h"
-#include "bridge/raftctl/key_list.h"
-#include "bridge/raftctl/keyfiles.h"
-#include "bridge/raftctl/places.h"
 #include "daemon/base/assert.h"
-#include "daemon/config/scan.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,23 +34,17 @@ struct layout {
 
 static int parse_layout(const struct ctl *ctl, struct layout *ret)
 {
-	uint64_t count;
-	struct layout layout = {.name = ctl->options.name != NULL ? ctl->options.name : NAME_DEFAULT};
-	if (ctl->n_arguments == 1 && strspn(ctl->arguments[0], "0123456789") == strlen(ctl->arguments[0])) {
-		if (!config_parse_u64(ctl->arguments[0], 1, RAFT_MEMBERS_MAX, &count))
-			return ctl_fail(CTL_USAGE, "a cluster has 1 to %u members, not %s", RAFT_MEMBERS_MAX,
-					ctl->arguments[0]);
-		layout.n = (unsigned)count;
-		layout.here = true;
-		for (unsigned k = 0; k < layout.n; k++)
-			layout.hosts[k] = "127.0.0.1";
-	} else {
-		raft_assert(ctl->n_arguments > 0 && (unsigned)ctl->n_arguments <= RAFT_MEMBERS_MAX);
-		layout.n = (unsigned)ctl->n_arguments;
-		for (unsigned k = 0; k < layout.n; k++)
-			layout.hosts[k] = ctl->arguments[k];
-	}
-	*ret = layout;
+	uint64_t count = (uint64_t)ctl->n_arguments;
+	bool here = count == 1 && strspn(ctl->arguments[0], "0123456789") == strlen(ctl->arguments[0]);
+	if (here && !config_parse_u64(ctl->arguments[0], 1, RAFT_MEMBERS_MAX, &count))
+		return ctl_fail(CTL_USAGE, "a cluster has 1 to %u members, not %s", RAFT_MEMBERS_MAX,
+				ctl->arguments[0]);
+	raft_assert(count > 0 && count <= RAFT_MEMBERS_MAX);
+	*ret = (struct layout){.name = ctl->options.name != NULL ? ctl->options.name : NAME_DEFAULT,
+			       .n = (unsigned)count,
+			       .here = here};
+	for (unsigned k = 0; k < ret->n; k++)
+		ret->hosts[k] = here ? "127.0.0.1" : ctl->arguments[k];
 	return CTL_OK;
 }
 
@@ -99,15 +84,6 @@ static void write_layout(FILE *file, const struct layout *layout)
 	fputs(end, file);
 }
 
-/* Rejects a configuration file that raftd would refuse. */
-static int check_config(void *arg, const char *path)
-{
-	struct config *config = arg;
-	if (config_read(path, config, ctl_print_mistake, NULL) == 0)
-		return CTL_OK;
-	return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
-}
-
 /* Creating a new cluster ------------------------------------------------------------------------------ */
 
 static void advise_addresses(const struct layout *layout)
@@ -141,11 +117,11 @@ static void print_local_steps(const char *path, unsigned n_members)
 	printf("     raft-bridge --config %s\n3. Look at the cluster:\n     raftctl --config %s status\n", path, path);
 }
 
-static void print_next_steps(const char *path, const struct layout *layout, const struct config *config,
-			     const struct places *places)
+static void print_next_steps(const struct host_files *files, const struct layout *layout)
 {
 	static struct ports ports;
-	unsigned step = 1;
+	const struct config *config = &files->config;
+	const char *path = files->config_path;
 	printf("%s: %u members of cluster %s, with keys\n", path, layout->n, layout->name);
 	if (layout->here) {
 		print_local_steps(path, layout->n);
@@ -153,8 +129,7 @@ static void print_next_steps(const char *path, const struct layout *layout, cons
 	}
 	advise_addresses(layout);
 	places_print_unusual(path);
-	if (host_files_print_copy(path, places, false, step))
-		step++;
+	unsigned step = host_files_print_copy(files, false, 1);
 	for (unsigned k = 0; k < config->n_members; k++) {
 		ports_add(&ports, config->members[k].peer);
 		ports_add(&ports, config->members[k].client);
@@ -169,50 +144,27 @@ static void print_next_steps(const char *path, const struct layout *layout, cons
 	       step);
 }
 
-/* Fails if raft.conf or authorized_keys exists, unless --force is given. */
-static int refuse_existing(const struct ctl *ctl)
+static int init_new(const struct ctl *ctl, struct host_files *files)
 {
-	char keys[KEY_PATH_SIZE];
-	const char *existing = NULL;
-	if (key_path(ctl->options.config_path, "authorized_keys", keys) == NULL)
-		return ctl_path_too_long();
-	if (access(keys, F_OK) == 0)
-		existing = keys;
-	if (access(ctl->options.config_path, F_OK) == 0)
-		existing = ctl->options.config_path;
-	if (existing == NULL || ctl->options.force)
-		return CTL_OK;
-	return ctl_fail(CTL_FAILED,
-			"%s exists and was not changed. Add --force to replace the configuration and its keys",
-			existing);
-}
-
-static int init_new(const struct ctl *ctl)
-{
-	static struct config config;
-	static struct places places;
+	const char *path = ctl->options.config_path;
+	const struct path existing =
+		access(path, F_OK) == 0 ? path_format("%s", path) : path_beside(path, "authorized_keys");
 	struct layout layout = {.n = 0};
-	char *text = NULL;
-	size_t len = 0;
-	int code = parse_layout(ctl, &layout);
+	if (parse_layout(ctl, &layout) != CTL_OK)
+		return CTL_USAGE;
+	if (strlen(path_beside(path, "authorized_keys").text) >= KEY_PATH_SIZE)
+		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+	if (path_exists(existing) && !ctl->options.force)
+		return ctl_fail(CTL_FAILED,
+				"%s exists and was not changed. Add --force to replace the configuration and its keys",
+				existing.text);
+	files->cluster_name = layout.name;
+	FILE *file = file_text_open(&files->conf);
+	write_layout(file, &layout);
+	file_text_close(file);
+	int code = host_files_install(files, ctl->options.force);
 	if (code == CTL_OK)
-		code = refuse_existing(ctl);
-	if (code != CTL_OK)
-		return code;
-	FILE *file = open_memstream(&text, &len);
-	if (file != NULL)
-		write_layout(file, &layout);
-	code = file_close_text(file);
-	struct host_files files = {.config_path = ctl->options.config_path,
-				   .cluster_name = layout.name,
-				   .text = text,
-				   .len = len,
-				   .replace = ctl->options.force};
-	if (code == CTL_OK)
-		code = host_files_install(&files, ctl->options.force, &config, &places);
-	free(text);
-	if (code == CTL_OK)
-		print_next_steps(ctl->options.config_path, &layout, &config, &places);
+		print_next_steps(files, &layout);
 	return code;
 }
 
@@ -221,7 +173,6 @@ static int init_new(const struct ctl *ctl)
 /* Gets the list of members from the leader. The search starts at the endpoint on the command line, or else at the members in raft.conf. */
 static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 {
-	struct ctl_links links;
 	if (ctl->n_arguments == 1) {
 		const char *why;
 		if (!config_parse_endpoint(ctl->arguments[0], &why))
@@ -231,7 +182,8 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 		ctl->config.members[0] = (struct config_member){.id = 1};
 		memcpy(ctl->config.members[0].client, ctl->arguments[0], strlen(ctl->arguments[0]) + 1);
 	}
-	if (!ctl_discover_or_report(ctl))
+	ctl_discover(ctl, CTL_LIST_NEWEST);
+	if (ctl->membership.count == 0 && links_report_refusal(&ctl->links))
 		return CTL_UNREACHABLE;
 	if (ctl->membership.count == 0 && ctl->n_arguments == 1)
 		return ctl_fail(CTL_UNREACHABLE,
@@ -244,17 +196,15 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 			"no member of cluster %s answers at the addresses in %s. Give the client endpoint of a member "
 			"that runs: raftctl init --from-cluster tcp://HOST:%u",
 			ctl->config.cluster_name, ctl->options.config_path, port_of_clients(&ctl->config));
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
-	int code = ctl_open(ctl, 0, &links) == 0 ? ctl_call_membership(&call, ret) : CTL_FAILED;
-	ctl_links_close(&links);
-	return code;
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	return ctl_ask_membership(ctl, ret);
 }
 
 /* Returns true if authorized_keys exists and all TCP ports of the members use keys. That is the default, so raft.conf then needs no
  * keyed_ports line. */
 static bool is_all_keyed(const struct ctl *ctl, const struct kv_membership *membership)
 {
-	if (!keyfiles_exists(ctl->options.config_path, "authorized_keys"))
+	if (!path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
 		return false;
 	for (uint32_t k = 0; k < membership->count; k++) {
 		const char *endpoints[] = {membership->members[k].peer, membership->members[k].client};
@@ -266,11 +216,11 @@ static bool is_all_keyed(const struct ctl *ctl, const struct kv_membership *memb
 	return true;
 }
 
-static int init_from_cluster(struct ctl *ctl)
+static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 {
 	struct kv_membership membership = {0};
 	const char *target = ctl->options.config_path;
-	struct conf_text conf = {0};
+	bool is_changed = false;
 	if (ctl->options.name != NULL || ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE,
 				"--from-cluster takes at most one argument, the client endpoint of a member");
@@ -281,35 +231,39 @@ static int init_from_cluster(struct ctl *ctl)
 				target);
 	int code = ask_cluster(ctl, &membership);
 	if (code == CTL_OK)
-		code = conf_edit_members(target, &membership, is_all_keyed(ctl, &membership), &conf);
+		code = conf_edit_members(target, &membership, is_all_keyed(ctl, &membership), conf, &is_changed);
 	struct new_file config = {
-		.path = target, .mode = 0644, .replace = true, .check = check_config, .arg = &ctl->config};
-	if (code == CTL_OK && conf.is_changed)
-		code = file_write(&config, conf.text, conf.len);
+		.path = target, .mode = 0644, .replace = true, .check = host_files_check_config, .arg = &ctl->config};
+	if (code == CTL_OK && is_changed)
+		code = file_write(&config, conf);
 	if (code == CTL_OK)
-		printf(!conf.is_changed ? "%s was up to date\n"
+		printf(!is_changed ? "%s was up to date\n"
 		       : places_is_usual(target)
 			       ? "%s is up to date. Programs that run read it after: systemctl reload 'raft@*' "
 				 "raft-bridge\n"
 			       : "%s is up to date. Programs that run with this file read it after SIGHUP\n",
 		       target);
-	free(conf.text);
 	/* authorized_keys is updated too, because a member with an empty directory starts with that file. */
 	return code == CTL_OK ? key_list_refresh(ctl) : code;
 }
 
 int ctl_init(struct ctl *ctl)
 {
-	if (ctl->options.from_cluster + ctl->options.keys + ctl->options.add > 1)
+	static struct host_files files;
+	const struct ctl_options *options = &ctl->options;
+	int n_modes = options->from_cluster + options->keys + options->add;
+	if (n_modes > 1)
 		return ctl_fail(CTL_USAGE, "--from-cluster, --keys and --add are used one at a time");
-	if (ctl->options.keys)
-		return ctl_init_keys(ctl);
-	if (ctl->options.add)
-		return ctl_init_add(ctl);
-	if (ctl->options.from_cluster)
-		return init_from_cluster(ctl);
-	if (ctl->n_arguments == 0)
+	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE,
 				"init needs the number of members on this host, or the address of each host");
-	return init_new(ctl);
+	files = (struct host_files){.config_path = options->config_path,
+				    .cluster_name = ctl->config.cluster_name,
+				    .replace = options->force};
+	int code = options->keys	   ? ctl_init_keys(ctl, &files)
+		   : options->add	   ? ctl_init_add(ctl, &files)
+		   : options->from_cluster ? init_from_cluster(ctl, &files.conf)
+					   : init_new(ctl, &files);
+	free(files.conf.bytes);
+	return code;
 }

@@ -1,33 +1,17 @@
 /*
  * raftctl init for an existing cluster: --keys gives the cluster access keys, and --add writes the files of an additional host.
  */
-#include "bridge/raftctl/raftctl.h"
+#include "bridge/raftctl/init.h"
 
 #include "bridge/common/membership.h"
-#include "bridge/raftctl/conf_edit.h"
-#include "bridge/raftctl/files.h"
-#include "bridge/raftctl/hostfiles.h"
-#include "bridge/raftctl/key.h"
-#include "bridge/raftctl/keyfiles.h"
-#include "bridge/raftctl/places.h"
 #include "daemon/config/scan.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #define SHIFT_MAX 1000u
-
-static struct host_files files_of(const struct ctl *ctl, const char *text, size_t len)
-{
-	return (struct host_files){.config_path = ctl->options.config_path,
-				   .cluster_name = ctl->config.cluster_name,
-				   .text = text,
-				   .len = len,
-				   .replace = ctl->options.force};
-}
 
 /* Giving access keys to a cluster --------------------------------------------------------------------- */
 
@@ -39,8 +23,19 @@ static void print_program_hosts(unsigned step)
 	       step);
 }
 
-static void print_start(const struct places *places, unsigned step)
+/* Gives keys to a stopped cluster. All ports use keys from the next start on, so raft.conf stays unchanged. */
+static int add_keys(const struct ctl *ctl, struct host_files *files)
 {
+	const struct places *places = &files->places;
+	places_find(&ctl->config, &files->places);
+	int code = file_read(ctl->options.config_path, CONFIG_FILE_SIZE_MAX, &files->conf);
+	if (code == CTL_OK)
+		code = host_files_write_cluster(files);
+	if (code != CTL_OK)
+		return code;
+	printf("Cluster %s has keys\n", ctl->config.cluster_name);
+	places_print_unusual(ctl->options.config_path);
+	unsigned step = host_files_print_copy(files, true, 1);
 	printf("%u. Start the members, each on its own host:\n", step);
 	for (unsigned k = 0; k < places->n; k++)
 		for (unsigned j = 0; j < places->places[k].n_members; j++)
@@ -48,26 +43,6 @@ static void print_start(const struct places *places, unsigned step)
 			       places->places[k].member_ids[j]);
 	printf("%u. On each of these hosts, give the bridge its key:\n" PLACES_RESTART_BRIDGE, step + 1);
 	print_program_hosts(step + 2);
-}
-
-/* Gives keys to a stopped cluster. All ports use keys from the next start on, so raft.conf stays unchanged. */
-static int add_keys(const struct ctl *ctl)
-{
-	static struct places places;
-	char *text = NULL;
-	size_t len = 0;
-	int code = file_read(ctl->options.config_path, CONFIG_FILE_SIZE_MAX, &text, &len);
-	if (code != CTL_OK)
-		return code;
-	const struct host_files files = files_of(ctl, text, len);
-	places_find(&ctl->config, &places);
-	code = host_files_write_cluster(&files, &places);
-	free(text);
-	if (code != CTL_OK)
-		return code;
-	printf("Cluster %s has keys\n", ctl->config.cluster_name);
-	places_print_unusual(ctl->options.config_path);
-	print_start(&places, host_files_print_copy(ctl->options.config_path, &places, true, 1) ? 2 : 1);
 	return CTL_OK;
 }
 
@@ -83,22 +58,20 @@ static void print_moves(const struct config *config, unsigned shift, unsigned st
 	}
 }
 
-static void print_stages(const struct ctl *ctl, const struct config *config, const struct places *places,
-			 unsigned shift)
+static void print_stages(const struct host_files *files, unsigned shift)
 {
 	static struct ports before, after;
-	unsigned step = 1;
+	const struct config *config = &files->config;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		ports_add(&before, config->members[k].peer);
 		ports_add(&before, config->members[k].client);
 		ports_add(&after, config->members[k].also_peer);
 		ports_add(&after, config->members[k].also_client);
 	}
-	printf("%s: each member gets a second pair of ports, with keys: its present ones + %u\n",
-	       ctl->options.config_path, shift);
-	places_print_unusual(ctl->options.config_path);
-	if (host_files_print_copy(ctl->options.config_path, places, true, step))
-		step++;
+	printf("%s: each member gets a second pair of ports, with keys: its present ones + %u\n", files->config_path,
+	       shift);
+	places_print_unusual(files->config_path);
+	unsigned step = host_files_print_copy(files, true, 1);
 	printf("%u. In the packet filter of each host, allow ", step++);
 	ports_print(&after);
 	printf(" in the same way as ");
@@ -116,30 +89,26 @@ static void print_stages(const struct ctl *ctl, const struct config *config, con
 }
 
 /* Prepares a running cluster for access keys. Its members then move to the ports with keys one after another. */
-static int add_keys_rolling(const struct ctl *ctl)
+static int add_keys_rolling(const struct ctl *ctl, struct host_files *files)
 {
-	static struct config config;
-	static struct places places;
 	struct kv_membership membership;
-	struct conf_text present = {0}, staged = {0};
+	struct file_text present;
 	unsigned shift = conf_edit_find_shift(&ctl->config);
 	if (shift == 0)
 		return ctl_fail(CTL_FAILED, "there are no free ports above those of the members");
 	membership_from_config(&ctl->config, &membership);
-	int code = conf_edit_members(ctl->options.config_path, &membership, false, &present);
+	int code = conf_edit_members(ctl->options.config_path, &membership, false, &present, &(bool){false});
 	if (code == CTL_OK)
-		code = conf_edit_second_ports(&present, &ctl->config, shift, &staged);
-	const struct host_files files = files_of(ctl, staged.text, staged.len);
+		code = conf_edit_second_ports(&present, &ctl->config, shift, &files->conf);
 	if (code == CTL_OK)
-		code = host_files_install(&files, true, &config, &places);
+		code = host_files_install(files, true);
 	if (code == CTL_OK)
-		print_stages(ctl, &config, &places, shift);
-	free(present.text);
-	free(staged.text);
+		print_stages(files, shift);
+	free(present.bytes);
 	return code;
 }
 
-int ctl_init_keys(struct ctl *ctl)
+int ctl_init_keys(struct ctl *ctl, struct host_files *files)
 {
 	if (ctl->n_arguments > 0 || ctl->options.name != NULL)
 		return ctl_fail(CTL_USAGE, "--keys is for the cluster in %s and takes no names",
@@ -148,17 +117,17 @@ int ctl_init_keys(struct ctl *ctl)
 		return CTL_USAGE;
 	/* --force skips asking the members, because the packages' install scripts pass it at a time when no member can run yet. */
 	if (ctl->options.rolling || !ctl->options.force)
-		ctl_discover(ctl);
-	if (keyfiles_exists(ctl->options.config_path, "authorized_keys") && !ctl->options.force)
+		ctl_discover(ctl, CTL_LIST_NEWEST);
+	if (path_exists(path_beside(ctl->options.config_path, "authorized_keys")) && !ctl->options.force)
 		return ctl_fail(CTL_FAILED,
 				"this cluster has keys already. 'raftctl key new' replaces them one at a time");
 	if (ctl->options.rolling)
-		return add_keys_rolling(ctl);
+		return add_keys_rolling(ctl, files);
 	if (ctl->membership.count > 0)
 		return ctl_fail(CTL_FAILED,
 				"the cluster runs. Add --rolling: its members then change to ports with keys one "
 				"after another, while clients go on");
-	return add_keys(ctl);
+	return add_keys(ctl, files);
 }
 
 /* Adding a host --------------------------------------------------------------------------------------- */
@@ -179,11 +148,9 @@ static const char *keyed_endpoint(const char *endpoint, const char *second)
 }
 
 /* Makes the short raft.conf for a host without a member. */
-static int make_short_config(const struct config *config, char **ret_text, size_t *ret_len)
+static void make_short_config(const struct config *config, struct file_text *ret)
 {
-	FILE *file = open_memstream(ret_text, ret_len);
-	if (file == NULL)
-		return ctl_out_of_memory();
+	FILE *file = file_text_open(ret);
 	fprintf(file,
 		"# Where raft-bridge and raftctl find the members of cluster %s. This host has no member.\n"
 		"# 'raftctl init --from-cluster' brings the file up to date. raft.conf(5) has more settings.\n\n"
@@ -197,7 +164,7 @@ static int make_short_config(const struct config *config, char **ret_text, size_
 			keyed_endpoint(member->peer, member->also_peer),
 			keyed_endpoint(member->client, member->also_client));
 	}
-	return file_close_text(file);
+	file_text_close(file);
 }
 
 static bool is_taken(const struct config *config, const char *endpoint)
@@ -273,13 +240,12 @@ static void print_filter_step(const struct config *config, const struct kv_membe
 	puts(member != NULL ? " between the new host and all others." : " of the members from the new hosts.");
 }
 
-static void print_host_steps(const struct key_list *list, const struct places *added, const struct kv_member *member)
+static void print_host_steps(const struct key_list *list, const struct host_files *files,
+			     const struct kv_member *member)
 {
 	const struct ctl *ctl = list->ctl;
 	places_print_unusual(ctl->options.config_path);
-	unsigned step = key_print_spread(list, 1);
-	if (host_files_print_copy(ctl->options.config_path, added, false, step))
-		step++;
+	unsigned step = host_files_print_copy(files, false, key_print_spread(list, 1));
 	print_filter_step(&ctl->config, member, step++);
 	if (member == NULL) {
 		printf("%u. On each new host:\n     systemctl enable --now raft-bridge.socket\n" PLACES_RESTART_BRIDGE,
@@ -306,68 +272,45 @@ static bool is_local(const struct config *config)
 	return true;
 }
 
-/* Fills *ret with the hosts on the command line. Fails if one of them is this host. */
-static int take_hosts(const struct ctl *ctl, struct places *ret)
+/* Fills *ret with the hosts on the command line, and chooses the endpoints for a member there. Fails if a host is this host. */
+static int take_hosts(const struct ctl *ctl, struct kv_member *member, struct places *ret)
 {
-	struct kv_member member;
 	for (int k = 0; k < ctl->n_arguments; k++) {
 		struct place *place = &ret->places[ret->n++];
-		int code = choose_endpoints(ctl, ctl->arguments[k], &member);
+		int code = choose_endpoints(ctl, ctl->arguments[k], member);
 		if (code != CTL_OK)
 			return code;
-		if (places_is_here(member.client))
+		if (places_is_here(member->client))
 			return ctl_fail(CTL_USAGE,
 					"%s is this host, which has its files. For another member here: raftctl "
 					"key new member N",
 					ctl->arguments[k]);
-		*place = (struct place){0};
+		*place = (struct place){.n_members = member->id != 0 ? 1 : 0, .member_ids = {member->id}};
 		(void)snprintf(place->host, sizeof place->host, "%.200s", ctl->arguments[k]);
 	}
 	return CTL_OK;
 }
 
-static int add_member_host(struct key_list *list, struct host_files *files, const char *host, struct kv_member *member)
+/* Makes the raft.conf for the host of a new member. */
+static int make_member_config(const struct ctl *ctl, const struct kv_member *member, struct file_text *ret)
 {
-	const struct ctl *ctl = list->ctl;
 	struct kv_membership membership;
-	struct conf_text conf = {0};
-	int code = choose_endpoints(ctl, host, member);
-	if (code != CTL_OK)
-		return code;
 	if (config_find_member(&ctl->config, member->id) != NULL || ctl->config.n_members == RAFT_MEMBERS_MAX)
 		return ctl_fail(CTL_USAGE, "the cluster has a member %" PRIu64 " already, or %u members", member->id,
 				RAFT_MEMBERS_MAX);
 	membership_from_config(&ctl->config, &membership);
 	membership.members[membership.count++] = *member;
-	code = conf_edit_members(ctl->options.config_path, &membership, false, &conf);
-	files->text = conf.text;
-	files->len = conf.len;
-	if (code == CTL_OK)
-		code = host_files_write_host(files, list, host, member->id);
-	free(conf.text);
-	return code;
+	return conf_edit_members(ctl->options.config_path, &membership, false, ret, &(bool){false});
 }
 
-static int add_program_hosts(struct key_list *list, struct host_files *files, const struct places *added)
+int ctl_init_add(struct ctl *ctl, struct host_files *files)
 {
-	char *text = NULL;
-	int code = make_short_config(&list->ctl->config, &text, &files->len);
-	files->text = text;
-	for (unsigned k = 0; k < added->n && code == CTL_OK; k++)
-		code = host_files_write_host(files, list, added->places[k].host, 0);
-	free(text);
-	return code;
-}
-
-int ctl_init_add(struct ctl *ctl)
-{
-	static struct places added;
 	static struct key_list list;
 	struct kv_member member = {.id = ctl->options.id};
 	if (ctl->n_arguments == 0 || (member.id != 0 && ctl->n_arguments != 1))
 		return ctl_fail(CTL_USAGE, "--add takes the addresses of hosts, and with --id of one host");
 	int code = ctl_read_config(ctl);
-	if (code == CTL_OK && !keyfiles_exists(ctl->options.config_path, "authorized_keys"))
+	if (code == CTL_OK && !path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
 		return ctl_fail(CTL_FAILED,
 				"this cluster has no access keys. Copy %s to the new host and delete authorized_keys "
 				"and private/ there, or first give the cluster access keys: raftctl init --keys "
@@ -379,15 +322,17 @@ int ctl_init_add(struct ctl *ctl)
 		code = ctl_fail(CTL_FAILED,
 				"all members listen on the loopback interface: no other host can reach them");
 	if (code == CTL_OK)
-		code = take_hosts(ctl, &added);
+		code = take_hosts(ctl, &member, &files->places);
 	if (code == CTL_OK)
 		code = key_list_check(&list);
-	struct host_files files = files_of(ctl, NULL, 0);
+	if (code == CTL_OK && member.id != 0)
+		code = make_member_config(ctl, &member, &files->conf);
+	else if (code == CTL_OK)
+		make_short_config(&ctl->config, &files->conf);
+	for (unsigned k = 0; k < files->places.n && code == CTL_OK; k++)
+		code = host_files_write_host(files, &list, &files->places.places[k]);
 	if (code == CTL_OK)
-		code = member.id != 0 ? add_member_host(&list, &files, ctl->arguments[0], &member)
-				      : add_program_hosts(&list, &files, &added);
-	if (code == CTL_OK)
-		print_host_steps(&list, &added, member.id != 0 ? &member : NULL);
+		print_host_steps(&list, files, member.id != 0 ? &member : NULL);
 	key_list_close(&list);
 	return code;
 }

@@ -2,7 +2,7 @@
  * raftctl key: shows and changes the access keys of a cluster. The list of public keys (key_list.h) decides who may connect. The folder
  * private/ holds this host's private keys. Each command prints the steps that the operator must take next.
  */
-#include "bridge/raftctl/key.h"
+#include "bridge/raftctl/key_list.h"
 
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/keyfiles.h"
@@ -10,21 +10,20 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Parsing arguments ----------------------------------------------------------------------------------- */
 
 int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret)
 {
-	static const enum key_role roles[] = {KEY_CLUSTER, KEY_MEMBER, KEY_CLIENT, KEY_OPERATOR};
 	const char *word = *at < ctl->n_arguments ? ctl->arguments[(*at)++] : "";
-	unsigned k = 0;
-	while (k < 4 && strcmp(word, key_role_name(roles[k])) != 0)
-		k++;
-	if (k == 4)
+	*ret = (struct key_line){.role = KEY_CLUSTER};
+	while (ret->role <= KEY_OPERATOR && strcmp(word, key_role_name(ret->role)) != 0)
+		ret->role++;
+	if (ret->role > KEY_OPERATOR)
 		return ctl_fail(CTL_USAGE, "'%s' is no role. Roles are: cluster, member N, %s, operator", word,
 				strcmp(ctl->arguments[0], "new") == 0 ? "bridge" : "client");
-	*ret = (struct key_line){.role = roles[k]};
 	if (ret->role != KEY_MEMBER)
 		return CTL_OK;
 	const char *id = *at < ctl->n_arguments ? ctl->arguments[(*at)++] : "";
@@ -75,29 +74,39 @@ static bool has_operator_key(const struct key_list *list)
 	return has;
 }
 
+static void print_copy(const struct place *place, const char *folder)
+{
+	if (!place->here)
+		printf("     scp -p %sauthorized_keys %s:%s\n", folder, places_target(place->host).text, folder);
+}
+
+static unsigned print_spread_as_operator(const struct places *places, const char *folder, const char *raftctl,
+					 unsigned step)
+{
+	if (places->n > 1 || !places->places[0].here) /* places_find lists this host at most once. */
+		printf("%u. Copy the file to the other hosts of the members:\n", step++);
+	for (unsigned k = 0; k < places->n; k++)
+		print_copy(&places->places[k], folder);
+	printf("%u. Make the members read it:\n     for id in", step);
+	for (unsigned k = 0; k < places->n; k++)
+		for (unsigned j = 0; j < places->places[k].n_members; j++)
+			printf(" %" PRIu64, places->places[k].member_ids[j]);
+	printf("; do %s reload --id $id; done\n", raftctl);
+	return step + 1;
+}
+
 /* Prints the steps that distribute authorized_keys from a host without an operator key. Each reload must then be requested with the
  * member's own key, which exists only on that member's host. */
-static unsigned print_spread_by_host(const struct places *places, const char *config_path, unsigned step)
+static unsigned print_spread_by_host(const struct places *places, const char *folder, const char *raftctl,
+				     unsigned step)
 {
-	char folder[KEY_PATH_SIZE];
-	bool usual = places_is_usual(config_path);
-	places_folder(config_path, folder, sizeof folder);
 	printf("%u. Bring the file to all hosts with members, and make each member read it:\n", step);
-	for (unsigned k = 0; k < places->n; k++) {
-		const struct place *place = &places->places[k];
-		if (!place->here) {
-			printf("     scp -p %sauthorized_keys ", folder);
-			places_print_target(place->host);
-			printf(":%s\n", folder);
-		}
-		for (unsigned j = 0; j < place->n_members; j++) {
-			printf("     ");
-			if (!place->here)
-				printf("ssh root@%s ", place->host);
-			printf("raftctl %s%s%s--key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
-			       usual ? "" : "--config ", usual ? "" : config_path, usual ? "" : " ", folder,
+	for (const struct place *place = places->places; place < places->places + places->n; place++) {
+		print_copy(place, folder);
+		for (unsigned j = 0; j < place->n_members; j++)
+			printf("     %s%s --key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
+			       place->here ? "" : path_format("ssh root@%s ", place->host).text, raftctl, folder,
 			       place->member_ids[j], place->member_ids[j]);
-		}
 	}
 	return step + 1;
 }
@@ -113,9 +122,11 @@ unsigned key_print_spread(const struct key_list *list, unsigned step)
 		return step + 1;
 	}
 	places_find(&list->ctl->config, &places);
-	if (has_operator_key(list))
-		return places_print_spread(&places, config_path, step);
-	return print_spread_by_host(&places, config_path, step);
+	const struct path folder = path_folder(config_path);
+	const struct path raftctl =
+		path_format(places_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
+	return has_operator_key(list) ? print_spread_as_operator(&places, folder.text, raftctl.text, step)
+				      : print_spread_by_host(&places, folder.text, raftctl.text, step);
 }
 
 unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)
@@ -188,6 +199,170 @@ static int key_add(struct key_list *list)
 	printf("%s %s %s\n", where, known ? "has" : "has got", key_format(&line.key, text));
 	(void)key_print_spread(list, 1);
 	return CTL_OK;
+}
+
+/* key remove ----------------------------------------------------------------------------------------- */
+
+/* Selects the keys to remove: a single key, all keys with a given name or host, or the keys of a member. */
+struct choice {
+	const char *
+		word; /* the public key, key name or host that the operator gave; NULL: the keys are selected by member id */
+	bool is_key;
+	struct key key;
+	uint64_t member;
+	/* the host of the selected member, whose operator keys are removed too; empty if other members run on that host */
+	char host[KEY_COMMENT_MAX + 1];
+};
+
+static bool is_chosen(const struct choice *choice, const struct key_line *line)
+{
+	if (choice->is_key)
+		return key_equal(&line->key, &choice->key);
+	if (choice->word == NULL)
+		return line->member == choice->member || (line->role == KEY_OPERATOR && choice->host[0] != '\0' &&
+							  strcmp(key_host(line), choice->host) == 0);
+	return choice->word[0] != '\0' && (strcmp(line->comment, choice->word) == 0 ||
+					   (line->role != KEY_CLUSTER && strcmp(key_host(line), choice->word) == 0));
+}
+
+static void find_host(const struct keyring *ring, struct choice *choice)
+{
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		if (keyring_at(ring, k)->member == choice->member)
+			(void)snprintf(choice->host, sizeof choice->host, "%s", key_host(keyring_at(ring, k)));
+	for (size_t k = 0; k < keyring_size(ring); k++) {
+		const struct key_line *line = keyring_at(ring, k);
+		if (line->role == KEY_MEMBER && line->member != choice->member &&
+		    strcmp(key_host(line), choice->host) == 0)
+			choice->host[0] = '\0';
+	}
+}
+
+static int parse_choice(const struct ctl *ctl, struct choice *ret)
+{
+	if (ctl->n_arguments == 3 && strcmp(ctl->arguments[1], "member") == 0) {
+		struct key_line line;
+		int at = 1, code = key_parse_role(ctl, &at, &line);
+		ret->member = line.member;
+		return code;
+	}
+	if (ctl->n_arguments != 2)
+		return ctl_fail(CTL_USAGE, "remove takes a public key, a name, a host, or 'member N'");
+	ret->word = ctl->arguments[1];
+	ret->is_key = key_parse(ret->word, strlen(ret->word), &ret->key);
+	return CTL_OK;
+}
+
+static bool is_last(const struct keyring *ring, const struct choice *choice, const struct key_line *line)
+{
+	for (size_t k = 0; k < keyring_size(ring); k++) {
+		const struct key_line *other = keyring_at(ring, k);
+		if (other->role == line->role && other->member == line->member && !is_chosen(choice, other))
+			return false;
+	}
+	return true;
+}
+
+/* Refuses to remove the last cluster key, or the last key of a member. If the list of keys is in the Raft log, the leader checks for a
+ * member's last key instead. */
+static int check_line(const struct key_list *list, const struct choice *choice, const struct key_line *line)
+{
+	const struct ctl *ctl = list->ctl;
+	if (line->role == KEY_CLUSTER && is_last(list->ring, choice, line))
+		return ctl_fail(CTL_FAILED, "this is the only key of the cluster: without it nobody could connect");
+	if (line->role == KEY_MEMBER && !list->in_log && !ctl->options.force &&
+	    config_find_member(&ctl->config, line->member) != NULL && is_last(list->ring, choice, line))
+		return ctl_fail(CTL_FAILED,
+				"this is the only key of member %" PRIu64
+				", which %s lists: it would be cut off. If it has left the cluster, run "
+				"'raftctl init --from-cluster' first; or add --force",
+				line->member, ctl->options.config_path);
+	return CTL_OK;
+}
+
+static bool has_member_on(const struct keyring *ring, const char *host)
+{
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		if (keyring_at(ring, k)->role == KEY_MEMBER && strcmp(key_host(keyring_at(ring, k)), host) == 0)
+			return true;
+	return false;
+}
+
+/* Prints the files that the operator must still delete on the hosts, because the cluster cannot delete them. */
+static void print_remains(const struct keyring *rest, const struct key_line *lines, size_t n)
+{
+	bool has_cluster_key = false;
+	for (size_t k = 0; k < n; k++) {
+		const struct key_line *line = &lines[k];
+		if (k == 0 || strcmp(key_host(line), key_host(line - 1)) != 0)
+			printf("What remains to be deleted on %s:\n",
+			       key_host(line)[0] != '\0' ? key_host(line) : "its host");
+		printf("  " CTL_CONFIG_FOLDER "private/%s\n", keyfiles_name(line->role, line->member).text);
+		if (line->role != KEY_MEMBER)
+			continue;
+		printf("  the data directory of member %" PRIu64 ", usually /var/lib/raft/%" PRIu64 ", and backups\n",
+		       line->member, line->member);
+		if (!has_member_on(rest, key_host(line))) {
+			printf("  " CTL_CONFIG_FOLDER "private/cluster.key\n");
+			has_cluster_key = true;
+		}
+	}
+	if (has_cluster_key)
+		puts("If you cannot delete cluster.key there, or do not trust the host, replace that key: raftctl key "
+		     "new cluster");
+}
+
+/* `lines` and `keys` are scratch arrays with room for the whole list. */
+static int remove_chosen(struct key_list *list, const struct choice *choice, struct key_line *lines, struct key *keys)
+{
+	struct key_change change = {.removed = keys};
+	char text[KEY_TEXT_SIZE];
+	bool of_cluster = false;
+	int code = key_list_check(list);
+	for (size_t k = 0; code == CTL_OK && k < keyring_size(list->ring); k++) {
+		const struct key_line *line = keyring_at(list->ring, k);
+		if (!is_chosen(choice, line))
+			continue;
+		code = check_line(list, choice, line);
+		of_cluster = of_cluster || line->role == KEY_CLUSTER;
+		lines[change.n_removed] = *line;
+		keys[change.n_removed++] = line->key;
+	}
+	const char *where = list->in_log ? "the cluster" : list->file_path;
+	if (code == CTL_OK && change.n_removed == 0)
+		return ctl_fail(CTL_NEGATIVE, "%s has no key %s%s", where, choice->word == NULL ? "of member " : "",
+				list->ctl->arguments[list->ctl->n_arguments - 1]);
+	if (code == CTL_OK)
+		code = key_list_change(list, &change);
+	if (code != CTL_OK)
+		return code;
+	for (size_t k = 0; k < change.n_removed; k++)
+		printf("%s no longer has %s\n", where, key_format(&keys[k], text));
+	unsigned step = key_print_spread(list, 1);
+	if (of_cluster && (list->in_log || list->is_member_host))
+		(void)key_print_reload_bridges(list, step);
+	if (!choice->is_key)
+		print_remains(list->ring, lines, change.n_removed);
+	return CTL_OK;
+}
+
+static int key_remove(struct key_list *list)
+{
+	struct choice choice = {0};
+	int code = parse_choice(list->ctl, &choice);
+	if (code != CTL_OK)
+		return code;
+	if (!list->is_member_host && choice.is_key && keyring_find(list->file, &choice.key) != NULL)
+		key_list_use_file(
+			list); /* On a host without a member, remove the cluster key only from this host's authorized_keys. */
+	if (choice.word == NULL)
+		find_host(list->ring, &choice);
+	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);
+	struct key *keys = calloc(keyring_size(list->ring), sizeof *keys);
+	code = lines != NULL && keys != NULL ? remove_chosen(list, &choice, lines, keys) : ctl_out_of_memory();
+	free(lines);
+	free(keys);
+	return code;
 }
 
 /* key adopt and key save ------------------------------------------------------------------------------ */

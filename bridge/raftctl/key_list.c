@@ -1,21 +1,16 @@
 /* See key_list.h. */
 #include "bridge/raftctl/key_list.h"
 
-#include "bridge/raftctl/call.h"
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/keyfiles.h"
 #include "daemon/base/clock.h"
-#include "daemon/transport/curve.h"
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#define POLL_INTERVAL_US 20000u
 #define SETTLE_US 3000000u /* raftctl waits at most three seconds for the members to get a new list. */
 
 static uint64_t version_of(const struct keyring *ring)
@@ -25,47 +20,26 @@ static uint64_t version_of(const struct keyring *ring)
 
 /* Asking the members ------------------------------------------------------------------------------------- */
 
-struct asking {
-	const struct ctl_links *links;
-	struct key_views *members;
-};
-
-static bool take_view(void *arg, unsigned link, const struct kv_answer_body *answer)
-{
-	const struct asking *asking = arg;
-	struct key_views *members = asking->members;
-	struct key_view *view = &members->views[members->n];
-	if (members->n == RAFT_MEMBERS_MAX || !key_view_decode(answer->data, answer->size, view))
-		return false;
-	members->ids[members->n++] = asking->links->links[link].member->id;
-	return members->stop_at_first_log_list && view->is_current && version_of(view->list) > 0;
-}
-
-static void forget_views(struct key_views *members)
+void key_views_forget(struct key_views *members)
 {
 	while (members->n > 0)
 		key_view_fini(&members->views[--members->n]);
 }
 
-/* Asks all members for their lists of keys. connect_us limits the wait for members that are not connected yet. Members of version 0.4 send
- * no list. */
-static void ask_views(struct ctl_links *links, uint64_t connect_us, struct key_views *members)
+void key_views_ask(struct ctl *ctl, uint64_t connect_us, struct key_views *members)
 {
-	struct asking asking = {links, members};
-	const struct ctl_round round = {.type = KV_REQUEST_KEYS,
-					.connect_us = clock_us(CLOCK_MONOTONIC) + connect_us,
-					.answer_us = clock_us(CLOCK_MONOTONIC) + connect_us + links->connect_us,
-					.take = take_view,
-					.arg = &asking};
-	bool any_up = false, any_refused = false;
-	forget_views(members);
-	if (ctl_call_all(links, &round) != 0)
-		return; /* Members that have not answered so far are treated as unreachable. */
-	for (unsigned k = 0; k < links->n; k++) {
-		any_up = any_up || links->links[k].up;
-		any_refused = any_refused || links->links[k].refused;
+	struct links *links = &ctl->links;
+	key_views_forget(members);
+	links_ask_all(links, KV_REQUEST_KEYS, connect_us, connect_us + links->connect_us);
+	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
+		struct key_view *view = &members->views[members->n];
+		if (!key_view_decode(link->answer.data, link->answer.size, view))
+			continue;
+		members->ids[members->n++] = link->member->id;
+		if (members->stop_at_first_log_list && view->is_current && version_of(view->list) > 0)
+			break;
 	}
-	members->refused = any_refused && !any_up;
+	members->refused = links_count_refused(links) > 0 && links_count_up(links) == 0;
 }
 
 /* Chooses the newest list of keys that a member has in its log. If no member has one, chooses authorized_keys.
@@ -105,29 +79,27 @@ static bool is_about_to_enter_log(const struct key_list *list)
 	return any && !list->in_log && !views_differ(&list->members);
 }
 
-static void survey(struct key_list *list)
+static void ask_members(struct key_list *list)
 {
-	struct ctl_links links = {0};
-	forget_views(&list->members);
+	struct ctl *ctl = list->ctl;
+	key_views_forget(&list->members);
 	list->members.refused = false;
-	ctl_discover(list->ctl);
-	if (ctl_read_access(list->ctl) && ctl_open(list->ctl, 0, &links) == 0)
-		ask_views(&links, links.connect_us, &list->members);
+	ctl_discover(ctl, CTL_LIST_NEWEST);
+	if (ctl_read_access(ctl) && ctl_connect(ctl, 0) == CTL_OK)
+		key_views_ask(ctl, ctl->links.connect_us, &list->members);
 	choose_ring(list);
 	for (uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US;
-	     is_about_to_enter_log(list) && clock_us(CLOCK_MONOTONIC) < until_us;) {
-		(void)usleep(POLL_INTERVAL_US);
-		ask_views(&links, 0, &list->members);
+	     is_about_to_enter_log(list) && ctl_pause(until_us);) {
+		key_views_ask(ctl, 0, &list->members);
 		choose_ring(list);
 	}
-	ctl_links_close(&links);
 }
 
-enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links)
+enum key_lists key_lists_compare(struct ctl *ctl)
 {
 	struct key_list list = {0};
 	enum key_lists result = KEY_LISTS_AGREE;
-	ask_views(links, 0, &list.members);
+	key_views_ask(ctl, 0, &list.members);
 	choose_ring(&list);
 	if (views_differ(&list.members))
 		result = KEY_LISTS_DIFFER;
@@ -144,14 +116,12 @@ enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links)
 /* Makes new connections use this member's private key. Returns false if this host lacks that key, or if --key was given. */
 static bool use_member_key(struct key_list *list, uint64_t id)
 {
-	char name[48];
-	(void)snprintf(name, sizeof name, "private/member-%" PRIu64 ".key", id);
-	char path[KEY_PATH_SIZE];
-	if (list->has_key_option || key_path(list->ctl->options.config_path, name, path) == NULL ||
-	    access(path, R_OK) != 0)
+	const struct path path =
+		path_beside(list->ctl->options.config_path, path_format("private/member-%" PRIu64 ".key", id).text);
+	if (list->has_key_option || access(path.text, R_OK) != 0)
 		return false;
-	memcpy(list->key_path, path, sizeof path);
-	list->ctl->options.key_path = list->key_path;
+	list->key_path = path;
+	list->ctl->options.key_path = list->key_path.text;
 	return ctl_read_access(list->ctl);
 }
 
@@ -172,9 +142,8 @@ static bool key_may_change(const struct key_list *list, const struct key_change 
 	       (line->role == KEY_MEMBER && config_find_member(&list->ctl->config, line->member) != NULL);
 }
 
-/* Returns true if raftctl has a private key that may make this change to the list of access keys. If the current key may not, raftctl
- * tries the keys of this host's members, because members may also change the list. So an operator on a member's host can never be locked
- * out. */
+/* If the current key may not make the change, raftctl tries the keys of this host's members, because members may also change the list. So
+ * an operator on a member's host can never be locked out. */
 bool key_list_may_change(struct key_list *list, const struct key_change *change)
 {
 	const struct config *config = &list->ctl->config;
@@ -192,7 +161,7 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	if (key_path(ctl->options.config_path, "authorized_keys", ret->file_path) == NULL)
-		return ctl_path_too_long();
+		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
 		return ctl_fail(
 			CTL_NEGATIVE,
@@ -203,18 +172,18 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 	if (code != CTL_OK)
 		return code;
 	ret->is_member_host = keyfiles_has_members(ret->file);
-	survey(ret);
+	ask_members(ret);
 	bool has_no_key = ctl->access.why[0] != '\0';
 	for (unsigned k = 0; k < ctl->config.n_members && ret->members.n == 0 && (ret->members.refused || has_no_key);
 	     k++)
 		if (use_member_key(ret, ctl->config.members[k].id))
-			survey(ret);
+			ask_members(ret);
 	return CTL_OK;
 }
 
 void key_list_close(struct key_list *list)
 {
-	forget_views(&list->members);
+	key_views_forget(&list->members);
 	list->file = keyring_free(list->file);
 	list->ring = NULL;
 	if (list->ctl != NULL && !list->has_key_option)
@@ -223,7 +192,7 @@ void key_list_close(struct key_list *list)
 
 void key_list_use_file(struct key_list *list)
 {
-	forget_views(&list->members);
+	key_views_forget(&list->members);
 	choose_ring(list);
 }
 
@@ -232,10 +201,8 @@ static bool has_list_in_data(const struct ctl *ctl)
 {
 	for (unsigned k = 0; k < ctl->known.n_members; k++) {
 		const struct config_member *member = &ctl->known.members[k];
-		char lock[KEY_PATH_SIZE + 8];
 		struct keyring *ring = NULL;
-		(void)snprintf(lock, sizeof lock, "%.4000s/lock", member->data);
-		if (member->data[0] == '\0' || access(lock, R_OK) != 0 ||
+		if (member->data[0] == '\0' || access(path_format("%s/lock", member->data).text, R_OK) != 0 ||
 		    ctl_data_read_keys(ctl, member->data, member->id, &ring) != CTL_OK || ring == NULL)
 			continue;
 		(void)keyring_free(ring);
@@ -320,7 +287,7 @@ int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64
 int key_list_refresh(struct ctl *ctl)
 {
 	static struct key_list list;
-	if (!keyfiles_exists(ctl->options.config_path, "authorized_keys"))
+	if (!path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
 		return CTL_OK;
 	int code = key_list_open(ctl, &list);
 	if (code == CTL_OK)
@@ -371,26 +338,10 @@ static int apply_change(const struct keyring *before, const struct key_change *c
 						   : "out of memory");
 }
 
-static int ask_leader(struct ctl_call *call, struct key_view *ret)
-{
-	const struct ctl_question question = {.type = KV_REQUEST_KEYS};
-	struct kv_answer_body answer;
-	int code = ctl_call_leader(call, &question, &answer);
-	if (code != CTL_OK)
-		return code;
-	if (answer.answer != KV_ANSWER_OK)
-		return ctl_call_refused(&answer);
-	return key_view_decode(answer.data, answer.size, ret)
-		       ? CTL_OK
-		       : ctl_fail(CTL_FAILED,
-				  "the leader sent a list of keys that this version of raftctl cannot read");
-}
-
 /* Proposes `next` to the leader. Also returns CTL_OK if the leader rejects it because the list has changed meanwhile; the caller then
  * retries. */
-static int propose(struct ctl_call *call, const struct keyring *next)
+static int propose(struct ctl *ctl, const struct keyring *next)
 {
-	struct kv_answer_body answer;
 	size_t size = keyring_encoded_size(next);
 	if (size > KEYRING_BYTES_MAX)
 		return ctl_fail(CTL_FAILED, "the list would have %zu bytes, and the limit is %zu. Remove keys", size,
@@ -399,34 +350,39 @@ static int propose(struct ctl_call *call, const struct keyring *next)
 	if (body == NULL)
 		return ctl_out_of_memory();
 	keyring_encode(next, body);
-	const struct ctl_question question = {
-		.type = KV_REQUEST_CHANGE_KEYS, .body = body, .size = (uint32_t)size, .write = true};
-	int code = ctl_call_leader(call, &question, &answer);
+	const struct ctl_question question = {.type = KV_REQUEST_CHANGE_KEYS,
+					      .body = body,
+					      .size = (uint32_t)size,
+					      .write = true,
+					      .handles_refusal = true};
+	int code = ctl_ask(ctl, &question);
 	free(body);
-	call->wrote = true;
-	if (code == CTL_OK && answer.answer != KV_ANSWER_OK && answer.answer != KV_ANSWER_NOT_FOUND)
-		return ctl_call_refused(&answer);
+	ctl->wrote = true;
+	if (code == CTL_OK && ctl->answer.answer != KV_ANSWER_OK && ctl->answer.answer != KV_ANSWER_NOT_FOUND)
+		return ctl_refused(ctl);
 	return code;
 }
 
 /* Reads the leader's committed list, and proposes the change if the list lacks it. If the log has no list yet, `first` is proposed unless
  * it is NULL. Lists older than *version are ignored. When *ret_done is set, *version is the version that contains the change. */
-static int try_change(struct ctl_call *call, const struct key_change *change, const struct keyring *first,
-		      uint64_t *version, bool *ret_done)
+static int try_change(struct ctl *ctl, const struct key_change *change, const struct keyring *first, uint64_t *version,
+		      bool *ret_done)
 {
 	struct key_view view = {0};
 	struct keyring *next = NULL;
-	int code = ask_leader(call, &view);
+	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_KEYS});
 	if (code != CTL_OK)
 		return code;
+	if (!key_view_decode(ctl->answer.data, ctl->answer.size, &view))
+		return ctl_unreadable_answer();
 	if (first != NULL && version_of(view.list) == 0) {
-		code = propose(call, first);
+		code = propose(ctl, first);
 	} else if (version_of(view.list) >= *version) {
 		code = apply_change(view.list, change, &next);
 		*version = version_of(view.list);
 		*ret_done = code == CTL_OK && keyring_digest(next) == keyring_digest(view.list);
 		if (code == CTL_OK && !*ret_done)
-			code = propose(call, next);
+			code = propose(ctl, next);
 	}
 	(void)keyring_free(next);
 	key_view_fini(&view);
@@ -442,20 +398,19 @@ static bool has_version(const struct key_views *members, uint64_t id, uint64_t v
 }
 
 /* Waits until all reachable members have this version of the list. Then prints a note for each member that still lacks it. */
-static void await_members(struct key_list *list, struct ctl_links *links, uint64_t version)
+static void await_members(struct key_list *list, uint64_t version)
 {
 	const struct config *config = &list->ctl->config;
 	struct key_views *members = &list->members;
 	uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US;
 	unsigned n_before = members->n;
-	for (bool waits = true; waits && clock_us(CLOCK_MONOTONIC) < until_us;) {
-		ask_views(links, 0, members);
+	bool waits;
+	do {
+		key_views_ask(list->ctl, 0, members);
 		waits = members->n < n_before;
 		for (unsigned k = 0; k < members->n; k++)
-			waits = waits || !has_version(members, members->ids[k], version);
-		if (waits)
-			(void)usleep(POLL_INTERVAL_US);
-	}
+			waits = waits || version_of(members->views[k].list) < version;
+	} while (waits && ctl_pause(until_us));
 	choose_ring(list);
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (!has_version(members, config->members[k].id, version))
@@ -467,31 +422,29 @@ static void await_members(struct key_list *list, struct ctl_links *links, uint64
 
 static int change_log(struct key_list *list, const struct key_change *change, const struct keyring *first)
 {
-	struct ctl_links links = {0};
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(list->ctl)};
+	struct ctl *ctl = list->ctl;
 	uint64_t version = first != NULL ? 1 : version_of(list->ring);
 	bool done = false;
 	if (!key_list_may_change(list, change))
 		return ctl_fail(CTL_FAILED, "this needs the key of an operator or a member, and one that is not being "
 					    "removed. Run the command on the host of a member");
-	int code = ctl_open(list->ctl, 0, &links) == 0 ? CTL_OK : CTL_FAILED;
-	while (code == CTL_OK && !done) {
-		code = try_change(&call, change, first, &version, &done);
-		if (code == CTL_OK && !done && clock_us(CLOCK_MONOTONIC) >= call.deadline_us)
-			code = ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be. Run the "
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	ctl->wrote = false;
+	while (!done) {
+		int code = try_change(ctl, change, first, &version, &done);
+		if (code != CTL_OK)
+			return code;
+		if (!done && !ctl_pause(ctl->deadline_us))
+			return ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be. Run the "
 						     "command again");
-		if (code == CTL_OK && !done)
-			(void)usleep(POLL_INTERVAL_US);
 	}
-	if (code == CTL_OK)
-		await_members(list, &links, version);
-	ctl_links_close(&links);
-	if (code == CTL_OK && !list->in_log)
+	await_members(list, version);
+	if (!list->in_log)
 		return ctl_fail(CTL_TIMEOUT,
 				"the list is changed, and then no member answered. Run 'raftctl key show'");
-	if (code == CTL_OK && access(list->file_path, W_OK) == 0 && key_list_save(list, NULL) != CTL_OK)
+	if (access(list->file_path, W_OK) == 0 && key_list_save(list, NULL) != CTL_OK)
 		return ctl_fail(CTL_OK, "the change counts all the same. Later, run 'raftctl key save'");
-	return code;
+	return CTL_OK;
 }
 
 int key_list_change(struct key_list *list, const struct key_change *change)
@@ -515,113 +468,4 @@ int key_list_adopt(struct key_list *list, uint64_t id)
 	if (code == CTL_OK && keyring_digest(list->ring) != digest)
 		return ctl_fail(CTL_FAILED, "another list has come into the log meanwhile. Run 'raftctl key show'");
 	return code;
-}
-
-/* Checking a member's keys before its next start ------------------------------------------------------ */
-
-static void keep_first_mistake(void *arg, const char *line)
-{
-	char *why = arg;
-	if (why[0] == '\0')
-		(void)snprintf(why, KEY_WHY_SIZE, "%.1300s", line);
-}
-
-static bool take_nothing(void *arg, unsigned link, const struct kv_answer_body *answer)
-{
-	(void)arg;
-	(void)link;
-	(void)answer;
-	return false;
-}
-
-/* Checks that members before version 0.5 accept the access key of member `id`. They do not send their list of keys, so raftctl tests the
- * key by connecting with it. Also checks that this host's authorized_keys lists the key for member `id`. */
-static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *file,
-			      const struct transport_keys *keys, char why[KEY_WHY_SIZE])
-{
-	struct access access = ctl->access;
-	struct ctl_links links = {0};
-	char text[KEY_TEXT_SIZE];
-	(void)key_format(&keys->own_public, text);
-	if (!keyring_has(file, &keys->own_public, KEY_MEMBER, id)) {
-		(void)snprintf(why, KEY_WHY_SIZE, "authorized_keys has no line 'member %" PRIu64 "' with its key %s",
-			       id, text);
-		return;
-	}
-	access.keys.own_private = keys->own_private;
-	access.keys.own_public = keys->own_public;
-	int r = ctl_links_open(&access, &ctl->config, 0, &links);
-	if (r == 0)
-		r = ctl_ask_all(&links, KV_REQUEST_STATUS, links.connect_us, take_nothing, NULL);
-	for (unsigned k = 0; r == 0 && k < links.n; k++) {
-		const struct ctl_link *link = &links.links[k];
-		if (link->refused && link->refusal == TRANSPORT_REFUSAL_KEY && link->member->id != id)
-			(void)snprintf(why, KEY_WHY_SIZE,
-				       "member %" PRIu64 " does not accept the member's key %s of this host. Copy "
-				       "authorized_keys to its host, and reload it",
-				       link->member->id, text);
-	}
-	ctl_links_close(&links);
-	explicit_bzero(&access, sizeof access);
-}
-
-/* Returns true if some connected members are probably too old to send their list of keys: they sent none, and no other member says that
- * the cluster can keep the list in its log. */
-static bool has_old_members(const struct ctl_links *links, const struct key_views *members)
-{
-	unsigned n_up = 0;
-	for (unsigned k = 0; k < members->n; k++)
-		if (members->views[k].can_use_log)
-			return false;
-	for (unsigned k = 0; k < links->n; k++)
-		n_up += links->links[k].up;
-	return n_up > members->n;
-}
-
-static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *file, const struct transport_keys *keys,
-			   char why[KEY_WHY_SIZE])
-{
-	const struct key *own = &keys->own_public;
-	struct ctl_links links = {0};
-	struct key_views members = {.stop_at_first_log_list = true};
-	struct key cluster;
-	char text[KEY_TEXT_SIZE];
-	bool found = false;
-	if (keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found) == CTL_OK && found &&
-	    ctl->access.why[0] == '\0' && ctl_open(ctl, 0, &links) == 0)
-		ask_views(&links, links.connect_us, &members);
-	for (unsigned k = 0; k < members.n && why[0] == '\0'; k++) {
-		const struct keyring *ring = members.views[k].list;
-		bool has_own = keyring_has(ring, own, KEY_MEMBER, id);
-		bool counts = version_of(ring) > 0 ? members.views[k].is_current : members.ids[k] != id;
-		if (counts && (!has_own || !keyring_has(ring, &cluster, KEY_CLUSTER, 0)))
-			(void)snprintf(why, KEY_WHY_SIZE,
-				       "member %" PRIu64 " does not accept %s %s of this host. See 'raftctl key show'",
-				       members.ids[k], has_own ? "the cluster key" : "the member's key",
-				       key_format(has_own ? &cluster : own, text));
-	}
-	if (why[0] == '\0' && has_old_members(&links, &members))
-		check_old_members(ctl, id, file, keys, why);
-	forget_views(&members);
-	ctl_links_close(&links);
-}
-
-bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
-{
-	char path[KEY_PATH_SIZE], name[40];
-	struct keyring *file = NULL;
-	struct transport_keys keys;
-	const struct config_member *member = config_find_member(&ctl->config, id);
-	why[0] = '\0';
-	if (ctl->config.keyed_ports.n_ranges == 0 ||
-	    key_path(ctl->options.config_path, "authorized_keys", path) == NULL)
-		return true;
-	(void)snprintf(name, sizeof name, "member-%" PRIu64 ".key", id);
-	if (keyring_read(path, &file, keep_first_mistake, why) == 0 &&
-	    curve_load(ctl->options.config_path, file, name, true, &keys, why) == 0 && member != NULL &&
-	    config_is_keyed(&ctl->config, member->peer))
-		check_accepted(ctl, id, file, &keys, why);
-	explicit_bzero(&keys, sizeof keys);
-	(void)keyring_free(file);
-	return why[0] == '\0';
 }

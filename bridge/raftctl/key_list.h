@@ -5,10 +5,9 @@
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_KEY_LIST_H
 #define RAFT_KV_BRIDGE_RAFTCTL_KEY_LIST_H
 
+#include "bridge/raftctl/files.h"
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/keys/view.h"
-
-#include <stdbool.h>
 
 /* Each member that answered has one entry here, with its list of keys. */
 struct key_views {
@@ -32,7 +31,7 @@ struct key_list {
 	/* the list of keys in effect: the newest list from the Raft log, or else the list from authorized_keys */
 	const struct keyring *ring;
 	bool has_key_option;	    /* The command line has --key. */
-	char key_path[KEY_PATH_SIZE + 40];
+	struct path key_path;
 };
 
 /* Reads raft.conf and authorized_keys, and asks the members for their lists. Call key_list_close afterwards, also after an error. */
@@ -71,15 +70,32 @@ enum key_lists {
 	KEY_LISTS_COPY_OUTDATED, /* This host's authorized_keys differs from the list in the log. */
 };
 /* Compares the lists of all members that are already connected. */
-enum key_lists key_lists_compare(const struct ctl *ctl, struct ctl_links *links);
+enum key_lists key_lists_compare(struct ctl *ctl);
 
-/* Returns false if member `id` could not start with the keys on this host, or if other members would refuse its keys. `why` gets the
- * reason. */
-bool key_check_member(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
+/* Asks the members of ctl->links for their lists. connect_us limits the wait for members that are not connected yet. Members of version 0.4
+ * send no list. */
+void key_views_ask(struct ctl *ctl, uint64_t connect_us, struct key_views *members);
+void key_views_forget(struct key_views *members);
 
 /* Copies the list from a stopped member's directory to authorized_keys, unless the file is newer. A restored or recovered cluster takes its
  * list from that file. */
 int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id)
 	__attribute__((warn_unused_result));
+
+/* The subcommands of `raftctl key`, and the functions that they share -------------------------------- */
+
+/* Parses the role at argument *at: "cluster", "member ID", "client" or "operator". Advances *at past the role. */
+int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret) __attribute__((warn_unused_result));
+/* Parses the remaining arguments, which have the form [NAME] [on HOST]. Omitted fields of *line stay empty. */
+int key_parse_names(const struct ctl *ctl, int at, struct key_line *line) __attribute__((warn_unused_result));
+
+/* Prints the steps that bring a changed authorized_keys into effect. No step is needed if the list is in the log. Returns the number of the
+ * next step. */
+unsigned key_print_spread(const struct key_list *list, unsigned step);
+/* Prints the step that makes the bridges load the current cluster keys. Returns the number of the next step. */
+unsigned key_print_reload_bridges(const struct key_list *list, unsigned step);
+
+int key_new(struct key_list *list);
+int key_show(struct key_list *list);
 
 #endif

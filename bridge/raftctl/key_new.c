@@ -2,9 +2,8 @@
  * raftctl key new: makes a private key for this host. The members must learn a new key before it is used. So an existing key stays in use
  * until the operator moves the new key into its place.
  */
-#include "bridge/raftctl/key.h"
+#include "bridge/raftctl/key_list.h"
 
-#include "bridge/raftctl/files.h"
 #include "bridge/raftctl/keyfiles.h"
 #include "bridge/raftctl/places.h"
 
@@ -15,8 +14,9 @@
 
 struct fresh {
 	struct key_line line; /* The key gets this line in authorized_keys. */
-	char file_name[64];   /* for example "member-1.key" */
-	char path[FILES_PATH_MAX];
+	struct path name;     /* for example "member-1.key" */
+	struct path path;     /* The new key is written to this file. */
+	struct path final_path; /* The programs read the key from this file. */
 	bool has_old_key;  /* This host already has a key for the role. */
 	bool is_pending;   /* The key stays in a ".new" file until the members know it. */
 	/* This host can add the new key itself, or has done so: to the key list in the log, or to a member's authorized_keys. */
@@ -40,11 +40,8 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 	if (ret->line.role == KEY_CLIENT && strcmp(ctl->arguments[1], "bridge") != 0)
 		return ctl_fail(CTL_USAGE,
 				"clients have their keys on their own hosts. There, run: raftctl key new bridge");
-	if (ret->line.role == KEY_MEMBER)
-		(void)snprintf(ret->file_name, sizeof ret->file_name, "member-%" PRIu64 ".key", ret->line.member);
-	else
-		(void)snprintf(ret->file_name, sizeof ret->file_name, "%s.key",
-			       ret->line.role == KEY_CLIENT ? "bridge" : key_role_name(ret->line.role));
+	ret->name = keyfiles_name(ret->line.role, ret->line.member);
+	ret->final_path = path_format("%sprivate/%s", path_folder(ctl->options.config_path).text, ret->name.text);
 	return key_parse_names(ctl, at, &ret->line);
 }
 
@@ -79,56 +76,49 @@ static int name_key(const struct key_list *list, struct fresh *fresh)
 }
 
 /* Fails if the old key exists only in encrypted form. The member would go on using the encrypted key and ignore the new key. */
-static int check_encrypted(const struct ctl *ctl, struct fresh *fresh)
+static int check_encrypted(struct fresh *fresh)
 {
-	char folder[KEY_PATH_SIZE], path[FILES_PATH_MAX];
-	places_folder(ctl->options.config_path, folder, sizeof folder);
-	if (snprintf(path, sizeof path, "%sprivate/%s.encrypted", folder, fresh->file_name) >= (int)sizeof path)
-		return ctl_path_too_long();
-	fresh->is_encrypted = access(path, F_OK) == 0;
+	const struct path path = path_format("%s.encrypted", fresh->final_path.text);
+	fresh->is_encrypted = path_exists(path);
 	if (fresh->is_encrypted && !fresh->has_old_key)
 		return ctl_fail(CTL_FAILED,
 				"%s is in use. Decrypt it first, as raft-kv(7) says under \"Encrypt private keys\"",
-				path);
+				path.text);
 	return CTL_OK;
 }
 
-static void print_encrypt(const struct fresh *fresh)
+/* Prints the commands that put the new key in the place of the old key. */
+static void print_install(const struct fresh *fresh)
 {
-	int len = (int)(strlen(fresh->path) - strlen(".new"));
+	if (fresh->is_pending)
+		printf("     mv %s %s\n", fresh->path.text, fresh->final_path.text);
 	if (fresh->is_encrypted)
-		printf("     systemd-creds encrypt --name=%s %.*s %.*s.encrypted\n", fresh->file_name, len, fresh->path,
-		       len, fresh->path);
+		printf("     systemd-creds encrypt --name=%s %s %s.encrypted\n", fresh->name.text,
+		       fresh->final_path.text, fresh->final_path.text);
 }
 
 static int write_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_pair pair;
-	char folder[KEY_PATH_SIZE], file[80], about[320];
 	const struct ctl *ctl = list->ctl;
-	int code = keyfiles_read_public(ctl->options.config_path, fresh->file_name, &fresh->old, &fresh->has_old_key);
-	if (code == CTL_OK)
-		code = check_encrypted(ctl, fresh);
 	/* A new key waits in a ".new" file until the members know it, even if it is this host's first operator key. Otherwise raftctl
 	 * would use that key at once. The members would refuse its connections, so raftctl could not tell them to reload
 	 * authorized_keys. */
 	fresh->is_pending =
 		fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
-	if (code == CTL_OK)
-		code = name_key(list, fresh);
+	fresh->path = path_format("%s%s", fresh->final_path.text, fresh->is_pending ? ".new" : "");
+	int code = name_key(list, fresh);
 	if (code == CTL_OK)
 		code = keyfiles_make_pair(&pair);
 	if (code != CTL_OK)
 		return code;
 	fresh->line.key = pair.public_key;
-	places_folder(ctl->options.config_path, folder, sizeof folder);
-	(void)snprintf(file, sizeof file, "%s%s", fresh->file_name, fresh->is_pending ? ".new" : "");
-	(void)snprintf(about, sizeof about, "%.*s of cluster %s", (int)(strlen(fresh->file_name) - strlen(".key")),
-		       fresh->file_name, ctl->config.cluster_name);
-	if (snprintf(fresh->path, sizeof fresh->path, "%sprivate/%s", folder, file) >= (int)sizeof fresh->path)
-		return ctl_path_too_long();
+	const struct path file = path_format("%s%s", fresh->name.text, fresh->is_pending ? ".new" : "");
+	const struct path about =
+		path_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
 	/* The new key may replace a placeholder file that holds no key. */
-	code = keyfiles_write_private(folder, file, about, &pair, !fresh->is_pending);
+	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair,
+				      !fresh->is_pending);
 	explicit_bzero(&pair, sizeof pair);
 	return code;
 }
@@ -170,9 +160,7 @@ static unsigned print_allow(const struct key_list *list, const struct fresh *fre
 static unsigned print_use(const struct fresh *fresh, unsigned step)
 {
 	printf("%u. Use it on this host:\n", step);
-	if (fresh->is_pending)
-		printf("     mv %s %.*s\n", fresh->path, (int)(strlen(fresh->path) - strlen(".new")), fresh->path);
-	print_encrypt(fresh);
+	print_install(fresh);
 	if (fresh->line.role == KEY_MEMBER)
 		printf("     raftctl --id %" PRIu64 " restart --rolling\n", fresh->line.member);
 	else if (fresh->line.role == KEY_CLIENT)
@@ -188,7 +176,6 @@ static unsigned print_use_cluster(const struct key_list *list, const struct fres
 {
 	static struct places places;
 	char text[KEY_TEXT_SIZE];
-	int len = (int)(strlen(fresh->path) - strlen(".new"));
 	places_find(&list->ctl->config, &places);
 	step = key_print_reload_bridges(list, step);
 	if (!list->in_log) {
@@ -197,15 +184,11 @@ static unsigned print_use_cluster(const struct key_list *list, const struct fres
 		       step++, key_format(&fresh->line.key, text));
 	}
 	printf("%u. Give the private key to the hosts of the members:\n", step++);
-	for (unsigned k = 0; k < places.n; k++) {
-		if (places.places[k].here)
-			continue;
-		printf("     scp -p %s ", fresh->path);
-		places_print_target(places.places[k].host);
-		printf(":%.*s\n", len, fresh->path);
-	}
-	printf("     mv %s %.*s\n", fresh->path, len, fresh->path);
-	print_encrypt(fresh);
+	for (unsigned k = 0; k < places.n; k++)
+		if (!places.places[k].here)
+			printf("     scp -p %s %s:%s\n", fresh->path.text, places_target(places.places[k].host).text,
+			       fresh->final_path.text);
+	print_install(fresh);
 	printf("%u. On each of these hosts, one after another:\n     raftctl restart --rolling\n", step++);
 	return step;
 }
@@ -213,16 +196,12 @@ static unsigned print_use_cluster(const struct key_list *list, const struct fres
 /* A new cluster key can only be made on a member's host that has the current cluster key. */
 static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 {
-	struct key old;
-	bool found = false;
-	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->file_name, &old, &found);
-	if (code == CTL_OK && !found)
-		code = check_encrypted(list->ctl, fresh);
-	if (code == CTL_OK && (!found || !list->is_member_host || !keyring_has(list->ring, &old, KEY_CLUSTER, 0)))
-		code = ctl_fail(CTL_FAILED,
-				"this host does not have the key of the cluster. Run the command on the host of a "
-				"member");
-	return code;
+	if (check_encrypted(fresh) != CTL_OK)
+		return CTL_FAILED;
+	if (fresh->has_old_key && list->is_member_host && keyring_has(list->ring, &fresh->old, KEY_CLUSTER, 0))
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED,
+			"this host does not have the key of the cluster. Run the command on the host of a member");
 }
 
 /* Refuses to create a second key for a member that runs on another host. The member could not use that key, but the key would give this
@@ -230,12 +209,10 @@ static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 static int check_member_key(const struct key_list *list, const struct fresh *fresh)
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
-	struct key old;
-	bool found = false;
-	int code = keyfiles_read_public(list->ctl->options.config_path, fresh->file_name, &old, &found);
-	if (code != CTL_OK || keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
-	    (found && keyring_find(list->ring, &old) != NULL) || (member != NULL && places_is_here(member->client)))
-		return code;
+	if (keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
+	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) ||
+	    (member != NULL && places_is_here(member->client)))
+		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"member %" PRIu64 " has a key, and is not on this host. Run the command on its host. If it has "
 			"left the cluster, first run: raftctl key remove member %" PRIu64,
@@ -260,14 +237,14 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 /* If an earlier command left a ".new" key file, prints the instructions for that key again, because the operator may have lost them. */
 static void print_pending(const struct key_list *list, struct fresh *fresh)
 {
-	char name[80];
+	const struct path name = path_format("%s.new", fresh->name.text);
 	bool found = false;
-	(void)snprintf(name, sizeof name, "%s.new", fresh->file_name);
 	if (!fresh->is_pending ||
-	    keyfiles_read_public(list->ctl->options.config_path, name, &fresh->line.key, &found) != CTL_OK || !found)
+	    keyfiles_read_public(list->ctl->options.config_path, name.text, &fresh->line.key, &found) != CTL_OK ||
+	    !found)
 		return;
 	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
-	printf("%s: a key that waits. To use it:\n", fresh->path);
+	printf("%s: a key that waits. To use it:\n", fresh->path.text);
 	print_steps(list, fresh);
 }
 
@@ -275,12 +252,17 @@ int key_new(struct key_list *list)
 {
 	static struct fresh fresh;
 	int code = parse(list->ctl, &fresh);
+	if (code == CTL_OK)
+		code = keyfiles_read_public(list->ctl->options.config_path, fresh.name.text, &fresh.old,
+					    &fresh.has_old_key);
 	if (code == CTL_OK && fresh.line.role == KEY_CLUSTER)
 		code = check_cluster_key(list, &fresh);
 	if (code == CTL_OK && fresh.line.role == KEY_MEMBER)
 		code = check_member_key(list, &fresh);
 	if (code == CTL_OK)
 		code = key_list_check(list);
+	if (code == CTL_OK)
+		code = check_encrypted(&fresh);
 	if (code != CTL_OK)
 		return code;
 	code = write_key(list, &fresh);
@@ -295,8 +277,8 @@ int key_new(struct key_list *list)
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code,
 				"%s has the new key. When the cause is gone, this command prints the next steps",
-				fresh.path);
-	printf("%s: a new key%s\n", fresh.path,
+				fresh.path.text);
+	printf("%s: a new key%s\n", fresh.path.text,
 	       fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
 	print_steps(list, &fresh);
 	return CTL_OK;

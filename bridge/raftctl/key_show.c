@@ -1,5 +1,5 @@
 /* raftctl key show: prints the list of keys that may connect, and the keys of this host. */
-#include "bridge/raftctl/key.h"
+#include "bridge/raftctl/key_list.h"
 
 #include "bridge/raftctl/keyfiles.h"
 #include "daemon/base/minmax.h"
@@ -89,14 +89,6 @@ static void print_line(const struct key_list *list, const struct key_line *line)
 	(void)putchar('\n');
 }
 
-static void write_time(struct json *json, const char *name, uint64_t time_s)
-{
-	if (time_s != 0)
-		json_u64(json, name, time_s);
-	else
-		json_null(json, name);
-}
-
 static void begin_line(struct json *json, const struct key_line *line)
 {
 	char text[KEY_TEXT_SIZE];
@@ -113,8 +105,9 @@ static void write_line(const struct key_list *list, struct json *json, const str
 	begin_line(json, line);
 	json_string(json, "may", describe_rights(list, line));
 	json_string(json, "host", find_host(line));
-	write_time(json, "added", line->added_s);
-	write_time(json, "last_used", find_use(list, line).last_used_s);
+	uint64_t last_used_s = find_use(list, line).last_used_s;
+	ctl_json_number(json, "added", line->added_s != 0, line->added_s);
+	ctl_json_number(json, "last_used", last_used_s != 0, last_used_s);
 	json_end_object(json);
 }
 
@@ -190,13 +183,12 @@ static void show_private(const struct key_list *list, struct json *json, const c
 
 static int show_all_private(const struct key_list *list, struct json *json)
 {
-	char folder[KEY_PATH_SIZE];
+	const struct path path = path_beside(list->ctl->options.config_path, "private");
+	const char *folder = path.text;
 	struct dirent **entries = NULL;
 	struct key key;
 	bool found;
 	int code = CTL_OK;
-	if (key_path(list->ctl->options.config_path, "private", folder) == NULL)
-		return ctl_path_too_long();
 	int n = scandir(folder, &entries, is_key_file, versionsort);
 	if (n < 0 && errno != ENOENT)
 		return ctl_fail(CTL_OK, "cannot show the keys of this host: %s: %s%s", folder, strerror(errno),
@@ -217,36 +209,27 @@ static int show_all_private(const struct key_list *list, struct json *json)
 
 int key_show(struct key_list *list)
 {
-	struct json json = {.file = stdout};
-	struct json *used = list->ctl->options.json ? &json : NULL;
 	if (list->members.n == 0 && list->is_member_host)
 		ctl_note("no member has told its list. This is what %s has; the members may accept other keys",
 			 list->file_path);
-	if (used != NULL) {
-		json_begin_object(used, NULL);
-		json_bool(used, "in_log", list->in_log);
-		json_begin_array(used, "authorized");
-	}
-	for (size_t k = 0; k < keyring_size(list->ring); k++) {
-		if (used != NULL)
-			write_line(list, used, keyring_at(list->ring, k));
-		else
+	if (!list->ctl->options.json) {
+		for (size_t k = 0; k < keyring_size(list->ring); k++)
 			print_line(list, keyring_at(list->ring, k));
+		show_differences(list, NULL);
+		return show_all_private(list, NULL);
 	}
-	if (used != NULL) {
-		json_end_array(used);
-		json_begin_array(used, "differences");
-	}
-	show_differences(list, used);
-	if (used != NULL) {
-		json_end_array(used);
-		json_begin_array(used, "private");
-	}
-	int code = show_all_private(list, used);
-	if (used != NULL) {
-		json_end_array(used);
-		json_end_object(used);
-		(void)putchar('\n');
-	}
+	struct json json = ctl_json_begin();
+	json_bool(&json, "in_log", list->in_log);
+	json_begin_array(&json, "authorized");
+	for (size_t k = 0; k < keyring_size(list->ring); k++)
+		write_line(list, &json, keyring_at(list->ring, k));
+	json_end_array(&json);
+	json_begin_array(&json, "differences");
+	show_differences(list, &json);
+	json_end_array(&json);
+	json_begin_array(&json, "private");
+	int code = show_all_private(list, &json);
+	json_end_array(&json);
+	ctl_json_end(&json);
 	return code;
 }

@@ -2,7 +2,6 @@
 #include "bridge/raftctl/keyfiles.h"
 
 #include "bridge/raftctl/fail.h"
-#include "bridge/raftctl/files.h"
 #include "daemon/base/assert.h"
 #include "daemon/transport/curve.h"
 
@@ -13,10 +12,10 @@
 #include <string.h>
 #include <unistd.h>
 
-bool keyfiles_exists(const char *config_path, const char *name)
+struct path keyfiles_name(enum key_role role, uint64_t member)
 {
-	char path[KEY_PATH_SIZE];
-	return key_path(config_path, name, path) != NULL && access(path, F_OK) == 0;
+	return role == KEY_MEMBER ? path_format("member-%" PRIu64 ".key", member)
+				  : path_format("%s.key", role == KEY_CLIENT ? "bridge" : key_role_name(role));
 }
 
 static int report_curve(int error)
@@ -58,45 +57,29 @@ int keyfiles_read_public(const char *config_path, const char *name, struct key *
 
 /* Private keys ------------------------------------------------------------------------------------------- */
 
-static int write_private(const char *folder, const char *name, const char *text, bool replace)
-{
-	char path[FILES_PATH_MAX];
-	if (snprintf(path, sizeof path, "%sprivate", folder) >= (int)sizeof path)
-		return ctl_path_too_long();
-	int code = file_make_directory(path, 0700);
-	if (code != CTL_OK)
-		return code;
-	if (snprintf(path, sizeof path, "%sprivate/%s", folder, name) >= (int)sizeof path)
-		return ctl_path_too_long();
-	return file_write(&(struct new_file){.path = path, .mode = 0600, .replace = replace}, text, strlen(text));
-}
-
 int keyfiles_write_private(const char *folder, const char *name, const char *about, const struct key_pair *pair,
 			   bool replace)
 {
-	char text[1024], private_text[KEY_TEXT_SIZE], public_text[KEY_TEXT_SIZE];
-	int len = snprintf(text, sizeof text,
-			   "# Private key of %.300s. Show it to nobody.\n# The public key is %s\n%s\n", about,
-			   key_format(&pair->public_key, public_text), key_format(&pair->private_key, private_text));
-	raft_assert(len > 0 && (size_t)len < sizeof text);
-	int code = write_private(folder, name, text, replace);
+	char text[1024] = "# This host has no such key. To make one: man raftctl, \"key new\".\n";
+	char private_text[KEY_TEXT_SIZE], public_text[KEY_TEXT_SIZE];
+	const struct path path = path_format("%sprivate/%s", folder, name);
+	if (pair != NULL)
+		(void)snprintf(text, sizeof text,
+			       "# Private key of %.300s. Show it to nobody.\n# The public key is %s\n%s\n", about,
+			       key_format(&pair->public_key, public_text),
+			       key_format(&pair->private_key, private_text));
+	int code = file_make_directory(path_format("%sprivate", folder).text, 0700);
+	if (code == CTL_OK)
+		code = file_write(&(struct new_file){.path = path.text, .mode = 0600, .replace = replace},
+				  &(struct file_text){text, strlen(text)});
 	explicit_bzero(text, sizeof text);
 	explicit_bzero(private_text, sizeof private_text);
 	return code;
 }
 
-int keyfiles_write_no_key(const char *folder, const char *name, bool replace)
-{
-	return write_private(folder, name, "# This host has no such key. To make one: man raftctl, \"key new\".\n",
-			     replace);
-}
-
 void keyfiles_remove_members(const char *folder)
 {
-	char path[FILES_PATH_MAX];
-	if (snprintf(path, sizeof path, "%sprivate", folder) >= (int)sizeof path)
-		return; /* The overlong path is reported later, when a key is written to the folder. */
-	DIR *directory = opendir(path);
+	DIR *directory = opendir(path_format("%sprivate", folder).text);
 	const struct dirent *entry = directory != NULL ? readdir(directory) : NULL;
 	for (; entry != NULL; entry = readdir(directory))
 		if (strncmp(entry->d_name, "member-", strlen("member-")) == 0)
@@ -108,20 +91,17 @@ void keyfiles_remove_members(const char *folder)
 
 int keyfiles_put_cluster_key_aside(const char *folder)
 {
-	char path[FILES_PATH_MAX], old[FILES_PATH_MAX];
-	if (snprintf(path, sizeof path, "%sprivate/cluster.key", folder) >= (int)sizeof path ||
-	    snprintf(old, sizeof old, "%sprivate/cluster.key.old", folder) >= (int)sizeof old)
-		return ctl_path_too_long();
-	if (access(path, F_OK) != 0)
+	const struct path path = path_format("%sprivate/cluster.key", folder), old = path_format("%s.old", path.text);
+	if (!path_exists(path))
 		return CTL_OK;
-	if (access(old, F_OK) == 0)
-		return ctl_fail(CTL_FAILED, "%s and %s are keys of former clusters. Move one of them away first", path,
-				old);
-	if (rename(path, old) != 0)
-		return ctl_fail(CTL_FAILED, "cannot rename %s: %s", path, strerror(errno));
+	if (path_exists(old))
+		return ctl_fail(CTL_FAILED, "%s and %s are keys of former clusters. Move one of them away first",
+				path.text, old.text);
+	if (rename(path.text, old.text) != 0)
+		return ctl_fail(CTL_FAILED, "cannot rename %s: %s", path.text, strerror(errno));
 	ctl_note("this host has no member of the new cluster. The key of the former cluster is now %s. Delete it "
 		 "if you do not need that cluster",
-		 old);
+		 old.text);
 	return CTL_OK;
 }
 
@@ -152,12 +132,10 @@ static void print_with_note(FILE *file, const struct key_line *line)
 	keyfiles_print_line(file, line);
 }
 
-int keyfiles_format(const struct keyring *ring, bool whole, char **ret_text, size_t *ret_len)
+void keyfiles_format(const struct keyring *ring, bool whole, struct file_text *ret)
 {
 	struct key_stamp stamp = keyring_stamp(ring);
-	FILE *file = open_memstream(ret_text, ret_len);
-	if (file == NULL)
-		return ctl_out_of_memory();
+	FILE *file = file_text_open(ret);
 	fputs(whole ? "# A copy of the list in the cluster's log. Editing it changes nothing: man raftctl, \"key\".\n"
 		    : "# The public key of the cluster. This host connects only to members that have the private "
 		      "one.\n",
@@ -170,21 +148,19 @@ int keyfiles_format(const struct keyring *ring, bool whole, char **ret_text, siz
 		else if (keyring_at(ring, k)->role == KEY_CLUSTER)
 			keyfiles_print_line(file, keyring_at(ring, k));
 	}
-	return file_close_text(file);
+	file_text_close(file);
 }
 
 int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed)
 {
-	char *old = NULL, *text = NULL;
-	size_t old_len = 0, len = 0;
-	int code = file_read(path, KEYRING_FILE_SIZE_MAX, &old, &old_len);
-	if (code == CTL_OK)
-		code = keyfiles_format(ring, whole, &text, &len);
-	*ret_changed = code == CTL_OK && (len != old_len || memcmp(old, text, len) != 0);
+	struct file_text old, text;
+	int code = file_read(path, KEYRING_FILE_SIZE_MAX, &old);
+	keyfiles_format(ring, whole, &text);
+	*ret_changed = code == CTL_OK && (text.len != old.len || memcmp(old.bytes, text.bytes, text.len) != 0);
 	if (*ret_changed)
-		code = keyfiles_write_authorized(path, text, len, true);
-	free(old);
-	free(text);
+		code = keyfiles_write_authorized(path, &text, true);
+	free(old.bytes);
+	free(text.bytes);
 	return code;
 }
 
@@ -212,10 +188,10 @@ static int check_authorized(void *arg, const char *path)
 	return CTL_OK;
 }
 
-int keyfiles_write_authorized(const char *path, const char *text, size_t len, bool replace)
+int keyfiles_write_authorized(const char *path, const struct file_text *text, bool replace)
 {
 	struct new_file file = {.path = path, .mode = 0644, .replace = replace, .check = check_authorized};
-	return file_write(&file, text, len);
+	return file_write(&file, text);
 }
 
 /* Describes a change to the lines of authorized_keys. */
@@ -254,19 +230,16 @@ static void write_edited(FILE *file, const char *text, size_t len, struct edit e
 
 static int change(const char *path, const struct edit *edit)
 {
-	char *old = NULL, *text = NULL;
-	size_t old_len = 0, len = 0;
-	int code = file_read(path, KEYRING_FILE_SIZE_MAX, &old, &old_len);
-	if (code != CTL_OK)
-		return code;
-	FILE *file = open_memstream(&text, &len);
-	if (file != NULL)
-		write_edited(file, old, old_len, *edit);
-	code = file_close_text(file);
+	struct file_text old, text;
+	int code = file_read(path, KEYRING_FILE_SIZE_MAX, &old);
+	FILE *file = file_text_open(&text);
 	if (code == CTL_OK)
-		code = keyfiles_write_authorized(path, text, len, true);
-	free(old);
-	free(text);
+		write_edited(file, old.bytes, old.len, *edit);
+	file_text_close(file);
+	if (code == CTL_OK)
+		code = keyfiles_write_authorized(path, &text, true);
+	free(old.bytes);
+	free(text.bytes);
 	return code;
 }
 

@@ -5,6 +5,7 @@
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_KEYFILES_H
 #define RAFT_KV_BRIDGE_RAFTCTL_KEYFILES_H
 
+#include "bridge/raftctl/files.h"
 #include "daemon/keys/keys.h"
 
 #include <stdbool.h>
@@ -15,8 +16,8 @@ struct key_pair {
 	struct key private_key, public_key;
 };
 
-/* `name` is relative to the folder of raft.conf. */
-bool keyfiles_exists(const char *config_path, const char *name);
+/* Returns the name of the private key's file for a role, for example "member-1.key". */
+struct path keyfiles_name(enum key_role role, uint64_t member);
 
 int keyfiles_make_pair(struct key_pair *ret) __attribute__((warn_unused_result));
 
@@ -27,13 +28,10 @@ int keyfiles_read_pair(const char *config_path, const char *name, struct key_pai
 int keyfiles_read_public(const char *config_path, const char *name, struct key *ret, bool *ret_found)
 	__attribute__((warn_unused_result));
 
-/* Writes private/NAME in the folder, and creates private/ if it is missing. `about` names the key's owner in a comment in the file. */
+/* Writes private/NAME in the folder, and creates private/ if it is missing. `about` names the key's owner in a comment in the file.
+ * If `pair` is NULL, the file is a placeholder, and readers treat the key as missing. */
 int keyfiles_write_private(const char *folder, const char *name, const char *about, const struct key_pair *pair,
 			   bool replace) __attribute__((warn_unused_result));
-
-/* Writes a placeholder file that holds no key. Readers treat the key as missing. Copying the placeholder to a host overwrites an old key
- * there. */
-int keyfiles_write_no_key(const char *folder, const char *name, bool replace) __attribute__((warn_unused_result));
 
 /* Deletes the private keys of all members in the folder, because the members of a new cluster may have other ids. */
 void keyfiles_remove_members(const char *folder);
@@ -45,9 +43,8 @@ int keyfiles_put_cluster_key_aside(const char *folder) __attribute__((warn_unuse
 int keyfiles_read_ring(const char *path, struct keyring **ret) __attribute__((warn_unused_result));
 
 /* Formats the list as the text of authorized_keys. Unless `whole` is set, the text has only the cluster keys, as a host without a member
- * needs. After CTL_OK the caller frees *ret_text. */
-int keyfiles_format(const struct keyring *ring, bool whole, char **ret_text, size_t *ret_len)
-	__attribute__((warn_unused_result));
+ * needs. */
+void keyfiles_format(const struct keyring *ring, bool whole, struct file_text *ret);
 /* Writes the list to the file as keyfiles_format does, unless the file already has that text. */
 int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed)
 	__attribute__((warn_unused_result));
@@ -59,7 +56,7 @@ void keyfiles_print_line(FILE *file, const struct key_line *line);
 bool keyfiles_has_members(const struct keyring *ring);
 
 /* Validates the text and writes it as authorized_keys. */
-int keyfiles_write_authorized(const char *path, const char *text, size_t len, bool replace)
+int keyfiles_write_authorized(const char *path, const struct file_text *text, bool replace)
 	__attribute__((warn_unused_result));
 
 /* Inserts `line` into the authorized_keys file at `path`, after the last line with the same role. */

@@ -1,91 +1,75 @@
 /*
- * Runs an engine with a connection, called a link, to each member of a configuration. Each link has one question at a time, and answers to
- * earlier questions are dropped. This module does not interpret the questions.
+ * Runs an engine in this process, with a connection, called a link, to each member of a configuration. The engine finds the leader and
+ * repeats requests. This module waits for the engine and keeps its answers, but does not interpret them.
  */
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_LINKS_H
 #define RAFT_KV_BRIDGE_RAFTCTL_LINKS_H
 
-#include "bridge/base/memory.h"
 #include "bridge/common/access.h"
+#include "bridge/engine/engine.h"
 #include "daemon/config/config.h"
-#include "kv/protocol/request.h"
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+/* The id for an operator's question in a stream. Its reply is kept in links.stream_reply. */
+#define LINKS_STREAM_ID UINT64_MAX
 
-#define CTL_NO_LEADER (-1)
-/* The request id for all questions that call.c asks. ctl_links_wait does not report their answers as CTL_NEWS_ANSWER. */
-#define CTL_CALL_ID UINT64_MAX
-
-struct answer;
-
-struct ctl_link {
+struct link {
 	const struct config_member *member;
-	bool up;
-	bool refused;			/* The last attempt to connect failed because of access keys. */
-	enum transport_refusal refusal; /* Why the member refused the connection. This field is valid only if `refused` is set. */
-	uint64_t asked_id;		/* the id of the question in flight to this member; 0: none */
-
-	/* The remaining fields are private to links.c. */
-	uint64_t connection;	      /* The engine changes this number when it reconnects. */
-	bool answered;		      /* `answer` has arrived and was not reported yet. */
-	struct kv_answer_body answer; /* answer.data points into the buffer `data`. */
+	uint64_t asked_id;	      /* 0: no question waits for its answer */
+	bool has_news;		      /* `answer` has arrived, and links_take has not returned it yet. */
+	struct kv_answer_body answer; /* answer.data points into `data`, and is NULL if memory was short. */
 	struct buffer data;
 };
 
 /* The engine points to this struct, so it must not be moved while it is open. */
-struct ctl_links {
+struct links {
+	const struct config *config; /* NULL: the links are closed */
+	uint64_t only_id;
+	const struct access *access;
 	struct engine *engine;
 	struct wires *wires;
 	struct pool pool;
-	const struct access *access;
-	uint64_t next_id;
 	uint64_t connect_us; /* A member that is not connected after this time counts as unreachable. */
-	/* The leader's index in `links`, or CTL_NO_LEADER. Call engine_want_leader to start the search for the leader. */
-	int leader;
-	unsigned replier; /* Index of the link that received the latest answer. */
 	unsigned n;
-	struct ctl_link links[RAFT_MEMBERS_MAX];
-	/* This callback gets the answer to a request that reads or writes keys. The pointer is reset to NULL after the call. */
-	void (*take)(void *arg, const struct answer *answer);
+	struct link links[RAFT_MEMBERS_MAX];
+	struct link stream_reply;
+	uint64_t last_asked_id;
+	/* The limits of links_next_answer. The caller may change them after links_ask_all. */
+	uint64_t connect_end_us, answer_end_us;
+	bool leader_will_do;
+	void (*take)(void *arg, const struct answer *answer); /* NULL: links_run has delivered its answer */
 	void *arg;
 };
 
-/* Connects to all members of the configuration, or only to member `id` if it is not 0. Returns 0, or prints an error and returns a negative
- * errno. Call ctl_links_close in both cases.
- * Sets connect_us to half a second if all members are on this host, and otherwise to two seconds. The caller may change connect_us. */
-int ctl_links_open(const struct access *access, const struct config *config, uint64_t id, struct ctl_links *ret_links)
+/* Connects to all members of the configuration, or only to member `only_id` if it is not 0. Returns CTL_OK, or prints an error and leaves
+ * the links closed. connect_us is half a second if all members are on this host, and otherwise two seconds. */
+int links_open(const struct access *access, const struct config *config, uint64_t only_id, struct links *ret)
 	__attribute__((warn_unused_result));
-void ctl_links_close(struct ctl_links *links);
+void links_close(struct links *links);
 
+struct engine_member links_describe(const struct links *links, unsigned k);
+unsigned links_count_up(const struct links *links);
+unsigned links_count_refused(const struct links *links);
 /* If a member refuses this host's keys, prints which member and what to do, and returns true. */
-bool ctl_links_report_refusal(const struct ctl_links *links);
+bool links_report_refusal(const struct links *links);
 
-/* Sends a question to the member of link k. An earlier unanswered question is forgotten. Returns false and sends nothing if the link is
- * down or memory is short. */
-bool ctl_links_ask(struct ctl_links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size);
+/* Lets the engine work, after sleeping until it has work or until until_us of CLOCK_MONOTONIC. Earlier answers become invalid. */
+void links_wait(struct links *links, uint64_t until_us);
 
-enum ctl_news {
-	CTL_NEWS_NONE,	 /* The deadline has passed, or links->take was called. */
-	CTL_NEWS_ANSWER, /* The link's question was answered. The answer is valid until the next ctl_links_wait. */
-	CTL_NEWS_LEADER, /* links->leader has changed. */
-	CTL_NEWS_UP,
-	CTL_NEWS_REFUSED, /* The member does not accept the connection. The link's `refusal` has the reason. */
-	CTL_NEWS_DOWN, /* The connection was lost. The link's question is forgotten, and may or may not have arrived. */
-};
-struct ctl_event {
-	enum ctl_news news;
-	unsigned link;
-	struct kv_answer_body answer;
-};
+/* Submits the request to the engine, and waits until `take` has got the answer or the error. Returns false if memory is short. */
+bool links_run(struct links *links, const struct request_call *request,
+	       void (*take)(void *arg, const struct answer *answer), void *arg) __attribute__((warn_unused_result));
 
-/* Waits for the next event of any link, at most until deadline_us of CLOCK_MONOTONIC. A frame that cannot be decoded is reported on stderr
- * and skipped. Returns 0, or a negative errno if the sockets cannot be used. */
-int ctl_links_wait(struct ctl_links *links, uint64_t deadline_us, struct ctl_event *ret_event)
-	__attribute__((warn_unused_result));
+/* Asks the member of link k, as engine_keep_asking does. A late answer to an earlier question is dropped. */
+void links_ask(struct links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size);
+/* Returns the answer to links_ask once. Returns NULL before and after that. */
+const struct kv_answer_body *links_take(struct links *links, unsigned k);
 
-/* Error messages end with this advice when raftctl cannot connect to any member. */
-#define CTL_ARE_THEY_RUNNING "Are they running, and does the packet filter there let this host through?"
+/* Sends a request without a body to all members. links_next_answer then waits connect_us for members that are not connected, and answer_us
+ * for the others. */
+void links_ask_all(struct links *links, uint8_t type, uint64_t connect_us, uint64_t answer_us);
+/* Returns the next link with a successful answer, or NULL when the wait is over. */
+const struct link *links_next_answer(struct links *links);
+/* Sends a request without a body to one member. Returns NULL unless a successful answer comes within wait_us. */
+const struct kv_answer_body *links_ask_one(struct links *links, uint64_t id, uint8_t type, uint64_t wait_us);
 
 #endif

@@ -51,9 +51,8 @@ struct lock {
 /* Sends the request with the key and the optional value, and reads the answer. Returns false if the connection is broken. */
 static bool ask(struct lock *lock, const char *request, const char *value, char **ret_answer)
 {
-	return connection_begin(&lock->connection, request) && connection_add(&lock->connection, lock->key) &&
-	       (value == NULL || connection_add(&lock->connection, value)) &&
-	       connection_ask(&lock->connection, ret_answer);
+	return connection_send(&lock->connection, request, lock->key, value) &&
+	       (*ret_answer = connection_read(&lock->connection)) != NULL;
 }
 
 /* Tries once to take the key. Returns CTL_OK, CTL_HELD if another client has the key, CTL_UNREACHABLE if a retry may help, or
@@ -153,9 +152,8 @@ static void send_read(struct lock *lock)
 {
 	lock->read_in_flight = true;
 	lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
-	if (connection_begin(&lock->connection, "get") && connection_add(&lock->connection, lock->key))
-		/* A failed send is ignored, because reading the answer detects a closed connection. */
-		(void)connection_send(&lock->connection);
+	/* A failed send is ignored, because reading the answer detects a closed connection. */
+	(void)connection_send(&lock->connection, "get", lock->key, NULL);
 }
 
 /* Takes the key again after the bridge has ended or restarted. That is possible because the key expires only some seconds after the
@@ -193,7 +191,7 @@ static void release(struct lock *lock)
 	connection_limit(&lock->connection, lock->ctl->options.timeout_ms);
 	if (ask(lock, "release --", NULL, &line) && lock->read_in_flight)
 		/* The first answer belonged to an earlier `get`, so the answer to `release` is still to be read. */
-		(void)connection_read(&lock->connection, &line);
+		(void)connection_read(&lock->connection);
 }
 
 /* Ends the job after the key was lost. The connection stays open until the job has ended, because closing it would make the bridge release
@@ -268,7 +266,6 @@ static int keep_key(struct lock *lock)
 		struct pollfd polls[] = {{.fd = lock->signal_fd, .events = POLLIN},
 					 {.fd = lock->connection.fd, .events = POLLIN}};
 		uint64_t lost_ms = lock->confirmed_ms + TERM_AFTER_MS;
-		char *line = NULL;
 		int code = CTL_FAILED;
 		if (!lock->read_in_flight && ms_until(lock->last_read_sent_ms + READ_EVERY_MS) == 0)
 			send_read(lock);
@@ -282,7 +279,8 @@ static int keep_key(struct lock *lock)
 		}
 		if (polls[1].revents == 0)
 			continue;
-		if (!connection_read(&lock->connection, &line)) {
+		const char *line = connection_read(&lock->connection);
+		if (line == NULL) {
 			if (outlive_bridge(lock, &code))
 				continue;
 			return code;

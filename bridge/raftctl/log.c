@@ -9,22 +9,17 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
-#include "bridge/raftctl/call.h"
 #include "bridge/raftctl/data.h"
-#include "bridge/raftctl/items.h"
 #include "daemon/base/minmax.h"
 #include "daemon/storage/storage.h"
 #include "kv/store/transaction.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-/* raftctl reads the Raft log in pages of at most this many entries, and at most PAGE_BYTES_MAX bytes. */
 #define PAGE_ENTRIES_MAX 4096u
-#define PAGE_BYTES_MAX (1024u * 1024u)
 
 struct log_view {
 	bool values;
@@ -45,12 +40,13 @@ static void print_time(uint64_t time_ms)
 		printf("%s.%03uZ", text, (unsigned)(time_ms % 1000u));
 }
 
-static void print_value(struct log_view *view, const struct kv_command *command)
+static void print_value(const struct log_view *view, const uint8_t *value, uint32_t size)
 {
+	(void)putchar(' ');
 	if (view->values)
-		ctl_print_word(stdout, command->value, command->value_size);
+		ctl_print_word(stdout, value, size);
 	else
-		printf("%" PRIu32, command->value_size);
+		printf("%" PRIu32, size);
 }
 
 /* Prints a step's deadline in the syntax of the line protocol. That protocol cannot express KV_DEADLINE_KEEP and KV_DEADLINE_LATER,
@@ -78,21 +74,17 @@ static void print_deadline(const struct kv_step *step)
 
 static void print_check(struct log_view *view, const struct kv_step *step)
 {
-	const struct kv_command wanted = {.value = step->wanted, .value_size = step->wanted_size};
 	bool by_value = step->condition == KV_IF_EQUAL;
 	(void)fputs(by_value ? " equal " : step->condition == KV_IF_REVISION ? " if " : " check ", stdout);
 	ctl_print_word(stdout, step->key, step->key_size);
 	if (step->condition == KV_IF_REVISION)
 		printf(" %" PRIu64, step->revision);
-	if (!by_value)
-		return;
-	(void)putchar(' ');
-	print_value(view, &wanted);
+	if (by_value)
+		print_value(view, step->wanted, step->wanted_size);
 }
 
 static void print_operation(struct log_view *view, const struct kv_step *step)
 {
-	const struct kv_command argument = {.value = step->argument, .value_size = step->argument_size};
 	printf(" %s ", kv_step_name(step->operation));
 	if (step->operation == KV_STEP_PUT && step->deadline != KV_DEADLINE_NONE) {
 		(void)fputs("-t ", stdout);
@@ -100,10 +92,8 @@ static void print_operation(struct log_view *view, const struct kv_step *step)
 		(void)putchar(' ');
 	}
 	ctl_print_word(stdout, step->key, step->key_size);
-	if (step->argument_size > 0 || step->operation == KV_STEP_PUT) {
-		(void)putchar(' ');
-		print_value(view, &argument);
-	}
+	if (step->argument_size > 0 || step->operation == KV_STEP_PUT)
+		print_value(view, step->argument, step->argument_size);
 	if (step->operation == KV_STEP_EXPIRE) {
 		(void)putchar(' ');
 		print_deadline(step);
@@ -134,23 +124,22 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 		printf("%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence,
 		       kv_operation_name(command->operation));
 	if (command->key_size > 0) {
-		(void)putchar(' ');
-		ctl_print_word(stdout, command->key, command->key_size);
+		ctl_add_word(stdout, command->key, command->key_size);
 	}
 	if (command->operation == KV_CAS)
 		printf(" %" PRIu64, command->expected);
-	if (command->operation == KV_PUT || command->operation == KV_CAS) {
-		(void)putchar(' ');
-		print_value(view, command);
-	}
+	if (command->operation == KV_PUT || command->operation == KV_CAS)
+		print_value(view, command->value, command->value_size);
 	if (command->operation == KV_TRANSACTION)
 		print_steps(view, command);
 	if (command->operation == KV_LEASE)
 		printf(" %" PRIu64 " %" PRIu32 "ms", command->expected, kv_command_lease_ms(command));
 }
 
-static void print_entry(struct log_view *view, uint64_t index, const struct raft_entry *entry)
+/* Fails only to end the walk through the log. raftctl reports the failure of stdout before it exits. */
+static int print_entry(void *arg, uint64_t index, const struct raft_entry *entry)
 {
+	struct log_view *view = arg;
 	view->has_printed = true;
 	struct kv_command command;
 	printf("%" PRIu64 " %" PRIu64 " ", index, entry->term);
@@ -168,6 +157,7 @@ static void print_entry(struct log_view *view, uint64_t index, const struct raft
 		print_command(view, &command);
 	(void)putchar('\n');
 	view->next = index + 1;
+	return ferror(stdout) == 0 ? CTL_OK : CTL_FAILED;
 }
 
 /* A log has the entries from `first` to `last`. term_before is the term of the entry before `first`, or 0 if that term is unknown. */
@@ -219,18 +209,17 @@ static bool print_page(struct log_view *view, struct kv_log_page *page)
 					   .size = item.size,
 					   .data = item.data};
 		if (item.index <= view->last)
-			print_entry(view, item.index, &entry);
+			(void)print_entry(view, item.index, &entry);
 		else
 			view->next = item.index;
 	}
 	return page->entries_size == 0;
 }
 
-static int log_of_member(struct ctl *ctl, struct ctl_call *call, struct log_view *view)
+static int log_of_member(struct ctl *ctl, struct log_view *view)
 {
-	struct kv_answer_body answer;
 	struct kv_member_status status;
-	int code = ctl_ask_status(ctl, call, &status);
+	int code = ctl_ask_status(ctl, &status);
 	if (code != CTL_OK)
 		return code;
 	if (!choose_range(view, &ctl->options, &(struct extent){.first = status.first, .last = status.last}))
@@ -239,15 +228,14 @@ static int log_of_member(struct ctl *ctl, struct ctl_call *call, struct log_view
 		uint8_t body[KV_LOG_BODY_SIZE];
 		uint64_t left = view->last - view->next + 1;
 		kv_log_encode(body, view->next, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX);
-		const struct ctl_question question = {.type = KV_REQUEST_LOG, .body = body, .size = sizeof body};
-		call->deadline_us = ctl_deadline_us(ctl);
-		code = ctl_call_any(call, &question, &answer);
+		code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id,
+							   .type = KV_REQUEST_LOG,
+							   .body = body,
+							   .size = sizeof body});
 		if (code != CTL_OK)
 			return code;
-		if (answer.answer != KV_ANSWER_OK)
-			return ctl_call_refused(&answer);
 		struct kv_log_page page;
-		bool good = kv_log_page_decode(answer.data, answer.size, &page);
+		bool good = kv_log_page_decode(ctl->answer.data, ctl->answer.size, &page);
 		if (good && page.count == 0 && page.last < view->next)
 			break; /* The member has removed the remaining entries from its log since printing began. */
 		if (!good || !print_page(view, &page))
@@ -256,39 +244,7 @@ static int log_of_member(struct ctl *ctl, struct ctl_call *call, struct log_view
 	return CTL_OK;
 }
 
-static int log_by_id(struct ctl *ctl, struct log_view *view)
-{
-	struct ctl_links links;
-	struct ctl_call call = {.links = &links};
-	int code = CTL_FAILED;
-	if (ctl_open(ctl, ctl->options.id, &links) == 0)
-		code = log_of_member(ctl, &call, view);
-	ctl_links_close(&links);
-	return code;
-}
-
 /* The log of a stopped member ------------------------------------------------------------------------- */
-
-static int print_stored(struct log_view *view, struct storage *storage)
-{
-	struct raft_entry *entries = malloc(PAGE_ENTRIES_MAX * sizeof *entries);
-	if (entries == NULL)
-		return ctl_out_of_memory();
-	int code = CTL_OK;
-	while (code == CTL_OK && view->next <= view->last && ferror(stdout) == 0) {
-		uint64_t left = view->last - view->next + 1;
-		uint32_t n = 0;
-		uint64_t first = view->next;
-		int r = storage_read(storage, first, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX,
-				     PAGE_BYTES_MAX, entries, &n);
-		if (r != 0 || n == 0)
-			code = ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", first, ctl_data_error(r));
-		for (uint32_t k = 0; code == CTL_OK && k < n; k++)
-			print_entry(view, first + k, &entries[k]);
-	}
-	free(entries);
-	return code;
-}
 
 static int log_by_directory(struct ctl *ctl, struct log_view *view)
 {
@@ -306,7 +262,7 @@ static int log_by_directory(struct ctl *ctl, struct log_view *view)
 	const struct extent log = {
 		.first = state.base_index + 1, .last = state.last_index, .term_before = state.base_term};
 	if (choose_range(view, &ctl->options, &log))
-		code = print_stored(view, storage);
+		code = ctl_data_walk(storage, view->next, view->last, print_entry, view);
 	storage_free(storage);
 	return code;
 }
@@ -318,6 +274,6 @@ int ctl_log(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--id N or --data DIR is missing: the member whose log to print");
 	if (ctl->options.to != 0 && ctl->options.to < ctl->options.from)
 		return ctl_fail(CTL_USAGE, "--to must not be less than --from");
-	int code = ctl->options.data != NULL ? log_by_directory(ctl, &view) : log_by_id(ctl, &view);
+	int code = ctl->options.data != NULL ? log_by_directory(ctl, &view) : log_of_member(ctl, &view);
 	return code != CTL_OK && view.has_printed ? ctl_mark_incomplete(code) : code;
 }

@@ -5,19 +5,15 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
-#include "bridge/raftctl/call.h"
 #include "bridge/raftctl/survey.h"
 #include "daemon/base/clock.h"
 #include "daemon/metrics/json.h"
 #include "kv/protocol/admin.h"
-#include "kv/protocol/facts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#define PAUSE_US 50000u
 #define ANSWER_MARGIN_US 500000u /* raftctl stops asking this long before the deadline, because a further answer might come too late. */
 /* A member counts as gone after this silence. A shorter silence may be a pause or a restart. */
 #define GONE_US 10000000u
@@ -39,8 +35,7 @@ static const char *role_name(uint8_t role)
 
 static void print_json(const struct kv_membership *membership)
 {
-	struct json json = {.file = stdout};
-	json_begin_object(&json, NULL);
+	struct json json = ctl_json_begin();
 	json_u64(&json, "index", membership->index);
 	json_bool(&json, "committed", membership->committed);
 	json_begin_array(&json, "members");
@@ -55,8 +50,7 @@ static void print_json(const struct kv_membership *membership)
 		json_end_object(&json);
 	}
 	json_end_array(&json);
-	json_end_object(&json);
-	(void)putchar('\n');
+	ctl_json_end(&json);
 }
 
 static void print_table(const struct kv_membership *membership)
@@ -71,10 +65,12 @@ static void print_table(const struct kv_membership *membership)
 	       membership->committed ? "" : ", which is not committed yet");
 }
 
-static int list(struct ctl *ctl, struct ctl_call *call)
+static int list(struct ctl *ctl)
 {
 	struct kv_membership membership;
-	int code = ctl_call_membership(call, &membership);
+	if (ctl->n_arguments > 1)
+		return ctl_fail(CTL_USAGE, "member list has no arguments");
+	int code = ctl_ask_membership(ctl, &membership);
 	if (code != CTL_OK)
 		return code;
 	if (ctl->options.json)
@@ -105,27 +101,26 @@ static bool is_made(const struct kv_change *change, const struct kv_membership *
 
 /* Waits until the membership in entry `index`, or a later membership, is committed. A new leader may have overwritten the entry, so the
  * committed membership must also contain the change. */
-static int await_change(struct ctl_call *call, const struct kv_change *change, uint64_t index)
+static int await_change(struct ctl *ctl, const struct kv_change *change, uint64_t index)
 {
 	for (;;) {
 		struct kv_membership membership;
-		int code = ctl_call_membership(call, &membership);
+		int code = ctl_ask_membership(ctl, &membership);
 		if (code != CTL_OK)
 			return code;
 		if (membership.committed && membership.index >= index && is_made(change, &membership)) {
 			printf("OK %" PRIu64 "\n", index);
 			(void)fflush(stdout); /* The next step may take long, so the user should see this line now. */
-			call->wrote = true;
+			ctl->wrote = true;
 			return CTL_OK;
 		}
 		if (membership.committed)
 			return ctl_fail(CTL_FAILED,
 					"the leader changed, and this change was lost. Check 'raftctl member list', "
 					"then try again");
-		if (clock_us(CLOCK_MONOTONIC) >= call->deadline_us)
+		if (!ctl_pause(ctl->deadline_us))
 			return ctl_fail(CTL_TIMEOUT, "the change was accepted, but not committed in time. 'raftctl "
 						     "member list' shows when it is");
-		(void)usleep(PAUSE_US);
 	}
 }
 
@@ -173,15 +168,15 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 
 /* Handles a change that the leader refused. A repeated request is refused if its first copy was executed and only the answer was lost. That
  * counts as success. It happens mostly when the leader removes itself. */
-static int take_refusal(struct ctl_call *call, const struct kv_change *change, const struct kv_answer_body *answer)
+static int take_refusal(struct ctl *ctl, const struct kv_change *change)
 {
 	struct kv_membership membership;
-	bool repeated = call->repeated;
+	bool repeated = ctl->repeated;
 	char why[256]; /* The text is copied, because the next question overwrites the answer. */
-	(void)snprintf(why, sizeof why, "%.*s", (int)answer->size, (const char *)answer->data);
-	if (ctl_call_membership(call, &membership) == CTL_OK) {
+	(void)snprintf(why, sizeof why, "%.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
+	if (ctl_ask_membership(ctl, &membership) == CTL_OK) {
 		if (repeated && is_made(change, &membership))
-			return await_change(call, change, membership.index);
+			return await_change(ctl, change, membership.index);
 		int code = check_change(&membership, change);
 		if (code != CTL_OK)
 			return code;
@@ -189,21 +184,21 @@ static int take_refusal(struct ctl_call *call, const struct kv_change *change, c
 	return ctl_fail(CTL_FAILED, "the leader refused the change: %s", why);
 }
 
-static int ask_change(struct ctl_call *call, const struct kv_change *change)
+static int ask_change(struct ctl *ctl, const struct kv_change *change)
 {
 	uint8_t body[24 + 2 * KV_ENDPOINT_MAX];
-	struct kv_answer_body answer;
+	const struct ctl_question question = {.type = KV_REQUEST_CHANGE,
+					      .body = body,
+					      .size = (uint32_t)kv_change_size(change),
+					      .write = true,
+					      .handles_refusal = true};
 	kv_change_encode(body, change);
-	struct ctl_question question = {
-		.type = KV_REQUEST_CHANGE, .body = body, .size = (uint32_t)kv_change_size(change), .write = true};
-	int code = ctl_call_leader(call, &question, &answer);
+	int code = ctl_ask(ctl, &question);
 	if (code != CTL_OK)
 		return code;
-	if (answer.answer == KV_ANSWER_REFUSED)
-		return take_refusal(call, change, &answer);
-	if (answer.answer != KV_ANSWER_OK)
-		return ctl_call_refused(&answer);
-	return await_change(call, change, answer.number);
+	if (ctl->answer.answer == KV_ANSWER_REFUSED)
+		return take_refusal(ctl, change);
+	return ctl->answer.answer == KV_ANSWER_OK ? await_change(ctl, change, ctl->answer.number) : ctl_refused(ctl);
 }
 
 static int set_endpoint(char *target, const char *text)
@@ -220,83 +215,55 @@ static int set_endpoint(char *target, const char *text)
 
 /* member replace -------------------------------------------------------------------------------------- */
 
-static bool take_id(void *arg, unsigned link, const struct kv_answer_body *answer)
-{
-	uint64_t *id = arg;
-	struct kv_member_status status;
-	(void)link;
-	if (kv_status_decode(answer->data, answer->size, &status))
-		*id = status.id;
-	return true;
-}
-
 /* Returns the id of the member that answers at the address `client`, or 0 if no member answers in time. If `client` is empty, the
  * configured address of member `id` is used. */
 static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *client)
 {
 	static struct config alone;
-	struct ctl_links links;
-	uint64_t answered = 0;
+	struct survey survey;
 	const struct config_member *known = config_find_member(&ctl->config, id);
 	alone = ctl->config;
 	alone.n_members = 1;
 	alone.members[0] = known != NULL ? *known : (struct config_member){.id = id};
 	if (client[0] != '\0')
 		memcpy(alone.members[0].client, client, strlen(client) + 1);
-	if (ctl_links_open(&ctl->access, &alone, 0, &links) != 0 ||
-	    ctl_ask_all(&links, KV_REQUEST_STATUS, 2 * links.connect_us, take_id, &answered) != 0)
-		answered = 0;
-	ctl_links_close(&links);
-	return answered;
+	(void)survey_others(&ctl->access, &alone, &survey);
+	return survey.members[0].told ? survey.members[0].status.id : 0;
 }
 
-/* Warns and returns true if a different member answers at the new address. Comparing the addresses as text would miss this conflict,
- * because an address can have several spellings. */
-static bool report_other(const struct kv_change *change, uint64_t answered)
+/* Warns unless the added or moved member answers at its new address. This is no error, because the operator may start the member later.
+ * Comparing the addresses as text would miss another member at that address, because an address can have several spellings. */
+static void check_new_address(const struct ctl *ctl, const struct kv_change *change)
 {
-	if (answered == 0 || answered == change->id)
-		return false;
-	ctl_note("member %" PRIu64 " answers at %s. Give member %" PRIu64
-		 " its own addresses with 'raftctl member move'",
-		 answered, change->client, change->id);
-	return true;
-}
-
-/* Warns if the new member does not answer. This is no error, because the operator may start the member later. */
-static void check_new_member(const struct ctl *ctl, const struct kv_change *add)
-{
-	uint64_t answered = who_answers(ctl, add->id, add->client);
-	if (!report_other(add, answered) && answered == 0)
-		ctl_note("nobody answers at %s. Start member %" PRIu64
-			 ". If it runs, compare its addresses in raft.conf on its host",
-			 add->client, add->id);
-}
-
-/* Prints the steps that remain after a move. Prints nothing if the member already answers at its new address. */
-static void check_moved_member(const struct ctl *ctl, const struct kv_change *move)
-{
-	const struct config_member *before = config_find_member(&ctl->config, move->id);
-	uint64_t answered = 0;
+	const struct config_member *before = config_find_member(&ctl->config, change->id);
+	bool moves = change->type == KV_CHANGE_MOVE;
 	/* If only the peer address changed, an answer at the client address proves nothing. */
-	bool only_peer =
-		before != NULL && strcmp(before->client, move->client) == 0 && strcmp(before->peer, move->peer) != 0;
-	if (only_peer)
+	if (moves && before != NULL && strcmp(before->client, change->client) == 0 &&
+	    strcmp(before->peer, change->peer) != 0) {
 		printf("The member itself listens at the addresses in raft.conf on its host. Run 'raftctl init "
 		       "--from-cluster' there, then restart it\n");
-	else
-		answered = who_answers(ctl, move->id, move->client);
-	if (!only_peer && !report_other(move, answered) && answered == 0)
-		ctl_note("member %" PRIu64
-			 " does not answer at %s. On its host, run 'raftctl init --from-cluster', then restart "
-			 "the member",
-			 move->id, move->client);
+		return;
+	}
+	uint64_t answered = who_answers(ctl, change->id, change->client);
+	if (answered == 0 && moves)
+		ctl_note("member %" PRIu64 " does not answer at %s. On its host, run 'raftctl init --from-cluster', "
+			 "then restart the member",
+			 change->id, change->client);
+	else if (answered == 0)
+		ctl_note("nobody answers at %s. Start member %" PRIu64
+			 ". If it runs, compare its addresses in raft.conf on its host",
+			 change->client, change->id);
+	else if (answered != change->id)
+		ctl_note("member %" PRIu64 " answers at %s. Give member %" PRIu64
+			 " its own addresses with 'raftctl member move'",
+			 answered, change->client, change->id);
 }
 
-static int await_voter(struct ctl_call *call, uint64_t id)
+static int await_voter(struct ctl *ctl, uint64_t id)
 {
 	for (;;) {
 		struct kv_membership membership;
-		int code = ctl_call_membership(call, &membership);
+		int code = ctl_ask_membership(ctl, &membership);
 		if (code != CTL_OK)
 			return code;
 		const struct kv_member *member = kv_membership_find(&membership, id);
@@ -308,19 +275,18 @@ static int await_voter(struct ctl_call *call, uint64_t id)
 			return ctl_fail(CTL_FAILED,
 					"member %" PRIu64 " is a learner. Give it a vote with 'raftctl member promote'",
 					id);
-		if (clock_us(CLOCK_MONOTONIC) + ANSWER_MARGIN_US >= call->deadline_us)
+		if (!ctl_pause(ctl->deadline_us - ANSWER_MARGIN_US))
 			return ctl_fail(
 				CTL_TIMEOUT,
 				"member %" PRIu64
 				" was added, but has no vote yet. Is it running? Then run the same command again; "
 				"--timeout lets it wait longer",
 				id);
-		(void)usleep(PAUSE_US);
 	}
 }
 
-/* Reopens the links so that they include the new member, which may become leader as soon as the old member is removed. */
-static int reach_new_member(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add)
+/* Makes later requests connect also to the new member, which may become leader as soon as the old member is removed. */
+static void reach_new_member(struct ctl *ctl, const struct kv_change *add)
 {
 	struct config *config = &ctl->config;
 	if (config_find_member(config, add->id) == NULL && config->n_members < RAFT_MEMBERS_MAX) {
@@ -329,9 +295,7 @@ static int reach_new_member(struct ctl *ctl, struct ctl_call *call, const struct
 		memcpy(member->peer, add->peer, sizeof add->peer);
 		memcpy(member->client, add->client, sizeof add->client);
 	}
-	ctl_links_close(call->links);
-	*call = (struct ctl_call){.links = call->links, .deadline_us = call->deadline_us, .wrote = call->wrote};
-	return ctl_links_open(&ctl->access, config, 0, call->links) == 0 ? CTL_OK : CTL_FAILED;
+	links_close(&ctl->links);
 }
 
 /* Checks that the new member can be added once the old member is removed. The new member may reuse the old member's addresses. */
@@ -347,17 +311,16 @@ static int check_change_without(const struct kv_membership *membership, const st
 
 /* Waits until the leader hears from the member, or has not heard from it for GONE_US. A leader before version 0.5 does not report this, so
  * raftctl then asks the member itself. The wait does not count against --timeout. */
-static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const struct kv_member *member,
-			    bool *ret_gone)
+static int find_out_if_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone)
 {
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC),
-		 left_us = call->deadline_us > began_us ? call->deadline_us - began_us : 0;
+		 left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
 	for (;;) {
 		struct ctl_replication replication;
-		uint64_t leader, term;
-		int code = ctl_call_find_leader(call, 0, &leader, &term);
+		int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
 		if (code != CTL_OK)
 			return code;
+		uint64_t leader = ctl->answerer_id;
 		ctl_ask_replication(ctl, leader, &replication);
 		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
 		bool heard = leader == member->id ||
@@ -365,21 +328,26 @@ static int find_out_if_gone(const struct ctl *ctl, struct ctl_call *call, const 
 					  : ctl_heard_since(&replication, member->id, began_us) != NULL);
 		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US ||
 				       (row != NULL && row->silence_us >= GONE_US));
-		call->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
+		ctl->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
 		if (heard || *ret_gone)
 			return CTL_OK;
-		(void)usleep(PAUSE_US);
+		(void)ctl_pause(UINT64_MAX);
 	}
 }
 
 /* Replaces member `old` by a new member, and skips the steps that an earlier attempt has completed.
  * If the old member works, it is removed only after the new member has a vote, so that the number of copies never drops. If the old
  * member is gone, it is removed first, because it makes the required majority larger but never votes (Raft dissertation, section 4.1). */
-static int replace_member(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add, uint64_t old)
+static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t old)
 {
 	const struct kv_change remove = {.type = KV_CHANGE_REMOVE, .id = old};
 	struct kv_membership membership;
-	int code = ctl_call_membership(call, &membership);
+	if (old == add->id)
+		return ctl_fail(CTL_USAGE,
+				"a new member needs an id that was never used. If member %" PRIu64 " only has a new "
+				"disk, start it with an empty directory: it joins by itself",
+				old);
+	int code = ctl_ask_membership(ctl, &membership);
 	if (code != CTL_OK)
 		return code;
 	const struct kv_member *old_member = kv_membership_find(&membership, old);
@@ -389,52 +357,41 @@ static int replace_member(struct ctl *ctl, struct ctl_call *call, const struct k
 		return ctl_fail(CTL_FAILED, "there is no member %" PRIu64 ". See 'raftctl member list'", old);
 	bool is_gone = false;
 	if (old_is_there)
-		code = find_out_if_gone(ctl, call, old_member, &is_gone);
+		code = find_out_if_gone(ctl, old_member, &is_gone);
 	if (code == CTL_OK && is_gone) {
 		if (!new_is_there)
 			code = check_change_without(&membership, add, old);
 		if (code != CTL_OK)
 			return code;
 		printf("member %" PRIu64 " does not answer, so it is removed first\n", old);
-		code = ask_change(call, &remove);
+		code = ask_change(ctl, &remove);
 		old_is_there = false;
 	}
 	if (code == CTL_OK && !new_is_there)
-		code = ask_change(call, add);
-	if (code == CTL_OK)
-		check_new_member(ctl, add);
-	if (code == CTL_OK)
-		code = reach_new_member(ctl, call, add);
-	if (code == CTL_OK)
-		code = await_voter(call, add->id);
+		code = ask_change(ctl, add);
+	if (code != CTL_OK)
+		return code;
+	check_new_address(ctl, add);
+	reach_new_member(ctl, add);
+	code = await_voter(ctl, add->id);
 	if (code == CTL_OK)
 		printf("member %" PRIu64 " has a vote\n", add->id);
-	return code == CTL_OK && old_is_there ? ask_change(call, &remove) : code;
+	return code == CTL_OK && old_is_there ? ask_change(ctl, &remove) : code;
 }
 
-/* The arguments are OLD-ID ID PEER CLIENT. The caller has already parsed the last three into `add`. */
-static int replace(struct ctl *ctl, struct ctl_call *call, const struct kv_change *add)
+static int parse_id(const char *text, uint64_t *ret)
 {
-	uint64_t old;
-	if (!config_parse_u64(ctl->arguments[1], 1, INT64_MAX, &old))
-		return ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s", ctl->arguments[1]);
-	if (old == add->id)
-		return ctl_fail(CTL_USAGE,
-				"a new member needs an id that was never used. If member %" PRIu64
-				" only has a new disk, "
-				"start it with an empty directory: it joins by itself",
-				old);
-	return replace_member(ctl, call, add, old);
+	return config_parse_u64(text, 1, INT64_MAX, ret)
+		       ? CTL_OK
+		       : ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s", text);
 }
 
-struct member_command {
+static const struct member_command {
 	const char *name;
 	enum kv_change_type type;
 	int n_arguments;
 	int id_position;
-};
-
-static const struct member_command member_commands[] = {
+} member_commands[] = {
 	{"add", KV_CHANGE_ADD, 3, 1},	  {"remove", KV_CHANGE_REMOVE, 1, 1}, {"promote", KV_CHANGE_PROMOTE, 1, 1},
 	{"replace", KV_CHANGE_ADD, 4, 2}, {"move", KV_CHANGE_MOVE, 3, 1},
 };
@@ -457,9 +414,8 @@ static int parse_change(const struct ctl *ctl, struct kv_change *ret)
 							    : "OLD-ID ID PEER-ENDPOINT CLIENT-ENDPOINT");
 	*ret = (struct kv_change){.type = (uint8_t)command->type,
 				  .flags = ctl->options.learner ? KV_CHANGE_STAY_LEARNER : 0};
-	if (!config_parse_u64(ctl->arguments[command->id_position], 1, INT64_MAX, &ret->id))
-		return ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s",
-				ctl->arguments[command->id_position]);
+	if (parse_id(ctl->arguments[command->id_position], &ret->id) != CTL_OK)
+		return CTL_USAGE;
 	if (ctl->options.learner && strcmp(command->name, "add") != 0)
 		return ctl_fail(CTL_USAGE, "--learner can only be used with member add");
 	if (command->n_arguments == 1)
@@ -468,43 +424,26 @@ static int parse_change(const struct ctl *ctl, struct kv_change *ret)
 	return code == CTL_OK ? set_endpoint(ret->client, ctl->arguments[command->id_position + 2]) : code;
 }
 
-/* Reminds the operator to remove the access keys of a removed member. The keys are not removed automatically: the member needs its key to
- * learn of its removal, and may be added again. */
-static void remind_of_keys(const struct ctl *ctl, const struct kv_change *change)
-{
-	bool removes = change->type == KV_CHANGE_REMOVE || strcmp(ctl->arguments[0], "replace") == 0;
-	if (removes && ctl->config.keyed_ports.n_ranges > 0)
-		ctl_note("the host of member %s still has its access keys. Take them away: raftctl key remove "
-			 "member %s",
-			 ctl->arguments[1], ctl->arguments[1]);
-}
-
 int ctl_member(struct ctl *ctl)
 {
 	struct kv_change change = {0};
-	struct ctl_links links;
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
-	bool show = strcmp(ctl->arguments[0], "list") == 0;
-	int code = CTL_OK;
-	if (show && ctl->n_arguments > 1)
-		return ctl_fail(CTL_USAGE, "member list has no arguments");
-	if (!show)
-		code = parse_change(ctl, &change);
+	uint64_t old = 0;
+	bool replaces = strcmp(ctl->arguments[0], "replace") == 0;
+	if (strcmp(ctl->arguments[0], "list") == 0)
+		return list(ctl);
+	if (parse_change(ctl, &change) != CTL_OK || (replaces && parse_id(ctl->arguments[1], &old) != CTL_OK))
+		return CTL_USAGE;
+	int code = replaces ? replace_member(ctl, &change, old) : ask_change(ctl, &change);
 	if (code != CTL_OK)
 		return code;
-	code = CTL_FAILED;
-	if (ctl_open(ctl, 0, &links) == 0)
-		code = show					   ? list(ctl, &call)
-		       : strcmp(ctl->arguments[0], "replace") == 0 ? replace(ctl, &call, &change)
-								   : ask_change(&call, &change);
-	ctl_links_close(&links);
-	if (code == CTL_OK && strcmp(ctl->arguments[0], "add") == 0)
-		check_new_member(ctl, &change);
-	if (code == CTL_OK && !show && change.type == KV_CHANGE_MOVE)
-		check_moved_member(ctl, &change);
-	if (code == CTL_OK && !show)
-		remind_of_keys(ctl, &change);
-	return code;
+	if (!replaces && (change.type == KV_CHANGE_ADD || change.type == KV_CHANGE_MOVE))
+		check_new_address(ctl, &change);
+	/* The keys are not removed automatically: the member needs its key to learn of its removal, and may be added again. */
+	if ((replaces || change.type == KV_CHANGE_REMOVE) && ctl->config.keyed_ports.n_ranges > 0)
+		ctl_note("the host of member %s still has its access keys. Take them away: raftctl key remove "
+			 "member %s",
+			 ctl->arguments[1], ctl->arguments[1]);
+	return CTL_OK;
 }
 
 /* bootstrap, snapshot, reload ---------------------------------------------------------------------------------- */
@@ -512,37 +451,23 @@ int ctl_member(struct ctl *ctl)
 /* Sends a request to the member of --id, and prints `done` if the request succeeds. */
 static int ask_one(struct ctl *ctl, uint8_t type, const char *done)
 {
-	struct ctl_question question = {.type = type, .write = true};
-	struct kv_answer_body answer;
-	struct ctl_links links;
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
 	if (ctl->options.id == 0)
 		return ctl_fail(CTL_USAGE, "--id N is missing: the member to ask");
-	int code = CTL_FAILED;
-	if (ctl_open(ctl, ctl->options.id, &links) == 0)
-		code = ctl_call_any(&call, &question, &answer);
-	if (code == CTL_OK && answer.answer == KV_ANSWER_REFUSED)
-		code = ctl_fail(CTL_FAILED, "the member refused: %.*s", (int)answer.size, (const char *)answer.data);
-	else if (code == CTL_OK && answer.answer != KV_ANSWER_OK)
-		code = ctl_call_refused(&answer);
+	int code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id, .type = type, .write = true});
 	if (code == CTL_OK)
 		printf("OK %s\n", done);
-	if (code == CTL_OK && answer.size > 0)
-		printf("%.*s\n", (int)answer.size, (const char *)answer.data);
-	ctl_links_close(&links);
+	if (code == CTL_OK && ctl->answer.size > 0)
+		printf("%.*s\n", (int)ctl->answer.size, (const char *)ctl->answer.data);
 	return code;
 }
 
 int ctl_bootstrap(struct ctl *ctl)
 {
-	struct ctl_neighbour neighbour = {.id = 0};
-	int code = ctl->options.id != 0 ? ctl_find_neighbour(ctl, ctl->options.id, &neighbour) : CTL_OK;
-	if (neighbour.id != 0)
-		code = ctl_refuse_neighbour(
-			ctl, &neighbour,
-			"The cluster exists already, and bootstrap would create a second, empty one. Start the other "
+	static const struct neighbour_advice advice = {
+		.text = "The cluster exists already, and bootstrap would create a second, empty one. Start the other "
 			"members. If most members have lost their data for good, see \"Recover from the loss of a "
-			"majority\" in raft-kv(7)");
+			"majority\" in raft-kv(7)"};
+	int code = ctl->options.id != 0 ? ctl_check_neighbours(ctl, ctl->options.id, &advice) : CTL_OK;
 	return code != CTL_OK ? code : ask_one(ctl, KV_REQUEST_BOOTSTRAP, "the cluster is created");
 }
 
@@ -558,47 +483,24 @@ int ctl_snapshot(struct ctl *ctl)
 
 /* transfer -------------------------------------------------------------------------------------------- */
 
-/* Waits until a member other than `old` leads. If `target` is 0, any new leader is a success. */
-static int await_successor(struct ctl_call *call, uint64_t old, uint64_t target)
+/* Asks the leader to hand over to `target`, or to any member if `target` is 0. Then waits for an answer from the next leader. */
+static int hand_over(struct ctl *ctl, uint64_t target)
 {
-	uint64_t leader;
-	uint64_t term;
-	int code = ctl_call_find_leader(call, old, &leader, &term);
-	if (code != CTL_OK)
-		return code;
-	if (target != 0 && leader != target)
-		return ctl_fail(CTL_FAILED, "member %llu became the leader, not member %llu",
-				(unsigned long long)leader, (unsigned long long)target);
-	printf("leader %llu, term %llu\n", (unsigned long long)leader, (unsigned long long)term);
-	return CTL_OK;
-}
-
-static int transfer_to(struct ctl_call *call, uint64_t target)
-{
-	uint64_t old;
-	uint64_t term;
-	int code = ctl_call_find_leader(call, 0, &old, &term);
-	if (code != CTL_OK)
-		return code;
-	if (old == target) {
-		printf("leader %llu, term %llu\n", (unsigned long long)old, (unsigned long long)term);
-		return CTL_OK;
-	}
 	uint8_t body[KV_TRANSFER_BODY_SIZE];
+	const struct ctl_question question = {
+		.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_refusal = true};
 	kv_transfer_encode(body, target);
-	struct ctl_question question = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body};
-	struct kv_answer_body answer;
-	code = ctl_call_leader(call, &question, &answer);
+	int code = ctl_ask(ctl, &question);
 	if (code != CTL_OK)
 		return code;
-	old = call->links->links[call->link].member->id;
-	if (answer.answer != KV_ANSWER_OK && answer.size > 0)
-		return ctl_call_refused(&answer);
-	if (answer.answer != KV_ANSWER_OK)
-		return ctl_fail(CTL_FAILED,
-				"the leader, member %llu, refused: the other member has no vote, or is not up to date",
-				(unsigned long long)old);
-	return await_successor(call, old, target);
+	if (ctl->answer.answer == KV_ANSWER_OK)
+		return ctl_ask(ctl,
+			       &(struct ctl_question){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
+	if (ctl->answer.size > 0)
+		return ctl_refused(ctl);
+	return ctl_fail(CTL_FAILED,
+			"the leader, member %" PRIu64 ", refused: the other member has no vote, or is not up to date",
+			ctl->answerer_id);
 }
 
 int ctl_transfer(struct ctl *ctl)
@@ -610,11 +512,13 @@ int ctl_transfer(struct ctl *ctl)
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "transfer finds the leader itself. Leave out --id, and name the next "
 					   "leader: raftctl transfer N");
-	struct ctl_links links;
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
-	int code = CTL_FAILED;
-	if (ctl_open(ctl, 0, &links) == 0)
-		code = transfer_to(&call, target);
-	ctl_links_close(&links);
+	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+	if (code == CTL_OK && ctl->answerer_id != target)
+		code = hand_over(ctl, target);
+	if (code == CTL_OK && target != 0 && ctl->answerer_id != target)
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " became the leader, not member %" PRIu64,
+				ctl->answerer_id, target);
+	if (code == CTL_OK)
+		printf("leader %" PRIu64 ", term %" PRIu64 "\n", ctl->answerer_id, ctl->answer.term);
 	return code;
 }

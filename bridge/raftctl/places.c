@@ -1,12 +1,10 @@
 /* See places.h. */
 #include "bridge/raftctl/places.h"
 
-#include "bridge/raftctl/files.h"
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/base/assert.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -58,51 +56,9 @@ void places_print_unusual(const char *config_path)
 		       config_path, config_path);
 }
 
-void places_folder(const char *path, char *ret, size_t ret_size)
+struct path places_target(const char *host)
 {
-	const char *slash = strrchr(path, '/');
-	size_t len = slash != NULL ? (size_t)(slash - path) + 1 : 0;
-	raft_assert(len < ret_size);
-	memcpy(ret, path, len);
-	ret[len] = '\0';
-}
-
-void places_print_target(const char *host)
-{
-	bool ipv6 = strchr(host, ':') != NULL;
-	printf(ipv6 ? "'root@[%s]'" : "root@%s", host);
-}
-
-static unsigned count_others(const struct places *places)
-{
-	unsigned n = 0;
-	for (unsigned k = 0; k < places->n; k++)
-		n += places->places[k].here ? 0 : 1;
-	return n;
-}
-
-unsigned places_print_spread(const struct places *places, const char *config_path, unsigned step)
-{
-	char folder[FILES_PATH_MAX];
-	places_folder(config_path, folder, sizeof folder);
-	if (count_others(places) > 0) {
-		printf("%u. Copy the file to the other hosts of the members:\n", step++);
-		for (unsigned k = 0; k < places->n; k++) {
-			if (places->places[k].here)
-				continue;
-			printf("     scp -p %sauthorized_keys ", folder);
-			places_print_target(places->places[k].host);
-			printf(":%s\n", folder);
-		}
-	}
-	printf("%u. Make the members read it:\n     for id in", step++);
-	for (unsigned k = 0; k < places->n; k++)
-		for (unsigned j = 0; j < places->places[k].n_members; j++)
-			printf(" %" PRIu64, places->places[k].member_ids[j]);
-	bool usual = places_is_usual(config_path);
-	printf("; do raftctl %s%s%sreload --id $id; done\n", usual ? "" : "--config ", usual ? "" : config_path,
-	       usual ? "" : " ");
-	return step;
+	return path_format(strchr(host, ':') != NULL ? "'root@[%s]'" : "root@%s", host);
 }
 
 /* Ports ----------------------------------------------------------------------------------------------- */

@@ -1,10 +1,10 @@
 /*
- * Groups the members by host, prints the commands that copy files to these hosts, and handles sets of TCP ports. A "place" is a host with
- * its members.
+ * Groups the members by host, and handles sets of TCP ports. A "place" is a host with its members.
  */
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_PLACES_H
 #define RAFT_KV_BRIDGE_RAFTCTL_PLACES_H
 
+#include "bridge/raftctl/files.h"
 #include "daemon/config/config.h"
 #include "daemon/transport/endpoint.h"
 
@@ -39,14 +39,8 @@ void places_print_unusual(const char *config_path);
 /* Returns true if the endpoint's address belongs to this host. */
 bool places_is_here(const char *endpoint);
 
-/* Copies the folder part of the path, including its final '/'. The result is "" if the path has no '/'. */
-void places_folder(const char *path, char *ret, size_t ret_size);
-
-/* Prints root@HOST for an scp command, with brackets around an IPv6 address. */
-void places_print_target(const char *host);
-
-/* Prints the steps that copy a changed authorized_keys to the members and make them read it. Returns the number of the next step. */
-unsigned places_print_spread(const struct places *places, const char *config_path, unsigned step);
+/* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
+struct path places_target(const char *host);
 
 #define PORT_MAX 65535u
 

@@ -441,9 +441,10 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 	if (ctl->options.data != NULL)
 		(void)ctl_read_access(ctl); /* restore and recover need the keys to look for running members. */
 	else if (ctl->options.id != 0 || (command->flags & MAY_ASK_BRIDGE) != 0)
-		ctl_discover_any(ctl);
+		ctl_discover(ctl, CTL_LIST_FIRST);
 	else
-		ctl_discover(ctl);
+		ctl_discover(ctl, CTL_LIST_NEWEST);
+	ctl->deadline_us = ctl_deadline_us(ctl);
 	if (ctl->options.id != 0 && config_find_member(&ctl->known, ctl->options.id) == NULL)
 		return ctl_fail(CTL_USAGE, "there is no member %llu in the cluster or in %s. See 'raftctl member list'",
 				(unsigned long long)ctl->options.id, ctl->options.config_path);
@@ -508,6 +509,10 @@ int main(int argc, char **argv)
 {
 	bool given[N_OPTIONS] = {false};
 	struct ctl ctl = {0};
+	for (int k = 0; k < argc; k++)
+		if (strlen(argv[k]) > KV_VALUE_SIZE_MAX)
+			return ctl_fail(CTL_USAGE, "an argument is too long: at most %u bytes are allowed",
+					KV_VALUE_SIZE_MAX);
 	for (size_t k = 0; k < N_OPTIONS; k++)
 		if (option_rows[k].preset != NULL)
 			(void)set_option(&ctl.options, &option_rows[k], option_rows[k].preset);
@@ -536,5 +541,7 @@ int main(int argc, char **argv)
 	if (command == NULL)
 		return refuse_command(name);
 	ctl.options.timeout_given = given[ROW_timeout_ms];
-	return run_command(&ctl, command, given);
+	code = run_command(&ctl, command, given);
+	links_close(&ctl.links);
+	return code;
 }

@@ -1,8 +1,8 @@
 /*
  * The options and the commands of raftctl.
  *
- * raftctl.c parses the command line and calls a command. links.c connects to the members. call.c asks one member, the leader or all members
- * until a deadline. raftctl has no event loop: it asks, prints and exits.
+ * raftctl.c parses the command line and calls a command. ask.c sends the command's requests through the engine. raftctl has no event
+ * loop: it asks, prints and exits.
  */
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_RAFTCTL_H
 #define RAFT_KV_BRIDGE_RAFTCTL_RAFTCTL_H
@@ -12,9 +12,7 @@
 #include "daemon/config/config.h"
 #include "kv/protocol/admin.h"
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include <stdio.h>
 
 struct ctl_options {
 #define OPTION(type, member, ...) type member;
@@ -37,20 +35,83 @@ struct ctl {
 	bool asks_bridge; /* Requests go to the bridge instead of the members. */
 	int n_arguments;  /* The arguments exclude the command's name and all options. */
 	char **arguments;
+	struct links links;
+	uint64_t deadline_us; /* Requests to the members fail at this time. */
+	bool wrote; /* An earlier request has already modified the cluster, so error messages must not say "Nothing was changed". */
+	/* The result of the last successful ctl_ask. answer.data is valid until the next request. */
+	struct kv_answer_body answer;
+	uint64_t answerer_id;
+	bool repeated; /* The question was resent, and may have been executed twice. */
 };
 
-/* Connects to all members of ctl->config, or only to member `id` of ctl->known if `id` is not 0. --timeout sets how long connecting may
- * take. The limit is five seconds, because ZeroMQ then gives up the attempt. */
-int ctl_open(const struct ctl *ctl, uint64_t id, struct ctl_links *ret_links) __attribute__((warn_unused_result));
-/* Connects to all members of ctl->known. */
-int ctl_open_known(const struct ctl *ctl, struct ctl_links *ret_links) __attribute__((warn_unused_result));
-/* Reads raft.conf into ctl->config. Returns CTL_OK, or prints the mistakes and returns CTL_USAGE. */
-int ctl_read_config(struct ctl *ctl) __attribute__((warn_unused_result));
-/* Reads the access keys that the configuration requires. Returns false if a key is missing; the error is printed when a connection is
- * opened. */
-bool ctl_read_access(struct ctl *ctl);
+/* Asking the cluster (ask.c) ------------------------------------------------------------------------- */
+
 /* Returns the current time of CLOCK_MONOTONIC plus --timeout. */
 uint64_t ctl_deadline_us(const struct ctl *ctl);
+/* Sleeps briefly before a condition is checked again. Returns false at once if the deadline has passed. */
+bool ctl_pause(uint64_t deadline_us);
+
+/* Reads raft.conf into ctl->config. Returns CTL_OK, or prints the mistakes and returns CTL_USAGE. */
+int ctl_read_config(struct ctl *ctl) __attribute__((warn_unused_result));
+/* Reads the access keys that the configuration requires, and closes ctl->links. Returns false if a key is missing; the error is printed
+ * when a connection is opened. */
+bool ctl_read_access(struct ctl *ctl);
+/* Works like links_open, but --timeout sets how long connecting may take. */
+int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_id, struct links *ret)
+	__attribute__((warn_unused_result));
+/* Makes ctl->links lead to all members of the cluster, or only to member `only_id` of ctl->known if it is not 0. */
+int ctl_connect(struct ctl *ctl, uint64_t only_id) __attribute__((warn_unused_result));
+
+enum ctl_list {
+	CTL_LIST_FIRST, /* Any list is good enough to find the leader or a single member. */
+	/* Waits for the leader, or for all members if there is no leader. A member has an outdated list if it was down, or if its data is
+	 * from before a recovery. */
+	CTL_LIST_NEWEST,
+};
+/* Asks the members in raft.conf for the cluster's current members, and stores these in ctl->config. If no member answers, ctl->links stays
+ * open. */
+void ctl_discover(struct ctl *ctl, enum ctl_list which);
+
+/* Submits a request on ctl->links with ctl->deadline_us. Returns CTL_OK once `take` has got the engine's answer or error. Prints an error
+ * if no member can be reached. */
+int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer),
+	       void *arg) __attribute__((warn_unused_result));
+
+struct ctl_question {
+	uint64_t member;	/* 0: the leader. Each question to a single member has the whole --timeout. */
+	uint64_t former_leader; /* If set, the question waits for another leader than this member. */
+	uint8_t type;		/* enum kv_request_type */
+	const uint8_t *body;
+	uint32_t size;
+	bool write; /* The question modifies the cluster. After a timeout, the error message then says whether it may have taken effect. */
+	bool handles_refusal; /* KV_ANSWER_NOT_FOUND, _REFUSED and _BAD_REQUEST are no errors, and the caller looks at them. */
+};
+/* Asks an operator's question, and sets ctl->answer. On failure, prints the error and returns its exit status. */
+int ctl_ask(struct ctl *ctl, const struct ctl_question *question) __attribute__((warn_unused_result));
+/* Prints that ctl->answer is a refusal, with the member's explanation if it sent one. Returns CTL_FAILED. */
+int ctl_refused(const struct ctl *ctl);
+/* ctl_ask_status asks the member of --id, and ctl_ask_membership asks the leader. */
+int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret) __attribute__((warn_unused_result));
+int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret) __attribute__((warn_unused_result));
+
+/* Error messages end with this advice when raftctl cannot connect to any member. */
+#define CTL_ARE_THEY_RUNNING "Are they running, and does the packet filter there let this host through?"
+
+/* Printing (print.c). The caller checks ferror ------------------------------------------------------- */
+
+struct json;
+/* Writes the bytes as one word of the line protocol, so that the output can be sent to the bridge. */
+void ctl_print_word(FILE *file, const uint8_t *data, size_t size);
+void ctl_add_word(FILE *file, const void *data, size_t size); /* writes a space, and then the word */
+/* Adds the bytes as a string to the open JSON object. If the bytes are not valid UTF-8, a second field NAME_base64 holds them exactly. */
+void ctl_json_bytes(struct json *json, const char *name, const uint8_t *data, size_t size);
+/* Adds the number, or null if it is not known. */
+void ctl_json_number(struct json *json, const char *name, bool is_known, uint64_t number);
+/* These two functions enclose a JSON object that is one line on stdout. */
+struct json ctl_json_begin(void);
+void ctl_json_end(struct json *json);
+
+/* The commands --------------------------------------------------------------------------------------- */
 
 /* Each command prints its result on stdout and its errors on stderr, and returns an exit status. */
 int ctl_status(struct ctl *ctl);
@@ -74,8 +135,6 @@ int ctl_check(struct ctl *ctl);
 int ctl_recover(struct ctl *ctl);
 int ctl_restart(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);
-int ctl_init_keys(struct ctl *ctl);
-int ctl_init_add(struct ctl *ctl);
 int ctl_key(struct ctl *ctl);
 
 /* Returns true if the members require an access key, and this user may not read the key files of this host. */
@@ -84,42 +143,21 @@ bool ctl_needs_bridge(struct ctl *ctl);
 /* Prints an error and returns CTL_USAGE if the key is empty or too long. */
 int ctl_check_key(const char *key);
 
-/* A neighbour is another member that is running and has data. raftctl looks for neighbours before it creates a new cluster. */
-struct ctl_neighbour {
-	uint64_t id;	     /* the id of a running member that has data; 0 if no such member answered, or if --force was given */
-	/* That member's last log index. If several members answer, raftctl reports the member with the highest index. */
-	uint64_t last_index;
-	bool has_leader;     /* At least one of the running members that have data knows a leader. */
-};
-int ctl_find_neighbour(const struct ctl *ctl, uint64_t id, struct ctl_neighbour *ret)
-	__attribute__((warn_unused_result));
-/* Prints an error that names the neighbour and ends with `advice`. Returns CTL_FAILED. */
-int ctl_refuse_neighbour(const struct ctl *ctl, const struct ctl_neighbour *neighbour, const char *advice);
-
-/* Asks the members in raft.conf for the cluster's current members, and stores these in ctl->config. Waits for the leader, or for all
- * members if there is no leader, and takes the newest list. One answer is not enough, because a member has an outdated list if it was
- * down or if its data is from before a recovery. */
-void ctl_discover(struct ctl *ctl);
-/* Works like ctl_discover, but takes the first list that arrives. Any list is good enough to find the leader or a single member. */
-void ctl_discover_any(struct ctl *ctl);
-/* Works like ctl_discover. If no member answers and a member refuses this host's keys, prints that error and returns false. */
-bool ctl_discover_or_report(struct ctl *ctl);
-
-struct ctl_call;
-/* Asks the leader for the members of the cluster. */
-int ctl_call_membership(struct ctl_call *call, struct kv_membership *ret) __attribute__((warn_unused_result));
-
-/* Sends a request without a body to all links, and waits at most wait_us. `take` gets each successful answer, and returns true to stop
- * waiting. Returns 0 or a negative errno. */
-int ctl_ask_all(struct ctl_links *links, uint8_t type, uint64_t wait_us,
-		bool (*take)(void *arg, unsigned link, const struct kv_answer_body *answer), void *arg);
-/* Asks one member for its status, with a new deadline from --timeout. */
-int ctl_ask_status(const struct ctl *ctl, struct ctl_call *call, struct kv_member_status *ret)
-	__attribute__((warn_unused_result));
-
-struct json;
 /* If raft-backup.timer is enabled on this host, prints the age of the newest backup: into `json`, or as text if `json` is NULL.
  * Returns false if the backup is too old. */
 bool backups_report(const char *cluster, struct json *json);
+
+/* Could a member on this host start again? (next_start.c) -------------------------------------------- */
+
+/* Returns true if the member's data directory and address are on this host, and this user may read its files. */
+bool ctl_is_member_here(const struct ctl *ctl, uint64_t id);
+
+/* Returns false if the member would not start, would start without its data, or would be refused by the other members. `why` gets the
+ * reason. */
+bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
+
+/* Checks only raft.conf and authorized_keys, for a member that does not answer. A missing authorized_keys may be the reason why raftctl
+ * cannot reach it. */
+bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
 
 #endif

@@ -9,7 +9,7 @@
 
 #include "bridge/raftctl/data.h"
 #include "bridge/raftctl/key_list.h"
-#include "bridge/raftctl/replace.h"
+#include "bridge/raftctl/survey.h"
 #include "daemon/base/minmax.h"
 #include "daemon/base/untagged.h"
 #include "daemon/raft/snapshot_meta.h"
@@ -22,9 +22,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#define PAGE_ENTRIES 256u
-#define PAGE_BYTES (1024u * 1024u)
 
 struct recovered {
 	struct kv_store *store;
@@ -67,47 +64,32 @@ static int load_snapshot(struct storage *storage, uint64_t index, struct recover
 {
 	struct raft_config config; /* Only the feature level of the old configuration is used. */
 	uint64_t time_ms;
-	struct snapshot_reader *reader = NULL;
-	struct storage_snapshot_info info;
-	const uint8_t *meta;
+	struct snapshot_reader *reader;
 	struct kv_store_loader *loader = kv_store_load_new();
-	int r = loader != NULL ? snapshot_reader_new(storage, index, &reader, &info, &meta) : -ENOMEM;
-	if (r == 0 && !snapshot_meta_decode(meta, info.config_size, &time_ms, &config))
-		r = STORAGE_E_CORRUPT;
-	if (r == 0) {
+	if (loader == NULL)
+		return ctl_out_of_memory();
+	int code = ctl_data_open_snapshot(storage, index, &reader, &time_ms, &config);
+	if (code == CTL_OK) {
 		note_time(recovered, time_ms, config.level);
 		/* The snapshot must contain nothing newer than `index`, because the log entries after `index` are applied next. */
 		kv_store_load_between(loader, 0, index);
+		code = feed_snapshot(reader, loader, &recovered->store);
 	}
-	int code = r == 0 ? feed_snapshot(reader, loader, &recovered->store)
-			  : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
 	snapshot_reader_free(reader);
 	kv_store_load_free(loader);
 	return code;
 }
 
-static int apply_log(struct storage *storage, uint64_t last, struct recovered *recovered)
+static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagged)
 {
-	static struct raft_entry entries[PAGE_ENTRIES];
-	while (recovered->data.index < last) {
-		uint32_t n = 0;
-		int r = storage_read(storage, recovered->data.index + 1, PAGE_ENTRIES, PAGE_BYTES, entries, &n);
-		if (r != 0 || n == 0)
-			return ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", recovered->data.index + 1,
-					ctl_data_error(r));
-		for (uint32_t k = 0; k < n; k++) {
-			recovered->data.index++;
-			recovered->data.entry_term = entries[k].term;
-			bool is_config = entries[k].type == RAFT_ENTRY_CONFIG;
-			note_time(recovered, entries[k].time_ms,
-				  is_config ? raft_config_level(entries[k].data, entries[k].size) : 0);
-			struct raft_entry entry = raft_entry_untagged(entries[k]);
-			if (entry.type == RAFT_ENTRY_COMMAND)
-				/* No client waits for the result. */
-				(void)kv_store_apply(recovered->store, recovered->data.index, entry.time_ms, entry.data,
-						     entry.size);
-		}
-	}
+	struct recovered *recovered = arg;
+	const struct raft_entry entry = raft_entry_untagged(*tagged);
+	recovered->data.index = index;
+	recovered->data.entry_term = tagged->term;
+	note_time(recovered, tagged->time_ms,
+		  tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
+	if (entry.type == RAFT_ENTRY_COMMAND) /* No client waits for the result. */
+		(void)kv_store_apply(recovered->store, index, entry.time_ms, entry.data, entry.size);
 	return CTL_OK;
 }
 
@@ -133,7 +115,7 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 	else if ((recovered->store = kv_store_new()) == NULL)
 		code = ctl_out_of_memory();
 	if (code == CTL_OK && !state->snapshot_beyond_log)
-		code = apply_log(storage, state->last_index, recovered);
+		code = ctl_data_walk(storage, state->snapshot_index + 1, state->last_index, apply_entry, recovered);
 	if (code == CTL_OK)
 		lower_term(&recovered->data);
 	if (code == CTL_OK && recovered->data.index == 0)
@@ -161,23 +143,15 @@ static void warn(const struct recovered *recovered, const char *directory)
  * messages must never advise deleting the running member's data. */
 static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *data)
 {
-	struct ctl_neighbour neighbour;
-	int code = ctl_find_neighbour(ctl, data->id, &neighbour);
-	if (code != CTL_OK || neighbour.id == 0)
-		return code;
-	if (neighbour.last_index > data->index && neighbour.last_index - data->index >= RAFT_RECOVERY_GAP / 2)
-		return ctl_refuse_neighbour(
-			ctl, &neighbour,
-			"The cluster was recovered or restored without this data directory, and goes on. Put this "
-			"directory away, start the member with an empty one, and add it with 'raftctl member add'");
-	if (neighbour.has_leader)
-		return ctl_refuse_neighbour(ctl, &neighbour,
-					    "The cluster has a leader, so it must not be recovered. Start this member: "
-					    "it joins the others");
-	return ctl_refuse_neighbour(
-		ctl, &neighbour,
-		"If it is one of the members that are left, stop it, too, and recover the one with the newest entry: "
-		"see \"Recover from the loss of a majority\" in raft-kv(7). --force skips this check");
+	const struct neighbour_advice advice = {
+		.far_index = data->index + RAFT_RECOVERY_GAP / 2,
+		.far_ahead = "The cluster was recovered or restored without this data directory, and goes on. Put this "
+			     "directory away, start the member with an empty one, and add it with 'raftctl member add'",
+		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member: it joins the "
+			       "others",
+		.text = "If it is one of the members that are left, stop it, too, and recover the one with the newest "
+			"entry: see \"Recover from the loss of a majority\" in raft-kv(7). --force skips this check"};
+	return ctl_check_neighbours(ctl, data->id, &advice);
 }
 
 static int write_directory(const struct ctl *ctl, const char *directory, const struct recovered *recovered)
@@ -198,13 +172,14 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	struct ctl_new_data data = recovered->data;
 	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
 	data.index += RAFT_RECOVERY_GAP;
-	code = ctl_data_create(ctl, replacement.fresh, &data, recovered->store);
+	code = ctl_data_create(ctl, replacement.fresh.text, &data, recovered->store);
 	if (code == CTL_OK)
 		code = replace_finish(&replacement);
 	else
 		replace_cancel(&replacement);
 	if (code == CTL_OK)
-		printf("OK entry %" PRIu64 ". The old files are in %s\n", recovered->data.index, replacement.aside);
+		printf("OK entry %" PRIu64 ". The old files are in %s\n", recovered->data.index,
+		       replacement.aside.text);
 	return code;
 }
 

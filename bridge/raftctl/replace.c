@@ -1,15 +1,16 @@
-/* See replace.h. */
-#include "bridge/raftctl/replace.h"
-
+/*
+ * Replaces a data directory by a new directory. If raftctl or the host dies at any step, the member starts with the old files, with the new
+ * files, or not at all. The member never starts with an empty or incomplete directory.
+ *
+ * An ordinary directory is swapped with the new directory atomically. A mount point cannot be swapped, so its files are moved. During the
+ * move, a subdirectory named STORAGE_CLOSED_NAME keeps members from starting.
+ */
 #include "bridge/raftctl/data.h"
-#include "bridge/raftctl/fail.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -25,13 +26,12 @@ static bool is_mount_point(const char *directory)
 {
 	struct statx info;
 	struct stat here, above;
-	char parent[REPLACE_PATH_SIZE];
 	if (statx(AT_FDCWD, directory, 0, 0, &info) == 0 && (info.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0)
 		return (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 	/* Linux before 5.8 does not report mount points in statx, so the directory's device is compared with its parent's. That
 	 * comparison misses bind mounts. */
-	(void)snprintf(parent, sizeof parent, "%s/..", directory);
-	return stat(directory, &here) == 0 && stat(parent, &above) == 0 && here.st_dev != above.st_dev;
+	return stat(directory, &here) == 0 && stat(path_format("%s/..", directory).text, &above) == 0 &&
+	       here.st_dev != above.st_dev;
 }
 
 /* Creates the directory with the owner and mode of `like`. Returns 0 or a negative errno. */
@@ -60,26 +60,25 @@ static int remove_directory(const char *directory)
 int replace_begin(const char *directory, struct replacement *ret)
 {
 	*ret = (struct replacement){.directory = directory, .in_place = is_mount_point(directory)};
-	const char *aside = ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME;
-	const char *fresh = ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME;
-	(void)snprintf(ret->aside, sizeof ret->aside, aside, directory);
-	(void)snprintf(ret->fresh, sizeof ret->fresh, fresh, directory);
-	if (access(ret->aside, F_OK) == 0)
+	ret->aside = path_format(ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME, directory);
+	ret->fresh = path_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
+	if (access(ret->aside.text, F_OK) == 0)
 		return ctl_fail(CTL_FAILED, "%s exists already, from an earlier recovery. Move it away, then try again",
-				ret->aside);
-	if (access(ret->fresh, F_OK) == 0 && ctl_data_is_in_use(ret->fresh))
+				ret->aside.text);
+	if (access(ret->fresh.text, F_OK) == 0 && ctl_data_is_in_use(ret->fresh.text))
 		return CTL_FAILED;
-	int r = remove_directory(ret->fresh);
+	int r = remove_directory(ret->fresh.text);
 	if (r < 0)
-		return ctl_fail(CTL_FAILED, "cannot remove %s, which an interrupted recovery has left: %s", ret->fresh,
-				strerror(-r));
-	r = make_directory(ret->fresh, directory);
-	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", ret->fresh, strerror(-r));
+		return ctl_fail(CTL_FAILED, "cannot remove %s, which an interrupted recovery has left: %s",
+				ret->fresh.text, strerror(-r));
+	r = make_directory(ret->fresh.text, directory);
+	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", ret->fresh.text, strerror(-r));
 }
 
 void replace_cancel(const struct replacement *replacement)
 {
-	(void)remove_directory(replacement->fresh); /* If the removal fails, the next recovery removes the leftover directory. */
+	(void)remove_directory(
+		replacement->fresh.text); /* If the removal fails, the next recovery removes the leftover directory. */
 }
 
 /* Exchanging directories ------------------------------------------------------------------------------ */
@@ -89,12 +88,12 @@ void replace_cancel(const struct replacement *replacement)
  * cannot swap. */
 static bool exchange(const struct replacement *replacement)
 {
-	if (rename(replacement->fresh, replacement->aside) < 0)
+	if (rename(replacement->fresh.text, replacement->aside.text) < 0)
 		return false;
-	if (renameat2(AT_FDCWD, replacement->aside, AT_FDCWD, replacement->directory, RENAME_EXCHANGE) == 0)
+	if (renameat2(AT_FDCWD, replacement->aside.text, AT_FDCWD, replacement->directory, RENAME_EXCHANGE) == 0)
 		return true;
 	/* If this fails, the caller's next rename fails and is reported. */
-	(void)rename(replacement->aside, replacement->fresh);
+	(void)rename(replacement->aside.text, replacement->fresh.text);
 	return false;
 }
 
@@ -102,20 +101,17 @@ static bool exchange(const struct replacement *replacement)
  * errno. */
 static int replace_by_name(const struct replacement *replacement)
 {
-	char *copy = strdup(replacement->directory);
-	int r = copy == NULL ? -ENOMEM : 0;
-	bool exchanged = r == 0 && exchange(replacement);
-	if (r == 0 && !exchanged && rename(replacement->directory, replacement->aside) < 0)
-		r = -errno;
-	if (r == 0 && !exchanged && rename(replacement->fresh, replacement->directory) < 0) {
-		r = -errno;
+	const char *directory = replacement->directory;
+	bool exchanged = exchange(replacement);
+	if (!exchanged && rename(directory, replacement->aside.text) < 0)
+		return -errno;
+	if (!exchanged && rename(replacement->fresh.text, directory) < 0) {
+		int r = -errno;
 		/* If this rollback fails, the error message still names both directories. */
-		(void)rename(replacement->aside, replacement->directory);
+		(void)rename(replacement->aside.text, directory);
+		return r;
 	}
-	if (r == 0)
-		r = ctl_sync_directory(dirname(copy));
-	free(copy);
-	return r;
+	return ctl_sync_parent(directory);
 }
 
 /* Moving files within a mount point ------------------------------------------------------------------- */
@@ -191,10 +187,8 @@ static int move_all(int directory)
 
 static int replace_files(const char *path)
 {
-	char closed[REPLACE_PATH_SIZE];
-	(void)snprintf(closed, sizeof closed, "%s/" STORAGE_CLOSED_NAME, path);
 	int directory = open_directory(AT_FDCWD, path);
-	int r = directory < 0 ? directory : make_directory(closed, path);
+	int r = directory < 0 ? directory : make_directory(path_format("%s/" STORAGE_CLOSED_NAME, path).text, path);
 	if (r == -EEXIST)
 		r = 0; /* The directory for the old files is left over from an interrupted recovery. */
 	if (r == 0 && fsync(directory) < 0)
@@ -208,9 +202,7 @@ static int replace_files(const char *path)
 
 bool replace_is_interrupted(const char *directory)
 {
-	char closed[REPLACE_PATH_SIZE];
-	(void)snprintf(closed, sizeof closed, "%s/" STORAGE_CLOSED_NAME, directory);
-	return access(closed, F_OK) == 0;
+	return path_exists(path_format("%s/" STORAGE_CLOSED_NAME, directory));
 }
 
 int replace_resume(const char *directory)
@@ -229,5 +221,6 @@ int replace_finish(const struct replacement *replacement)
 	int r = replace_by_name(replacement);
 	return r == 0 ? CTL_OK
 		      : ctl_fail(CTL_FAILED, "cannot rename %s to %s, and %s to %s: %s", replacement->directory,
-				 replacement->aside, replacement->fresh, replacement->directory, strerror(-r));
+				 replacement->aside.text, replacement->fresh.text, replacement->directory,
+				 strerror(-r));
 }

@@ -7,6 +7,7 @@
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/raftctl/data.h"
+#include "bridge/raftctl/survey.h"
 #include "daemon/base/hash.h"
 #include "kv/protocol/backup.h"
 #include "kv/store/snapshot_stream.h"
@@ -119,19 +120,11 @@ static uint64_t choose_time_ms(const struct kv_backup_header *header, const stru
 	return first_ms > YEAR_2001_MS ? YEAR_2001_MS : 0;
 }
 
-static int check_neighbours(const struct ctl *ctl, uint64_t id)
-{
-	struct ctl_neighbour neighbour;
-	int code = ctl_find_neighbour(ctl, id, &neighbour);
-	if (code != CTL_OK || neighbour.id == 0)
-		return code;
-	return ctl_refuse_neighbour(
-		ctl, &neighbour,
-		"If the backup is to replace this cluster, first stop all members and put their data directories away: "
+static const struct neighbour_advice advice = {
+	.text = "If the backup is to replace this cluster, first stop all members and put their data directories away: "
 		"see \"Restore a backup\" in raft-kv(7). If the cluster is to go on, and you need single keys of the "
 		"backup, run 'raftctl dump FILE'. A second cluster needs a configuration file of its own, with another "
-		"name: --config. --force skips this check");
-}
+		"name: --config. --force skips this check"};
 
 int ctl_restore(struct ctl *ctl)
 {
@@ -143,7 +136,7 @@ int ctl_restore(struct ctl *ctl)
 	uint64_t id = ctl_data_owner(ctl);
 	if (id == 0)
 		return CTL_USAGE;
-	int code = check_neighbours(ctl, id);
+	int code = ctl_check_neighbours(ctl, id, &advice);
 	if (code == CTL_OK)
 		code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code == CTL_OK && kv_store_level(store) > RAFT_LEVEL_MAX)

@@ -3,7 +3,6 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
-#include "bridge/raftctl/call.h"
 #include "bridge/raftctl/places.h"
 #include "bridge/raftctl/survey.h"
 #include "bridge/raftctl/terminal.h"
@@ -11,107 +10,53 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #define TEXT_SIZE 32u
 
-/* The feature level ----------------------------------------------------------------------------------- */
-
-/* Prints the members whose feature_level_max keeps the level from rising. */
-static void print_holders(const struct survey *survey, uint64_t level)
+/* Prints the introduction and the ids of the chosen members. Prints nothing if no member is chosen. */
+static void print_ids(const struct survey *survey, const char *introduction, const bool chosen[RAFT_MEMBERS_MAX])
 {
-	const char *separator = "; held by feature_level_max in raft.conf of member";
 	for (unsigned k = 0; k < survey->n_members; k++) {
-		const struct kv_member_status *status = &survey->members[k].status;
-		if (!survey->members[k].told || status->feature_level_held == 0 || status->feature_level_held > level)
+		if (!chosen[k])
 			continue;
-		printf("%s %" PRIu64, separator, survey->links.links[k].member->id);
-		separator = ",";
+		printf("%s %" PRIu64, introduction, survey->members[k].id);
+		introduction = ",";
 	}
 }
 
-/* Prints the members that keep the feature level from rising. With `told`, prints those that reported too old a version. Without it,
- * prints those that did not answer. */
-static void print_too_low(const struct survey *survey, uint64_t level, bool told, const char *separator)
+/* Prints the feature level, and the members that keep it from rising. */
+static void print_level(const struct survey *survey, uint64_t level)
 {
+	bool is_old[RAFT_MEMBERS_MAX] = {0}, is_missing[RAFT_MEMBERS_MAX] = {0}, holds[RAFT_MEMBERS_MAX] = {0};
+	bool could_rise = false;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct page_member *member = &survey->members[k];
-		if (member->told != told || (told && page_level_known(&member->status) > level))
-			continue;
-		printf("%s %" PRIu64, separator, survey->links.links[k].member->id);
-		separator = ",";
+		is_missing[k] = !member->told;
+		is_old[k] = member->told && page_level_known(&member->status) <= level;
+		holds[k] = member->told && member->status.feature_level_held != 0 &&
+			   member->status.feature_level_held <= level;
+		could_rise |= member->told && !is_old[k];
 	}
-}
-
-static void print_level(const struct survey *survey, const struct kv_member_status *leader)
-{
-	uint64_t known = 0;
-	uint64_t level = leader != NULL ? page_level(leader) : 0;
-	if (leader == NULL)
-		return;
 	printf("feature level %" PRIu64, level);
-	for (unsigned k = 0; k < survey->n_members; k++)
-		if (survey->members[k].told && page_level_known(&survey->members[k].status) > known)
-			known = page_level_known(&survey->members[k].status);
-	if (known > level) {
-		print_too_low(survey, level, true, "; to raise it, install the newest version on member");
-		print_too_low(survey, level, false, "; to raise it, start member");
+	if (could_rise) {
+		print_ids(survey, "; to raise it, install the newest version on member", is_old);
+		print_ids(survey, "; to raise it, start member", is_missing);
 	}
-	print_holders(survey, level);
+	print_ids(survey, "; held by feature_level_max in raft.conf of member", holds);
 	printf("\n");
-}
-
-/* Returns the lowest set bit. Callers visit every set bit, so that they also show checks and alarms that only newer members know. */
-static uint64_t lowest_bit(uint64_t bits)
-{
-	return bits & -bits;
-}
-
-/* Applications ---------------------------------------------------------------------------------------- */
-
-struct applications_question {
-	uint64_t leader;
-	const struct survey *survey;
-	struct kv_applications *list;
-};
-
-static bool take_applications(void *arg, unsigned link, const struct kv_answer_body *answer)
-{
-	const struct applications_question *question = arg;
-	return question->survey->members[link].id == question->leader &&
-	       kv_applications_decode(answer->data, answer->size, question->list);
 }
 
 /* Asks the leader for the applications, because the leader's quotas apply. The list stays empty if there is no leader, or if the leader is
  * older than version 0.5. */
-static void ask_applications(const struct ctl *ctl, struct survey *survey, struct kv_applications *ret_list)
+static void ask_applications(struct ctl *ctl, const struct kv_member_status *leader, struct kv_applications *ret)
 {
-	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
-	ret_list->n = 0;
-	if (leader == NULL || !kv_status_tells(leader, KV_FACT_identity))
-		return;
-	struct applications_question question = {.leader = leader->id, .survey = survey, .list = ret_list};
-	const struct ctl_round round = {.type = KV_REQUEST_APPLICATIONS,
-					.answer_us = ctl_deadline_us(ctl),
-					.take = take_applications,
-					.arg = &question};
-	if (ctl_call_all(&survey->links, &round) != 0)
-		ret_list->n = 0;
+	const struct kv_answer_body *answer = NULL;
+	if (leader != NULL && kv_status_tells(leader, KV_FACT_identity))
+		answer = links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS,
+				       ctl->options.timeout_ms * 1000u);
+	if (answer == NULL || !kv_applications_decode(answer->data, answer->size, ret))
+		ret->n = 0;
 }
-
-/* Output as JSON -------------------------------------------------------------------------------------- */
-
-static void print_json(const struct survey *survey, const struct kv_applications *applications)
-{
-	struct json json = {.file = stdout};
-	json_begin_object(&json, NULL);
-	page_write_members(&json, survey->config->cluster_name, survey->members, survey->n_members);
-	page_write_applications(&json, applications);
-	json_end_object(&json);
-	(void)putchar('\n');
-}
-
-/* Output as a table ----------------------------------------------------------------------------------- */
 
 static void format_bytes(char text[TEXT_SIZE], uint64_t bytes)
 {
@@ -155,18 +100,6 @@ static void print_member(const struct kv_member_status *status, const struct kv_
 	       ctl_span(status->uptime_ms).text, status->pid, status->state_hash);
 }
 
-/* Prints the members that answer raftctl but that the leader does not hear. */
-static void print_unheard(const struct survey *survey)
-{
-	const char *separator = ", but the leader does not hear member";
-	for (unsigned k = 0; k < survey->n_members; k++) {
-		if (!survey->members[k].told || (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) == 0)
-			continue;
-		printf("%s %" PRIu64, separator, survey->members[k].id);
-		separator = ",";
-	}
-}
-
 static void print_replication(const struct survey *survey, int width)
 {
 	bool has_head = false;
@@ -188,11 +121,11 @@ static void print_replication(const struct survey *survey, int width)
 		printf("\nwhether the leader hears all members is unknown: it tells that from version 0.5 on\n");
 }
 
-/* Prints the problems of all members. */
+/* Prints the problems of all members. Every set bit is visited, so that checks and alarms of newer members are shown too. */
 static void print_warnings(const struct survey *survey)
 {
 	const char *before = "\n"; /* An empty line precedes the first warning. */
-	for (unsigned k = 0; k < survey->links.n; k++) {
+	for (unsigned k = 0; k < survey->n; k++) {
 		const struct kv_member_status *status = &survey->members[k].status;
 		uint64_t failed = survey->members[k].told ? page_failed_checks(&survey->members[k]) : 0;
 		uint64_t alarms = survey->members[k].told ? status->alarms : 0;
@@ -203,12 +136,12 @@ static void print_warnings(const struct survey *survey)
 		}
 		for (; failed != 0; failed &= failed - 1) {
 			printf("%smember %" PRIu64 " is not ready: %s\n", before, status->id,
-			       kv_check_text(lowest_bit(failed), true));
+			       kv_check_text(failed & -failed, true));
 			before = "";
 		}
 		for (; alarms != 0; alarms &= alarms - 1) {
 			printf("%smember %" PRIu64 ": ALARM %s: %s\n", before, status->id,
-			       kv_alarm_name(lowest_bit(alarms)), kv_alarm_text(lowest_bit(alarms)));
+			       kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 			before = "";
 		}
 	}
@@ -261,34 +194,36 @@ static void print_applications(const struct kv_applications *applications)
 	}
 }
 
-static void print_table(const struct survey *survey, const struct kv_applications *applications)
+static void print_table(const char *cluster, const struct survey *survey, const struct kv_applications *applications)
 {
-	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
+	const struct kv_member_status *leader = survey->leader;
+	bool is_unheard[RAFT_MEMBERS_MAX] = {0};
 	int width = index_width(survey);
-	printf("cluster %s: ", survey->config->cluster_name);
+	printf("cluster %s: ", cluster);
 	if (leader != NULL)
 		printf("leader %" PRIu64 " in term %" PRIu64, leader->id, leader->term);
 	else
 		printf("no leader in term %" PRIu64, page_term(survey->members, survey->n_members));
 	printf(", %u of %u members reachable", survey_reachable(survey), survey->n_members);
-	print_unheard(survey);
+	for (unsigned k = 0; k < survey->n_members; k++)
+		is_unheard[k] =
+			survey->members[k].told && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
+	print_ids(survey, ", but the leader does not hear member", is_unheard);
 	printf("\n");
-	print_level(survey, leader);
+	if (leader != NULL)
+		print_level(survey, page_level(leader));
 	print_clocks(survey);
 	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term",
 	       width, "snapshot", width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid",
 	       "state");
-	for (unsigned k = 0; k < survey->n_members; k++) {
-		const struct config_member *member = survey->links.links[k].member;
-		if (survey->members[k].told)
-			print_member(&survey->members[k].status, leader, width);
-		else
+	for (unsigned k = 0; k < survey->n; k++) {
+		const struct page_member *member = &survey->members[k];
+		if (member->told)
+			print_member(&member->status, k < survey->n_members ? leader : NULL, width);
+		else if (k < survey->n_members)
 			printf("%6" PRIu64 "  %s at %s\n", member->id, survey_explain_absence(survey, k),
 			       member->client);
 	}
-	for (unsigned k = survey->n_members; k < survey->links.n; k++)
-		if (survey_shows(survey, k))
-			print_member(&survey->members[k].status, NULL, width);
 	print_replication(survey, width);
 	print_applications(applications);
 	print_warnings(survey);
@@ -316,6 +251,31 @@ static void print_table(const struct survey *survey, const struct kv_application
 	}
 }
 
+/* Says what to do if no member answers, or if no member that answers has ever seen a cluster. */
+static void advise(const struct ctl *ctl, const struct survey *survey)
+{
+	bool has_data = false;
+	unsigned n = survey_reachable(survey);
+	for (unsigned k = 0; k < survey->n; k++)
+		has_data |= survey->members[k].status.term != 0 || survey->members[k].status.last != 0;
+	if (n == 0 && links_count_refused(&ctl->links) == 0)
+		printf("\nno member answers. On their hosts, 'systemctl status raft@N' shows whether they run. If they "
+		       "run,\nlet this host through the packet filter there, to their client ports. If raft.conf has "
+		       "old addresses,\ngive the client endpoint of a member that runs:\n"
+		       "  raftctl init --from-cluster tcp://HOST:%u\n"
+		       "Members also ignore a host whose raft.conf has another name in [cluster].\n",
+		       port_of_clients(&ctl->config));
+	(void)fflush(stdout); /* The table must appear before the advice. */
+	if (n > 0 && !has_data)
+		ctl_note("no member that answers has data. A new cluster forms when all members in raft.conf run and "
+			 "reach each other. %s",
+			 n < survey->n_members
+				 ? "Start the missing members. To begin without them, and only if this cluster has "
+				   "never run: raftctl bootstrap --id N"
+				 : "If this lasts, compare raft.conf on all hosts, open the peer ports in their packet "
+				   "filters, and see: journalctl -u 'raft@*'");
+}
+
 int ctl_status(struct ctl *ctl)
 {
 	ctl->asks_bridge = ctl_needs_bridge(ctl);
@@ -327,28 +287,21 @@ int ctl_status(struct ctl *ctl)
 			       : ctl_kv(ctl);
 	struct survey survey;
 	struct kv_applications applications;
-	int r = survey_take(ctl, &survey);
-	if (r == 0)
-		ask_applications(ctl, &survey, &applications);
-	if (r == 0 && ctl->options.json)
-		print_json(&survey, &applications);
-	else if (r == 0)
-		print_table(&survey, &applications);
-	if (r == 0 && !ctl->options.json && ctl->options.id == 0 && !survey.refused && survey_reachable(&survey) == 0)
-		printf("\nno member answers. On their hosts, 'systemctl status raft@N' shows whether they run. If they "
-		       "run,\nlet this host through the packet filter there, to their client ports. If raft.conf has "
-		       "old addresses,\ngive the client endpoint of a member that runs:\n"
-		       "  raftctl init --from-cluster tcp://HOST:%u\n"
-		       "Members also ignore a host whose raft.conf has another name in [cluster].\n",
-		       port_of_clients(&ctl->config));
-	int code = CTL_OK;
-	if (r < 0)
-		code = CTL_FAILED; /* survey_take has printed the error. */
-	else if (survey_reachable(&survey) == 0)
-		code = CTL_UNREACHABLE;
-	else if ((ctl->options.id == 0 && page_leader(survey.members, survey.n_members) == NULL) ||
-		 page_compare_copies(survey.members, survey.n_members) == PAGE_COPIES_DIFFER)
-		code = CTL_NEGATIVE;
-	ctl_links_close(&survey.links);
-	return code;
+	if (survey_take(ctl, &survey) != CTL_OK)
+		return CTL_FAILED;
+	ask_applications(ctl, survey.leader, &applications);
+	if (ctl->options.json) {
+		struct json json = ctl_json_begin();
+		page_write_members(&json, ctl->config.cluster_name, survey.members, survey.n_members);
+		page_write_applications(&json, &applications);
+		ctl_json_end(&json);
+	} else {
+		print_table(ctl->config.cluster_name, &survey, &applications);
+	}
+	if (!ctl->options.json && ctl->options.id == 0)
+		advise(ctl, &survey);
+	if (survey_reachable(&survey) == 0)
+		return CTL_UNREACHABLE;
+	bool differ = page_compare_copies(survey.members, survey.n_members) == PAGE_COPIES_DIFFER;
+	return differ || (ctl->options.id == 0 && survey.leader == NULL) ? CTL_NEGATIVE : CTL_OK;
 }

@@ -1,11 +1,11 @@
 /* See survey.h. */
 #include "bridge/raftctl/survey.h"
 
-#include "bridge/raftctl/call.h"
+#include "bridge/common/wires.h"
 #include "daemon/base/clock.h"
 #include "daemon/base/minmax.h"
 
-#include <string.h>
+#include <inttypes.h>
 
 /* A connected member gets this extra time to answer, because its host may be busy. */
 #define ANSWER_US 500000u
@@ -14,79 +14,59 @@
  * the cluster's members have answered, raftctl waits as long again as they took, but at least 200 ms. */
 #define OTHERS_US_MIN 200000u
 
-struct questions {
-	struct survey *survey;
-	struct ctl_round round;
-	uint64_t start_us;
-};
-
-static bool take_answer(void *arg, unsigned link, const struct kv_answer_body *answer)
+void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, uint64_t answer_us, struct survey *ret)
 {
-	struct questions *questions = arg;
-	struct survey *survey = questions->survey;
-	struct page_member *member = &survey->members[link];
-	member->told = kv_status_decode(answer->data, answer->size, &member->status);
-	member->reachable = member->told;
-	if (link >= survey->n_members || survey_reachable(survey) < survey->n_members)
-		return false;
-	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-	uint64_t taken_us = now_us - questions->start_us;
-	uint64_t end_us = now_us + max_u64(taken_us, OTHERS_US_MIN);
-	if (end_us < questions->round.connect_us)
-		questions->round.connect_us = end_us;
-	return false;
+	uint64_t start_us = clock_us(CLOCK_MONOTONIC);
+	*ret = (struct survey){.n = links->n, .n_members = n_members};
+	links_ask_all(links, KV_REQUEST_STATUS, connect_us, answer_us);
+	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
+		struct page_member *member = &ret->members[link - links->links];
+		uint64_t now_us = clock_us(CLOCK_MONOTONIC);
+		member->reachable = member->told =
+			kv_status_decode(link->answer.data, link->answer.size, &member->status);
+		if (survey_reachable(ret) == n_members)
+			links->connect_end_us =
+				min_u64(links->connect_end_us, now_us + max_u64(now_us - start_us, OTHERS_US_MIN));
+	}
+	for (unsigned k = 0; k < links->n; k++) {
+		ret->members[k].id = links->links[k].member->id;
+		ret->members[k].client = links->links[k].member->client;
+		ret->refuses[k] = links_describe(links, k).refused;
+		ret->refusals[k] = wires_refusal(links->wires, k);
+	}
 }
 
-/* Asks all members for their status. Returns 0 or a negative errno. */
-static int ask_all(struct survey *survey, uint64_t timeout_ms)
+int survey_others(const struct access *access, const struct config *config, struct survey *ret)
 {
-	uint64_t start = clock_us(CLOCK_MONOTONIC);
-	uint64_t timeout_us = timeout_ms * 1000u;
-	uint64_t patience_us = survey->links.connect_us;
-	struct questions questions = {.survey = survey, .start_us = start};
-	questions.round = (struct ctl_round){
-		.type = KV_REQUEST_STATUS,
-		.connect_us = start + min_u64(timeout_us, patience_us),
-		.answer_us = start + (timeout_us < patience_us + ANSWER_US ? timeout_us : patience_us + ANSWER_US),
-		.take = take_answer,
-		.arg = &questions,
-	};
-	int r = ctl_call_all(&survey->links, &questions.round);
-	if (r < 0)
-		(void)ctl_sockets_failed(r);
-	return r;
-}
-
-static bool take_status(void *arg, unsigned link, const struct kv_answer_body *answer)
-{
-	(void)link;
-	return kv_status_decode(answer->data, answer->size, arg);
-}
-
-static bool take_table(void *arg, unsigned link, const struct kv_answer_body *answer)
-{
-	(void)link;
-	return kv_replication_decode(answer->data, answer->size, arg);
+	struct links links;
+	*ret = (struct survey){0};
+	int code = links_open(access, config, 0, &links);
+	if (code == CTL_OK)
+		survey_ask(&links, links.n, 2 * links.connect_us, 2 * links.connect_us, ret);
+	links_close(&links);
+	return code;
 }
 
 /* Reads the leader's status first, to see whether the leader knows KV_REQUEST_REPLICATION. An older leader is not sent that request,
  * because it would complain in its journal. */
 void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret)
 {
-	struct ctl_links links;
-	struct kv_member_status status = {0};
+	struct links links;
+	struct kv_member_status status;
 	*ret = (struct ctl_replication){0};
-	if (leader == 0 || config_find_member(&ctl->known, leader) == NULL)
+	if (leader == 0 || config_find_member(&ctl->known, leader) == NULL ||
+	    ctl_open(ctl, &ctl->known, leader, &links) != CTL_OK)
 		return;
-	if (ctl_open(ctl, leader, &links) == 0 &&
-	    ctl_ask_all(&links, KV_REQUEST_STATUS, links.connect_us, take_status, &status) == 0 &&
-	    status.id == leader) {
+	const struct kv_answer_body *answer = links_ask_one(&links, leader, KV_REQUEST_STATUS, links.connect_us);
+	if (answer != NULL && kv_status_decode(answer->data, answer->size, &status) && status.id == leader) {
 		ret->leader_is_old = !kv_status_tells(&status, KV_FACT_missing_followers);
 		ret->asked_us = clock_us(CLOCK_MONOTONIC);
-		if (!ret->leader_is_old)
-			(void)ctl_ask_all(&links, KV_REQUEST_REPLICATION, links.connect_us, take_table, &ret->table);
+		answer = ret->leader_is_old ? NULL
+					    : links_ask_one(&links, leader, KV_REQUEST_REPLICATION, links.connect_us);
+		if (answer != NULL)
+			(void)kv_replication_decode(answer->data, answer->size, &ret->table);
 	}
-	ctl_links_close(&links);
+	links_close(&links);
 }
 
 /* A short silence_us does not prove that the leader has heard from the member, because a new leader starts counting at its election. So
@@ -99,32 +79,22 @@ const struct kv_follower *ctl_heard_since(const struct ctl_replication *replicat
 	return heard ? row : NULL;
 }
 
-static void ask_leader(const struct ctl *ctl, struct survey *survey)
+int survey_take(struct ctl *ctl, struct survey *ret)
 {
-	const struct kv_member_status *leader = page_leader(survey->members, survey->n_members);
-	uint64_t id = leader != NULL ? leader->id : ctl->options.id != 0 ? survey->members[0].status.leader : 0;
-	ctl_ask_replication(ctl, id, &survey->replication);
-	for (unsigned k = 0; k < survey->n_members; k++)
-		survey->members[k].replication = kv_replication_find(&survey->replication.table, survey->members[k].id);
-}
-
-int survey_take(const struct ctl *ctl, struct survey *ret_survey)
-{
-	*ret_survey = (struct survey){.config = &ctl->config};
-	uint64_t id = ctl->options.id;
-	int r = id != 0 ? ctl_open(ctl, id, &ret_survey->links) : ctl_open_known(ctl, &ret_survey->links);
-	ret_survey->n_members = id != 0 ? 1 : ctl->config.n_members;
-	for (unsigned k = 0; k < ret_survey->links.n; k++) {
-		ret_survey->members[k].id = ret_survey->links.links[k].member->id;
-		ret_survey->members[k].client = ret_survey->links.links[k].member->client;
-	}
-	if (r == 0)
-		r = ask_all(ret_survey, ctl->options.timeout_ms);
-	if (r == 0)
-		ret_survey->refused = ctl_links_report_refusal(&ret_survey->links);
-	if (r == 0 && !ctl->options.live)
-		ask_leader(ctl, ret_survey);
-	return r;
+	struct links *links = &ctl->links;
+	uint64_t id = ctl->options.id, timeout_us = ctl->options.timeout_ms * 1000u;
+	links_close(links);
+	if (ctl_open(ctl, &ctl->known, id, links) != CTL_OK)
+		return CTL_FAILED;
+	survey_ask(links, id != 0 ? 1 : ctl->config.n_members, min_u64(timeout_us, links->connect_us),
+		   min_u64(timeout_us, links->connect_us + ANSWER_US), ret);
+	(void)links_report_refusal(links);
+	ret->leader = page_leader(ret->members, ret->n_members);
+	uint64_t leader_id = ret->leader != NULL ? ret->leader->id : id != 0 ? ret->members[0].status.leader : 0;
+	ctl_ask_replication(ctl, ctl->options.live ? 0 : leader_id, &ret->replication);
+	for (unsigned k = 0; k < ret->n_members; k++)
+		ret->members[k].replication = kv_replication_find(&ret->replication.table, ret->members[k].id);
+	return CTL_OK;
 }
 
 /* Evaluating the answers ------------------------------------------------------------------------------ */
@@ -139,10 +109,42 @@ unsigned survey_reachable(const struct survey *survey)
 
 const char *survey_explain_absence(const struct survey *survey, unsigned link)
 {
-	return survey->links.links[link].refused ? "runs, but refuses the keys of this host," : "unreachable";
+	return survey->refuses[link] ? "runs, but refuses the keys of this host," : "unreachable";
 }
 
 bool survey_shows(const struct survey *survey, unsigned link)
 {
 	return link < survey->n_members || survey->members[link].told;
+}
+
+/* Finding running members with the data of a former cluster ------------------------------------------ */
+
+int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighbour_advice *advice)
+{
+	static struct config others;
+	struct survey survey;
+	const struct page_member *newest = NULL;
+	const char *text = advice->text;
+	others = ctl->config;
+	others.n_members = 0;
+	for (unsigned k = 0; k < ctl->config.n_members; k++)
+		if (ctl->config.members[k].id != id)
+			others.members[others.n_members++] = ctl->config.members[k];
+	if (others.n_members == 0 || ctl->options.force)
+		return CTL_OK;
+	int code = survey_others(&ctl->access, &others, &survey);
+	for (const struct page_member *member = survey.members; member < survey.members + survey.n; member++) {
+		if (!member->told || (member->status.term == 0 && member->status.last == 0))
+			continue; /* A member without a term and without entries has no data. */
+		if (member->status.leader != 0 && advice->with_leader != NULL)
+			text = advice->with_leader;
+		if (newest == NULL || member->status.last > newest->status.last)
+			newest = member;
+	}
+	if (newest == NULL)
+		return code;
+	if (advice->far_ahead != NULL && newest->status.last >= advice->far_index)
+		text = advice->far_ahead;
+	return ctl_fail(CTL_FAILED, "member %" PRIu64 " at %s is running and has data of cluster %s. %s", newest->id,
+			newest->client, ctl->config.cluster_name, text);
 }

@@ -5,7 +5,6 @@
 #ifndef RAFT_KV_BRIDGE_RAFTCTL_SURVEY_H
 #define RAFT_KV_BRIDGE_RAFTCTL_SURVEY_H
 
-#include "bridge/raftctl/links.h"
 #include "bridge/raftctl/raftctl.h"
 #include "daemon/base/role.h"
 #include "daemon/page/members.h"
@@ -24,18 +23,22 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us);
 
 struct survey {
-	const struct config *config;
-	/* The first n_members links go to the cluster's members. Further links go to members that appear only in raft.conf. */
-	struct ctl_links links;
-	unsigned n_members;
-	bool refused; /* A member refuses this host's keys, and the error was printed. */
+	/* The first n_members of the n entries are the cluster's members. Further entries appear only in raft.conf. */
+	unsigned n, n_members;
 	struct page_member members[RAFT_MEMBERS_MAX];
-	struct ctl_replication replication; /* members[k].replication points into this table. */
+	bool refuses[RAFT_MEMBERS_MAX]; /* The member refuses this host's keys, and `refusals` has the reason. */
+	enum transport_refusal refusals[RAFT_MEMBERS_MAX];
+	/* Only survey_take fills the remaining fields. */
+	const struct kv_member_status *leader; /* NULL: no member that answered leads */
+	struct ctl_replication replication;    /* members[k].replication points into this table. */
 };
 
-/* Asks the cluster's members, and the members that appear only in raft.conf. With --id, only that member is asked. Returns 0, or prints
- * an error and returns a negative errno. The caller closes ret_survey->links in both cases. */
-int survey_take(const struct ctl *ctl, struct survey *ret_survey) __attribute__((warn_unused_result));
+/* Asks the members of all links for their status, and waits as links_ask_all says. */
+void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, uint64_t answer_us, struct survey *ret);
+/* Asks the members of `config` on new connections. After an error, which is printed, *ret is empty. */
+int survey_others(const struct access *access, const struct config *config, struct survey *ret);
+/* Connects ctl->links to the members of ctl->known, or to the member of --id, and asks them and the leader. Prints any error. */
+int survey_take(struct ctl *ctl, struct survey *ret) __attribute__((warn_unused_result));
 
 unsigned survey_reachable(const struct survey *survey); /* Counts the cluster's members that answered. */
 /* Returns the reason why a member's status is missing. The caller appends " at ADDRESS". */
@@ -43,5 +46,17 @@ const char *survey_explain_absence(const struct survey *survey, unsigned link);
 /* Returns true if the member belongs in the output. A member that appears only in raft.conf may have been removed, so it is shown only
  * if it answers. */
 bool survey_shows(const struct survey *survey, unsigned link);
+
+/* A neighbour is another member that is running and has data. */
+struct neighbour_advice {
+	const char *text;
+	const char *with_leader; /* If set, this text is used if a neighbour knows a leader. */
+	const char *
+		far_ahead; /* If set, this text is used if a neighbour's log has reached far_index. It takes precedence. */
+	uint64_t far_index;
+};
+/* Call this before creating a new cluster on member `id`. Fails with the advice if there is a neighbour, unless --force is given. */
+int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighbour_advice *advice)
+	__attribute__((warn_unused_result));
 
 #endif

@@ -7,7 +7,6 @@
  */
 #include "bridge/raftctl/raftctl.h"
 
-#include "bridge/raftctl/call.h"
 #include "bridge/raftctl/survey.h"
 #include "bridge/raftctl/terminal.h"
 
@@ -113,20 +112,20 @@ static int show(const struct survey *survey, const struct kv_member_status *lead
 static int ask_step(struct ctl *ctl, const struct kv_time_step *step)
 {
 	uint8_t body[KV_TIME_STEP_SIZE];
-	const struct ctl_question question = {
-		.type = KV_REQUEST_STEP_TIME, .body = body, .size = sizeof body, .write = true};
-	struct kv_answer_body answer;
-	struct ctl_links links;
-	struct ctl_call call = {.links = &links, .deadline_us = ctl_deadline_us(ctl)};
+	const struct ctl_question question = {.type = KV_REQUEST_STEP_TIME,
+					      .body = body,
+					      .size = sizeof body,
+					      .write = true,
+					      .handles_refusal = true};
 	kv_time_step_encode(body, step);
-	int code = ctl_open(ctl, 0, &links) == 0 ? ctl_call_leader(&call, &question, &answer) : CTL_FAILED;
-	if (code == CTL_OK && answer.answer != KV_ANSWER_OK)
-		code = call.repeated ? ctl_fail(CTL_TIMEOUT, "the leader changed, and the time may have been stepped; "
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	int code = ctl_ask(ctl, &question);
+	if (code == CTL_OK && ctl->answer.answer != KV_ANSWER_OK)
+		code = ctl->repeated ? ctl_fail(CTL_TIMEOUT, "the leader changed, and the time may have been stepped; "
 							     "see 'raftctl time'")
-				     : ctl_call_refused(&answer);
+				     : ctl_refused(ctl);
 	if (code == CTL_OK)
 		printf("OK the cluster's time is that of a majority\n");
-	ctl_links_close(&links);
 	return code;
 }
 
@@ -160,14 +159,11 @@ int ctl_time(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "time is followed by show, passed or was-wrong, not by '%s'", verb);
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "time asks all members, and takes no --id");
-	int code = survey_take(ctl, &survey) == 0 ? CTL_OK : CTL_FAILED;
-	const struct kv_member_status *leader = page_leader(survey.members, survey.n_members);
-	if (code == CTL_OK && survey_reachable(&survey) == 0)
-		code = ctl_fail(CTL_UNREACHABLE, "no member answers; see 'raftctl status'");
-	else if (code == CTL_OK && leader == NULL)
-		code = ctl_fail(CTL_NEGATIVE, "the cluster has no leader; see 'raftctl status'");
-	else if (code == CTL_OK)
-		code = shows ? show(&survey, leader) : correct(ctl, leader, was_wrong);
-	ctl_links_close(&survey.links);
-	return code;
+	if (survey_take(ctl, &survey) != CTL_OK)
+		return CTL_FAILED;
+	if (survey_reachable(&survey) == 0)
+		return ctl_fail(CTL_UNREACHABLE, "no member answers; see 'raftctl status'");
+	if (survey.leader == NULL)
+		return ctl_fail(CTL_NEGATIVE, "the cluster has no leader; see 'raftctl status'");
+	return shows ? show(&survey, survey.leader) : correct(ctl, survey.leader, was_wrong);
 }

@@ -6,7 +6,6 @@
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/raftctl/compare.h"
-#include "bridge/raftctl/links.h"
 #include "daemon/base/clock.h"
 
 #include <inttypes.h>
@@ -15,39 +14,34 @@
 #define PAUSE_US 20000u
 
 struct verification {
-	struct ctl_links links;
+	struct links *links;
 	struct compare compare;
 	bool answered[RAFT_MEMBERS_MAX];
 	struct kv_member_status last[RAFT_MEMBERS_MAX];
 };
 
-static void take_event(struct verification *verification, const struct ctl_event *event)
+/* Asks each member that has no question in flight, and collects answers for PAUSE_US. */
+static void take_samples(struct verification *verification)
 {
-	struct kv_member_status *status = &verification->last[event->link];
-	if (event->news != CTL_NEWS_ANSWER || event->answer.answer != KV_ANSWER_OK ||
-	    !kv_status_decode(event->answer.data, event->answer.size, status))
-		return;
-	verification->answered[event->link] = true;
-	compare_add(&verification->compare, event->link, status->applied, status->state_hash);
-	if (status->mark_index > 0) /* mark_hash is the hash of the state just before the entry at mark_index. */
-		compare_add(&verification->compare, event->link, status->mark_index - 1, status->mark_hash);
-}
-
-static void ask(struct verification *verification)
-{
-	for (unsigned k = 0; k < verification->links.n; k++)
-		/* A member with a question in flight is not asked again. */
-		if (verification->links.links[k].asked_id == 0)
-			(void)ctl_links_ask(&verification->links, k, KV_REQUEST_STATUS, NULL, 0);
-}
-
-static unsigned list_answered(const struct verification *verification, unsigned members[RAFT_MEMBERS_MAX])
-{
-	unsigned n = 0;
-	for (unsigned k = 0; k < verification->links.n; k++)
-		if (verification->answered[k])
-			members[n++] = k;
-	return n;
+	struct links *links = verification->links;
+	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + PAUSE_US;
+	for (unsigned k = 0; k < links->n; k++)
+		if (links->links[k].asked_id == 0)
+			links_ask(links, k, KV_REQUEST_STATUS, NULL, 0);
+	while (clock_us(CLOCK_MONOTONIC) < end_us)
+		links_wait(links, end_us);
+	for (unsigned k = 0; k < links->n; k++) {
+		struct kv_member_status *status = &verification->last[k];
+		const struct kv_answer_body *answer = links_take(links, k);
+		if (answer == NULL || answer->answer != KV_ANSWER_OK ||
+		    !kv_status_decode(answer->data, answer->size, status))
+			continue;
+		verification->answered[k] = true;
+		compare_add(&verification->compare, k, status->applied, status->state_hash);
+		if (status->mark_index >
+		    0) /* mark_hash is the hash of the state just before the entry at mark_index. */
+			compare_add(&verification->compare, k, status->mark_index - 1, status->mark_hash);
+	}
 }
 
 static int report_difference(const struct verification *verification, const unsigned *members, unsigned n)
@@ -57,8 +51,8 @@ static int report_difference(const struct verification *verification, const unsi
 			uint64_t index;
 			if (compare_two(&verification->compare, members[a], members[b], &index) == COMPARE_DIFFERENT)
 				printf("DIFFERENT: members %" PRIu64 " and %" PRIu64 " after entry %" PRIu64 "\n",
-				       verification->links.links[members[a]].member->id,
-				       verification->links.links[members[b]].member->id, index);
+				       verification->links->links[members[a]].member->id,
+				       verification->links->links[members[b]].member->id, index);
 		}
 	}
 	return ctl_fail(
@@ -74,13 +68,13 @@ static int report_missing(const struct verification *verification, enum compare_
 {
 	char missing[RAFT_MEMBERS_MAX * 24];
 	size_t len = 0;
-	unsigned left = verification->links.n - n;
+	unsigned left = verification->links->n - n;
 	const char *verb = left == 1 ? "does" : "do", *before = left == 1 ? "member" : "members";
-	for (unsigned k = 0; k < verification->links.n; k++) {
+	for (unsigned k = 0; k < verification->links->n; k++) {
 		if (verification->answered[k])
 			continue;
 		len += (size_t)snprintf(missing + len, sizeof missing - len, "%s %" PRIu64, before,
-					verification->links.links[k].member->id);
+					verification->links->links[k].member->id);
 		before = --left == 1 ? " and" : ",";
 	}
 	if (n == 1)
@@ -90,15 +84,14 @@ static int report_missing(const struct verification *verification, enum compare_
 			verdict == COMPARE_SAME ? "are the same" : "could not be compared in time");
 }
 
-static int report(const struct verification *verification, enum compare_verdict verdict)
+static int report(const struct verification *verification, enum compare_verdict verdict, const unsigned *members,
+		  unsigned n)
 {
-	unsigned members[RAFT_MEMBERS_MAX];
-	unsigned n = list_answered(verification, members);
 	if (n == 0)
 		return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
 	if (verdict == COMPARE_DIFFERENT)
 		return report_difference(verification, members, n);
-	if (n < verification->links.n)
+	if (n < verification->links->n)
 		return report_missing(verification, verdict, n);
 	if (n == 1) {
 		printf("the cluster has one member, so there is nothing to compare\n");
@@ -110,44 +103,27 @@ static int report(const struct verification *verification, enum compare_verdict 
 				"member lags, or give more time with --timeout");
 	for (unsigned k = 0; k < n; k++)
 		printf("member %" PRIu64 ": compared up to entry %" PRIu64 "\n",
-		       verification->links.links[members[k]].member->id, verification->last[members[k]].applied);
+		       verification->links->links[members[k]].member->id, verification->last[members[k]].applied);
 	printf("all %u copies are the same\n", n);
 	return CTL_OK;
-}
-
-static int verify(struct verification *verification, uint64_t timeout_ms)
-{
-	uint64_t start = clock_us(CLOCK_MONOTONIC);
-	uint64_t end = start + timeout_ms * 1000u;
-	unsigned members[RAFT_MEMBERS_MAX];
-	for (;;) {
-		uint64_t round_end = clock_us(CLOCK_MONOTONIC) + PAUSE_US;
-		struct ctl_event event;
-		ask(verification);
-		do {
-			int r = ctl_links_wait(&verification->links, round_end, &event);
-			if (r < 0)
-				return ctl_sockets_failed(r);
-			take_event(verification, &event);
-		} while (event.news != CTL_NEWS_NONE);
-		unsigned n = list_answered(verification, members);
-		enum compare_verdict verdict = compare_all(&verification->compare, members, n);
-		bool waits = n < verification->links.n &&
-			     clock_us(CLOCK_MONOTONIC) < start + 2 * verification->links.connect_us;
-		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && n > 0 && !waits) ||
-		    clock_us(CLOCK_MONOTONIC) >= end)
-			return report(verification, verdict);
-		if (n == 0 && !waits)
-			return report(verification, verdict);
-	}
 }
 
 int ctl_verify(struct ctl *ctl)
 {
 	static struct verification verification; /* The struct is too large for the stack. */
-	int code = CTL_FAILED;
-	if (ctl_open(ctl, 0, &verification.links) == 0)
-		code = verify(&verification, ctl->options.timeout_ms);
-	ctl_links_close(&verification.links);
-	return code;
+	verification.links = &ctl->links;
+	if (ctl_connect(ctl, 0) != CTL_OK)
+		return CTL_FAILED;
+	for (uint64_t connect_end_us = clock_us(CLOCK_MONOTONIC) + 2 * ctl->links.connect_us;;) {
+		unsigned members[RAFT_MEMBERS_MAX], n = 0;
+		take_samples(&verification);
+		for (unsigned k = 0; k < ctl->links.n; k++)
+			if (verification.answered[k])
+				members[n++] = k;
+		enum compare_verdict verdict = compare_all(&verification.compare, members, n);
+		bool waits = n < ctl->links.n && clock_us(CLOCK_MONOTONIC) < connect_end_us;
+		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && !waits) ||
+		    clock_us(CLOCK_MONOTONIC) >= ctl->deadline_us)
+			return report(&verification, verdict, members, n);
+	}
 }

@@ -9,7 +9,6 @@
 #include "bridge/raftctl/raftctl.h"
 
 #include "bridge/raftctl/terminal.h"
-#include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
 #include "daemon/base/minmax.h"
 #include "daemon/base/role.h"
@@ -33,6 +32,7 @@
 
 struct watched {
 	bool has_answered; /* The member has answered on its current connection. */
+	uint64_t connection; /* the engine's number for that connection */
 	bool sent_history;
 	uint64_t role, term;
 	uint64_t last_beat_number;
@@ -42,25 +42,19 @@ struct watched {
 	bool lacks_beats;
 	uint64_t events_asked_us;
 	uint64_t last_event_number;
-};
-
-struct watch_show {
-	bool json;
-	bool counts_beats; /* With --count, a pipe or a file gets a line of text for each heartbeat. */
-	bool cursor_in_beat_line;
-	const struct ctl_links *links;
+	uint8_t question[KV_BEATS_BODY_SIZE];
 };
 
 struct watch {
-	struct ctl *ctl;
-	struct ctl_links links;
+	const struct ctl_options *options;
+	struct links *links;
 	struct watched members[RAFT_MEMBERS_MAX];
 	bool history_shown;
 	uint64_t heartbeat_us;
 	uint64_t last_beat_us;
 	bool silence_reported;
 	uint64_t n_beats_shown;
-	struct watch_show show;
+	bool cursor_in_beat_line;
 	struct kv_story story;
 };
 
@@ -82,53 +76,43 @@ static void format_time(char text[32], uint64_t ms, bool with_ms)
 }
 
 /* Erases the heartbeat line, so that other output can take its place. */
-static void clear_line(struct watch_show *show)
+static void clear_line(struct watch *watch)
 {
-	if (show->cursor_in_beat_line)
+	if (watch->cursor_in_beat_line)
 		(void)fputs("\r\033[K", stdout);
-	show->cursor_in_beat_line = false;
+	watch->cursor_in_beat_line = false;
 }
 
-static void begin_json(struct json *json, const char *event, uint64_t ms)
+static struct json begin_event(const char *event, uint64_t ms)
 {
-	json_begin_object(json, NULL);
-	json_string(json, "event", event);
-	json_milli(json, "time", ms);
+	struct json json = ctl_json_begin();
+	json_string(&json, "event", event);
+	json_milli(&json, "time", ms);
+	return json;
 }
 
-static void end_json(struct json *json)
+static void __attribute__((format(printf, 2, 3))) show_line(struct watch *watch, const char *format, ...)
 {
-	json_end_object(json);
-	(void)putchar('\n');
-	(void)fflush(stdout);
-}
-
-static void __attribute__((format(printf, 2, 3))) show_line(struct watch_show *show, const char *format, ...)
-{
-	char time[32], text[TEXT_SIZE];
+	char time[32];
 	va_list args;
 	format_time(time, clock_ms(CLOCK_REALTIME), true);
+	clear_line(watch);
+	printf("%s  ", time);
 	va_start(args, format);
-	(void)vsnprintf(text, sizeof text, format, args); /* A longer text is truncated. */
+	(void)vprintf(format, args);
 	va_end(args);
-	clear_line(show);
-	printf("%s  %s\n", time, text);
-	(void)fflush(stdout);
+	(void)putchar('\n');
 }
 
 /* Printing heartbeats --------------------------------------------------------------------------------- */
 
 static void show_beat_json(const struct kv_beats *beats, const struct kv_beat *beat)
 {
-	struct json json = {.file = stdout};
-	begin_json(&json, "beat", clock_ms(CLOCK_REALTIME));
+	struct json json = begin_event("beat", clock_ms(CLOCK_REALTIME));
 	json_u64(&json, "leader", beats->id);
 	json_u64(&json, "term", beat->term);
 	json_u64(&json, "number", beat->number);
-	if (beat->quorum != 0)
-		json_u64(&json, "quorum_us", beat->quorum_us);
-	else
-		json_null(&json, "quorum_us");
+	ctl_json_number(&json, "quorum_us", beat->quorum != 0, beat->quorum_us);
 	json_begin_array(&json, "answers");
 	for (uint64_t k = 0; k < beat->n_answers; k++) {
 		json_begin_object(&json, NULL);
@@ -137,7 +121,7 @@ static void show_beat_json(const struct kv_beats *beats, const struct kv_beat *b
 		json_end_object(&json);
 	}
 	json_end_array(&json);
-	end_json(&json);
+	ctl_json_end(&json);
 }
 
 static bool has_answered(const struct kv_beat *beat, uint64_t id)
@@ -148,116 +132,82 @@ static bool has_answered(const struct kv_beat *beat, uint64_t id)
 	return false;
 }
 
-struct line {
-	char text[TEXT_SIZE];
-	size_t len;
-};
-
-static void __attribute__((format(printf, 2, 3))) add(struct line *line, const char *format, ...)
+static void format_answers(const struct links *links, uint64_t leader, const struct kv_beat *beat, char text[TEXT_SIZE])
 {
-	va_list args;
-	va_start(args, format);
-	int n = vsnprintf(line->text + line->len, sizeof line->text - line->len, format, args);
-	va_end(args);
-	raft_assert(n >= 0);
-	line->len = line->len + (size_t)n < sizeof line->text ? line->len + (size_t)n : sizeof line->text - 1;
-}
-
-static void add_answers(const struct watch_show *show, struct line *line, const struct kv_beats *beats,
-			const struct kv_beat *beat)
-{
-	for (uint64_t k = 0; k < beat->n_answers; k++)
-		add(line, "  %" PRIu64 " %.2f ms", beat->answers[k].id, (double)beat->answers[k].after_us / 1000.0);
-	for (unsigned k = 0; k < show->links->n; k++) {
-		uint64_t id = show->links->links[k].member->id;
-		if (id != beats->id && !has_answered(beat, id))
-			add(line, "  %" PRIu64 " -", id);
+	size_t len = 0;
+	text[0] = '\0';
+	for (uint64_t k = 0; k < beat->n_answers && len < TEXT_SIZE; k++)
+		len += (size_t)snprintf(text + len, TEXT_SIZE - len, "  %" PRIu64 " %.2f ms", beat->answers[k].id,
+					(double)beat->answers[k].after_us / 1000.0);
+	for (unsigned k = 0; k < links->n && len < TEXT_SIZE; k++) {
+		uint64_t id = links->links[k].member->id;
+		if (id != leader && !has_answered(beat, id))
+			len += (size_t)snprintf(text + len, TEXT_SIZE - len, "  %" PRIu64 " -", id);
 	}
 }
 
-/* Rewrites the heartbeat line on the terminal. The most important fields come first, because a narrow terminal cuts off the end. */
-static void show_beat_in_place(struct watch_show *show, const struct kv_beats *beats, const struct kv_beat *beat,
-			       unsigned columns)
+/* A terminal has one heartbeat line, which is rewritten. A pipe or a file gets a line for each heartbeat, but only with --count. */
+static void show_beat(struct watch *watch, const struct kv_beats *beats, const struct kv_beat *beat)
 {
-	struct line line = {.len = 0};
-	add(&line, "%sleader %" PRIu64 "  term %" PRIu64 " ", beat->quorum == 0 ? "NO MAJORITY  " : "", beats->id,
-	    beat->term);
-	add_answers(show, &line, beats, beat);
-	add(&line, "  beat %" PRIu64, beat->number);
-	terminal_cut(line.text, columns - 1); /* Some terminals start a new line when the last column is written. */
-	clear_line(show);
-	(void)fputs(line.text, stdout);
-	(void)fflush(stdout);
-	show->cursor_in_beat_line = true;
-}
-
-static void watch_show_beat(struct watch_show *show, const struct kv_beats *beats, const struct kv_beat *beat)
-{
-	struct line line = {.len = 0};
-	unsigned columns = show->json ? 0 : terminal_columns();
-	if (show->json) {
+	char answers[TEXT_SIZE], line[2 * TEXT_SIZE];
+	unsigned columns = terminal_columns();
+	format_answers(watch->links, beats->id, beat, answers);
+	if (watch->options->json) {
 		show_beat_json(beats, beat);
-		return;
+	} else if (columns != 0) {
+		/* The most important fields come first, because a narrow terminal cuts off the end. */
+		(void)snprintf(line, sizeof line, "%sleader %" PRIu64 "  term %" PRIu64 " %s  beat %" PRIu64,
+			       beat->quorum == 0 ? "NO MAJORITY  " : "", beats->id, beat->term, answers, beat->number);
+		terminal_cut(line, columns - 1); /* Some terminals start a new line when the last column is written. */
+		clear_line(watch);
+		(void)fputs(line, stdout);
+		watch->cursor_in_beat_line = true;
+	} else if (watch->options->count != 0) {
+		show_line(watch, "beat %-6" PRIu64 " leader %" PRIu64 "  term %" PRIu64 " %s%s", beat->number,
+			  beats->id, beat->term, answers, beat->quorum == 0 ? "   NO MAJORITY" : "");
 	}
-	if (columns != 0) {
-		show_beat_in_place(show, beats, beat, columns);
-		return;
-	}
-	if (!show->counts_beats)
-		return;
-	add_answers(show, &line, beats, beat);
-	show_line(show, "beat %-6" PRIu64 " leader %" PRIu64 "  term %" PRIu64 " %s%s", beat->number, beats->id,
-		  beat->term, line.text, beat->quorum == 0 ? "   NO MAJORITY" : "");
 }
 
 /* Printing roles and events --------------------------------------------------------------------------- */
 
-static void watch_show_role(struct watch_show *show, uint64_t id, const char *role, uint64_t term)
+static void show_role(struct watch *watch, uint64_t id, const char *role, uint64_t term)
 {
-	struct json json = {.file = stdout};
-	if (show->json) {
-		begin_json(&json, "role", clock_ms(CLOCK_REALTIME));
+	if (watch->options->json) {
+		struct json json = begin_event("role", clock_ms(CLOCK_REALTIME));
 		json_u64(&json, "member", id);
 		json_string(&json, "role", role);
 		json_u64(&json, "term", term);
-		end_json(&json);
-	} else if (term != 0 && terminal_columns() != 0) {
-		/* A role change is not printed on a terminal, because the events and the heartbeat line already show the roles there. */
-		return;
-	} else if (term != 0) {
-		show_line(show, "member %" PRIu64 ": %s in term %" PRIu64, id, role, term);
-	} else {
-		show_line(show, "member %" PRIu64 ": %s", id, role);
+		ctl_json_end(&json);
+	} else if (term == 0) {
+		show_line(watch, "member %" PRIu64 ": %s", id, role);
+	} else if (terminal_columns() ==
+		   0) { /* On a terminal, the events and the heartbeat line already show the roles. */
+		show_line(watch, "member %" PRIu64 ": %s in term %" PRIu64, id, role, term);
 	}
 }
 
-static void watch_show_silence(struct watch_show *show)
+static void show_silence(struct watch *watch)
 {
-	struct json json = {.file = stdout};
-	if (show->json) {
-		begin_json(&json, "stopped", clock_ms(CLOCK_REALTIME));
-		end_json(&json);
+	if (watch->options->json) {
+		struct json json = begin_event("stopped", clock_ms(CLOCK_REALTIME));
+		ctl_json_end(&json);
 	} else if (terminal_columns() != 0) {
-		show_line(show, "NO HEARTBEATS: no leader answers");
+		show_line(watch, "NO HEARTBEATS: no leader answers");
 	} else {
-		show_line(show, "NO HEARTBEATS: no leader with a majority answers");
+		show_line(watch, "NO HEARTBEATS: no leader with a majority answers");
 	}
 }
 
 static void show_event_json(const struct kv_story_event *event, const struct catalogue_entry *entry, uint64_t at_ms)
 {
-	struct json json = {.file = stdout};
-	begin_json(&json, "happened", at_ms);
+	struct json json = begin_event("happened", at_ms);
 	json_string(&json, "name", event->name);
 	json_u64(&json, "level", event->level);
-	if (event->member != 0)
-		json_u64(&json, "member", event->member);
-	else
-		json_null(&json, "member");
+	ctl_json_number(&json, "member", event->member != 0, event->member);
 	json_string(&json, "title", entry->title);
 	json_string(&json, "text", event->text);
 	json_string(&json, "advice", entry->advice);
-	end_json(&json);
+	ctl_json_end(&json);
 }
 
 /* Returns true if the event's journal text should be printed as well as its title. That is the case for warnings, and for titles that
@@ -281,14 +231,14 @@ static void show_event_fitted(const struct kv_story_event *event, const struct c
 		terminal_wrap(stdout, entry->advice, INDENT, columns);
 }
 
-static void show_event(const struct watch_show *show, const struct kv_story_event *event, uint64_t at_ms, bool explain)
+static void show_event(const struct watch *watch, const struct kv_story_event *event, uint64_t at_ms, bool explain)
 {
 	struct catalogue_entry entry;
 	char time[32];
-	bool fitted = !show->json && terminal_columns() != 0;
+	bool fitted = !watch->options->json && terminal_columns() != 0;
 	catalogue_explain(event, &entry);
 	format_time(time, at_ms, !fitted);
-	if (show->json)
+	if (watch->options->json)
 		show_event_json(event, &entry, at_ms);
 	else if (fitted)
 		show_event_fitted(event, &entry, time, explain);
@@ -298,9 +248,10 @@ static void show_event(const struct watch_show *show, const struct kv_story_even
 		printf("%s  %s\n", time, entry.title);
 }
 
-static void watch_show_story(struct watch_show *show, struct kv_story *story, uint64_t now_ms)
+static void show_story(struct watch *watch)
 {
-	uint64_t time_ms = clock_ms(CLOCK_REALTIME);
+	struct kv_story *story = &watch->story;
+	uint64_t time_ms = clock_ms(CLOCK_REALTIME), now_ms = clock_ms(CLOCK_MONOTONIC);
 	for (uint32_t k = 0; k < story->count; k++) {
 		struct kv_story_event *event = &story->events[k];
 		bool explained = false;
@@ -308,25 +259,17 @@ static void watch_show_story(struct watch_show *show, struct kv_story *story, ui
 			continue;
 		for (uint32_t j = 0; j < story->count; j++)
 			explained |= story->events[j].told && strcmp(story->events[j].name, event->name) == 0;
-		clear_line(show);
-		show_event(show, event, time_ms - (now_ms - event->at_ms), !explained);
+		clear_line(watch);
+		show_event(watch, event, time_ms - (now_ms - event->at_ms), !explained);
 		event->told = true;
 	}
-	(void)fflush(stdout);
-}
-
-static void watch_show_end(struct watch_show *show)
-{
-	if (show->cursor_in_beat_line)
-		(void)putchar('\n');
-	show->cursor_in_beat_line = false;
 }
 
 /* Following the members ------------------------------------------------------------------------------- */
 
 static bool is_done(const struct watch *watch)
 {
-	return watch->ctl->options.count != 0 && watch->n_beats_shown >= watch->ctl->options.count;
+	return watch->options->count != 0 && watch->n_beats_shown >= watch->options->count;
 }
 
 /* Prints the new heartbeats. The newest heartbeat is held back for one interval, because answers to it may still arrive. */
@@ -350,79 +293,41 @@ static void show_beats(struct watch *watch, struct watched *member, const struct
 		watch->silence_reported = false;
 		watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
 		watch->n_beats_shown++;
-		watch_show_beat(&watch->show, beats, beat);
+		show_beat(watch, beats, beat);
 	}
-}
-
-static bool any_member_answered(const struct watch *watch)
-{
-	for (unsigned k = 0; k < watch->links.n; k++)
-		if (watch->members[k].has_answered)
-			return true;
-	return false;
-}
-
-static unsigned count_too_old(const struct watch *watch)
-{
-	unsigned n = 0;
-	for (unsigned k = 0; k < watch->links.n; k++)
-		n += watch->members[k].lacks_beats ? 1 : 0;
-	return n;
 }
 
 /* Asking the members ---------------------------------------------------------------------------------- */
 
-static void take_story(struct watch *watch, const struct ctl_event *event)
+static void take_story(struct watch *watch, unsigned k, const struct kv_answer_body *answer)
 {
-	struct watched *member = &watch->members[event->link];
-	uint64_t id = watch->links.links[event->link].member->id;
+	struct watched *member = &watch->members[k];
+	uint64_t id = watch->links->links[k].member->id;
 	member->asked_for_events = false;
 	member->sent_history = true;
-	member->lacks_events = event->answer.answer == KV_ANSWER_BAD_REQUEST;
-	if (event->answer.answer == KV_ANSWER_OK)
+	member->lacks_events = answer->answer == KV_ANSWER_BAD_REQUEST;
+	if (answer->answer == KV_ANSWER_OK)
 		/* A malformed answer adds no events. */
-		(void)kv_story_merge(&watch->story, id, event->answer.data, event->answer.size,
-				     clock_ms(CLOCK_MONOTONIC), &member->last_event_number);
+		(void)kv_story_merge(&watch->story, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC),
+				     &member->last_event_number);
 }
 
-/* Returns true when all members have sent their past events, or the wait for them is over. */
-static bool has_history(const struct watch *watch, uint64_t started_us)
-{
-	unsigned n = 0;
-	for (unsigned k = 0; k < watch->links.n; k++)
-		n += watch->members[k].sent_history ? 1 : 0;
-	return n == watch->links.n || clock_us(CLOCK_MONOTONIC) >= started_us + HISTORY_US;
-}
-
-/* Prints the new events once no request for events is in flight, so that the events of all members appear in order. */
-static void show_story(struct watch *watch)
-{
-	for (unsigned k = 0; k < watch->links.n; k++)
-		if (watch->members[k].asked_for_events)
-			return;
-	watch_show_story(&watch->show, &watch->story, clock_ms(CLOCK_MONOTONIC));
-}
-
-static void take_answer(struct watch *watch, const struct ctl_event *event)
+static void take_beats(struct watch *watch, unsigned k, const struct kv_answer_body *answer)
 {
 	static struct kv_beats beats; /* The struct is too large for the stack. */
-	struct watched *member = &watch->members[event->link];
-	if (member->asked_for_events) {
-		take_story(watch, event);
-		return;
-	}
-	if (event->answer.answer == KV_ANSWER_BAD_REQUEST && !member->lacks_beats) {
+	struct watched *member = &watch->members[k];
+	if (answer->answer == KV_ANSWER_BAD_REQUEST && !member->lacks_beats) {
 		member->lacks_beats = true;
 		ctl_note("member %llu is too old to be watched: it runs version 0.1, and 0.2 is needed",
-			 (unsigned long long)watch->links.links[event->link].member->id);
+			 (unsigned long long)watch->links->links[k].member->id);
 	}
-	if (event->answer.answer != KV_ANSWER_OK || !kv_beats_decode(event->answer.data, event->answer.size, &beats))
+	if (answer->answer != KV_ANSWER_OK || !kv_beats_decode(answer->data, answer->size, &beats))
 		return;
 	if (watch->n_beats_shown == 0 && !member->has_answered)
 		member->last_beat_number =
 			beats.newest; /* skips the heartbeats that were sent before raftctl started */
 	if (!member->has_answered || member->role != beats.role || member->term != beats.term) {
-		watch_show_role(&watch->show, beats.id, raft_role_name(beats.role), beats.term);
+		show_role(watch, beats.id, raft_role_name(beats.role), beats.term);
 		member->events_asked_us = 0; /* The member's events are fetched at once, because they explain why its role has changed. */
 	}
 	member->has_answered = true;
@@ -433,36 +338,34 @@ static void take_answer(struct watch *watch, const struct ctl_event *event)
 		show_beats(watch, member, &beats);
 }
 
-static void take_event(struct watch *watch, const struct ctl_event *event)
+/* An answer is taken before the end of the connection, because it counts even if the member has died since. */
+static void take_news(struct watch *watch, unsigned k)
 {
-	struct watched *member = &watch->members[event->link];
-	switch (event->news) {
-	case CTL_NEWS_ANSWER:
-		take_answer(watch, event);
-		break;
-	case CTL_NEWS_DOWN:
-		if (member->has_answered)
-			watch_show_role(&watch->show, watch->links.links[event->link].member->id, "unreachable", 0);
-		*member = (struct watched){.last_beat_number = member->last_beat_number,
-					   .last_event_number = member->last_event_number};
-		break;
-	case CTL_NEWS_LEADER:
-	case CTL_NEWS_UP:
-	case CTL_NEWS_REFUSED:
-	case CTL_NEWS_NONE:
-		break;
-	}
+	struct watched *member = &watch->members[k];
+	const struct kv_answer_body *answer = links_take(watch->links, k);
+	const struct engine_member link = links_describe(watch->links, k);
+	if (answer != NULL && member->asked_for_events)
+		take_story(watch, k, answer);
+	else if (answer != NULL)
+		take_beats(watch, k, answer);
+	if (link.up && link.connection == member->connection)
+		return;
+	if (member->has_answered)
+		show_role(watch, link.id, "unreachable", 0);
+	watch->links->links[k].asked_id = 0;
+	*member = (struct watched){.connection = link.connection,
+				   .last_beat_number = member->last_beat_number,
+				   .last_event_number = member->last_event_number};
 }
 
 /* Sends each connected member its next question. A late answer to the previous question is dropped, and its content is requested again. */
 static void ask_all(struct watch *watch)
 {
 	_Static_assert(KV_BEATS_BODY_SIZE == KV_STORY_BODY_SIZE, "one buffer for both");
-	uint8_t body[KV_BEATS_BODY_SIZE];
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-	for (unsigned k = 0; k < watch->links.n; k++) {
+	for (unsigned k = 0; k < watch->links->n; k++) {
 		struct watched *member = &watch->members[k];
-		if (!watch->links.links[k].up)
+		if (!links_describe(watch->links, k).up)
 			continue;
 		if (!watch->history_shown && (member->sent_history || member->asked_for_events))
 			continue;
@@ -470,19 +373,13 @@ static void ask_all(struct watch *watch)
 								     now_us >= member->events_asked_us + STORY_US);
 		if (member->asked_for_events) {
 			member->events_asked_us = now_us;
-			kv_story_request_encode(body, member->last_event_number);
-			(void)ctl_links_ask(&watch->links, k, KV_REQUEST_STORY, body, sizeof body);
+			kv_story_request_encode(member->question, member->last_event_number);
 		} else {
-			kv_beats_request_encode(body, member->last_beat_number);
-			(void)ctl_links_ask(&watch->links, k, KV_REQUEST_BEATS, body, sizeof body);
+			kv_beats_request_encode(member->question, member->last_beat_number);
 		}
+		links_ask(watch->links, k, member->asked_for_events ? KV_REQUEST_STORY : KV_REQUEST_BEATS,
+			  member->question, sizeof member->question);
 	}
-}
-
-static uint64_t poll_us(const struct watch *watch)
-{
-	uint64_t us = watch->heartbeat_us;
-	return us < POLL_US_MIN ? POLL_US_MIN : us > POLL_US_MAX ? POLL_US_MAX : us;
 }
 
 static void tell_silence(struct watch *watch)
@@ -492,44 +389,49 @@ static void tell_silence(struct watch *watch)
 	if (watch->silence_reported || now_us - watch->last_beat_us < max_u64(limit_us, SILENT_US_MIN))
 		return;
 	watch->silence_reported = true;
-	watch_show_silence(&watch->show);
+	show_silence(watch);
 }
 
 /* Runs until --count heartbeats were shown, or forever without --count. Returns an exit status. */
-static int run(struct watch *watch)
+static int run(struct watch *watch, uint64_t give_up_us)
 {
-	uint64_t give_up_us = ctl_deadline_us(watch->ctl);
-	uint64_t next_us = 0, started_us = clock_us(CLOCK_MONOTONIC);
+	uint64_t next_us = 0, history_end_us = clock_us(CLOCK_MONOTONIC) + HISTORY_US;
 	while (!is_done(watch)) {
-		struct ctl_event event;
-		if (!watch->history_shown && has_history(watch, started_us)) {
-			watch->history_shown = true;
-			watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
-			watch_show_story(&watch->show, &watch->story, clock_ms(CLOCK_MONOTONIC));
-			next_us = 0;
-		}
+		unsigned n = watch->links->n, n_answered = 0, n_too_old = 0, n_histories = 0, n_asked_for_events = 0;
 		if (clock_us(CLOCK_MONOTONIC) >= next_us) {
 			ask_all(watch);
-			next_us = clock_us(CLOCK_MONOTONIC) + poll_us(watch);
+			next_us = clock_us(CLOCK_MONOTONIC) +
+				  min_u64(max_u64(watch->heartbeat_us, POLL_US_MIN), POLL_US_MAX);
 		}
-		int r = ctl_links_wait(&watch->links, next_us, &event);
-		if (r < 0)
-			return ctl_sockets_failed(r);
-		take_event(watch, &event);
-		if (!watch->history_shown)
+		links_wait(watch->links, next_us);
+		for (unsigned k = 0; k < n; k++) {
+			take_news(watch, k);
+			n_answered += watch->members[k].has_answered;
+			n_too_old += watch->members[k].lacks_beats;
+			n_histories += watch->members[k].sent_history;
+			n_asked_for_events += watch->members[k].asked_for_events;
+		}
+		if (!watch->history_shown) {
+			if (n_histories < n && clock_us(CLOCK_MONOTONIC) < history_end_us)
+				continue;
+			watch->history_shown = true;
+			watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
+			show_story(watch);
+			next_us = 0;
 			continue;
-		show_story(watch);
-		unsigned too_old = count_too_old(watch);
-		bool gives_up = !any_member_answered(watch) &&
-				(clock_us(CLOCK_MONOTONIC) >= give_up_us || too_old == watch->links.n);
-		if (gives_up && too_old > 0)
-			return CTL_FAILED; /* take_answer has printed the error. */
+		}
+		if (n_asked_for_events ==
+		    0) /* Waiting for all answers makes the events of all members appear in order. */
+			show_story(watch);
+		bool gives_up = n_answered == 0 && (clock_us(CLOCK_MONOTONIC) >= give_up_us || n_too_old == n);
+		if (gives_up && n_too_old > 0)
+			return CTL_FAILED; /* take_beats has printed the error. */
 		if (gives_up)
 			return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
 		/* Silence is not reported if a member is too old to show its heartbeats, because that member may be the leader. */
-		if (any_member_answered(watch) && too_old == 0)
+		if (n_answered > 0 && n_too_old == 0)
 			tell_silence(watch);
-		if (ferror(stdout) != 0)
+		if (fflush(stdout) != 0 || ferror(stdout) != 0)
 			return CTL_FAILED; /* The program that reads stdout has exited. */
 	}
 	return CTL_OK;
@@ -538,12 +440,11 @@ static int run(struct watch *watch)
 int ctl_watch_cluster(struct ctl *ctl)
 {
 	static struct watch watch;
-	watch = (struct watch){.ctl = ctl, .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
-	int r = ctl_open(ctl, ctl->options.id, &watch.links);
-	watch.show = (struct watch_show){
-		.json = ctl->options.json, .counts_beats = ctl->options.count != 0, .links = &watch.links};
-	int code = r < 0 ? CTL_FAILED : run(&watch);
-	watch_show_end(&watch.show);
-	ctl_links_close(&watch.links);
+	watch = (struct watch){.options = &ctl->options,
+			       .links = &ctl->links,
+			       .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
+	int code = ctl_connect(ctl, ctl->options.id) == CTL_OK ? run(&watch, ctl->deadline_us) : CTL_FAILED;
+	if (watch.cursor_in_beat_line)
+		(void)putchar('\n');
 	return code;
 }

@@ -103,8 +103,11 @@ def test_bootstrap_founds_without_the_one_that_never_comes(env):
         cluster.members[2].start()
         cluster.members[3].start()
         assert cluster.membership(3000) is None  # many rounds of hellos: nobody comes to lead
+        status = cluster.raftctl("status")
+        assert status.returncode == 1 and b"Start the missing members" in status.stderr and b"bootstrap" in status.stderr, f"{status}"
         done(cluster.raftctl("bootstrap", "--id", 3))
         cluster.wait_voters([2, 3])
+        assert cluster.raftctl("status").stderr == b""
         refused(cluster.raftctl("bootstrap", "--id", 3), "The cluster exists already")
         pairs = fill(cluster, 100)
         assert b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout
@@ -127,6 +130,7 @@ def test_bootstrap_is_refused_beside_a_member_with_data(env):
             cluster.wipe(k)
         for k in cluster.ids:
             cluster.members[k].start()
+        assert b"bootstrap" not in cluster.raftctl("status").stderr
         for k in (2, 3):
             refused(cluster.raftctl("bootstrap", "--id", k), "member 1 at")
         for k in cluster.ids:

@@ -24,13 +24,14 @@ struct fixture {
 
 static void setup(struct fixture *f)
 {
+	static char text[] = "text";
 	*f = (struct fixture){.dir = "/tmp/raftctl-test-XXXXXX"};
 	assert_non_null(mkdtemp(f->dir));
 	snprintf(f->config, sizeof f->config, "%s/raft.conf", f->dir);
 	snprintf(f->cluster_key, sizeof f->cluster_key, "%s/private/cluster.key", f->dir);
 	snprintf(f->old_key, sizeof f->old_key, "%s/private/cluster.key.old", f->dir);
 	f->files = (struct host_files){
-		.config_path = f->config, .cluster_name = "test", .text = "text", .len = 4, .replace = true};
+		.config_path = f->config, .cluster_name = "test", .conf = {text, 4}, .replace = true};
 }
 
 static void teardown(struct fixture *f)
@@ -43,9 +44,9 @@ static void teardown(struct fixture *f)
 /* Writes the files of a single-member cluster. `here` puts the member on this host. */
 static int write_new(struct fixture *f, bool here)
 {
-	struct places places = {.n = 1,
-				.places = {{.host = "127.0.0.2", .here = here, .n_members = 1, .member_ids = {1}}}};
-	return host_files_write_cluster(&f->files, &places);
+	f->files.places = (struct places){
+		.n = 1, .places = {{.host = "127.0.0.2", .here = here, .n_members = 1, .member_ids = {1}}}};
+	return host_files_write_cluster(&f->files);
 }
 
 /* Replaces the function from key_list.c. It edits the local file instead of contacting members. */
@@ -63,18 +64,18 @@ static int add_member_host(struct fixture *f)
 	ctl.options.config_path = f->config;
 	assert_int_equal(keyfiles_read_ring(key_path(f->config, "authorized_keys", list.file_path), &list.file), CTL_OK);
 	list.ring = list.file;
-	int code = host_files_write_host(&f->files, &list, "127.0.0.3", 2);
+	int code = host_files_write_host(&f->files, &list,
+					 &(struct place){.host = "127.0.0.3", .n_members = 1, .member_ids = {2}});
 	keyring_free(list.file);
 	return code;
 }
 
 static void copy(const char *from, const char *to)
 {
-	char *text = NULL;
-	size_t len = 0;
-	assert_int_equal(file_read(from, 4096, &text, &len), CTL_OK);
-	assert_int_equal(file_write(&(struct new_file){.path = to, .mode = 0600, .replace = true}, text, len), CTL_OK);
-	free(text);
+	struct file_text text;
+	assert_int_equal(file_read(from, 4096, &text), CTL_OK);
+	assert_int_equal(file_write(&(struct new_file){.path = to, .mode = 0600, .replace = true}, &text), CTL_OK);
+	free(text.bytes);
 }
 
 static void test_the_key_of_a_former_cluster_is_put_aside(void **state)
