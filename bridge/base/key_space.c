@@ -1,7 +1,5 @@
 #include "bridge/base/key_space.h"
 
-#include "daemon/base/assert.h"
-
 #include <stdio.h>
 #include <string.h>
 
@@ -21,16 +19,6 @@ bool key_space_is_same(const struct key_space *a, const struct key_space *b)
 {
 	return a->prefix_size == b->prefix_size &&
 	       (a->prefix_size == 0 || memcmp(a->prefix, b->prefix, a->prefix_size) == 0);
-}
-
-size_t key_space_add(const struct key_space *space, const uint8_t *key, size_t size, uint8_t *buf)
-{
-	raft_assert(space->prefix_size + size <= KV_KEY_SIZE_MAX);
-	if (space->prefix_size > 0)
-		memcpy(buf, space->prefix, space->prefix_size);
-	if (size > 0)
-		memcpy(buf + space->prefix_size, key, size);
-	return space->prefix_size + size;
 }
 
 /* Returns true if the step's argument is a key, too. */
@@ -101,8 +89,6 @@ static bool keys_fit(const struct key_space *space, const struct request_call *c
 
 bool key_space_allows(const struct key_space *space, const struct request_call *call, struct line_problem *ret_problem)
 {
-	if (key_space_is_all(space))
-		return true;
 	if (!space->may_write && (call->kind == REQUEST_WRITE || call->kind == REQUEST_HOLD))
 		return refuse(LINE_E_DENIED, "this socket is read-only; nothing was written", ret_problem);
 	if (space->prefix_size == 0)

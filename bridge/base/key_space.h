@@ -8,6 +8,8 @@
 #define RAFT_KV_BRIDGE_BASE_KEY_SPACE_H
 
 #include "bridge/base/call.h"
+#include "daemon/base/assert.h"
+#include "daemon/base/bytes.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -39,7 +41,13 @@ bool key_space_allows(const struct key_space *space, const struct request_call *
 	__attribute__((warn_unused_result));
 
 /* Writes the space's prefix and then `key` to `buf`, which must hold KV_KEY_SIZE_MAX bytes. Returns the size of the prefixed key. */
-size_t key_space_add(const struct key_space *space, const uint8_t *key, size_t size, uint8_t *buf);
+static inline size_t key_space_add(const struct key_space *space, const uint8_t *key, size_t size, uint8_t *buf)
+{
+	raft_assert(space->prefix_size + size <= KV_KEY_SIZE_MAX);
+	put_bytes(buf, space->prefix, space->prefix_size);
+	put_bytes(buf + space->prefix_size, key, size);
+	return space->prefix_size + size;
+}
 
 /* Strips the prefix from a key of an answer. */
 static inline void key_space_strip(const struct key_space *space, const uint8_t **key, size_t *size)

@@ -63,50 +63,36 @@ struct pool_item {
 	struct pool_item *next;
 };
 
-/* Returns the smallest size class whose items have at least `size` bytes, or POOL_CLASSES if there is none. */
+/* Returns the smallest size class whose items have at least `size` bytes. From POOL_CLASSES on there is no such class. */
 static unsigned class_of(size_t size)
 {
-	if (size <= POOL_SIZE_MIN)
-		return 0;
-	unsigned bits = 64 - (unsigned)__builtin_clzll(size - 1); /* 2^bits is `size` rounded up to a power of two */
-	return bits - 7 < POOL_CLASSES ? bits - 7 : POOL_CLASSES;
+	return 64 - (unsigned)__builtin_clzll((size - 1) | (POOL_SIZE_MIN - 1)) - __builtin_ctz(POOL_SIZE_MIN);
 }
 
 void *pool_get(struct pool *pool, size_t size, size_t *ret_capacity)
 {
 	unsigned k = class_of(size);
-	size_t capacity = k < POOL_CLASSES ? (size_t)POOL_SIZE_MIN << k : size;
-	void *memory;
-	raft_assert(capacity >= size);
-	if (k < POOL_CLASSES && pool->classes[k].items != NULL) {
-		struct pool_class *class = &pool->classes[k];
-		memory = class->items;
-		class->items = class->items->next;
-		raft_assert(class->bytes >= capacity);
-		class->bytes -= capacity;
-	} else {
-		memory = memory_get(capacity);
-	}
-	if (memory == NULL)
+	size_t capacity = *ret_capacity = k < POOL_CLASSES ? (size_t)POOL_SIZE_MIN << k : size;
+	struct pool_item *item = k < POOL_CLASSES ? pool->classes[k].items : NULL;
+	if (item != NULL) {
+		pool->classes[k].items = item->next;
+		pool->classes[k].bytes -= capacity;
+	} else if ((item = memory_get(capacity)) == NULL) {
 		return NULL;
+	}
 	pool->used_bytes += capacity;
-	*ret_capacity = capacity;
-	return memory;
+	return item;
 }
 
 void pool_put(struct pool *pool, void *memory, size_t capacity)
 {
-	if (memory == NULL)
-		return;
+	struct pool_item *item = memory;
 	unsigned k = class_of(capacity);
-	raft_assert(pool->used_bytes >= capacity);
 	pool->used_bytes -= capacity;
-	if (KEEP_NOTHING || k == POOL_CLASSES || pool->classes[k].bytes + capacity > POOL_CLASS_BYTES_MAX) {
+	if (KEEP_NOTHING || k >= POOL_CLASSES || pool->classes[k].bytes + capacity > POOL_CLASS_BYTES_MAX) {
 		memory_free(memory);
 		return;
 	}
-	raft_assert(capacity == (size_t)POOL_SIZE_MIN << k);
-	struct pool_item *item = memory;
 	item->next = pool->classes[k].items;
 	pool->classes[k].items = item;
 	pool->classes[k].bytes += capacity;
@@ -131,7 +117,8 @@ void pool_fini(struct pool *pool)
 
 void buffer_release(struct pool *pool, struct buffer *buffer)
 {
-	pool_put(pool, buffer->bytes, buffer->capacity);
+	if (buffer->bytes != NULL)
+		pool_put(pool, buffer->bytes, buffer->capacity);
 	*buffer = (struct buffer){0};
 }
 
@@ -156,7 +143,8 @@ bool buffer_reserve(struct pool *pool, struct buffer *buffer, size_t size)
 		return false;
 	if (buffer->len > 0)
 		memcpy(bytes, buffer->bytes + buffer->at, buffer->len);
-	pool_put(pool, buffer->bytes, buffer->capacity);
+	if (buffer->bytes != NULL)
+		pool_put(pool, buffer->bytes, buffer->capacity);
 	*buffer = (struct buffer){.bytes = bytes, .len = buffer->len, .capacity = (uint32_t)capacity};
 	return true;
 }

@@ -30,9 +30,9 @@ struct pool {
 	size_t used_bytes; /* allocated by pool_get, and not yet returned */
 };
 
-/* Returns at least `size` uninitialised bytes, or NULL. *ret_capacity is the real size, which pool_put needs. */
+/* Returns at least `size` uninitialised bytes, or NULL. `size` must not be 0. *ret_capacity is the real size, which pool_put needs. */
 void *pool_get(struct pool *pool, size_t size, size_t *ret_capacity);
-void pool_put(struct pool *pool, void *memory, size_t capacity); /* memory may be NULL */
+void pool_put(struct pool *pool, void *memory, size_t capacity);
 void pool_fini(struct pool *pool);
 
 /* A buffer is a queue of bytes in memory of the pool. */

@@ -1,7 +1,7 @@
 #include "bridge/common/line.h"
 
 #include "daemon/base/assert.h"
-#include "kv/store/transaction.h"
+#include "daemon/base/bytes.h"
 
 #define TTL_DAYS_MAX UINT64_C(36500)
 
@@ -54,34 +54,42 @@ const char *line_result_text(int result)
 }
 
 typedef uint8_t block __attribute__((vector_size(16)));
+typedef int8_t signed_block __attribute__((vector_size(16)));
 
-/* Skips 16 bytes at a time, and returns the new offset. Stops at a block that contains a control character, a space, a quote, DEL, or a
- * byte above `highest`. */
-static inline size_t skip_plain_blocks(const uint8_t *text, size_t len, size_t at, uint8_t highest)
+/* Marks the bytes from '#' to '~'. After adding 1, all other bytes are small or negative, so one comparison is enough. */
+static inline signed_block usual_bytes(const uint8_t *text)
+{
+	block bytes;
+	memcpy(&bytes, text, sizeof bytes);
+	return (signed_block)(bytes + 1) > '#';
+}
+
+/* Returns the offset of the first control character, space, quote, DEL, or byte above `highest`, or else `len`. */
+static inline size_t skip_plain(const uint8_t *text, size_t len, size_t at, uint8_t highest)
 {
 	for (; len - at >= sizeof(block); at += sizeof(block)) {
 		block bytes;
-		uint64_t halves[2];
 		memcpy(&bytes, text + at, sizeof bytes);
 		block special = (block)((bytes <= ' ') | (bytes == '"') | (bytes == 0x7f) | (bytes > highest));
-		memcpy(halves, &special, sizeof halves);
-		if ((halves[0] | halves[1]) != 0)
-			break;
+		uint64_t low = get_le64((const uint8_t *)&special), high = get_le64((const uint8_t *)&special + 8);
+		if ((low | high) != 0)
+			return at + (size_t)(low != 0 ? __builtin_ctzll(low) : 64 + __builtin_ctzll(high)) / 8;
 	}
+	while (at < len && text[at] > ' ' && text[at] != '"' && text[at] != 0x7f && text[at] <= highest)
+		at++;
 	return at;
 }
 
-static int split_plain(const uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
+/* Skips 64 usual bytes at a time, and returns the new offset. Most of a long value is skipped in this way. */
+static inline size_t skip_usual(const uint8_t *text, size_t len, size_t at)
 {
-	raft_assert(*at < len);
-	size_t end = skip_plain_blocks(text, len, *at, UINT8_MAX);
-	while (end < len && text[end] > ' ' && text[end] != '"' && text[end] != 0x7f)
-		end++;
-	if (end < len && text[end] != ' ')
-		return text[end] == '"' ? LINE_QUOTE : text[end] == 0 ? LINE_ZERO : LINE_CONTROL;
-	*ret_word = (struct line_word){text + *at, end - *at};
-	*at = end;
-	return LINE_OK;
+	for (; len - at >= 4 * sizeof(block); at += 4 * sizeof(block)) {
+		signed_block usual = usual_bytes(text + at) & usual_bytes(text + at + 16) & usual_bytes(text + at + 32) &
+				     usual_bytes(text + at + 48);
+		if ((get_le64((const uint8_t *)&usual) & get_le64((const uint8_t *)&usual + 8)) != UINT64_MAX)
+			break;
+	}
+	return at;
 }
 
 int line_hex_digit(uint8_t c)
@@ -138,7 +146,7 @@ static inline bool eight_are_literal(const uint8_t *p)
 	return (hit & (ones * 0x80)) == 0;
 }
 
-static int split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
+static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
 {
 	size_t from = *at + 1;
 	size_t to = from;
@@ -172,12 +180,21 @@ static int split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word 
 
 int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
 {
-	while (*at < len && text[*at] == ' ')
-		(*at)++;
+	size_t start = *at;
+	while (start < len && text[start] == ' ')
+		start++;
+	*at = start;
 	*ret_word = (struct line_word){0};
-	if (*at == len)
+	if (start == len)
 		return LINE_OK;
-	return text[*at] == '"' ? split_quoted(text, len, at, ret_word) : split_plain(text, len, at, ret_word);
+	if (text[start] == '"')
+		return split_quoted(text, len, at, ret_word);
+	size_t end = skip_plain(text, len, skip_usual(text, len, start), UINT8_MAX);
+	if (end < len && text[end] != ' ')
+		return text[end] == '"' ? LINE_QUOTE : text[end] == 0 ? LINE_ZERO : LINE_CONTROL;
+	*ret_word = (struct line_word){text + start, end - start};
+	*at = end;
+	return LINE_OK;
 }
 
 int line_split(uint8_t *text, size_t len, struct line *ret_line)
@@ -283,18 +300,14 @@ static size_t utf8_sequence(const uint8_t *data, size_t size)
 
 bool line_is_plain(const uint8_t *data, size_t size)
 {
-	size_t at = skip_plain_blocks(data, size, 0, 0x7e); /* most values are ASCII */
-	while (at < size) {
-		if (data[at] >= 0x80) {
+	size_t at = skip_usual(data, size, 0);
+	while (at < size && (at = skip_plain(data, size, at, '~')) < size) {
+		do {
 			size_t length = utf8_sequence(data + at, size - at);
 			if (length == 0)
 				return false;
-			at = skip_plain_blocks(data, size, at + length, 0x7e);
-			continue;
-		}
-		if (data[at] <= ' ' || data[at] == '"' || data[at] == 0x7f)
-			return false;
-		at++;
+			at += length;
+		} while (at < size && data[at] >= 0x80);
 	}
 	return size > 0;
 }

@@ -34,45 +34,37 @@
 
 /* Requests -------------------------------------------------------------------------------------------- */
 
-/* Returns the size of the request's bytes after the key: a value, steps or a range. */
+/* Returns the size of the call's steps or range. */
 static size_t body_size(const struct request_call *call, const struct key_space *space)
 {
 	struct key_space_whole whole;
 	if (call->range == NULL)
-		return call->value.size + key_space_steps_size(space, call->steps, call->n_steps);
+		return key_space_steps_size(space, call->steps, call->n_steps);
 	const struct kv_range *range = key_space_range(space, call->range, &whole);
 	return KV_RANGE_BODY_SIZE(range->from_size, range->end_size);
 }
 
-static void write_body(const struct request_call *call, const struct key_space *space, uint8_t *bytes)
+static void write_body(struct request *request, const struct request_call *call, const struct key_space *space)
 {
 	struct key_space_whole whole;
-	if (call->value.size > 0)
-		memcpy(bytes, call->value.data, call->value.size);
+	uint8_t *bytes = request->bytes + request->key_size;
 	for (size_t k = 0; k < call->n_steps; k++) {
 		const struct kv_step *step = key_space_step(space, &call->steps[k], &whole);
 		kv_step_encode(step, bytes);
 		bytes += kv_step_size(step);
+		if (call->kind == REQUEST_WRITE &&
+		    ((step->flags & KV_STEP_VALUE) != 0 || step->operation == KV_STEP_PART))
+			request->returns = true;
 	}
 	if (call->range != NULL)
 		kv_range_encode(bytes, key_space_range(space, call->range, &whole));
 }
 
-/* Returns true if the call is a write whose answer contains values from the store, and not just numbers. */
-static bool returns_values(const struct request_call *call)
-{
-	if (call->kind != REQUEST_WRITE)
-		return false;
-	for (size_t k = 0; k < call->n_steps; k++)
-		if ((call->steps[k].flags & KV_STEP_VALUE) != 0 || call->steps[k].operation == KV_STEP_PART)
-			return true;
-	return false;
-}
-
 struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space)
 {
 	size_t capacity;
-	size_t size = body_size(call, space);
+	bool is_plain = call->n_steps == 0 && call->range == NULL;
+	size_t size = is_plain ? call->value.size : body_size(call, space);
 	size_t key_size = call->key.size > 0 ? space->prefix_size + call->key.size : 0;
 	raft_assert(key_size <= KV_KEY_SIZE_MAX && size <= KV_STEPS_SIZE_MAX);
 	struct request *request =
@@ -86,7 +78,6 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 		.type = call->type,
 		.form = call->form,
 		.repeats = call->repeats,
-		.returns = returns_values(call),
 		.expected = call->expected,
 		.key_size = (uint16_t)key_size,
 		.value_size = (uint32_t)size,
@@ -97,9 +88,11 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 	};
 	if (key_size > 0)
 		(void)key_space_add(space, call->key.data, call->key.size, request->bytes);
-	write_body(call, space, request->bytes + key_size);
-	if (call->notes_size > 0)
-		memcpy(request->bytes + key_size + size, call->notes, call->notes_size);
+	if (is_plain)
+		put_bytes(request->bytes + key_size, call->value.data, size);
+	else
+		write_body(request, call, space);
+	put_bytes(request->bytes + key_size + size, call->notes, call->notes_size);
 	return request;
 }
 
@@ -588,6 +581,8 @@ void stream_give_up(struct stream *stream)
 		/* A write that was submitted stays in the session until it completes. */
 		if (request->in_session && is_read(request))
 			reads_withdraw(stream->engine, request);
+		if (!request->in_session)
+			deadline_clear(&request->deadline);
 		request_release(stream->engine->options.pool, request);
 	}
 	enlist(stream, NULL);

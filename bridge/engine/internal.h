@@ -279,8 +279,20 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 uint8_t timeouts_note_failure(struct engine *engine, const struct request *request);
 /* Returns the time at which the timeout starts for a request that arrived at request->arrived_ms and is submitted now. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request);
-void timeouts_start(struct engine *engine, struct request *request);
 void timeouts_turn(struct engine *engine);
+
+static inline uint64_t timeout_of(const struct engine *engine, const struct request *request)
+{
+	uint64_t timeout_ms = engine->options.timeout_ms;
+	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
+}
+
+static inline void timeouts_start(struct engine *engine, struct request *request)
+{
+	uint64_t begin_ms = request->arrived_ms < engine->now_ms ? timeouts_begin_ms(engine, request) : engine->now_ms;
+	request->aged = begin_ms < engine->now_ms;
+	deadlines_set(&engine->deadlines, &request->deadline, begin_ms + timeout_of(engine, request));
+}
 
 /* Records a success. Only an answer to the oldest request counts as progress, because that request may have been dropped even if later
  * ones are answered. */

@@ -118,8 +118,8 @@ static inline void request_release(struct pool *pool, struct request *request)
 {
 	if (request->in_session || request->stream != NULL)
 		return;
-	deadline_clear(&request->deadline);
-	pool_put(pool, request->kept, request->kept_capacity);
+	if (request->kept != NULL)
+		pool_put(pool, request->kept, request->kept_capacity);
 	pool_put(pool, request, request->capacity);
 }
 

@@ -124,12 +124,6 @@ static struct lane *lane_of(struct engine *engine, const struct request *request
 	return &engine->lanes[request->kind <= REQUEST_STALE ? request->kind : REQUEST_WRITE];
 }
 
-static uint64_t timeout_of(const struct engine *engine, const struct request *request)
-{
-	uint64_t timeout_ms = engine->options.timeout_ms;
-	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
-}
-
 /* A timeout normally starts now. While other requests of the same kind are failing, it starts at the request's arrival, so that
  * pipelined requests fail together instead of one timeout after another. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request)
@@ -139,13 +133,6 @@ uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request)
 	    (lane->failed || (request->kind != REQUEST_STALE && members_leader(engine) == MEMBERS_NONE)))
 		return max_u64(request->arrived_ms, lane->worked_ms);
 	return engine->now_ms;
-}
-
-void timeouts_start(struct engine *engine, struct request *request)
-{
-	uint64_t begin_ms = request->arrived_ms < engine->now_ms ? timeouts_begin_ms(engine, request) : engine->now_ms;
-	request->aged = begin_ms < engine->now_ms;
-	deadlines_set(&engine->deadlines, &request->deadline, begin_ms + timeout_of(engine, request));
 }
 
 /* A request that was never refused itself gets the cause of the leader's last refusal of a similar request. If the leader has refused none

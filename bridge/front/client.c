@@ -397,7 +397,7 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
 	struct line_problem problem;
 	if (call->kind == REQUEST_WATCH || call->kind == REQUEST_HOLD || call->kind == REQUEST_STATUS)
 		client->clients->work += ERRAND_WORK;
-	if (!key_space_allows(space, call, &problem)) {
+	if (!key_space_is_all(space) && !key_space_allows(space, call, &problem)) {
 		if (problem.error == LINE_E_DENIED)
 			client_report_refused(client->clients, client->fd, space->name, problem.text);
 		refuse(client, call->form, problem);

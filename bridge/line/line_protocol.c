@@ -57,10 +57,12 @@ static void object(struct parser *parser, const char *mistake)
 }
 
 /* Returns the next word. At the end of the line, the word's data are NULL. */
-static struct line_word next(struct parser *parser)
+static inline struct line_word next(struct parser *parser)
 {
-	struct line_word word = {0};
-	int r = parser->at < parser->len ? line_next_word(parser->text, parser->len, &parser->at, &word) : LINE_OK;
+	struct line_word word;
+	if (parser->at == parser->len)
+		return (struct line_word){0};
+	int r = line_next_word(parser->text, parser->len, &parser->at, &word);
 	if (r != LINE_OK)
 		object(parser, line_result_text(r));
 	else if (word.data != NULL && parser->text[parser->at - 1] == '"')
