@@ -10,7 +10,6 @@
 #include "bridge/common/wires.h"
 #include "bridge/monitor.h"
 #include "bridge/remember.h"
-#include "bridge/front/sockets.h"
 #include "daemon/base/minmax.h"
 #include "daemon/config/config.h"
 #include "daemon/config/watch.h"
@@ -419,7 +418,7 @@ static int bridge_start(struct bridge *bridge)
 					  .pool = &bridge->pool,
 					  .stopping = &bridge->stopping};
 	bridge->monitor = monitor_new(&sources);
-	return bridge->monitor != NULL && add_events(bridge) ? 0 : -ENOMEM;
+	return bridge->monitor != NULL && sockets_serve(bridge->clients) && add_events(bridge) ? 0 : -ENOMEM;
 }
 
 static void bridge_fini(struct bridge *bridge)

@@ -61,6 +61,19 @@ bool client_is_finished(const struct client *client)
 	return client->quitting || (client->eof && client->in.len == 0);
 }
 
+static void release_input(struct client *client)
+{
+	if (client->in.capacity > SHARED_REST_MAX)
+		client->clients->input_bytes -= client->in.capacity;
+	buffer_release(client->clients->options.pool, &client->in);
+}
+
+static void release_output(struct client *client)
+{
+	client->clients->output_bytes -= client->out.capacity;
+	buffer_release(client->clients->options.pool, &client->out);
+}
+
 static void client_free(struct client *client)
 {
 	struct clients *clients = client->clients;
@@ -75,19 +88,15 @@ static void client_free(struct client *client)
 	TAILQ_REMOVE(&clients->all, client, all);
 	raft_assert(clients->n > 0);
 	clients->n--;
-	clients->listeners[client->listener].n--;
-	if (client->in.capacity > SHARED_REST_MAX)
-		clients->input_bytes -= client->in.capacity;
-	clients->output_bytes -= client->out.capacity;
-	buffer_release(clients->options.pool, &client->in);
-	buffer_release(clients->options.pool, &client->out);
+	client->place->n_connections--;
+	release_input(client);
+	release_output(client);
 	client_socket_close(client);
 	memory_free(client);
 }
 
-bool client_new(struct listener *listener, int fd)
+bool client_new(struct clients *clients, struct socket_place *place, int fd)
 {
-	struct clients *clients = listener->clients;
 	struct client *client = memory_zero(1, sizeof *client);
 	if (client != NULL)
 		client->stream = stream_new(clients->options.engine, client);
@@ -96,16 +105,16 @@ bool client_new(struct listener *listener, int fd)
 		return false;
 	}
 	client->clients = clients;
-	client->listener = (uint8_t)(listener - clients->listeners);
-	client->speaker =
-		(struct speaker){.codec = listener->place->redis ? resp_codec(clients->resp) : &clients->first,
-				 .space = &listener->place->space,
-				 .guarded = listener->place->redis,
-				 .may_flush = listener->place->may_flush};
+	client->place = place;
+	client->is_new = !place->redis;
+	client->speaker = (struct speaker){.codec = place->redis ? resp_codec(clients->resp) : &clients->line.codec,
+					   .space = &place->space,
+					   .guarded = place->redis,
+					   .may_flush = place->may_flush};
 	client->fd = fd;
 	TAILQ_INSERT_TAIL(&clients->all, client, all);
 	clients->n++;
-	listener->n++;
+	place->n_connections++;
 	clients->accepted++;
 	client_watch(client, EV_READ);
 	return true;
@@ -137,8 +146,7 @@ static void shed(struct client *client)
 {
 	struct clients *clients = client->clients;
 	clients->leaving_bytes += stream_kept_bytes(client->stream) + resp_kept_bytes(clients->resp, &client->speaker);
-	clients->output_bytes -= client->out.capacity;
-	buffer_release(clients->options.pool, &client->out);
+	release_output(client);
 	clients->shed++;
 	client_kill(client);
 }
@@ -375,10 +383,8 @@ static void client_write(struct client *client)
 	client->drained |= was_full && stream_kept_bytes(client->stream) < get_room(client);
 	short reads = client_may_run_ahead(client) ? EV_READ : client->watched & EV_READ;
 	client_watch(client, (short)(reads | (out->len > 0 ? EV_WRITE : 0)));
-	if (out->len == 0 && out->bytes != NULL) {
-		client->clients->output_bytes -= out->capacity;
-		buffer_release(client->clients->options.pool, out);
-	}
+	if (out->len == 0)
+		release_output(client);
 	if (client->in.len > 0 || ((client->watched & EV_READ) == 0 && !client->eof))
 		client_mark_ready(client);
 }
@@ -425,7 +431,8 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 		input.taken = input.work = 0;
 		input.last = client->waits = false;
 		client->speaker.busy = !stream_is_idle(client->stream);
-		int r = client->speaker.codec->read(&client->speaker, bytes + at, len - at, &input);
+		int r = client->is_new ? codecs_read_first(client, bytes + at, len - at, &input)
+				       : client->speaker.codec->read(&client->speaker, bytes + at, len - at, &input);
 		raft_assert(input.taken <= len - at);
 		at += input.taken;
 		clients->work += 1 + (uint32_t)(input.taken / BYTES_PER_WORK) + input.work;
@@ -438,7 +445,7 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 		case CODEC_EMPTY:
 			break;
 		case CODEC_CALL:
-			client->clients->listeners[client->listener].requests++;
+			client->place->requests++;
 			take_call(client, &input.call, now_ms);
 			break;
 		case CODEC_ANSWERED:
@@ -465,13 +472,6 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 }
 
 /* Input ------------------------------------------------------------------------------------------------ */
-
-static void release_input(struct client *client)
-{
-	if (client->in.capacity > SHARED_REST_MAX)
-		client->clients->input_bytes -= client->in.capacity;
-	buffer_release(client->clients->options.pool, &client->in);
-}
 
 /* Makes room for `size` more bytes in the client's own buffer. Returns false without memory, or if all connections together have too
  * much input. */
@@ -612,7 +612,7 @@ static bool run_ahead(struct client *client)
 		release_input(client); /* after QUIT, all input is discarded */
 	} else {
 		if (clients->input_bytes >= INPUT_BYTES_AHEAD) {
-			clients->holds_back = true;
+			clients->lacked_input = true;
 			stuff(client);
 			return false;
 		}
@@ -635,26 +635,20 @@ static bool run_ahead(struct client *client)
 	return true;
 }
 
-/* Resumes the connections that were held back for lack of memory, once the total size of all output buffers is low enough again. */
+/* Resumes the connections with unread answers when a shortage of memory has ended. They may have more answers and input again. */
 static void clients_let_run_ahead(struct clients *clients)
 {
-	struct client *client;
-	bool was_scarce = clients->scarce;
-	clients->scarce = clients->output_bytes >= OUTPUT_BYTES_SCARCE;
-	if (was_scarce && !clients->scarce) {
-		TAILQ_FOREACH(client, &clients->all, all)
-		{
-			if (!client->dead && client->out.len > 0)
-				/* the client may continue, because its limit for unread answers is back to normal */
-				client_mark_ready(client);
-		}
-	}
-	if (!clients->holds_back || clients->input_bytes >= INPUT_BYTES_AHEAD)
-		return;
-	clients->holds_back = false;
-	TAILQ_FOREACH(client, &clients->all, all)
-	{
-		if (!client->dead && client->watched == EV_WRITE && client_may_run_ahead(client))
+	bool lacks_output = clients->output_bytes >= OUTPUT_BYTES_SCARCE,
+	     lacks_input = clients->input_bytes >= INPUT_BYTES_AHEAD;
+	bool has_ended = (clients->lacked_output && !lacks_output) || (clients->lacked_input && !lacks_input);
+	clients->lacked_output = lacks_output;
+	clients->lacked_input &= lacks_input;
+	for (struct client *client = TAILQ_FIRST(&clients->all); has_ended && client != NULL;
+	     client = TAILQ_NEXT(client, all)) {
+		if (client->dead || client->out.len == 0)
+			continue;
+		client_mark_ready(client);
+		if (client_may_run_ahead(client))
 			client_watch(client, EV_READ | EV_WRITE);
 	}
 }
@@ -755,8 +749,7 @@ int clients_new(const struct clients_options *options, struct clients **ret_clie
 	TAILQ_INIT(&clients->ready);
 	STAILQ_INIT(&clients->dirty);
 	clients->shared = memory_get(SHARED_SIZE);
-	if (clients->shared == NULL || !codecs_start(clients) || !listeners_start(clients)) {
-		codecs_stop(clients);
+	if (clients->shared == NULL || !codecs_start(clients)) {
 		memory_free(clients->shared);
 		memory_free(clients);
 		return -ENOMEM;
@@ -773,9 +766,8 @@ struct clients *clients_free(struct clients *clients)
 	while (!TAILQ_EMPTY(&clients->all))
 		client_free(TAILQ_FIRST(&clients->all));
 	raft_assert(clients->n == 0 && clients->input_bytes == 0 && clients->output_bytes == 0);
-	listeners_stop(clients);
-	memory_free(clients->listeners);
-	codecs_stop(clients);
+	line_protocol_fini(&clients->line);
+	resp_free(clients->resp);
 	memory_free(clients->shared);
 	memory_free(clients);
 	return NULL;

@@ -7,17 +7,54 @@
 #ifndef RAFT_KV_BRIDGE_FRONT_CLIENT_H
 #define RAFT_KV_BRIDGE_FRONT_CLIENT_H
 
+#include "bridge/base/key_space.h"
 #include "bridge/engine/engine.h"
 #include "bridge/resp/resp.h"
+#include "daemon/config/config.h"
 #include "kv/protocol/applications.h"
 
-#include <stdbool.h>
-#include <stdint.h>
+#include <event2/event.h>
+#include <event2/event_struct.h>
 
-struct event_base;
 struct clients;
-struct config;
-struct sockets;
+
+/* The listening sockets: those that systemd passes, or else those that raft.conf describes ------------ */
+
+#define REDIS_PASSWORD_MAX 512u
+#define SOCKETS_MAX 128u /* the limit for listening sockets; one socket unit may pass several */
+
+struct socket_place {
+	int fd; /* a non-blocking listening socket; negative while the TCP port of the setting redis_listen cannot be opened */
+	struct key_space space;
+	uint32_t connections_max; /* the limit for this socket; the bridge's overall limit applies as well */
+	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
+	bool redis;		  /* only Redis's protocol is spoken here, over TCP */
+	bool may_flush;		  /* FLUSHALL and FLUSHDB are allowed */
+	char refusal[200];	  /* if not "", every client gets this error and is disconnected */
+	struct event event;
+	uint32_t n_connections;
+	uint64_t requests; /* requests since the start, not counting those that the bridge answers itself */
+};
+
+struct sockets {
+	unsigned n;
+	char redis_password[REDIS_PASSWORD_MAX + 1]; /* "": none */
+	const struct config *config;
+	const char *config_path;
+	struct event accept_again;
+	struct event open_again;  /* a timer that retries opening the address redis_listen */
+	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last answers. */
+	struct socket_place places[SOCKETS_MAX];
+};
+
+/* `path` names the main socket, for a start without systemd. The password file is found relative to `config_path`. Both paths and the
+ * configuration must outlive the sockets. Returns 0, or logs and returns a negative errno; sockets_close must be called in both cases. */
+int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
+	__attribute__((warn_unused_result));
+bool sockets_serve(struct clients *clients); /* Begins to accept connections. Returns false without memory. */
+void sockets_close(struct sockets *sockets); /* call it after event_base_free */
+
+/* Connections ----------------------------------------------------------------------------------------- */
 
 /* The work budget of one turn of the event loop. New requests, answers, and connections that had to wait each get this much. A unit of
  * work is about a thousand instructions. A request costs 1 unit, plus 1 per 256 bytes, plus what its codec adds. An answer costs 1 unit,
@@ -49,7 +86,7 @@ uint32_t clients_count(const struct clients *clients);
 uint32_t clients_work(const struct clients *clients);
 struct clients_stats {
 	uint64_t connections, connections_max;
-	uint64_t accepted;			 /* since the start */
+	uint64_t accepted; /* since the start */
 	/* memory of requests that are incomplete, or that wait until their client reads its answers */
 	uint64_t input_bytes, input_bytes_max;
 	uint64_t output_bytes, output_bytes_max; /* memory used for unread answers, subscriptions and watched keys */

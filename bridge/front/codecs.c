@@ -2,58 +2,24 @@
  * delivers events to Redis subscribers. */
 #include "bridge/front/internal.h"
 
-#include "daemon/config/config.h"
-
-/* A connection that has not said anything yet --------------------------------------------------------- */
-
-static bool ends_word(uint8_t c)
-{
-	return c == ' ' || c == '\t' || c == '\r' || c == '\n';
-}
-
-/* Chooses Redis's protocol if the input begins with an array, or with a Redis command in capitals. Returns NULL if more bytes are
- * needed. */
-static const struct codec *choose(const struct clients *clients, const uint8_t *bytes, size_t len)
+/* Chooses Redis's protocol if the input begins with an array, or with a Redis command in capitals. Otherwise the connection keeps the codec
+ * of lines, with which it begins. */
+int codecs_read_first(struct client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input)
 {
 	size_t size = 0;
-	if (bytes[0] == '*')
-		return resp_codec(clients->resp);
-	while (size < len && !ends_word(bytes[size]))
-		size++;
-	if (size < len)
-		return resp_is_command(bytes, size, false) ? resp_codec(clients->resp) : &clients->line.codec;
-	return resp_is_command(bytes, size, true) ? NULL : &clients->line.codec;
-}
-
-static int read_first(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input)
-{
-	const struct clients *clients = speaker->codec->arg;
-	size_t at = 0;
-	while (at < len && (bytes[at] == '\r' || bytes[at] == '\n'))
-		at++; /* empty lines ask for nothing, whatever the protocol */
-	if (at > 0) {
-		ret_input->taken = at;
+	while (ret_input->taken < len && (bytes[ret_input->taken] == '\r' || bytes[ret_input->taken] == '\n'))
+		ret_input->taken++; /* empty lines ask for nothing, whatever the protocol */
+	if (ret_input->taken > 0)
 		return CODEC_EMPTY;
-	}
-	const struct codec *codec = choose(clients, bytes, len);
-	if (codec == NULL)
+	while (size < len && bytes[size] != ' ' && bytes[size] != '\t' && bytes[size] != '\r' && bytes[size] != '\n')
+		size++;
+	bool is_redis = bytes[0] == '*' || resp_is_command(bytes, size, size == len);
+	if (is_redis && bytes[0] != '*' && size == len)
 		return CODEC_MORE;
-	speaker->codec = codec;
-	return codec->read(speaker, bytes, len, ret_input);
-}
-
-/* Writes the bridge's own error replies to a connection whose protocol is not known yet. These replies use the line protocol. */
-static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
-{
-	const struct clients *clients = speaker->codec->arg;
-	clients->line.codec.write(speaker, answer, output);
-}
-
-static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
-{
-	const struct clients *clients = speaker->codec->arg;
-	speaker->codec = &clients->line.codec;
-	clients->line.codec.skip(speaker, bytes, len);
+	if (is_redis)
+		client->speaker.codec = resp_codec(client->clients->resp);
+	client->is_new = false;
+	return client->speaker.codec->read(&client->speaker, bytes, len, ret_input);
 }
 
 /* What Redis's codec asks of the bridge --------------------------------------------------------------- */
@@ -77,7 +43,7 @@ static void describe(void *arg, const struct speaker *speaker, struct resp_conne
 	(void)arg;
 	*ret_connection =
 		(struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
-	if (client_is_remote(client)) {
+	if (client->place->redis) {
 		client_socket_address(client->fd, true, ret_connection->address);
 		client_socket_address(client->fd, false, ret_connection->local_address);
 	}
@@ -101,23 +67,10 @@ bool codecs_start(struct clients *clients)
 				       .describe = describe,
 				       .arg = clients,
 				       .password = clients->options.sockets->redis_password};
-	clients->resp = resp_new(&options);
-	if (clients->resp == NULL)
-		return false;
 	line_protocol_init(&clients->line);
 	clients->line.is_redis_name = resp_is_command;
-	clients->first = (struct codec){.arg = clients,
-					.read = read_first,
-					.skip = skip,
-					.write = write_answer,
-					.unfinished = clients->line.codec.unfinished};
-	return true;
-}
-
-void codecs_stop(struct clients *clients)
-{
-	line_protocol_fini(&clients->line);
-	clients->resp = resp_free(clients->resp);
+	clients->resp = resp_new(&options);
+	return clients->resp != NULL;
 }
 
 /* Events for subscribers ------------------------------------------------------------------------------ */
@@ -132,7 +85,7 @@ void codecs_stop(struct clients *clients)
 #define CROWDED_BYTES (OUTPUT_BYTES_MAX / 4)
 /* the longest time that delivery of events to Redis subscribers pauses so that clients can read their output */
 #define CROWDED_WAIT_MS 2000u
-#define OPEN_AGAIN_MS 1000u   /* the pause between attempts to open the watch that serves Redis subscribers */
+#define OPEN_AGAIN_MS 1000u /* the pause between attempts to open the watch that serves Redis subscribers */
 
 /* A watch needs a key prefix even if it wants only published messages, so it gets this prefix, which hardly any key has. The Redis codec
  * drops the changes of any key that does have it. */
@@ -195,7 +148,8 @@ static void follow_wish(struct clients *clients, const struct resp_wish *wish, u
 		notify->has_keys = false;
 	}
 	if (notify->watch != NULL && notify->has_keys != wish->keys)
-		watch_use_prefix(engine_watches(clients->options.engine), notify->watch, wish->keys ? 0 : sizeof no_keys);
+		watch_use_prefix(engine_watches(clients->options.engine), notify->watch,
+				 wish->keys ? 0 : sizeof no_keys);
 	notify->has_keys = wish->keys;
 }
 

@@ -4,23 +4,17 @@
 #ifndef RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 #define RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 
-#include "bridge/base/key_space.h"
-#include "bridge/engine/engine.h"
 #include "bridge/front/client.h"
 #include "bridge/line/line_protocol.h"
-#include "bridge/resp/resp.h"
-#include "bridge/front/sockets.h"
 #include "daemon/keys/reports.h"
 
-#include <event2/event.h>
-#include <event2/event_struct.h>
 #include <sys/queue.h>
 
 /* The limit for the unread answers of one connection. The last answer may exceed it by any amount. */
 #define CLIENT_OUTPUT_MAX (1024u * 1024u)
 /* The higher limit for unread answers, for a client that sends a huge pipeline before it reads. */
 #define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u)
-#define SHARED_SIZE (64u * 1024u)		    /* the size of the read buffer that all connections share */
+#define SHARED_SIZE (64u * 1024u) /* the size of the read buffer that all connections share */
 /* A connection's unparsed input up to this size is copied to the start of the shared read buffer, and the next read appends to it there. */
 #define SHARED_REST_MAX (16u * 1024u)
 /* The memory limit for the incomplete and the waiting requests of all connections together. */
@@ -38,8 +32,8 @@
 /* Published messages may raise a connection's unread output this far above its usual limit. */
 #define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)
 #define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* the limit for memory_used() */
-#define CLIENT_TURN_WORK 1024u /* after this much work for one connection, other connections are served */
-#define BYTES_PER_WORK 256u    /* bytes of a request that cost one unit of work */
+#define CLIENT_TURN_WORK 1024u					/* after this much work for one connection, other connections are served */
+#define BYTES_PER_WORK 256u					/* bytes of a request that cost one unit of work */
 #define ANSWER_BYTES_PER_WORK 128u
 #define ERRAND_WORK 12u /* the extra work of a watch, a held key or a status query */
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
@@ -47,27 +41,19 @@
  * ends its watch. */
 #define WATCH_GONE EV_ET
 
-/* A listening socket. */
-struct listener {
-	struct event event;
-	struct clients *clients;
-	const struct socket_place *place;
-	uint32_t n; /* connections */
-	uint64_t requests; /* requests since the start, not counting those that the bridge answers itself */
-};
-
 /* Keep this struct small, because there may be many thousands of idle connections. */
 struct client {
 	TAILQ_ENTRY(client) all;
-	TAILQ_ENTRY(client) ready;   /* entry in the queue clients->ready, while is_ready is set */
-	STAILQ_ENTRY(client) dirty;  /* entry in the queue clients->dirty, while is_dirty is set */
+	TAILQ_ENTRY(client) ready;  /* entry in the queue clients->ready, while is_ready is set */
+	STAILQ_ENTRY(client) dirty; /* entry in the queue clients->dirty, while is_dirty is set */
 	struct clients *clients;
+	struct socket_place *place; /* the socket that accepted this connection */
 	struct stream *stream;
 	struct speaker speaker;
 	struct event event;
 	int fd;
-	short watched; /* the events for which the socket is polled: a mask of EV_READ and EV_WRITE, or WATCH_GONE */
-	uint8_t listener; /* the index in clients->listeners of the socket that accepted this connection */
+	short watched;	 /* the events for which the socket is polled: a mask of EV_READ and EV_WRITE, or WATCH_GONE */
+	bool is_new : 1; /* the client has not shown yet which protocol it speaks */
 	bool is_ready : 1;
 	bool is_dirty : 1;
 	bool eof : 1;	   /* the bridge reads no more input from this connection */
@@ -80,11 +66,11 @@ struct client {
 	/* Input arrived while the connection was blocked, and is still in the socket. Reading that input must not update read_ms,
 	 * because read_ms already holds the input's time of arrival. */
 	bool late : 1;
-	bool drained : 1;  /* the connection was blocked by too many unread answers, and the client has now read enough of them */
+	bool drained : 1; /* the connection was blocked by too many unread answers, and the client has now read enough of them */
 	/* The client has filled its input buffer without reading any answer. Its limit for unread answers is raised, so that the bridge
 	 * can go on serving its requests. */
 	bool stuffed : 1;
-	bool writing : 1;  /* a codec is appending to the output buffer right now */
+	bool writing : 1; /* a codec is appending to the output buffer right now */
 
 	struct buffer in;
 	/* The time at which the complete requests in the buffer `in` were read from the socket. If serving them was delayed until the
@@ -96,23 +82,19 @@ TAILQ_HEAD(client_queue, client);
 
 /* The state for delivering published messages and changes of keys to subscribed Redis clients. */
 struct notify {
-	struct watch *watch;   /* the watch that fetches the events; NULL if no client subscribes, or if the watch has ended */
-	uint64_t after;	       /* the log index after which the watch begins; RESP_AFTER_NOW lets the leader choose */
-	bool has_keys;	       /* the watch reports changes of keys, and not only published messages */
-	bool has_begun;	       /* the watch that fetches events for subscribers has reported its first event or log index */
-	bool has_gap;	       /* events are missing */
-	uint64_t open_ms;      /* the watch that fetches events for subscribers is not opened before this time */
+	struct watch *watch; /* the watch that fetches the events; NULL if no client subscribes, or if the watch has ended */
+	uint64_t after;	     /* the log index after which the watch begins; RESP_AFTER_NOW lets the leader choose */
+	bool has_keys;	     /* the watch reports changes of keys, and not only published messages */
+	bool has_begun;	     /* the watch that fetches events for subscribers has reported its first event or log index */
+	bool has_gap;	     /* events are missing */
+	uint64_t open_ms;    /* the watch that fetches events for subscribers is not opened before this time */
 	/* The time at which the unread output of all clients rose above CROWDED_BYTES; 0 while the output is within that limit. */
 	uint64_t crowded_ms;
-	bool waits;	       /* delivery waits until the clients have read some of their output */
+	bool waits; /* delivery waits until the clients have read some of their output */
 };
 
 struct clients {
 	struct clients_options options;
-	struct listener *listeners; /* an array with one element for each listening socket */
-	struct event accept_again;
-	struct event open_again; /* a timer that retries opening the address redis_listen */
-	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last answers. */
 	struct client_queue all;
 	struct client_queue ready;
 	STAILQ_HEAD(, client) dirty;
@@ -123,15 +105,13 @@ struct clients {
 	bool stopping;
 	uint32_t work; /* the units of work spent in this turn of the event loop; options.turn_work is the limit */
 	size_t input_bytes;
-	bool holds_back; /* reading from some clients was paused because too much input is buffered */
 	size_t output_bytes;
-	bool scarce;	      /* the unread output was at least OUTPUT_BYTES_SCARCE in the last turn */
+	bool lacked_input, lacked_output; /* clients may be waiting because INPUT_BYTES_AHEAD, or OUTPUT_BYTES_SCARCE, was reached */
 	/* The bytes still held by connections that were closed because memory is short. These bytes are freed at the end of this turn of
 	 * the event loop. */
 	size_t leaving_bytes;
-	uint64_t shed;	      /* the number of connections that were closed to save memory */
+	uint64_t shed;	 /* the number of connections that were closed to save memory */
 	uint8_t *shared; /* the read buffer that all connections share, of SHARED_SIZE bytes */
-	struct codec first; /* the codec of connections that have not sent anything yet */
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
@@ -140,8 +120,7 @@ struct clients {
 };
 
 /* listen.c */
-bool listeners_start(struct clients *clients); /* False: no memory */
-void listeners_stop(struct clients *clients);
+void sockets_stop(struct sockets *sockets); /* ends the accepting of connections */
 /* Sets a TCP timeout while the client holds a key as a lock, so that the bridge soon notices if the client's host dies. */
 void client_limit_silence(const struct client *client);
 
@@ -166,7 +145,8 @@ void client_report_refused(struct clients *clients, int fd, const char *name, co
 
 /* codecs.c */
 bool codecs_start(struct clients *clients); /* False: no memory */
-void codecs_stop(struct clients *clients);  /* may also be called after codecs_start has failed */
+/* Works like codec.read for a client that is_new, and chooses its codec as soon as the input shows the protocol. */
+int codecs_read_first(struct client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input);
 /* Delivers events to subscribed Redis clients. Call it in each turn of the event loop, after the requests are served. */
 void client_notify_turn(struct clients *clients, uint64_t now_ms);
 /* Returns true if the next turn of the event loop has events to deliver to subscribers. */
@@ -175,7 +155,7 @@ void client_notify_stop(struct clients *clients);
 
 /* client.c */
 /* Creates a client for an accepted connection. Returns false if out of memory, and then leaves `fd` open. */
-bool client_new(struct listener *listener, int fd);
+bool client_new(struct clients *clients, struct socket_place *place, int fd);
 void client_mark_ready(struct client *client);
 void client_mark_dirty(struct client *client);
 /* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys
@@ -188,16 +168,11 @@ void client_readable(struct client *client);
 /* Writes an unrequested message between two answers. Closes the connection if too many messages are unread. */
 void client_push(struct client *client, const void *data, size_t size);
 
-static inline bool client_is_remote(const struct client *client) /* true for TCP connections */
-{
-	return client->clients->listeners[client->listener].place->redis;
-}
-
 /* Returns true if the bridge treats the end of this client's input as a disconnection. As in Redis, it does so for a TCP client that
  * waits for a lock or for changes of keys, because TCP cannot tell a close from a half-close. */
 static inline bool client_leaves_at_end(const struct client *client)
 {
-	return client_is_remote(client) && (stream_watches(client->stream) || stream_awaits_key(client->stream));
+	return client->place->redis && (stream_watches(client->stream) || stream_awaits_key(client->stream));
 }
 
 #endif

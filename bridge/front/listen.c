@@ -1,4 +1,4 @@
-/* The sockets at which clients connect (sockets.h), and accepting their connections. */
+/* The sockets at which clients connect, and accepting their connections. */
 #include "bridge/front/internal.h"
 
 #include "daemon/base/assert.h"
@@ -24,7 +24,7 @@
 #define PROBE_AFTER_S 15 /* TCP keepalive: the idle time before the first probe */
 #define PROBE_AGAIN_S 5
 #define PROBES 3
-#define OPEN_PAUSE_S 1	       /* the interval between attempts to open the address redis_listen */
+#define OPEN_PAUSE_S 1 /* the interval between attempts to open the address redis_listen */
 /* Accepting pauses this long when descriptors or memory are short. The listening socket stays readable, so the loop would otherwise
  * spin. */
 #define ACCEPT_PAUSE_US 100000
@@ -130,21 +130,21 @@ static bool is_loopback(const union address *address)
 }
 
 /* Returns the listening descriptor, or logs and returns a negative errno. Without a password, only a loopback address is allowed. */
-static int redis_listen_open(const struct config_listen *listen_at, const char *config_path,
-			     char ret_password[REDIS_PASSWORD_MAX + 1])
+static int redis_listen_open(struct sockets *sockets)
 {
+	const struct config_listen *listen_at = &sockets->config->redis_listen;
 	union address address;
 	socklen_t size = make_address(listen_at, &address);
 	int on = 1;
-	int r = read_password(config_path, ret_password);
+	int r = read_password(sockets->config_path, sockets->redis_password);
 	if (r < 0)
 		return r;
-	if (size > 0 && ret_password[0] == '\0' && !is_loopback(&address)) {
+	if (size > 0 && sockets->redis_password[0] == '\0' && !is_loopback(&address)) {
 		service_log_lasting(
 			3, "redis-password", NULL,
 			"redis_listen = %s would let other hosts in without a password; write one to private/%s "
 			"beside %s, or use 127.0.0.1",
-			listen_at->host, PASSWORD_FILE, config_path);
+			listen_at->host, PASSWORD_FILE, sockets->config_path);
 		return -EPERM;
 	}
 	int fd = size == 0 ? -1 : socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -266,43 +266,21 @@ static int open_own(struct sockets *sockets, const struct config *config, const 
 	return 0;
 }
 
-/* Opens redis_listen. If that fails, the other sockets are still served. */
-static void open_redis(struct sockets *sockets, const struct config *config, const char *config_path)
-{
-	if (config->redis_listen.port == 0)
-		return;
-	sockets->redis_listen = config->redis_listen;
-	sockets->config_path = config_path;
-	int fd = redis_listen_open(&sockets->redis_listen, config_path, sockets->redis_password);
-	add_place(sockets, config, fd, NULL)->redis = true;
-}
-
-/* Tries again to listen at the address of the setting redis_listen, because another program may have freed the port. The Redis socket is
- * the last element of sockets->places. Returns true on success. */
-static bool sockets_open_again(struct sockets *sockets)
-{
-	struct socket_place *place = &sockets->places[sockets->n - 1];
-	raft_assert(place->redis && place->fd < 0);
-	place->fd = redis_listen_open(&sockets->redis_listen, sockets->config_path, sockets->redis_password);
-	if (place->fd >= 0)
-		service_log(5, "redis-listen", "listening for Redis clients at %s, port %u", sockets->redis_listen.host,
-			    sockets->redis_listen.port);
-	return place->fd >= 0;
-}
-
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
 {
 	struct service_socket passed[SOCKETS_MAX];
 	_Static_assert(CONFIG_SOCKETS_MAX < SOCKETS_MAX, "room for the main one");
 	sockets->n = 0;
+	sockets->config = config;
+	sockets->config_path = config_path;
 	int n = service_listen_sockets(passed, SOCKETS_MAX - 1);
 	if (n < 0)
 		return n;
 	if (n > 0)
 		take_passed(sockets, config, passed, (unsigned)n);
 	int r = n == 0 ? open_own(sockets, config, path) : 0;
-	if (r == 0)
-		open_redis(sockets, config, config_path);
+	if (r == 0 && config->redis_listen.port != 0) /* if this socket cannot be opened, the others are still served */
+		add_place(sockets, config, redis_listen_open(sockets), NULL)->redis = true;
 	return r;
 }
 
@@ -323,16 +301,11 @@ void sockets_close(struct sockets *sockets)
 static const char too_many_text[] = "ERR busy too many connections; close some, or raise connections_max\n";
 static const char too_many_redis_text[] = "-ERR max number of clients reached\r\n";
 
-static void set_listening(struct clients *clients, bool on)
+static void set_listening(struct sockets *sockets, bool on)
 {
-	for (unsigned k = 0; k < clients->options.sockets->n; k++) {
-		if (clients->options.sockets->places[k].fd < 0)
-			continue;
-		if (on)
-			event_add(&clients->listeners[k].event, NULL);
-		else
-			event_del(&clients->listeners[k].event);
-	}
+	for (struct socket_place *place = sockets->places; place < sockets->places + sockets->n; place++)
+		if (place->fd >= 0)
+			(void)(on ? event_add(&place->event, NULL) : event_del(&place->event));
 }
 
 static void on_accept_again(evutil_socket_t fd, short what, void *arg)
@@ -340,8 +313,7 @@ static void on_accept_again(evutil_socket_t fd, short what, void *arg)
 	struct clients *clients = arg;
 	(void)fd;
 	(void)what;
-	if (!clients->stopping)
-		set_listening(clients, true);
+	set_listening(clients->options.sockets, true);
 }
 
 static void pause_accepting(struct clients *clients, int error)
@@ -350,8 +322,8 @@ static void pause_accepting(struct clients *clients, int error)
 	service_log_lasting(4, "accept-failed", NULL,
 			    "cannot accept a connection: %s; trying again in %d ms (%u are open)", strerror(error),
 			    ACCEPT_PAUSE_US / 1000, clients->n);
-	set_listening(clients, false);
-	event_add(&clients->accept_again, &pause);
+	set_listening(clients->options.sockets, false);
+	event_add(&clients->options.sockets->accept_again, &pause);
 }
 
 static void refuse(struct clients *clients, int fd, const char *text)
@@ -384,14 +356,12 @@ static void set_tcp_options(int fd)
 void client_limit_silence(const struct client *client)
 {
 	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000 : 0;
-	if (client_is_remote(client))
+	if (client->place->redis)
 		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
 }
 
-static void accept_client(struct listener *listener, int fd)
+static void accept_client(struct clients *clients, struct socket_place *place, int fd)
 {
-	struct clients *clients = listener->clients;
-	const struct socket_place *place = listener->place;
 	if (place->refusal[0] != '\0') {
 		client_report_refused(clients, fd, "", "raft.conf has no section for its socket");
 		refuse(clients, fd, place->refusal);
@@ -400,7 +370,7 @@ static void accept_client(struct listener *listener, int fd)
 				    "refused a connection: %u are open, which is connections_max",
 				    clients->options.connections_max);
 		refuse(clients, fd, place->redis ? too_many_redis_text : too_many_text);
-	} else if (listener->n >= place->connections_max) {
+	} else if (place->n_connections >= place->connections_max) {
 		service_log_lasting(4, "too-many-connections", NULL,
 				    "refused a connection: %u are open, which is connections_max of [socket %s]",
 				    place->connections_max, place->space.name);
@@ -408,109 +378,92 @@ static void accept_client(struct listener *listener, int fd)
 	} else {
 		if (place->redis)
 			set_tcp_options(fd);
-		if (!client_new(listener, fd))
+		if (!client_new(clients, place, fd))
 			close(fd);
 	}
 }
 
 static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 {
-	struct listener *listener = arg;
+	struct clients *clients = arg;
+	struct socket_place *place = clients->options.sockets->places;
 	(void)what;
+	while (place->fd != listen_fd)
+		place++;
 	for (unsigned k = 0; k < ACCEPTS_PER_TURN; k++) {
 		int fd = accept4(listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 		if (fd < 0 && (errno == EINTR || errno == ECONNABORTED))
 			continue;
 		if (fd < 0) {
 			if (errno != EAGAIN && errno != EWOULDBLOCK)
-				pause_accepting(listener->clients, errno);
+				pause_accepting(clients, errno);
 			return;
 		}
-		accept_client(listener, fd);
+		accept_client(clients, place, fd);
 	}
 }
 
-static bool start_listener(struct listener *listener)
-{
-	return event_assign(&listener->event, listener->clients->options.base, listener->place->fd,
-			    EV_READ | EV_PERSIST, on_listener, listener) == 0 &&
-	       event_add(&listener->event, NULL) == 0;
-}
-
-static void open_later(struct clients *clients)
+/* Accepts connections at the socket. If it is not open, that is tried again later. */
+static bool serve(struct clients *clients, struct socket_place *place)
 {
 	const struct timeval pause = {.tv_sec = OPEN_PAUSE_S};
-	event_add(&clients->open_again, &pause);
+	if (place->fd < 0)
+		return event_add(&clients->options.sockets->open_again, &pause) == 0;
+	return event_assign(&place->event, clients->options.base, place->fd, EV_READ | EV_PERSIST, on_listener,
+			    clients) == 0 &&
+	       event_add(&place->event, NULL) == 0;
 }
 
+/* Tries again to listen at redis_listen, because another program may have freed the port. That socket is the last of sockets->places. */
 static void on_open_again(evutil_socket_t fd, short what, void *arg)
 {
 	struct clients *clients = arg;
 	struct sockets *sockets = clients->options.sockets;
+	struct socket_place *place = &sockets->places[sockets->n - 1];
 	(void)fd;
 	(void)what;
-	if (!sockets_open_again(sockets))
-		open_later(clients);
-	else if (!start_listener(&clients->listeners[sockets->n - 1]))
+	place->fd = redis_listen_open(sockets);
+	if (!serve(clients, place))
 		service_log(3, "redis-listen", "no Redis clients over TCP: out of memory");
+	else if (place->fd >= 0)
+		service_log(5, "redis-listen", "listening for Redis clients at %s, port %u",
+			    sockets->config->redis_listen.host, sockets->config->redis_listen.port);
 }
 
-bool listeners_start(struct clients *clients)
+bool sockets_serve(struct clients *clients)
 {
-	const struct sockets *sockets = clients->options.sockets;
-	struct event_base *base = clients->options.base;
-	clients->listeners = memory_zero(sockets->n, sizeof *clients->listeners);
-	if (clients->listeners == NULL)
-		return false;
-	if (event_assign(&clients->accept_again, base, -1, EV_TIMEOUT, on_accept_again, clients) < 0 ||
-	    event_assign(&clients->open_again, base, -1, EV_TIMEOUT, on_open_again, clients) < 0) {
-		memory_free(clients->listeners);
-		return false;
-	}
-	for (unsigned k = 0; k < sockets->n; k++) {
-		struct listener *listener = &clients->listeners[k];
-		listener->clients = clients;
-		listener->place = &sockets->places[k];
-		if (listener->place->fd < 0) {
-			open_later(clients);
-			continue;
-		}
-		if (start_listener(listener))
-			continue;
-		while (k-- > 0)
-			event_del(&clients->listeners[k].event);
-		memory_free(clients->listeners);
-		return false;
-	}
-	return true;
+	struct sockets *sockets = clients->options.sockets;
+	bool serves =
+		event_assign(&sockets->accept_again, clients->options.base, -1, 0, on_accept_again, clients) == 0 &&
+		event_assign(&sockets->open_again, clients->options.base, -1, 0, on_open_again, clients) == 0;
+	for (unsigned k = 0; serves && k < sockets->n; k++)
+		serves = serve(clients, &sockets->places[k]);
+	return serves;
 }
 
-/* Listeners with the same name are added up, because a socket unit with several ListenStream= lines gives one application several
- * listeners. */
+/* Sockets with the same name are added up, because a socket unit with several ListenStream= lines gives one application several
+ * sockets. */
 void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
 {
 	ret_applications->n = 0;
 	memset(ret_requests, 0, KV_APPLICATIONS_MAX * sizeof *ret_requests);
 	for (unsigned k = 0; k < clients->options.sockets->n; k++) {
-		const struct listener *listener = &clients->listeners[k];
-		const struct key_space *space = &listener->place->space;
+		const struct socket_place *place = &clients->options.sockets->places[k];
+		const struct key_space *space = &place->space;
 		const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
 		struct kv_application *row =
 			space->name[0] != '\0' ? kv_applications_add(ret_applications, space->name, prefix) : NULL;
 		if (row == NULL)
 			continue;
-		row->connections += listener->n;
-		ret_requests[row - ret_applications->rows] += listener->requests;
+		row->connections += place->n_connections;
+		ret_requests[row - ret_applications->rows] += place->requests;
 	}
 }
 
-void listeners_stop(struct clients *clients)
+void sockets_stop(struct sockets *sockets)
 {
-	raft_assert(clients->listeners != NULL);
-	set_listening(clients, false);
-	event_del(&clients->accept_again);
-	event_del(&clients->open_again);
-	if (clients->stopping)
-		event_del(&clients->drain_timer);
+	set_listening(sockets, false);
+	event_del(&sockets->accept_again);
+	event_del(&sockets->open_again);
 }

@@ -141,7 +141,7 @@ static bool has_read_all(const struct client *client)
 	struct tcp_info info;
 	socklen_t size = sizeof info;
 	int unread = 0;
-	if (!client_is_remote(client))
+	if (!client->place->redis)
 		return ioctl(client->fd, TIOCOUTQ, &unread) < 0 || unread == 0;
 	/* TCP does not show whether the client has read its answers, so they count as read a fixed time after the last send. */
 	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 ||
@@ -202,13 +202,14 @@ static void stop_reading(struct client *client)
 void clients_stop(struct clients *clients)
 {
 	const struct timeval interval = {.tv_usec = LOOK_AGAIN_US};
+	struct event *timer = &clients->options.sockets->drain_timer;
 	struct client *client;
 	raft_assert(!clients->stopping);
-	listeners_stop(clients);
+	sockets_stop(clients->options.sockets);
 	clients->stopping = true;
 	/* If the timer for closing finished connections cannot be started, clients_hurry closes them later. */
-	if (event_assign(&clients->drain_timer, clients->options.base, -1, EV_PERSIST, on_drain_timer, clients) == 0)
-		(void)event_add(&clients->drain_timer, &interval);
+	if (event_assign(timer, clients->options.base, -1, EV_PERSIST, on_drain_timer, clients) == 0)
+		(void)event_add(timer, &interval);
 	engine_stop(clients->options.engine, clock_now_ms());
 	TAILQ_FOREACH(client, &clients->all, all)
 	{

@@ -49,19 +49,6 @@ void service_log_lasting(int level, const char *event, const struct service_fiel
 	sim_note(current->sim, "host %u log %s", current->number, event);
 }
 
-bool listeners_start(struct clients *clients)
-{
-	clients->listeners = memory_get(sizeof *clients->listeners);
-	raft_assert(clients->listeners != NULL);
-	*clients->listeners = (struct listener){.clients = clients, .place = &clients->options.sockets->places[0]};
-	return true;
-}
-
-void listeners_stop(struct clients *clients)
-{
-	(void)clients;
-}
-
 bool client_socket_watch(struct client *client, short what)
 {
 	(void)client; /* nothing to do, because poll_socket() reads client->watched directly */
@@ -96,6 +83,9 @@ ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t s
 	size_t room = socket->capacity - socket->answers.len, n = size < room ? size : room;
 	errno = socket->open ? EAGAIN : EPIPE;
 	if (!socket->open || n == 0)
+		return -1;
+	errno = ENOBUFS; /* the connection must end, because its program would otherwise take the next answer for this one */
+	if (stream_is_paced(client->stream) && !stream_holds(client->stream) && host_mishap(current, 200))
 		return -1;
 	output_add(&output, bytes, n);
 	return (ssize_t)n;
@@ -140,7 +130,7 @@ void host_connect(struct host *host, struct host_socket *socket)
 	take_front(&socket->answers, socket->answers.len);
 	socket->open = true;
 	socket->capacity = (size_t)64 * 1024 << host_below(host, 3);
-	bool made = client_new(host->clients->listeners, (int)(socket - host->sockets));
+	bool made = client_new(host->clients, host->clients->options.sockets->places, (int)(socket - host->sockets));
 	raft_assert(made);
 	socket->client = TAILQ_LAST(&host->clients->all, client_queue);
 }

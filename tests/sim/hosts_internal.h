@@ -6,7 +6,7 @@
 
 #include "bridge/base/memory.h"
 #include "bridge/engine/engine.h"
-#include "bridge/front/sockets.h"
+#include "bridge/front/client.h"
 
 #include <sys/queue.h>
 

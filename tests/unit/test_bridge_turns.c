@@ -230,13 +230,6 @@ uint64_t clock_wall_us(void)
 	return world.now_ms * 1000;
 }
 
-bool listeners_start(struct clients *clients)
-{
-	clients->listeners = memory_zero(1, sizeof *clients->listeners);
-	*clients->listeners = (struct listener){.clients = clients, .place = &clients->options.sockets->places[0]};
-	return true;
-}
-
 ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size)
 {
 	size_t n = world.input.len < size ? world.input.len : size;
@@ -264,11 +257,6 @@ bool client_socket_watch(struct client *client, short what)
 {
 	(void)client, (void)what;
 	return true;
-}
-
-void listeners_stop(struct clients *clients)
-{
-	(void)clients;
 }
 
 void client_socket_leave(struct client *client)
@@ -479,7 +467,7 @@ static void count_turns(const char *kind)
 
 static void connect_client(void)
 {
-	raft_assert(client_new(world.clients->listeners, 0));
+	raft_assert(client_new(world.clients, world.clients->options.sockets->places, 0));
 	world.client = TAILQ_LAST(&world.clients->all, client_queue);
 	world.input.len = 0;
 	memset(world.reply, 0, sizeof world.reply);
