@@ -77,7 +77,7 @@ struct request {
 	bool in_session;
 	bool overdue;	    /* the request has waited a whole timeout for room in the session */
 	uint8_t full;	    /* why the store last had no room for the write (enum full) */
-	bool again;	    /* the read was withdrawn, and must be sent again */
+	bool again;	    /* the read must be sent again (engine.c, rule 3) */
 	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
 	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
 	 * failing, so that a whole pipeline fails at once. */

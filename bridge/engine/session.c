@@ -584,13 +584,13 @@ static void take_no_room(struct engine *engine, struct request *request, uint64_
 	if (request->write.copies > 0 || !deadline_is_set(&request->deadline))
 		return;
 	/* While the disk stays full, writes fail at once, so that reads go on. */
-	bool is_hopeless = cause == KV_ANSWER_DISK_FULL && lane->failed;
+	bool stays_full = cause == KV_ANSWER_DISK_FULL && lane->failed;
 	/* A write that returns stored values may be refused only because earlier such writes are pending. It gets more time if they
 	 * succeed. */
-	request->aged |= request->returns && !is_hopeless;
+	request->aged |= request->returns && !stays_full;
 	/* The write also fails early if a retry could not be answered in time, because its client would then be told "unknown". Only the
 	 * deadline moves here, because the rest of this frame may refuse later writes too. */
-	if (is_hopeless || request->deadline.ms <= lane_next_answer_ms(lane, engine->now_ms))
+	if (stays_full || request->deadline.ms <= lane_next_answer_ms(lane, engine->now_ms))
 		deadlines_set(&engine->deadlines, &request->deadline, engine->now_ms);
 }
 

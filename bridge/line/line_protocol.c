@@ -16,15 +16,12 @@ _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_S
 		       KV_RETURNED_SIZE_MAX >= 1048576,
 	       "the texts in this file name the limits");
 
-/* The output formats for the results of a transaction and for a page of a range. */
+/* The output formats for the results of a transaction. The form of a range is its flags. */
 enum form {
 	FORM_STEPS, /* the answer has a line for each `get` step, and then OK or MISMATCH */
 	FORM_WRITE, /* the answer is "OK REVISION" or "NOT_FOUND" */
 	FORM_TTL,
 	FORM_DELETED, /* COUNT AT N */
-	FORM_PAGE,
-	FORM_KEYS,
-	FORM_COUNT,
 };
 
 /* Reading words ---------------------------------------------------------------------------------------- */
@@ -391,7 +388,7 @@ static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 	range->from_size = word.size;
 	parser->call->kind = (flags & KV_GET_STALE) != 0 ? REQUEST_STALE : REQUEST_READ;
 	parser->call->type = KV_REQUEST_RANGE;
-	parser->call->form = counts ? FORM_COUNT : (flags & KV_RANGE_KEYS) != 0 ? FORM_KEYS : FORM_PAGE;
+	parser->call->form = flags;
 	parser->call->range = range;
 	return range;
 }
@@ -654,13 +651,13 @@ static void put_page(const struct speaker *speaker, struct output *output, const
 	struct kv_range_page page;
 	struct kv_item item = {0};
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page), more = page.more;
-	raft_assert(valid); /* the engine's session has already validated this page */
-	if (answer->form == FORM_COUNT) {
+	raft_assert(valid); /* the engine has already validated this page */
+	if ((answer->form & KV_RANGE_COUNT) != 0) {
 		put_count(output, answer->number, page.count);
 		return;
 	}
 	while (kv_range_item_decode(&page, &item))
-		put_item(speaker, output, "KEY ", item, answer->form == FORM_PAGE);
+		put_item(speaker, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
 	item.revision = answer->number;
 	if (more)
 		put_item(speaker, output, "MORE ", item, false);
@@ -714,35 +711,47 @@ static void put_steps(const struct speaker *speaker, struct output *output, cons
 		put_number(output, "OK ", answer->number, '\n');
 }
 
+static void put_ttl(struct output *output, const struct kv_result *result, uint64_t now_ms)
+{
+	uint64_t deadline = (uint64_t)result->number;
+	put_number(output, "TTL ", result->revision, ' ');
+	if (deadline == 0)
+		put_text(output, "never\n");
+	else
+		put_number(output, "", deadline > now_ms ? deadline - now_ms : 0, '\n');
+}
+
 static void put_results(const struct speaker *speaker, struct output *output, const struct answer *answer)
 {
-	struct kv_results results;
+	struct kv_results all_results;
+	bool valid = kv_results_decode(answer->data, answer->size, &all_results);
+	raft_assert(valid); /* the engine has already validated these results */
+	struct kv_results results = all_results;
 	struct kv_result result = {0};
-	bool valid = kv_results_decode(answer->data, answer->size, &results);
-	raft_assert(valid); /* the engine's session has already validated these results */
-	if (answer->kind == ANSWER_RESULTS && answer->form == FORM_STEPS) {
-		put_steps(speaker, output, answer, results);
-		return;
-	}
 	(void)kv_results_next(&results, &result);
-	uint64_t deadline = (uint64_t)result.number;
 	if (answer->kind == ANSWER_CHECK_FAILED) {
 		const struct kv_step check = answer_step(answer, result.number);
 		put_item(speaker, output, "MISMATCH ",
 			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result.revision},
 			 false);
-	} else if (answer->form == FORM_DELETED) {
+		return;
+	}
+	switch ((enum form)answer->form) { /* it has no default, so that the compiler misses a new form */
+	case FORM_STEPS:
+		put_steps(speaker, output, answer, all_results);
+		break;
+	case FORM_DELETED:
 		put_count(output, answer->number, answer->total);
-	} else if (result.revision == 0) {
-		put_text(output, "NOT_FOUND\n");
-	} else if (answer->form == FORM_WRITE) {
-		put_number(output, "OK ", result.revision, '\n');
-	} else {
-		put_number(output, "TTL ", result.revision, ' ');
-		if (deadline == 0)
-			put_text(output, "never\n");
+		break;
+	case FORM_WRITE:
+	case FORM_TTL:
+		if (result.revision == 0)
+			put_text(output, "NOT_FOUND\n");
+		else if (answer->form == FORM_WRITE)
+			put_number(output, "OK ", result.revision, '\n');
 		else
-			put_number(output, "", deadline > results.time_ms ? deadline - results.time_ms : 0, '\n');
+			put_ttl(output, &result, results.time_ms);
+		break;
 	}
 }
 
