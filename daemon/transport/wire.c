@@ -29,46 +29,17 @@
 #define HEADER_SIZE 64u
 #define IDENTITY_SIZE 8u /* follows the header in version 2 */
 
-/* Bodies. */
-#define VOTE_REQUEST_SIZE 24u
-#define VOTE_REPLY_SIZE 16u
-#define APPEND_SIZE 40u /* then the time, if it is there, and the entries */
-#define APPEND_TIME_SIZE 8u
-#define APPEND_REPLY_SIZE 48u
-#define TIMEOUT_NOW_SIZE 0u
-#define HELLO_SIZE 8u
-#define SNAPSHOT_OFFER_SIZE 24u
-#define SNAPSHOT_REQUEST_SIZE 32u
-#define SNAPSHOT_CHUNK_SIZE 40u /* and the data */
-#define NOT_A_MEMBER_SIZE 8u
-#define CHECKPOINT_SIZE 24u
-#define ENDPOINT_SIZE 208u
-#define CLOCK_QUESTION_SIZE 24u
-#define CLOCK_ANSWER_SIZE 32u
-#define SUBMIT_SIZE 32u /* and the entries */
-#define SUBMIT_REFUSAL_SIZE 24u
-#define READ_SIZE 24u
-#define HASHES_SIZE 16u /* and the hashes */
-#define KEYS_SIZE 96u /* and the list */
 #define ENTRY_HEADER_SIZE 24u
-
-#define FLAG_0 1u
-#define FLAG_1 2u
+#define ENDPOINT_SIZE 208u
 
 /* Frames up to this size are hashed from a copy on the stack: cheaper than setting up the streaming state. */
 #define SMALL_FRAME_SIZE 256u
 
 static const uint8_t magic[4] = {'R', 'K', 'V', 'P'};
 
-_Static_assert(HEADER_SIZE % 8 == 0 && APPEND_SIZE % 8 == 0 && ENTRY_HEADER_SIZE % 8 == 0,
-	       "everything in a frame begins at a multiple of 8");
-_Static_assert(HEADER_SIZE + IDENTITY_SIZE + APPEND_SIZE + APPEND_TIME_SIZE + ENTRY_HEADER_SIZE + RAFT_ENTRY_SIZE_MAX + 7 <=
-		       WIRE_FRAME_SIZE_MAX,
-	       "the largest entry fits a frame");
-_Static_assert(HEADER_SIZE + IDENTITY_SIZE + SNAPSHOT_CHUNK_SIZE + WIRE_CHUNK_BYTES_MAX + 7 <= WIRE_FRAME_SIZE_MAX,
-	       "the largest chunk fits a frame");
+_Static_assert(SMALL_FRAME_SIZE + RAFT_ENTRY_SIZE_MAX <= WIRE_FRAME_SIZE_MAX, "the largest entry fits a frame");
+_Static_assert(SMALL_FRAME_SIZE + WIRE_CHUNK_BYTES_MAX <= WIRE_FRAME_SIZE_MAX, "the largest chunk fits a frame");
 _Static_assert(ENDPOINT_SIZE > WIRE_ENDPOINT_MAX && ENDPOINT_SIZE % 8 == 0, "an endpoint ends with a zero");
-_Static_assert(HEADER_SIZE + APPEND_REPLY_SIZE <= SMALL_FRAME_SIZE, "all but appends with entries are small");
 _Static_assert(WIRE_VERSION <= UINT8_MAX, "the version is one byte");
 
 /* Data of an entry takes a multiple of 8 bytes. No overflow: size is at most RAFT_ENTRY_SIZE_MAX. */
@@ -120,65 +91,16 @@ static uint64_t checksum_frame(const uint8_t *frame, size_t len)
 	return XXH3_64bits_digest(&state);
 }
 
-/* Bytes of the body without entries or data, or -1 for an unknown type. */
-static int body_size(uint8_t type)
-{
-	switch ((enum wire_type)type) {
-	case WIRE_VOTE_REQUEST:
-		return VOTE_REQUEST_SIZE;
-	case WIRE_VOTE_REPLY:
-		return VOTE_REPLY_SIZE;
-	case WIRE_APPEND:
-		return APPEND_SIZE;
-	case WIRE_APPEND_REPLY:
-		return APPEND_REPLY_SIZE;
-	case WIRE_TIMEOUT_NOW:
-		return TIMEOUT_NOW_SIZE;
-	case WIRE_HELLO:
-		return HELLO_SIZE;
-	case WIRE_SNAPSHOT_OFFER:
-		return SNAPSHOT_OFFER_SIZE;
-	case WIRE_SNAPSHOT_REQUEST:
-		return SNAPSHOT_REQUEST_SIZE;
-	case WIRE_SNAPSHOT_CHUNK:
-		return SNAPSHOT_CHUNK_SIZE;
-	case WIRE_NOT_A_MEMBER:
-		return NOT_A_MEMBER_SIZE;
-	case WIRE_CHECKPOINT:
-		return CHECKPOINT_SIZE;
-	case WIRE_ENDPOINT:
-		return ENDPOINT_SIZE;
-	case WIRE_CLOCK_QUESTION:
-		return CLOCK_QUESTION_SIZE;
-	case WIRE_CLOCK_ANSWER:
-		return CLOCK_ANSWER_SIZE;
-	case WIRE_SUBMIT:
-		return SUBMIT_SIZE;
-	case WIRE_SUBMIT_REFUSAL:
-		return SUBMIT_REFUSAL_SIZE;
-	case WIRE_READ_REQUEST:
-	case WIRE_READ_REPLY:
-		return READ_SIZE;
-	case WIRE_HASHES:
-		return HASHES_SIZE;
-	case WIRE_KEYS:
-		return KEYS_SIZE;
-	}
-	return -1;
-}
-
 static size_t header_size(const struct wire_message *message)
 {
 	return HEADER_SIZE + (message->identity != 0 ? IDENTITY_SIZE : 0);
 }
 
-/* Encoding --------------------------------------------------------------------------------------------- */
+/* Entries --------------------------------------------------------------------------------------------- */
 
 /* The size of a frame that has these entries after `size` bytes; 0: it is over a limit. */
 static size_t add_entries_size(size_t size, const struct raft_entry *entries, uint32_t n)
 {
-	if (n > WIRE_ENTRIES_MAX)
-		return 0;
 	for (uint32_t k = 0; k < n; k++) {
 		if (entries[k].size > RAFT_ENTRY_SIZE_MAX)
 			return 0;
@@ -187,29 +109,6 @@ static size_t add_entries_size(size_t size, const struct raft_entry *entries, ui
 			return 0;
 	}
 	return size;
-}
-
-size_t wire_encoded_size(const struct wire_message *message)
-{
-	int body = body_size(message->type);
-
-	raft_assert(body >= 0);
-	size_t size = header_size(message) + (size_t)body;
-	if (message->type == WIRE_SNAPSHOT_CHUNK)
-		return message->snapshot_chunk.size <= WIRE_CHUNK_BYTES_MAX
-			       ? size + padded_size(message->snapshot_chunk.size)
-			       : 0;
-	if (message->type == WIRE_SUBMIT)
-		return add_entries_size(size, message->submit.entries, message->submit.n_entries);
-	if (message->type == WIRE_HASHES)
-		return message->hashes.n <= WIRE_HASHES_MAX ? size + message->hashes.n * sizeof(uint64_t) : 0;
-	if (message->type == WIRE_KEYS)
-		return message->keys.size <= WIRE_KEYS_LIST_MAX ? size + padded_size(message->keys.size) : 0;
-	if (message->type != WIRE_APPEND)
-		return size;
-	if (message->append.time_ms != 0)
-		size += APPEND_TIME_SIZE;
-	return add_entries_size(size, message->append.entries, message->append.n_entries);
 }
 
 static uint8_t *encode_entry(uint8_t *at, const struct raft_entry *entry)
@@ -230,199 +129,6 @@ static uint8_t *encode_entry(uint8_t *at, const struct raft_entry *entry)
 	}
 	return at + padded;
 }
-
-static uint8_t *encode_append(uint8_t *at, const struct wire_message *message)
-{
-	put_le64(at, message->append.prev_index);
-	put_le64(at + 8, message->append.prev_term);
-	put_le64(at + 16, message->append.commit);
-	put_le64(at + 24, message->append.round);
-	put_le32(at + 32, message->append.n_entries);
-	put_le32(at + 36, (message->append.time_ms != 0 ? FLAG_0 : 0u) | (message->append.calm ? FLAG_1 : 0u));
-	at += APPEND_SIZE;
-	if (message->append.time_ms != 0) {
-		put_le64(at, message->append.time_ms);
-		at += APPEND_TIME_SIZE;
-	}
-	for (uint32_t k = 0; k < message->append.n_entries; k++)
-		at = encode_entry(at, &message->append.entries[k]);
-	return at;
-}
-
-static uint8_t *encode_submit(uint8_t *at, const struct wire_message *message)
-{
-	put_le64(at, message->submit.oldest);
-	put_le64(at + 8, message->submit.applied);
-	put_le64(at + 16, message->submit.n_entries);
-	put_le64(at + 24, message->submit.refusals);
-	at += SUBMIT_SIZE;
-	for (uint32_t k = 0; k < message->submit.n_entries; k++)
-		at = encode_entry(at, &message->submit.entries[k]);
-	return at;
-}
-
-static uint8_t *encode_chunk(uint8_t *at, const struct wire_message *message)
-{
-	uint32_t size = message->snapshot_chunk.size;
-	uint32_t padded = padded_size(size);
-
-	raft_assert(size > 0 && size <= WIRE_CHUNK_BYTES_MAX);
-	put_le64(at, message->snapshot_chunk.index);
-	put_le64(at + 8, message->snapshot_chunk.term);
-	put_le64(at + 16, message->snapshot_chunk.offset);
-	put_le64(at + 24, message->snapshot_chunk.total);
-	put_le32(at + 32, size);
-	put_le32(at + 36, 0);
-	at += SNAPSHOT_CHUNK_SIZE;
-	put_le64(at + padded - 8, 0); /* the padding; the data go over the rest of it */
-	memcpy(at, message->snapshot_chunk.data, size);
-	return at + padded;
-}
-
-static uint8_t *encode_keys(uint8_t *at, const struct wire_message *message)
-{
-	uint32_t padded = padded_size(message->keys.size);
-
-	put_le64(at, message->keys.asks);
-	put_le64(at + 8, message->keys.answers);
-	put_le64(at + 16, message->keys.file_digest);
-	memcpy(at + 24, message->keys.own, WIRE_KEY_SIZE);
-	memcpy(at + 56, message->keys.served, WIRE_KEY_SIZE);
-	put_le64(at + 88, message->keys.size);
-	at += KEYS_SIZE;
-	if (padded > 0) {
-		put_le64(at + padded - 8,
-			 0); /* zeroes the last word for padding; the list overwrites its first bytes */
-		memcpy(at, message->keys.list, message->keys.size);
-	}
-	return at + padded;
-}
-
-static uint64_t flags_word(bool flag_0, bool flag_1)
-{
-	return (flag_0 ? FLAG_0 : 0u) | (flag_1 ? FLAG_1 : 0u);
-}
-
-/* Returns the end of the body. */
-static uint8_t *encode_body(uint8_t *at, const struct wire_message *message)
-{
-	switch ((enum wire_type)message->type) {
-	case WIRE_VOTE_REQUEST:
-		put_le64(at, message->vote_request.last_index);
-		put_le64(at + 8, message->vote_request.last_term);
-		put_le64(at + 16, flags_word(message->vote_request.pre_vote, message->vote_request.transfer));
-		return at + VOTE_REQUEST_SIZE;
-	case WIRE_VOTE_REPLY:
-		put_le64(at, message->vote_reply.request_term);
-		put_le64(at + 8, flags_word(message->vote_reply.granted, message->vote_reply.pre_vote));
-		return at + VOTE_REPLY_SIZE;
-	case WIRE_APPEND:
-		return encode_append(at, message);
-	case WIRE_APPEND_REPLY:
-		put_le64(at, message->append_reply.match);
-		put_le64(at + 8, message->append_reply.round);
-		put_le64(at + 16, message->append_reply.rejected ? message->append_reply.prev_index
-								 : message->append_reply.promise_us);
-		put_le64(at + 24, message->append_reply.rejected ? message->append_reply.conflict_index
-								 : message->append_reply.lost_clients);
-		put_le64(at + 32, message->append_reply.rejected ? message->append_reply.conflict_term
-								 : message->append_reply.patience_us);
-		put_le64(at + 40, flags_word(message->append_reply.rejected, false));
-		return at + APPEND_REPLY_SIZE;
-	case WIRE_TIMEOUT_NOW:
-		return at + TIMEOUT_NOW_SIZE;
-	case WIRE_HELLO:
-		put_le16(at, message->hello.version_min);
-		put_le16(at + 2, message->hello.version_max);
-		put_le32(at + 4, message->hello.blank ? FLAG_0 : 0u);
-		return at + HELLO_SIZE;
-	case WIRE_SNAPSHOT_OFFER:
-		put_le64(at, message->snapshot_offer.index);
-		put_le64(at + 8, message->snapshot_offer.term);
-		put_le64(at + 16, message->snapshot_offer.size);
-		return at + SNAPSHOT_OFFER_SIZE;
-	case WIRE_SNAPSHOT_REQUEST:
-		put_le64(at, message->snapshot_request.index);
-		put_le64(at + 8, message->snapshot_request.term);
-		put_le64(at + 16, message->snapshot_request.offset);
-		put_le32(at + 24, message->snapshot_request.size);
-		put_le32(at + 28, 0);
-		return at + SNAPSHOT_REQUEST_SIZE;
-	case WIRE_SNAPSHOT_CHUNK:
-		return encode_chunk(at, message);
-	case WIRE_NOT_A_MEMBER:
-		put_le64(at, message->not_a_member.config_index);
-		return at + NOT_A_MEMBER_SIZE;
-	case WIRE_CHECKPOINT:
-		put_le64(at, message->checkpoint.index);
-		put_le64(at + 8, message->checkpoint.hash);
-		put_le64(at + 16, flags_word(message->checkpoint.majority, message->checkpoint.undecided));
-		return at + CHECKPOINT_SIZE;
-	case WIRE_ENDPOINT:
-		memset(at, 0, ENDPOINT_SIZE);
-		memcpy(at, message->endpoint.peer, strnlen(message->endpoint.peer, WIRE_ENDPOINT_MAX));
-		return at + ENDPOINT_SIZE;
-	case WIRE_CLOCK_QUESTION:
-		put_le64(at, message->clock_question.number);
-		put_le64(at + 8, message->clock_question.majority_ms);
-		put_le64(at + 16, flags_word(message->clock_question.provisional, false));
-		return at + CLOCK_QUESTION_SIZE;
-	case WIRE_CLOCK_ANSWER:
-		put_le64(at, message->clock_answer.number);
-		put_le64(at + 8, message->clock_answer.wall_ms);
-		put_le64(at + 16, message->clock_answer.time_ms);
-		put_le64(at + 24, message->clock_answer.log_ms);
-		return at + CLOCK_ANSWER_SIZE;
-	case WIRE_SUBMIT:
-		return encode_submit(at, message);
-	case WIRE_SUBMIT_REFUSAL:
-		put_le64(at, message->submit_refusal.run);
-		put_le64(at + 8, message->submit_refusal.next);
-		put_le64(at + 16, message->submit_refusal.refusals);
-		return at + SUBMIT_REFUSAL_SIZE;
-	case WIRE_READ_REQUEST:
-	case WIRE_READ_REPLY:
-		put_le64(at, message->read.run);
-		put_le64(at + 8, message->read.number);
-		put_le64(at + 16, message->read.index);
-		return at + READ_SIZE;
-	case WIRE_HASHES:
-		put_le64(at, message->hashes.first_index);
-		put_le64(at + 8, message->hashes.n);
-		return mempcpy(at + HASHES_SIZE, message->hashes.data, message->hashes.n * sizeof(uint64_t));
-	case WIRE_KEYS:
-		return encode_keys(at, message);
-	}
-	raft_assert(body_size(message->type) >= 0);
-	return at;
-}
-
-void wire_encode(const struct wire_message *message, uint8_t *buf)
-{
-	raft_assert(message->type != WIRE_APPEND || message->append.n_entries <= WIRE_ENTRIES_MAX);
-	raft_assert(message->type != WIRE_HELLO || message->hello.version_min <= message->hello.version_max);
-	raft_assert(message->type != WIRE_HELLO || message->identity == 0);
-
-	size_t size = (size_t)(encode_body(buf + header_size(message), message) - buf);
-	raft_assert(size <= WIRE_FRAME_SIZE_MAX);
-	memcpy(buf, magic, sizeof(magic));
-	buf[AT_VERSION] = message->identity != 0 ? 2 : 1;
-	buf[AT_TYPE] = message->type;
-	put_le16(buf + AT_RESERVED, 0);
-	put_le64(buf + AT_CHECKSUM, 0);
-	put_le64(buf + AT_CLUSTER, message->cluster);
-	put_le64(buf + AT_FROM, message->from);
-	put_le64(buf + AT_FROM_INCARNATION, message->from_incarnation);
-	put_le64(buf + AT_TO, message->to);
-	put_le64(buf + AT_TERM, message->term);
-	put_le32(buf + AT_SIZE, (uint32_t)size);
-	put_le32(buf + AT_SIZE_RESERVED, 0);
-	if (message->identity != 0)
-		put_le64(buf + HEADER_SIZE, message->identity);
-	put_le64(buf + AT_CHECKSUM, hash_bytes(buf, size));
-}
-
-/* Decoding --------------------------------------------------------------------------------------------- */
 
 /* One entry from [*at, end); moves *at behind it. */
 static int decode_entry(const uint8_t **at, const uint8_t *end, struct raft_entry *ret_entry)
@@ -445,9 +151,8 @@ static int decode_entry(const uint8_t **at, const uint8_t *end, struct raft_entr
 	uint32_t padded = padded_size(size);
 	if ((size_t)(end - data) < padded)
 		return WIRE_E_SHORT;
-	for (uint32_t k = size; k < padded; k++)
-		if (data[k] != 0)
-			return WIRE_E_FORMAT;
+	if (!all_zero(data + size, padded - size))
+		return WIRE_E_FORMAT;
 	ret_entry->term = term;
 	ret_entry->time_ms = get_le64(cursor + 8);
 	ret_entry->type = (uint8_t)type;
@@ -459,10 +164,10 @@ static int decode_entry(const uint8_t **at, const uint8_t *end, struct raft_entr
 }
 
 /* [at, end) must hold exactly n entries. */
-static int decode_entries(const uint8_t *at, const uint8_t *end, uint64_t n, struct raft_entry *entries,
+static int decode_entries(const uint8_t *at, const uint8_t *end, uint32_t n, struct raft_entry *entries,
 			  uint32_t max_entries)
 {
-	if (n > WIRE_ENTRIES_MAX || n > max_entries)
+	if (n > max_entries)
 		return WIRE_E_LIMIT;
 	for (uint32_t k = 0; k < n; k++) {
 		int r = decode_entry(&at, end, &entries[k]);
@@ -472,261 +177,312 @@ static int decode_entries(const uint8_t *at, const uint8_t *end, uint64_t n, str
 	return at == end ? WIRE_OK : WIRE_E_FORMAT;
 }
 
-/* The time behind the fixed part of an append; moves *at behind it. 0: there is none. */
-static int decode_time(const uint8_t *body, const uint8_t **at, const uint8_t *end, uint64_t *ret_time_ms)
-{
-	uint32_t flags = get_le32(body + 36);
+/* Bodies ---------------------------------------------------------------------------------------------- */
 
-	*ret_time_ms = 0;
-	if ((flags & ~(FLAG_0 | FLAG_1)) != 0)
-		return WIRE_E_FORMAT;
-	if ((flags & FLAG_0) == 0)
-		return WIRE_OK;
-	if ((size_t)(end - *at) < APPEND_TIME_SIZE)
-		return WIRE_E_SHORT;
-	*ret_time_ms = get_le64(*at);
-	*at += APPEND_TIME_SIZE;
-	return *ret_time_ms != 0 ? WIRE_OK : WIRE_E_FORMAT;
+/* code_body lists the fields of each body once. The same list measures, writes and reads them. It is inlined into its three callers, so
+ * that each keeps only the code of its own mode. */
+#define INLINE static inline __attribute__((always_inline))
+
+struct codec {
+	enum { MEASURE, WRITE, READ } mode;
+	size_t at;  /* the position in the frame */
+	int result; /* the first mistake */
+	uint8_t *out;
+	const uint8_t *in;
+	size_t len;		    /* of `in` */
+	struct raft_entry *entries; /* room for max_entries that are read */
+	uint32_t max_entries;
+};
+
+/* A condition for what was read. */
+INLINE void require(struct codec *codec, bool holds, enum wire_result otherwise)
+{
+	if (codec->mode == READ && codec->result == WIRE_OK && !holds)
+		codec->result = otherwise;
 }
 
-/* The rest of an append: [body, end) holds at least APPEND_SIZE bytes. */
-static int decode_append(const uint8_t *body, const uint8_t *end, struct raft_entry *entries, uint32_t max_entries,
-			 struct wire_message *message)
+/* Passes the next `size` bytes of the frame. Returns them if they are to be read, and otherwise NULL. */
+INLINE const uint8_t *pass(struct codec *codec, size_t size)
 {
-	const uint8_t *at = body + APPEND_SIZE;
-	uint32_t n_entries = get_le32(body + 32);
-
-	raft_assert(at <= end);
-	int r = decode_time(body, &at, end, &message->append.time_ms);
-	if (r == WIRE_OK)
-		r = decode_entries(at, end, n_entries, entries, max_entries);
-	if (r != WIRE_OK)
-		return r;
-	message->append.prev_index = get_le64(body);
-	message->append.prev_term = get_le64(body + 8);
-	message->append.commit = get_le64(body + 16);
-	message->append.round = get_le64(body + 24);
-	message->append.calm = (get_le32(body + 36) & FLAG_1) != 0;
-	message->append.n_entries = n_entries;
-	message->append.entries = entries;
-	return WIRE_OK;
+	require(codec, codec->at <= codec->len && size <= codec->len - codec->at, WIRE_E_SHORT);
+	codec->at += size;
+	return codec->mode == READ && codec->result == WIRE_OK ? codec->in + codec->at - size : NULL;
 }
 
-/* A word of flags that has no bits but those in `known`. */
-static bool flags_valid(uint64_t flags, uint64_t known)
+INLINE void code_bytes(struct codec *codec, void *bytes, size_t size)
 {
-	return (flags & ~known) == 0;
+	if (codec->mode == WRITE)
+		memcpy(codec->out + codec->at, bytes, size);
+	const uint8_t *read = pass(codec, size);
+	if (read != NULL)
+		memcpy(bytes, read, size);
 }
 
-static int decode_vote_request(const uint8_t *body, struct wire_message *message)
+/* Codes a number of `size` bytes. Returns the number that was read, or else the given one. */
+INLINE uint64_t code_number(struct codec *codec, uint64_t number, size_t size)
 {
-	uint64_t flags = get_le64(body + 16);
+	uint8_t bytes[sizeof number];
 
-	if (!flags_valid(flags, FLAG_0 | FLAG_1))
-		return WIRE_E_FORMAT;
-	message->vote_request.last_index = get_le64(body);
-	message->vote_request.last_term = get_le64(body + 8);
-	message->vote_request.pre_vote = (flags & FLAG_0) != 0;
-	message->vote_request.transfer = (flags & FLAG_1) != 0;
-	return WIRE_OK;
+	put_le64(bytes, codec->mode == READ ? 0 : number);
+	code_bytes(codec, bytes, size);
+	return get_le64(bytes);
 }
 
-static int decode_vote_reply(const uint8_t *body, struct wire_message *message)
+INLINE void code_u64(struct codec *codec, uint64_t *number)
 {
-	uint64_t flags = get_le64(body + 8);
-
-	if (!flags_valid(flags, FLAG_0 | FLAG_1))
-		return WIRE_E_FORMAT;
-	message->vote_reply.request_term = get_le64(body);
-	message->vote_reply.granted = (flags & FLAG_0) != 0;
-	message->vote_reply.pre_vote = (flags & FLAG_1) != 0;
-	return WIRE_OK;
+	*number = code_number(codec, *number, 8);
 }
 
-static int decode_append_reply(const uint8_t *body, struct wire_message *message)
+/* A count in a field of `size` bytes. One above `max` is a mistake in every mode. */
+INLINE void code_count(struct codec *codec, uint32_t *count, size_t size, uint32_t max)
 {
-	uint64_t flags = get_le64(body + 40);
+	uint64_t number = code_number(codec, *count, size);
 
-	if (!flags_valid(flags, FLAG_0))
-		return WIRE_E_FORMAT;
-	message->append_reply.match = get_le64(body);
-	message->append_reply.round = get_le64(body + 8);
-	message->append_reply.rejected = (flags & FLAG_0) != 0;
-	if (message->append_reply.rejected) {
-		message->append_reply.prev_index = get_le64(body + 16);
-		message->append_reply.conflict_index = get_le64(body + 24);
-		message->append_reply.conflict_term = get_le64(body + 32);
-	} else {
-		message->append_reply.promise_us = get_le64(body + 16);
-		message->append_reply.lost_clients = get_le64(body + 24);
-		message->append_reply.patience_us = get_le64(body + 32);
-	}
-	return WIRE_OK;
+	if (codec->result == WIRE_OK && number > max)
+		codec->result = WIRE_E_LIMIT;
+	*count = (uint32_t)number;
 }
 
-static int decode_hello(const uint8_t *body, struct wire_message *message)
+/* Bit 0 and bit 1 of a field of `size` bytes. bit_1 may be NULL. */
+INLINE void code_flags(struct codec *codec, size_t size, bool *bit_0, bool *bit_1)
 {
-	uint16_t version_min = get_le16(body);
-	uint16_t version_max = get_le16(body + 2);
-	uint32_t flags = get_le32(body + 4);
+	uint64_t flags = code_number(codec, (*bit_0 ? 1u : 0u) | (bit_1 != NULL && *bit_1 ? 2u : 0u), size);
 
-	if (!flags_valid(flags, FLAG_0) || version_min > version_max)
-		return WIRE_E_FORMAT;
-	message->hello.version_min = version_min;
-	message->hello.version_max = version_max;
-	message->hello.blank = (flags & FLAG_0) != 0;
-	return WIRE_OK;
+	require(codec, flags <= (bit_1 != NULL ? 3u : 1u), WIRE_E_FORMAT);
+	*bit_0 = (flags & 1u) != 0;
+	if (bit_1 != NULL)
+		*bit_1 = (flags & 2u) != 0;
 }
 
-static int decode_offer(const uint8_t *body, struct wire_message *message)
+INLINE void code_zeros(struct codec *codec, size_t size)
 {
-	message->snapshot_offer.index = get_le64(body);
-	message->snapshot_offer.term = get_le64(body + 8);
-	message->snapshot_offer.size = get_le64(body + 16);
-	return WIRE_OK;
+	if (codec->mode == WRITE)
+		memset(codec->out + codec->at, 0, size);
+	const uint8_t *read = pass(codec, size);
+	require(codec, read == NULL || all_zero(read, size), WIRE_E_FORMAT);
 }
 
-static int decode_request(const uint8_t *body, struct wire_message *message)
+/* Data of variable size, with their padding. What is read points into the frame. */
+INLINE void code_data(struct codec *codec, const uint8_t **data, uint32_t size)
 {
-	uint32_t size = get_le32(body + 24);
-
-	if (size == 0 || get_le32(body + 28) != 0)
-		return WIRE_E_FORMAT;
-	if (size > WIRE_CHUNK_BYTES_MAX)
-		return WIRE_E_LIMIT;
-	message->snapshot_request.index = get_le64(body);
-	message->snapshot_request.term = get_le64(body + 8);
-	message->snapshot_request.offset = get_le64(body + 16);
-	message->snapshot_request.size = size;
-	return WIRE_OK;
+	if (codec->mode == WRITE)
+		put_bytes(codec->out + codec->at, *data, size);
+	*data = pass(codec, size);
+	code_zeros(codec, padded_size(size) - size);
 }
 
-/* [body, end) holds at least SNAPSHOT_CHUNK_SIZE bytes. */
-static int decode_chunk(const uint8_t *body, const uint8_t *end, struct wire_message *message)
+/* Entries end the frame. */
+INLINE void code_entries(struct codec *codec, const struct raft_entry **entries, uint32_t n)
 {
-	const uint8_t *data = body + SNAPSHOT_CHUNK_SIZE;
-	uint64_t offset = get_le64(body + 16);
-	uint64_t total = get_le64(body + 24);
-	uint32_t size = get_le32(body + 32);
-
-	if (size == 0 || get_le32(body + 36) != 0)
-		return WIRE_E_FORMAT;
-	if (size > WIRE_CHUNK_BYTES_MAX)
-		return WIRE_E_LIMIT;
-	if ((size_t)(end - data) < padded_size(size))
-		return WIRE_E_SHORT;
-	if ((size_t)(end - data) != padded_size(size) || size > total || offset > total - size)
-		return WIRE_E_FORMAT;
-	for (uint32_t k = size; k < padded_size(size); k++)
-		if (data[k] != 0)
-			return WIRE_E_FORMAT;
-	message->snapshot_chunk.index = get_le64(body);
-	message->snapshot_chunk.term = get_le64(body + 8);
-	message->snapshot_chunk.offset = offset;
-	message->snapshot_chunk.total = total;
-	message->snapshot_chunk.size = size;
-	message->snapshot_chunk.data = data;
-	return WIRE_OK;
+	if (codec->result != WIRE_OK)
+		return;
+	if (codec->mode == MEASURE)
+		codec->at = add_entries_size(codec->at, *entries, n);
+	for (uint32_t k = 0; codec->mode == WRITE && k < n; k++)
+		codec->at = (size_t)(encode_entry(codec->out + codec->at, &(*entries)[k]) - codec->out);
+	if (codec->mode != READ)
+		return;
+	codec->result =
+		decode_entries(codec->in + codec->at, codec->in + codec->len, n, codec->entries, codec->max_entries);
+	codec->at = codec->len;
+	*entries = codec->entries;
 }
 
-static int decode_checkpoint(const uint8_t *body, struct wire_message *message)
+INLINE void code_append(struct codec *codec, struct raft_append *append)
 {
-	uint64_t flags = get_le64(body + 16);
+	bool has_time = append->time_ms != 0;
 
-	if (flags > FLAG_1)
-		return WIRE_E_FORMAT; /* unknown ones, or both */
-	message->checkpoint.index = get_le64(body);
-	message->checkpoint.hash = get_le64(body + 8);
-	message->checkpoint.majority = (flags & FLAG_0) != 0;
-	message->checkpoint.undecided = (flags & FLAG_1) != 0;
-	return WIRE_OK;
+	code_u64(codec, &append->prev_index);
+	code_u64(codec, &append->prev_term);
+	code_u64(codec, &append->commit);
+	code_u64(codec, &append->round);
+	code_count(codec, &append->n_entries, 4, WIRE_ENTRIES_MAX);
+	code_flags(codec, 4, &has_time, &append->calm);
+	if (has_time)
+		code_u64(codec, &append->time_ms);
+	require(codec, has_time == (append->time_ms != 0), WIRE_E_FORMAT);
+	code_entries(codec, &append->entries, append->n_entries);
 }
 
-static int decode_endpoint(const uint8_t *body, struct wire_message *message)
+/* The flag at the end says what the three numbers before it mean. */
+INLINE void code_append_reply(struct codec *codec, struct raft_append_reply *reply)
 {
-	size_t len = 0;
+	code_u64(codec, &reply->match);
+	code_u64(codec, &reply->round);
+	uint64_t first = code_number(codec, reply->rejected ? reply->prev_index : reply->promise_us, 8);
+	uint64_t second = code_number(codec, reply->rejected ? reply->conflict_index : reply->lost_clients, 8);
+	uint64_t third = code_number(codec, reply->rejected ? reply->conflict_term : reply->patience_us, 8);
+	code_flags(codec, 8, &reply->rejected, NULL);
+	*(reply->rejected ? &reply->prev_index : &reply->promise_us) = first;
+	*(reply->rejected ? &reply->conflict_index : &reply->lost_clients) = second;
+	*(reply->rejected ? &reply->conflict_term : &reply->patience_us) = third;
+}
 
-	while (len < WIRE_ENDPOINT_MAX && body[len] >= 0x20 && body[len] != 0x7f)
+INLINE void code_endpoint(struct codec *codec, char *text)
+{
+	size_t len = strnlen(text, WIRE_ENDPOINT_MAX);
+
+	memset(text + len, 0, WIRE_ENDPOINT_MAX - len);
+	code_bytes(codec, text, WIRE_ENDPOINT_MAX);
+	code_zeros(codec, ENDPOINT_SIZE - WIRE_ENDPOINT_MAX);
+	while (len < WIRE_ENDPOINT_MAX && (uint8_t)text[len] >= 0x20 && text[len] != 0x7f)
 		len++;
-	for (size_t k = len; k < ENDPOINT_SIZE; k++)
-		if (body[k] != 0)
-			return WIRE_E_FORMAT;
-	if (len == 0)
-		return WIRE_E_FORMAT;
-	memset(message->endpoint.peer, 0, sizeof(message->endpoint.peer));
-	memcpy(message->endpoint.peer, body, len);
-	return WIRE_OK;
+	require(codec, len > 0 && all_zero((const uint8_t *)text + len, WIRE_ENDPOINT_MAX - len), WIRE_E_FORMAT);
 }
 
-static int decode_clock_question(const uint8_t *body, struct wire_message *message)
+/* README.md, "Bodies", has the same list. Unless the message is read, the caller passes a copy. */
+INLINE void code_body(struct codec *codec, struct wire_message *m)
 {
-	uint64_t flags = get_le64(body + 16);
-
-	if (!flags_valid(flags, FLAG_0))
-		return WIRE_E_FORMAT;
-	message->clock_question.number = get_le64(body);
-	message->clock_question.majority_ms = get_le64(body + 8);
-	message->clock_question.provisional = flags != 0;
-	return WIRE_OK;
+	switch ((enum wire_type)m->type) {
+	case WIRE_VOTE_REQUEST:
+		code_u64(codec, &m->vote_request.last_index);
+		code_u64(codec, &m->vote_request.last_term);
+		code_flags(codec, 8, &m->vote_request.pre_vote, &m->vote_request.transfer);
+		return;
+	case WIRE_VOTE_REPLY:
+		code_u64(codec, &m->vote_reply.request_term);
+		code_flags(codec, 8, &m->vote_reply.granted, &m->vote_reply.pre_vote);
+		return;
+	case WIRE_APPEND:
+		code_append(codec, &m->append);
+		return;
+	case WIRE_APPEND_REPLY:
+		code_append_reply(codec, &m->append_reply);
+		return;
+	case WIRE_TIMEOUT_NOW:
+		return;
+	case WIRE_HELLO:
+		m->hello.version_min = (uint16_t)code_number(codec, m->hello.version_min, 2);
+		m->hello.version_max = (uint16_t)code_number(codec, m->hello.version_max, 2);
+		code_flags(codec, 4, &m->hello.blank, NULL);
+		require(codec, m->hello.version_min <= m->hello.version_max, WIRE_E_FORMAT);
+		return;
+	case WIRE_SNAPSHOT_OFFER:
+		code_u64(codec, &m->snapshot_offer.index);
+		code_u64(codec, &m->snapshot_offer.term);
+		code_u64(codec, &m->snapshot_offer.size);
+		return;
+	case WIRE_SNAPSHOT_REQUEST:
+		code_u64(codec, &m->snapshot_request.index);
+		code_u64(codec, &m->snapshot_request.term);
+		code_u64(codec, &m->snapshot_request.offset);
+		m->snapshot_request.size = (uint32_t)code_number(codec, m->snapshot_request.size, 4);
+		code_zeros(codec, 4);
+		require(codec, m->snapshot_request.size > 0, WIRE_E_FORMAT);
+		require(codec, m->snapshot_request.size <= WIRE_CHUNK_BYTES_MAX, WIRE_E_LIMIT);
+		return;
+	case WIRE_SNAPSHOT_CHUNK:
+		code_u64(codec, &m->snapshot_chunk.index);
+		code_u64(codec, &m->snapshot_chunk.term);
+		code_u64(codec, &m->snapshot_chunk.offset);
+		code_u64(codec, &m->snapshot_chunk.total);
+		code_count(codec, &m->snapshot_chunk.size, 4, WIRE_CHUNK_BYTES_MAX);
+		code_zeros(codec, 4);
+		code_data(codec, &m->snapshot_chunk.data, m->snapshot_chunk.size);
+		require(codec,
+			m->snapshot_chunk.size > 0 && m->snapshot_chunk.size <= m->snapshot_chunk.total &&
+				m->snapshot_chunk.offset <= m->snapshot_chunk.total - m->snapshot_chunk.size,
+			WIRE_E_FORMAT);
+		return;
+	case WIRE_NOT_A_MEMBER:
+		code_u64(codec, &m->not_a_member.config_index);
+		return;
+	case WIRE_CHECKPOINT:
+		code_u64(codec, &m->checkpoint.index);
+		code_u64(codec, &m->checkpoint.hash);
+		code_flags(codec, 8, &m->checkpoint.majority, &m->checkpoint.undecided);
+		require(codec, !m->checkpoint.majority || !m->checkpoint.undecided, WIRE_E_FORMAT);
+		return;
+	case WIRE_ENDPOINT:
+		code_endpoint(codec, m->endpoint.peer);
+		return;
+	case WIRE_CLOCK_QUESTION:
+		code_u64(codec, &m->clock_question.number);
+		code_u64(codec, &m->clock_question.majority_ms);
+		code_flags(codec, 8, &m->clock_question.provisional, NULL);
+		return;
+	case WIRE_CLOCK_ANSWER:
+		code_u64(codec, &m->clock_answer.number);
+		code_u64(codec, &m->clock_answer.wall_ms);
+		code_u64(codec, &m->clock_answer.time_ms);
+		code_u64(codec, &m->clock_answer.log_ms);
+		return;
+	case WIRE_SUBMIT:
+		code_u64(codec, &m->submit.oldest);
+		code_u64(codec, &m->submit.applied);
+		code_count(codec, &m->submit.n_entries, 8, WIRE_ENTRIES_MAX);
+		code_u64(codec, &m->submit.refusals);
+		require(codec, m->submit.n_entries > 0, WIRE_E_FORMAT);
+		code_entries(codec, &m->submit.entries, m->submit.n_entries);
+		return;
+	case WIRE_READ_REQUEST:
+	case WIRE_READ_REPLY:
+		code_u64(codec, &m->read.run);
+		code_u64(codec, &m->read.number);
+		code_u64(codec, &m->read.index);
+		return;
+	case WIRE_HASHES:
+		code_u64(codec, &m->hashes.first_index);
+		code_count(codec, &m->hashes.n, 8, WIRE_HASHES_MAX);
+		require(codec, m->hashes.n > 0 && codec->len - codec->at == m->hashes.n * sizeof(uint64_t),
+			WIRE_E_FORMAT);
+		code_data(codec, &m->hashes.data, m->hashes.n * (uint32_t)sizeof(uint64_t));
+		return;
+	case WIRE_KEYS:
+		code_u64(codec, &m->keys.asks);
+		code_u64(codec, &m->keys.answers);
+		code_u64(codec, &m->keys.file_digest);
+		code_bytes(codec, m->keys.own, WIRE_KEY_SIZE);
+		code_bytes(codec, m->keys.served, WIRE_KEY_SIZE);
+		code_count(codec, &m->keys.size, 8, WIRE_KEYS_LIST_MAX);
+		code_data(codec, &m->keys.list, m->keys.size);
+		return;
+	case WIRE_SUBMIT_REFUSAL:
+		code_u64(codec, &m->submit_refusal.run);
+		code_u64(codec, &m->submit_refusal.next);
+		code_u64(codec, &m->submit_refusal.refusals);
+		return;
+	}
+	raft_assert(codec->mode == READ);
+	codec->result = WIRE_E_FORMAT;
 }
 
-static int decode_clock_answer(const uint8_t *body, struct wire_message *message)
+/* Frames ---------------------------------------------------------------------------------------------- */
+
+size_t wire_encoded_size(const struct wire_message *message)
 {
-	message->clock_answer.number = get_le64(body);
-	message->clock_answer.wall_ms = get_le64(body + 8);
-	message->clock_answer.time_ms = get_le64(body + 16);
-	message->clock_answer.log_ms = get_le64(body + 24);
-	return WIRE_OK;
+	struct codec codec = {.mode = MEASURE, .at = header_size(message)};
+	struct wire_message copy = *message;
+
+	code_body(&codec, &copy);
+	return codec.result == WIRE_OK ? codec.at : 0;
 }
 
-static int decode_submit(const uint8_t *body, const uint8_t *end, struct raft_entry *entries, uint32_t max_entries,
-			 struct wire_message *message)
+void wire_encode(const struct wire_message *message, uint8_t *buf)
 {
-	uint64_t n = get_le64(body + 16);
+	struct codec codec = {.mode = WRITE, .at = header_size(message), .out = buf};
+	struct wire_message copy = *message;
 
-	message->submit.oldest = get_le64(body);
-	message->submit.applied = get_le64(body + 8);
-	message->submit.refusals = get_le64(body + 24);
-	message->submit.n_entries = (uint32_t)n;
-	message->submit.entries = entries;
-	return n > 0 ? decode_entries(body + SUBMIT_SIZE, end, n, entries, max_entries) : WIRE_E_FORMAT;
-}
-
-static int decode_hashes(const uint8_t *body, const uint8_t *end, struct wire_message *message)
-{
-	uint64_t n = get_le64(body + 8);
-
-	if (n > WIRE_HASHES_MAX)
-		return WIRE_E_LIMIT;
-	if (n == 0 || (size_t)(end - body) != HASHES_SIZE + n * sizeof(uint64_t))
-		return WIRE_E_FORMAT;
-	message->hashes.first_index = get_le64(body);
-	message->hashes.n = (uint32_t)n;
-	message->hashes.data = body + HASHES_SIZE;
-	return WIRE_OK;
-}
-
-/* [body, end) holds at least KEYS_SIZE bytes. */
-static int decode_keys(const uint8_t *body, const uint8_t *end, struct wire_message *message)
-{
-	const uint8_t *list = body + KEYS_SIZE;
-	uint64_t size = get_le64(body + 88);
-
-	if (size > WIRE_KEYS_LIST_MAX)
-		return WIRE_E_LIMIT;
-	if ((size_t)(end - list) != padded_size((uint32_t)size))
-		return (size_t)(end - list) < size ? WIRE_E_SHORT : WIRE_E_FORMAT;
-	for (const uint8_t *at = list + size; at < end; at++)
-		if (*at != 0)
-			return WIRE_E_FORMAT;
-	message->keys.asks = get_le64(body);
-	message->keys.answers = get_le64(body + 8);
-	message->keys.file_digest = get_le64(body + 16);
-	memcpy(message->keys.own, body + 24, WIRE_KEY_SIZE);
-	memcpy(message->keys.served, body + 56, WIRE_KEY_SIZE);
-	message->keys.size = (uint32_t)size;
-	message->keys.list = list;
-	return WIRE_OK;
+	raft_assert(message->type != WIRE_HELLO || message->hello.version_min <= message->hello.version_max);
+	raft_assert(message->type != WIRE_HELLO || message->identity == 0);
+	code_body(&codec, &copy);
+	size_t size = codec.at;
+	raft_assert(codec.result == WIRE_OK && size <= WIRE_FRAME_SIZE_MAX);
+	memcpy(buf, magic, sizeof(magic));
+	buf[AT_VERSION] = message->identity != 0 ? 2 : 1;
+	buf[AT_TYPE] = message->type;
+	put_le16(buf + AT_RESERVED, 0);
+	put_le64(buf + AT_CHECKSUM, 0);
+	put_le64(buf + AT_CLUSTER, message->cluster);
+	put_le64(buf + AT_FROM, message->from);
+	put_le64(buf + AT_FROM_INCARNATION, message->from_incarnation);
+	put_le64(buf + AT_TO, message->to);
+	put_le64(buf + AT_TERM, message->term);
+	put_le32(buf + AT_SIZE, (uint32_t)size);
+	put_le32(buf + AT_SIZE_RESERVED, 0);
+	if (message->identity != 0)
+		put_le64(buf + HEADER_SIZE, message->identity);
+	put_le64(buf + AT_CHECKSUM, hash_bytes(buf, size));
 }
 
 /* Is this a whole, undamaged frame of a version that this file knows? Nothing before this is believed. */
@@ -751,67 +507,6 @@ static int check_frame(const uint8_t *frame, size_t len)
 	return WIRE_OK;
 }
 
-/* The body's size was checked against its type: exact, unless entries or data follow. */
-static int decode_body(const uint8_t *body, const uint8_t *end, struct raft_entry *entries, uint32_t max_entries,
-		       struct wire_message *message)
-{
-	switch ((enum wire_type)message->type) {
-	case WIRE_VOTE_REQUEST:
-		return decode_vote_request(body, message);
-	case WIRE_VOTE_REPLY:
-		return decode_vote_reply(body, message);
-	case WIRE_APPEND:
-		return decode_append(body, end, entries, max_entries, message);
-	case WIRE_APPEND_REPLY:
-		return decode_append_reply(body, message);
-	case WIRE_TIMEOUT_NOW:
-		return WIRE_OK;
-	case WIRE_HELLO:
-		return decode_hello(body, message);
-	case WIRE_SNAPSHOT_OFFER:
-		return decode_offer(body, message);
-	case WIRE_SNAPSHOT_REQUEST:
-		return decode_request(body, message);
-	case WIRE_SNAPSHOT_CHUNK:
-		return decode_chunk(body, end, message);
-	case WIRE_NOT_A_MEMBER:
-		message->not_a_member.config_index = get_le64(body);
-		return WIRE_OK;
-	case WIRE_CHECKPOINT:
-		return decode_checkpoint(body, message);
-	case WIRE_ENDPOINT:
-		return decode_endpoint(body, message);
-	case WIRE_CLOCK_QUESTION:
-		return decode_clock_question(body, message);
-	case WIRE_CLOCK_ANSWER:
-		return decode_clock_answer(body, message);
-	case WIRE_SUBMIT:
-		return decode_submit(body, end, entries, max_entries, message);
-	case WIRE_SUBMIT_REFUSAL:
-		message->submit_refusal.run = get_le64(body);
-		message->submit_refusal.next = get_le64(body + 8);
-		message->submit_refusal.refusals = get_le64(body + 16);
-		return WIRE_OK;
-	case WIRE_READ_REQUEST:
-	case WIRE_READ_REPLY:
-		message->read.run = get_le64(body);
-		message->read.number = get_le64(body + 8);
-		message->read.index = get_le64(body + 16);
-		return WIRE_OK;
-	case WIRE_HASHES:
-		return decode_hashes(body, end, message);
-	case WIRE_KEYS:
-		return decode_keys(body, end, message);
-	}
-	return WIRE_E_FORMAT;
-}
-
-static bool has_fixed_size(uint8_t type)
-{
-	return type != WIRE_APPEND && type != WIRE_SNAPSHOT_CHUNK && type != WIRE_SUBMIT && type != WIRE_HASHES &&
-	       type != WIRE_KEYS;
-}
-
 int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, uint32_t max_entries,
 		struct wire_message *ret_message)
 {
@@ -821,7 +516,9 @@ int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, ui
 	int r = check_frame(frame, len);
 	if (r != WIRE_OK)
 		return r;
-	struct wire_message message = {.type = frame[AT_TYPE]};
+	struct wire_message message;
+	memset(&message, 0, sizeof message); /* an initializer may zero only the first member of the union */
+	message.type = frame[AT_TYPE];
 	if (frame[AT_VERSION] == 2) {
 		if (len < HEADER_SIZE + IDENTITY_SIZE)
 			return WIRE_E_SHORT;
@@ -829,21 +526,20 @@ int wire_decode(const uint8_t *frame, size_t len, struct raft_entry *entries, ui
 		if (message.identity == 0 || message.type == WIRE_HELLO)
 			return WIRE_E_FORMAT;
 	}
-	int body = body_size(message.type);
-	size_t rest = len - header_size(&message);
-	if (body < 0)
-		return WIRE_E_FORMAT;
-	if (rest < (size_t)body)
-		return WIRE_E_SHORT;
-	if (has_fixed_size(message.type) && rest != (size_t)body)
-		return WIRE_E_FORMAT;
 	message.cluster = get_le64(frame + AT_CLUSTER);
 	message.from = get_le64(frame + AT_FROM);
 	message.from_incarnation = get_le64(frame + AT_FROM_INCARNATION);
 	message.to = get_le64(frame + AT_TO);
 	message.term = get_le64(frame + AT_TERM);
-	r = decode_body(frame + header_size(&message), frame + len, entries, max_entries, &message);
-	if (r == WIRE_OK)
+	struct codec codec = {.mode = READ,
+			      .at = header_size(&message),
+			      .in = frame,
+			      .len = len,
+			      .entries = entries,
+			      .max_entries = max_entries};
+	code_body(&codec, &message);
+	require(&codec, codec.at == len, WIRE_E_FORMAT);
+	if (codec.result == WIRE_OK)
 		*ret_message = message;
-	return r;
+	return codec.result;
 }
