@@ -144,15 +144,12 @@ static void log_impossible(const struct replica *replica, uint64_t from)
 }
 
 /* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
-static void note_refusal(struct replica *replica, const struct replica_frame *named, const struct raft_message *message,
+static void note_refusal(struct replica *replica, const struct replica_frame *frame, const struct raft_message *message,
 			 int result)
 {
-	struct replica_frame again = *named, *frame = &again;
 	const struct wire_message *wire = &frame->wire;
 
 	replica->door->n_bad++;
-	if (result == RAFT_E_INVALID && frame->is_inferred)
-		frame->sender = replica_infer_from_refusal(replica, frame, message);
 	if (frame->sender >= SENDER_FORMER)
 		replica_meet_other_cluster(replica, frame);
 	else if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
@@ -198,17 +195,16 @@ static void take_message(struct replica *replica, const struct replica_frame *fr
 		if (wire->type == WIRE_APPEND_REPLY && !wire->append_reply.rejected)
 			frame->peer->lost_clients = wire->append_reply.lost_clients;
 	}
-	if (is_append)
-		replica->leader_commit = wire->append.commit;
-	if (!replica_has_room(replica, &event) || (has_entries && replica->log_size == REPLICA_LOG_LIMIT))
-		return;
-	int r = replica_step(replica, &event, has_entries ? wire->append.entries : NULL, NULL);
+	bool has_room = replica_has_room(replica, &event) && !(has_entries && replica->log_size == REPLICA_LOG_LIMIT);
+	int r = has_room ? replica_step(replica, &event, has_entries ? wire->append.entries : NULL, NULL) : RAFT_E_BUSY;
 	if (r == RAFT_OK && is_append) {
 		replica_clock_hear(replica, wire);
 		replica_note_leader_directory(replica, wire);
 	}
 	if (r == RAFT_E_INVALID || r == RAFT_E_FAR_TERM)
 		note_refusal(replica, frame, &message, r);
+	else if (is_append)
+		replica->leader_commit = wire->append.commit;
 	replica_stop_on_error(replica, r);
 }
 
@@ -269,7 +265,10 @@ static void admit(struct replica *replica, const struct transport_event *arrived
 		types[wire->type].take(replica, &frame);
 		return;
 	}
-	replica->door->n_stale++;
+	if (frame.is_inferred && frame.sender == SENDER_OTHER_FOUNDING && wire->type == WIRE_APPEND)
+		replica->door->n_bad++; /* a contradiction is an impossible message, with or without an identity */
+	else
+		replica->door->n_stale++;
 	if (verdict == REFUSE)
 		replica_meet_other_cluster(replica, &frame);
 	if (verdict == PROBE)

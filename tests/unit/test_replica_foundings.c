@@ -129,11 +129,15 @@ static void contradictions_count_only_without_an_identity(void **state)
 							       .from = 2,
 							       .from_incarnation = cluster_status(cluster, 2).incarnation,
 							       .to = 1,
-							       .term = cluster_status(cluster, 1).term});
+							       .term = cluster_status(cluster, 1).term,
+							       .append = {.commit = 100000}});
 		cluster_run_ms(cluster, 500);
 	}
 	assert_int_equal(cluster_status(cluster, 1).other_founding, identity != 0 ? 0 : 2);
 	assert_int_equal(cluster_journal_has(cluster, 1, "2 bad-message member 2 leads this cluster"), identity != 0);
+	assert_int_equal(cluster_status(cluster, 1).bad_frames, 10);
+	/* The commit index of a refused append does not make this member look behind. */
+	assert_int_equal(replica_failed_checks(cluster_node(cluster, 1)->replica), 0);
 	cluster_free(cluster);
 }
 

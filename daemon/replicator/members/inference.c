@@ -12,6 +12,7 @@
  * directory of the sender's leader.
  */
 #include "daemon/base/minmax.h"
+#include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
 /* A recovery makes the log skip RAFT_RECOVERY_GAP indexes. The old cluster may have appended entries since, which brings the two logs
@@ -57,6 +58,14 @@ static uint64_t last_known(const struct wire_message *wire)
 					 : wire->vote_request.last_index;
 }
 
+/* An append of a newer program, or with an impossible term, is refused for that reason, and shows no other cluster. */
+static bool contradicts(const struct replica *replica, const struct wire_message *wire)
+{
+	struct raft_message message = replica_message_of(wire);
+	return raft_contradicts(replica->core, &message) && !raft_is_far_term(replica->core, wire->term, true) &&
+	       replica_entries_level(wire) <= replica->options.level_max;
+}
+
 enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -67,7 +76,12 @@ enum replica_sender replica_infer_sender(const struct replica *replica, const st
 	 * restore. */
 	if (wire->type != WIRE_APPEND && (wire->type != WIRE_VOTE_REQUEST || frame->sender == SENDER_MEMBER))
 		return frame->sender;
-	return is_far_behind(last_known(wire), replica->status.commit) ? SENDER_FORMER : frame->sender;
+	if (is_far_behind(last_known(wire), replica->status.commit))
+		return SENDER_FORMER;
+	if (!contradicts(replica, wire))
+		return frame->sender;
+	return is_far_behind(replica->status.last_index, wire->append.commit) ? SENDER_SUCCESSOR
+									      : SENDER_OTHER_FOUNDING;
 }
 
 /* Returns the configuration index to send in a "not a member" frame to a former member, whose data is from before a recovery.
@@ -80,13 +94,4 @@ uint64_t replica_index_for_former(const struct replica *replica, const struct re
 	if (request->by_config >= SENDER_LISTED)
 		return replica->status.config_index;
 	return min_u64(replica->status.config_index, last_known(&request->wire) + FAR + FAR / 2);
-}
-
-enum replica_sender replica_infer_from_refusal(const struct replica *replica, const struct replica_frame *frame,
-					       const struct raft_message *message)
-{
-	if (!raft_contradicts(replica->core, message))
-		return frame->sender;
-	return is_far_behind(replica->status.last_index, message->append.commit) ? SENDER_SUCCESSOR
-										 : SENDER_OTHER_FOUNDING;
 }

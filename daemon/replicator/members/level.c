@@ -72,12 +72,11 @@ void replica_fail_level(struct replica *replica, unsigned level)
 	replica->failed = REPLICATOR_E_LEVEL;
 }
 
-/* The highest feature level of the configurations in an append. */
-static unsigned entries_level(const struct wire_message *wire)
+unsigned replica_entries_level(const struct wire_message *append)
 {
 	unsigned highest = 0;
-	for (uint32_t k = 0; k < wire->append.n_entries; k++) {
-		const struct raft_entry *entry = &wire->append.entries[k];
+	for (uint32_t k = 0; k < append->append.n_entries; k++) {
+		const struct raft_entry *entry = &append->append.entries[k];
 		if (entry->type == RAFT_ENTRY_CONFIG)
 			highest = (unsigned)max_u64(highest, raft_config_level(entry->data, entry->size));
 	}
@@ -86,7 +85,7 @@ static unsigned entries_level(const struct wire_message *wire)
 
 bool replica_may_take(struct replica *replica, const struct replica_frame *append)
 {
-	unsigned level = entries_level(&append->wire);
+	unsigned level = replica_entries_level(&append->wire);
 	uint64_t from = append->wire.from;
 
 	if (level <= replica->options.level_max)

@@ -51,8 +51,6 @@ bool replica_lets_others_ask(const struct replica *replica);
 /* Returns frame->by_config, unless the frame's contents show that it comes from another cluster. */
 enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame);
 uint64_t replica_index_for_former(const struct replica *replica, const struct replica_frame *request);
-enum replica_sender replica_infer_from_refusal(const struct replica *replica, const struct replica_frame *frame,
-					       const struct raft_message *message);
 /* Call this after the core has accepted the append. */
 void replica_note_leader_directory(struct replica *replica, const struct wire_message *append);
 /* The incarnation of the leader's data directory; 0: no leader is known. */
@@ -80,6 +78,8 @@ void replica_tend_connections(struct replica *replica);
 
 /* level.c --------------------------------------------------------------------------------------------- */
 
+/* The highest feature level of the configurations in an append. */
+unsigned replica_entries_level(const struct wire_message *append);
 /* Returns false if the append needs a newer program and must be ignored. May stop the member. */
 bool replica_may_take(struct replica *replica, const struct replica_frame *append);
 /* Stops the member because this program is too old for the cluster. `level` is 0 if the cluster's exact level is unknown. */
