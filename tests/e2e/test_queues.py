@@ -118,3 +118,21 @@ def test_clients_that_do_not_read_lose_their_connections(env):
         wait_for(lambda: "does not read its replies" in cluster.members[1].log_since_start(), 10, "the journal to say it")
         used, limit = (metric(cluster, name, queue="all_clients") for name in ("raftkv_queue_bytes", "raftkv_queue_limit_bytes"))
         assert metric(cluster, "raftkv_queue_bytes", queue="clients") < used <= limit <= 1024 * MIB
+
+
+def test_a_bridge_shows_its_sum_and_its_limit(env):
+    """With three members a bridge's limit is at most 1 GiB, and its sum includes the most that libzmq may hold."""
+    with Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster, cluster.connect() as client:
+        words_ok(client.ask("put", b"k", b"v"))
+        metrics = Metrics(f"{cluster.dir}/bridge.metrics")
+        used, limit = (metrics.value(f"raftkv_bridge_queue_{name}", queue="all_clients") for name in ("bytes", "limit_bytes"))
+        assert 3 * 16 * 4 * MIB < used < limit <= 1024 * MIB
+
+
+def test_the_default_store_max_leaves_room_for_clients(env):
+    """Fifteen members share this host's memory. Each gives 40 % of its share to the store, and half to clients, within 576 to 1,024 MiB."""
+    with Cluster(env, n_members=15, raft=METRICS) as cluster:
+        share = metric(cluster, "raftkv_store_limit_bytes") / 0.4
+        limit = metric(cluster, "raftkv_queue_limit_bytes", queue="all_clients")
+        env.note(f"{limit / MIB:.0f} of {share / MIB:.0f} MiB")
+        assert abs(limit - min(max(share / 2, 576 * MIB), 1024 * MIB)) < MIB
