@@ -1,13 +1,7 @@
 /* Translates the cluster's answers into Redis replies. The request's enum resp_form selects the format. */
 #include "bridge/resp/internal.h"
 
-#include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
-#include "kv/protocol/facts.h"
-#include "kv/store/number.h"
-
-#include <stdio.h>
-#include <string.h>
 
 #define EMBEDDED_SIZE_MAX 44u /* Redis reports values up to this size as "embstr" */
 #define RECORD_OVERHEAD 50u   /* approximate bytes per key, besides name and value */
@@ -15,103 +9,74 @@
 /* Errors --------------------------------------------------------------------------------------------------- */
 
 /* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
-static void put_problem(const struct answer *answer, struct resp_writer *writer, const char *code, const char *text)
-{
-	/* Every error for the incr script of django-redis gets the code LOADING. After any other code, django-redis would fall back to
-	 * GET and SET, which loses concurrent increments. */
-	if ((answer->form & (uint8_t)~RESP_FORM_3) == FORM_COUNTER)
-		code = "LOADING";
-	resp_put_error(writer, "%s %s", code, text);
-}
+static const struct {
+	const char *code;
+	const char *text; /* NULL: the problem's own text */
+} problems[LINE_ERRORS] = {
+	[LINE_E_NO_QUORUM] = {"NOMAJORITY", "no leader with a majority answered in time"},
+	[LINE_E_UNKNOWN] = {"UNKNOWN", "no answer in time; the write may have been applied, or may be later: read the "
+				       "key before you write it again"},
+	[LINE_E_BUSY] = {"OVERLOADED", NULL},
+	[LINE_E_DISK_FULL] = {"DISKFULL", "the leader's disk is full; nothing was written"},
+	[LINE_E_STORE_FULL] = {"OOM", "the store has reached its memory limit; nothing was written"},
+	[LINE_E_QUOTA] = {"QUOTA", NULL},
+	[LINE_E_DENIED] = {"NOPERM", NULL},
+	[LINE_E_COMPACTED] = {"COMPACTED", NULL},
+	[LINE_E_LOST] = {"LOST", NULL},
+	[LINE_E_TOO_BIG] = {"LIMIT", NULL},
+	[LINE_E_PARTIAL] = {"LIMIT", NULL},
+};
 
 static void write_problem(const struct answer *answer, struct resp_writer *writer)
 {
-	bool is_write = answer->asked == REQUEST_WRITE;
-	switch (answer->problem->error) {
-	case LINE_E_NO_QUORUM:
-		put_problem(answer, writer, "NOMAJORITY",
-			    is_write ? "no leader with a majority answered in time; nothing was written"
-				     : "no leader with a majority answered in time");
-		break;
-	case LINE_E_UNKNOWN:
-		put_problem(answer, writer, "UNKNOWN",
-			    "no answer in time; the write may have been applied, or may be later: read the key before "
-			    "you write it again");
-		break;
-	case LINE_E_BUSY:
-		put_problem(answer, writer, "OVERLOADED", answer->problem->text);
-		break;
-	case LINE_E_DISK_FULL:
-		put_problem(answer, writer, "DISKFULL", "the leader's disk is full; nothing was written");
-		break;
-	case LINE_E_STORE_FULL:
-		put_problem(answer, writer, "OOM", "the store has reached its memory limit; nothing was written");
-		break;
-	case LINE_E_QUOTA:
-		put_problem(answer, writer, "QUOTA", answer->problem->text);
-		break;
-	case LINE_E_DENIED:
-		put_problem(answer, writer, "NOPERM", answer->problem->text);
-		break;
-	case LINE_E_COMPACTED:
-		put_problem(answer, writer, "COMPACTED", answer->problem->text);
-		break;
-	case LINE_E_LOST:
-		put_problem(answer, writer, "LOST", answer->problem->text);
-		break;
-	case LINE_E_TOO_BIG:
-	case LINE_E_PARTIAL:
-		put_problem(answer, writer, "LIMIT", answer->problem->text);
-		break;
-	case LINE_E_BAD_REQUEST:
-	case LINE_E_UNKNOWN_COMMAND:
-	case LINE_E_INTERNAL:
-		put_problem(answer, writer, "UNSUPPORTED", answer->problem->text);
-		break;
-	}
+	enum line_error error = answer->problem->error;
+	const char *code = problems[error].code != NULL ? problems[error].code : "UNSUPPORTED";
+	/* Every error for the incr script of django-redis gets the code LOADING. After any other code, django-redis would fall back to
+	 * GET and SET, which loses concurrent increments. */
+	resp_put_error(writer, "%s %s%s", answer->form == FORM_COUNTER ? "LOADING" : code,
+		       problems[error].text != NULL ? problems[error].text : answer->problem->text,
+		       error == LINE_E_NO_QUORUM && answer->asked == REQUEST_WRITE ? "; nothing was written" : "");
 }
 
-void resp_put_left_out(struct resp_writer *writer, uint32_t n_left_out, uint32_t n)
+/* The error stands for all results. It is not put inside an array, because client libraries would then return it as if it were a value. */
+bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, bool only_gets)
 {
 	static const char text[] = "a request changes at most 64 MiB of values, old and new, and returns at most 1 "
 				   "MiB; use several requests";
-	if (n == 1)
+	struct kv_result result;
+	uint32_t n = 0, n_left_out = 0;
+	for (; kv_results_next(&results, &result); n++)
+		n_left_out += result.status == KV_STEP_LIMIT;
+	if (n_left_out == 0)
+		return false;
+	if (only_gets)
+		resp_put_error(writer,
+			       "LIMIT the values have more than 1 MiB together; ask for fewer keys in one request");
+	else if (n == 1)
 		resp_put_error(writer, "LIMIT not done: %s", text);
 	else
 		resp_put_error(writer, "LIMIT not done for %u of %u keys, but for all others: %s", n_left_out, n, text);
+	return true;
 }
 
-void resp_put_too_many_values(struct resp_writer *writer)
-{
-	resp_put_error(writer, "LIMIT the values have more than 1 MiB together; ask for fewer keys in one request");
-}
-
+/* KV_STEP_LIMIT is missing here, because resp_write_left_out has already reported it. */
 bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result)
 {
-	switch ((enum kv_step_status)result->status) {
-	case KV_STEP_OK:
-	case KV_STEP_NOT_FOUND:
-	case KV_STEP_MISMATCH:
-	case KV_STEP_LIMIT: /* write_left_out() has already reported steps that were skipped because of a size limit. */
-		return false;
-	case KV_STEP_NO_NUMBER:
-		resp_put_error(writer, form == FORM_DECIMAL ? "ERR value is not a valid float"
-							    : "ERR value is not an integer or out of range");
-		return true;
-	case KV_STEP_OVERFLOW:
+	if (result->status == KV_STEP_NO_NUMBER)
+		resp_put_error(writer, form == FORM_DECIMAL ? "ERR value is not a valid float" : RESP_NO_INTEGER);
+	else if (result->status == KV_STEP_OVERFLOW)
 		resp_put_error(writer, form == FORM_DECIMAL ? "ERR increment would produce NaN or Infinity"
 							    : "ERR increment or decrement would overflow");
-		return true;
-	case KV_STEP_VALUE_SIZE:
-		resp_put_error(writer, "LIMIT string exceeds maximum allowed size (proto-max-bulk-len)");
-		return true;
-	}
-	return false;
+	else if (result->status == KV_STEP_VALUE_SIZE)
+		resp_put_error(writer, RESP_VALUE_TOO_LONG);
+	else
+		return false;
+	return true;
 }
 
 /* Results -------------------------------------------------------------------------------------------------- */
 
-static void write_value(struct resp_writer *writer, const struct kv_result *result)
+void resp_write_value(struct resp_writer *writer, const struct kv_result *result)
 {
 	if (result->has_value)
 		resp_put_string(writer, result->value, result->value_size);
@@ -132,16 +97,8 @@ int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time
 	return (int64_t)(form == FORM_TTL || form == FORM_TIME ? (ms + 500) / 1000 : ms);
 }
 
-static const char *encoding_of(const struct kv_result *size, const struct kv_result *begin)
-{
-	int64_t number;
-	if (kv_integer_parse(begin->value, begin->value_size, &number) && size->number == begin->value_size)
-		return "int";
-	return size->number <= EMBEDDED_SIZE_MAX ? "embstr" : "raw";
-}
-
 #define NIL "_"
-#define NO_INTEGER "-ERR value is not an integer or out of range"
+#define NO_INTEGER ("-" RESP_NO_INTEGER)
 #define BAD_ARGUMENT "-ERR invalid expire time or number in script"
 
 /* The replies that depend only on the status of a transaction step. The three columns are: success, key not found, and condition not
@@ -153,7 +110,6 @@ static const char *const fixed_replies[RESP_FORM_3][KV_STEP_MISMATCH + 1] = {
 	[FORM_RENAME] = {"+OK", "-ERR no such key", "+OK"},
 	[FORM_FLAG_SOURCE] = {":1", "-ERR no such key", ":0"},
 	[FORM_FLAG] = {":1", ":0", ":0"},
-	[FORM_ALL] = {":1", ":0", ":0"},
 	[FORM_TRUE] = {":1", NIL, NIL},
 	[FORM_PRESENT] = {":0", NIL, NIL},
 	[FORM_SIGN] = {":1", ":-1", ":-1"},
@@ -194,7 +150,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_VALUE:
 	case FORM_VALUES:
 	case FORM_DECIMAL:
-		write_value(writer, result);
+		resp_write_value(writer, result);
 		break;
 	case FORM_PART:
 		resp_put_string(writer, result->value, result->value_size);
@@ -216,7 +172,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 			resp_put_array(writer, 2);
 			resp_put_integer(writer, (int64_t)result->revision);
 		}
-		write_value(writer, result);
+		resp_write_value(writer, result);
 		break;
 	case FORM_RAFT_CAS:
 		resp_write_raft_pair(writer, done, result->revision, NULL, 0);
@@ -231,7 +187,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 		break;
 	case FORM_VALUE_PTTL:
 		resp_put_array(writer, 2);
-		write_value(writer, result);
+		resp_write_value(writer, result);
 		resp_put_integer(writer, resp_time_of(FORM_PTTL, result, time_ms));
 		break;
 	default:
@@ -239,26 +195,29 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	}
 }
 
-static void write_encoding(struct resp_writer *writer, struct kv_results *results)
+static void write_encoding(struct resp_writer *writer, struct kv_results results)
 {
 	struct kv_result size = {0}, begin = {0};
-	(void)kv_results_next(results, &size);
-	(void)kv_results_next(results, &begin);
-	if (size.status == KV_STEP_OK)
-		resp_put_text(writer, encoding_of(&size, &begin));
-	else
+	int64_t number;
+	(void)kv_results_next(&results, &size);
+	(void)kv_results_next(&results, &begin);
+	if (size.status != KV_STEP_OK)
 		resp_put_null(writer);
+	else if (kv_integer_parse(begin.value, begin.value_size, &number) && size.number == begin.value_size)
+		resp_put_text(writer, "int");
+	else
+		resp_put_text(writer, size.number <= EMBEDDED_SIZE_MAX ? "embstr" : "raw");
 }
 
-/* Writes the reply of a lock script: the lowest PTTL of the script's `n` keys, or 0 if no key expires. Writes null if any key does not
+/* Writes the reply of a lock script: the lowest PTTL of the script's keys, or 0 if no key expires. Writes null if any key does not
  * contain the client's lock token. */
-static void write_shortest_ttl(struct resp_writer *writer, struct kv_results *results, uint32_t n)
+static void write_shortest_ttl(struct resp_writer *writer, struct kv_results results)
 {
 	struct kv_result result;
 	int64_t shortest = 0;
 	bool all = true;
-	for (uint32_t k = 0; k < n && kv_results_next(results, &result); k++) {
-		int64_t ttl = resp_time_of(FORM_PTTL, &result, results->time_ms);
+	while (kv_results_next(&results, &result)) {
+		int64_t ttl = resp_time_of(FORM_PTTL, &result, results.time_ms);
 		all &= result.status == KV_STEP_OK;
 		if (ttl > 0 && (shortest == 0 || ttl < shortest))
 			shortest = ttl;
@@ -267,25 +226,6 @@ static void write_shortest_ttl(struct resp_writer *writer, struct kv_results *re
 		resp_put_integer(writer, shortest);
 	else
 		resp_put_null(writer);
-}
-
-/* If the store skipped any of the next `n` steps, writes a single error instead of their results and returns true. The error is not put
- * inside an array, because client libraries would then return it as if it were a value. */
-static bool write_left_out(struct resp_writer *writer, uint8_t form, struct kv_results *results, uint32_t n)
-{
-	struct kv_results rest = *results;
-	struct kv_result result;
-	uint32_t n_left_out = 0;
-	for (uint32_t k = 0; k < n && kv_results_next(&rest, &result); k++)
-		n_left_out += result.status == KV_STEP_LIMIT;
-	if (n_left_out == 0)
-		return false;
-	if (form == FORM_VALUES)
-		resp_put_too_many_values(writer);
-	else
-		resp_put_left_out(writer, n_left_out, n);
-	*results = rest;
-	return true;
 }
 
 /* Counts keyspace hits and misses for INFO: GET, MGET, and writes that return the old value. */
@@ -297,41 +237,23 @@ static void count_value(struct resp *resp, uint8_t form, bool is_hit)
 	resp->n_misses += !is_hit;
 }
 
-/* Consumes the `n` results of a command and writes its reply. */
-static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t form, struct kv_results *results,
-			  uint32_t n)
+/* Writes the reply of a command from all its results, or from the last. */
+static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t form, struct kv_results results)
 {
 	struct kv_result result;
-	int64_t count = 0;
-	if (form == FORM_ENCODING) {
-		write_encoding(writer, results);
-		return;
-	}
-	if (form == FORM_SHORTEST_TTL) {
-		write_shortest_ttl(writer, results, n);
-		return;
-	}
-	if (form == FORM_VALUES)
-		resp_put_array(writer, n);
-	for (uint32_t k = 0; k < n && kv_results_next(results, &result); k++) {
-		count += result.status == KV_STEP_OK;
-		bool each = form == FORM_VALUES || k + 1 == n;
-		if (form == FORM_COUNT || !each || resp_write_failure(writer, form, &result))
+	uint32_t mark = resp_mark(writer), n = 0, n_done = 0;
+	for (; kv_results_next(&results, &result); n++) {
+		n_done += result.status == KV_STEP_OK;
+		bool is_shown = form == FORM_VALUES || (form != FORM_COUNT && results.size == 0);
+		if (!is_shown || resp_write_failure(writer, form, &result))
 			continue;
 		count_value(resp, form, result.has_value);
-		write_result(writer, form, &result, results->time_ms);
+		write_result(writer, form, &result, results.time_ms);
 	}
+	if (form == FORM_VALUES)
+		resp_put_before(writer, mark, resp_put_array, n);
 	if (form == FORM_COUNT)
-		resp_put_integer(writer, count);
-}
-
-static uint32_t count_results(struct kv_results results)
-{
-	struct kv_result result;
-	uint32_t n = 0;
-	while (kv_results_next(&results, &result))
-		n++;
-	return n;
+		resp_put_integer(writer, n_done);
 }
 
 static void write_failed_check(const struct speaker *speaker, uint8_t form, const struct kv_step *check,
@@ -355,8 +277,7 @@ static void write_failed_check(const struct speaker *speaker, uint8_t form, cons
 static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results,
 			  struct resp_writer *writer)
 {
-	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
-	uint32_t n = count_results(results);
+	uint8_t form = answer->form;
 	struct kv_result result = {0};
 	int64_t number;
 	if (form == FORM_RAFT_TXN) {
@@ -364,7 +285,7 @@ static void write_command(struct speaker *speaker, const struct answer *answer, 
 	} else if (form == FORM_WATCH) {
 		resp_take_watched(speaker->state, answer);
 		resp_put_simple(writer, "OK");
-	} else if (write_left_out(writer, form, &results, n)) {
+	} else if (resp_write_left_out(writer, results, form == FORM_VALUES)) {
 		return;
 	} else if (form == FORM_HELD) {
 		resp_put_simple(writer, "OK");
@@ -378,8 +299,12 @@ static void write_command(struct speaker *speaker, const struct answer *answer, 
 	} else if (form == FORM_SCAN || form == FORM_KEYS || form == FORM_RANDOM || form == FORM_DBSIZE) {
 		(void)kv_results_next(&results, &result);
 		resp_write_listed(speaker, answer, &result, writer);
+	} else if (form == FORM_ENCODING) {
+		write_encoding(writer, results);
+	} else if (form == FORM_SHORTEST_TTL) {
+		write_shortest_ttl(writer, results);
 	} else {
-		write_results(speaker->codec->arg, writer, form, &results, n);
+		write_results(speaker->codec->arg, writer, form, results);
 	}
 }
 
@@ -408,8 +333,8 @@ static void write_queued(struct speaker *speaker, struct answer *part, const str
 		write_command(speaker, part, own, writer);
 }
 
-static void write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results,
-		       struct resp_writer *writer)
+void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results,
+		     struct resp_writer *writer)
 {
 	const uint8_t *notes = answer->notes, *end = notes + answer->notes_size;
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
@@ -435,7 +360,6 @@ static void write_exec(struct speaker *speaker, const struct answer *answer, str
 
 static void write_transaction(struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
 {
-	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_results results;
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
 	raft_assert(valid); /* Decoding cannot fail, because the session has already validated the answer. */
@@ -443,96 +367,71 @@ static void write_transaction(struct speaker *speaker, const struct answer *answ
 		struct kv_result result = {0};
 		(void)kv_results_next(&results, &result);
 		const struct kv_step check = answer_step(answer, result.number);
-		write_failed_check(speaker, form, &check, &result, writer);
-	} else if (form == FORM_EXEC) {
-		write_exec(speaker, answer, results, writer);
+		write_failed_check(speaker, answer->form, &check, &result, writer);
+	} else if (answer->form == FORM_EXEC) {
+		resp_write_exec(speaker, answer, results, writer);
 	} else {
 		write_command(speaker, answer, results, writer);
 	}
 }
 
-static void write_status(struct resp *resp, const struct answer *answer, struct resp_writer *writer)
+static void write_answer(struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
 {
-	struct kv_member_status status;
-	struct resp_store store = {0};
-	if (kv_status_decode(answer->data, answer->size, &status))
-		store = (struct resp_store){.has_keys = true,
-					    .has_memory = true,
-					    .keys = status.keys,
-					    .deadline_keys = status.deadline_keys,
-					    .bytes = status.store_bytes,
-					    .bytes_max = status.store_max_bytes};
-	resp_write_server(resp, answer, &store, writer);
+	struct resp *resp = speaker->codec->arg;
+	struct resp_client *client = speaker->state;
+	uint8_t form = answer->form;
+	/* A request that the bridge itself has refused has no notes. */
+	if ((form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) && answer->notes_size > 0) {
+		resp_begin_subscriptions(resp, client, answer, writer);
+	} else if (form == FORM_INFO || (form == FORM_CONFIG && answer->notes_size > 0)) {
+		resp_write_server(resp, answer, writer);
+	} else if (answer->kind == ANSWER_PROBLEM) {
+		if (form == FORM_WATCH)
+			resp_take_watched(client, answer);
+		write_problem(answer, writer);
+	} else if (answer->kind == ANSWER_RESULTS || answer->kind == ANSWER_CHECK_FAILED) {
+		write_transaction(speaker, answer, writer);
+	} else if (answer->kind == ANSWER_PAGE) {
+		resp_write_page(speaker, answer, writer);
+	} else if (form == FORM_HOLD && answer->kind != ANSWER_NOT_FOUND) {
+		const uint8_t *value = answer->data != NULL ? answer->data : (const uint8_t *)"";
+		bool is_done = answer->kind == ANSWER_OK;
+		resp_write_raft_pair(writer, is_done, answer->number, is_done ? NULL : value, answer->size);
+	} else if (
+		form !=
+		FORM_RAFT_WATCH) { /* A client would mistake an OK for RAFT.WATCH for the reply to its next command. */
+		/* The answer to a plain put, get or delete is written like the result of its step. */
+		const struct kv_result result = {.status = answer->kind == ANSWER_NOT_FOUND ? KV_STEP_NOT_FOUND
+											    : KV_STEP_OK,
+						 .has_value = answer->kind == ANSWER_VALUE,
+						 .revision = answer->number,
+						 .value = answer->data,
+						 .value_size = answer->size};
+		count_value(resp, form, result.has_value);
+		write_result(writer,
+			     form == FORM_COUNT	 ? FORM_FLAG
+			     : form == FORM_HOLD ? FORM_VALUE
+						 : form,
+			     &result, 0);
+	}
 }
 
+/* If the request published messages that the cluster is too old to replicate, they go to this bridge's subscribers before the reply. */
 void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
 {
+	struct resp *resp = speaker->codec->arg;
+	struct resp_client *client = speaker->state;
 	struct resp_writer writer = {.output = output, .version = (answer->form & RESP_FORM_3) != 0 ? 3 : 2};
-	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
-	if (form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) {
-		struct resp_client *client = speaker->state;
+	struct answer plain = *answer;
+	plain.form &= (uint8_t)~RESP_FORM_3;
+	resp->effort = 0;
+	if (plain.form == FORM_SUBSCRIBE || plain.form == FORM_PSUBSCRIBE)
 		client->subscribing = false;
-		/* The answer's notes hold the channel names. There are no notes if the bridge itself refused the request. */
-		if (answer->notes_size > 0) {
-			resp_begin_subscriptions(speaker->codec->arg, client, answer, &writer);
-			return;
-		}
-	}
-	if (answer->kind == ANSWER_VALUE || answer->kind == ANSWER_NOT_FOUND)
-		count_value(speaker->codec->arg, form, answer->kind == ANSWER_VALUE);
-	switch (answer->kind) {
-	case ANSWER_VALUE:
-		if (form == FORM_HOLD)
-			resp_write_raft_pair(&writer, false, answer->number,
-					     answer->data != NULL ? answer->data : (const uint8_t *)"", answer->size);
-		else if (form == FORM_RAFT_GET)
-			write_result(&writer, form,
-				     &(struct kv_result){.has_value = true,
-							 .revision = answer->number,
-							 .value = answer->data,
-							 .value_size = answer->size},
-				     0);
-		else
-			resp_put_string(&writer, answer->data, answer->size);
-		break;
-	case ANSWER_OK:
-		if (form == FORM_HOLD)
-			resp_write_raft_pair(&writer, true, answer->number, NULL, 0);
-		else if (form == FORM_COUNT)
-			resp_put_integer(&writer, 1);
-		/* RAFT.WATCH gets no OK here, because a client would mistake the OK for the reply to its next command. */
-		else if (form != FORM_RAFT_WATCH)
-			resp_put_simple(&writer, "OK");
-		break;
-	case ANSWER_NOT_FOUND:
-		if (form == FORM_COUNT)
-			resp_put_integer(&writer, 0);
-		else
-			resp_put_null(&writer);
-		break;
-	case ANSWER_RESULTS:
-	case ANSWER_CHECK_FAILED:
-		write_transaction(speaker, answer, &writer);
-		break;
-	case ANSWER_PAGE:
-		resp_write_page(speaker->codec->arg, speaker, answer, &writer);
-		break;
-	case ANSWER_PROBLEM:
-		if (form == FORM_WATCH)
-			resp_take_watched(speaker->state, answer);
-		if (form == FORM_INFO || (form == FORM_CONFIG && answer->notes_size > 0))
-			resp_write_server(speaker->codec->arg, answer, &(struct resp_store){0}, &writer);
-		else
-			write_problem(answer, &writer);
-		break;
-	case ANSWER_TEXT:
-		if (form == FORM_INFO || form == FORM_CONFIG)
-			write_status(speaker->codec->arg, answer, &writer);
-		else
-			resp_put_verbatim(&writer, answer->data, answer->size);
-		break;
-	case ANSWER_MISMATCH: /* no Redis command uses KV_CAS */
-	case ANSWER_NONE:
-		raft_assert(false);
-	}
+	if ((plain.form == FORM_EXEC || plain.form == FORM_NOTED) && answer->kind == ANSWER_RESULTS)
+		resp_send_muted(resp, client, answer, output);
+	uint32_t mark = resp_mark(&writer);
+	write_answer(speaker, &plain, &writer);
+	output->work += (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK);
+	resp->stats.errors +=
+		!output->failed && resp_mark(&writer) > mark && output->buffer->bytes[output->buffer->at + mark] == '-';
 }

@@ -1,13 +1,9 @@
 /* The command table (commands.def), the lookup of commands, and the COMMAND command. */
 #include "bridge/resp/internal.h"
 
-#include "kv/store/number.h"
-
-#include <string.h>
-
-#define COMMAND(name, run, arity, flags, first_key, last_key, key_step)                                                \
-	{name, run, arity, flags, first_key, last_key, key_step},
-const struct resp_command resp_commands[] = {
+#define COMMAND(name, run, arity, flags, first_key, last_key, step, ...)                                               \
+	{name, run, arity, flags, first_key, last_key, .key_step = step, __VA_ARGS__},
+static const struct resp_command resp_commands[] = {
 #include "bridge/resp/commands.def"
 };
 #undef COMMAND
@@ -102,6 +98,7 @@ static const struct {
 };
 #define N_CATEGORIES (sizeof categories / sizeof categories[0])
 #define COMMAND_EFFORT 2000u /* estimated nanoseconds to describe a command */
+#define SHOWN_SIZE_MAX 128u  /* An error message quotes at most this many bytes of a request, as in Redis. */
 #define NAME_SIZE_MAX 32u
 #define WHOLE_NAME_SIZE_MAX (2u * NAME_SIZE_MAX + 1u)
 
@@ -150,10 +147,27 @@ static bool whole_name(const struct line_word *name, const struct line_word *par
 	return lower(part, text + size + 1, NAME_SIZE_MAX) > 0;
 }
 
-const struct resp_command *resp_command_find(const struct line_word *name, const struct line_word *part)
+const struct resp_command *resp_command_find(const struct line_word *words, uint32_t n)
 {
 	char text[WHOLE_NAME_SIZE_MAX];
-	return whole_name(name, part, text) ? find(text) : NULL;
+	const struct resp_command *command = whole_name(words, NULL, text) ? find(text) : NULL;
+	if (command == NULL || (command->flags & RESP_CONTAINER) == 0 || n == 1)
+		return command;
+	return whole_name(words, &words[1], text) ? find(text) : NULL;
+}
+
+bool resp_has_arity(const struct resp_command *command, uint32_t n)
+{
+	return command->arity >= 0 ? n == (uint32_t)command->arity : n >= (uint32_t)-command->arity;
+}
+
+/* Returns the number of subcommands, which directly follow the command in the table. */
+static size_t count_parts(const struct resp_command *command)
+{
+	size_t n = 0;
+	while ((command->flags & RESP_CONTAINER) != 0 && strchr(command[n + 1].name, '|') != NULL)
+		n++;
+	return n;
 }
 
 /* Each name in `names` must be surrounded by spaces. */
@@ -175,34 +189,61 @@ static const char *find_refused(const char *name)
 	return NULL;
 }
 
-/* Returns true for a command of the bridge's line protocol that a user may have typed here by mistake. */
-static bool is_line_command(const char *name)
+static int shown_size(const struct line_word *word, size_t max)
 {
-	static const char *const names[] = {"put", "delete", "cas",   "status", "help",
-					    "txn", "range",  "count", "hold",	"release"};
-	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
-		if (strcmp(name, names[k]) == 0)
-			return true;
-	return false;
+	return (int)(word->size < max ? word->size : max);
 }
 
-const char *resp_missing_part(const struct line_word *name, const struct line_word *part)
+/* Answers HELP, or refuses a subcommand. The error begins with the same words as Redis's error, because clients recognise those words
+ * and continue without the subcommand. */
+static void answer_unknown_part(struct resp_call *call, const struct resp_command *command)
 {
-	char text[WHOLE_NAME_SIZE_MAX];
-	return whole_name(name, part, text) ? find_refused(text) : NULL;
+	const struct line_word part = {call->words[1].data, (size_t)shown_size(&call->words[1], SHOWN_SIZE_MAX)};
+	char name[WHOLE_NAME_SIZE_MAX], capitals[NAME_SIZE_MAX] = "";
+	const char *advice = whole_name(call->words, &part, name) ? find_refused(name) : NULL;
+	for (size_t k = 0; command->name[k] != '\0'; k++)
+		capitals[k] = (char)(command->name[k] - ('a' - 'A'));
+	if (advice != NULL)
+		resp_fail(call, "ERR unknown subcommand '%.*s': %s", RESP_WORD(&part), advice);
+	else if (!resp_is(&part, "help"))
+		resp_fail(call, "ERR unknown subcommand '%.*s'. Try %s HELP.", RESP_WORD(&part), capitals);
+	if (resp_has_failed(call))
+		return;
+	size_t n = count_parts(command);
+	resp_put_array(&call->reply, n + 1);
+	resp_put_simple(&call->reply, "raft-redis(7) describes these:");
+	for (size_t k = 1; k <= n; k++)
+		resp_put_simple(&call->reply, strchr(command[k].name, '|') + 1);
 }
 
-bool resp_refuse(struct resp_call *call)
+static void refuse_unknown(struct resp_call *call)
+{
+	char words[SHOWN_SIZE_MAX + 8] = "";
+	size_t size = 0;
+	for (uint32_t k = 1; k < call->n && size < SHOWN_SIZE_MAX; k++)
+		size += (size_t)snprintf(words + size, sizeof words - size, "'%.*s' ",
+					 shown_size(&call->words[k], SHOWN_SIZE_MAX - size),
+					 (const char *)call->words[k].data);
+	resp_fail(call, "ERR unknown command '%.*s', with args beginning with: %s",
+		  shown_size(call->words, SHOWN_SIZE_MAX), (const char *)call->words->data, words);
+}
+
+void resp_answer_unknown(struct resp_call *call)
 {
 	char name[WHOLE_NAME_SIZE_MAX];
-	const char *text = NULL;
-	if (whole_name(&call->words[0], NULL, name))
-		text = is_line_command(name) ? "this connection speaks Redis's protocol, because it began so; connect "
-					       "again to type lines"
-					     : find_refused(name);
-	if (text != NULL)
-		resp_put_error(&call->reply, "UNSUPPORTED '%s' is not supported: %s", name, text);
-	return text != NULL;
+	const struct resp_command *container = resp_command_find(call->words, 1);
+	const char *advice = whole_name(call->words, NULL, name) ? find_refused(name) : NULL;
+	resp_spend(call, 1500);
+	if (resp_is(call->words, "put delete cas status help txn range count hold release"))
+		advice = "this connection speaks Redis's protocol, because it began so; connect again to type lines";
+	if (container != NULL)
+		answer_unknown_part(call, container);
+	else if (resp_is(call->words, "post host:"))
+		call->last = true; /* A malicious web page can make a browser send HTTP here. That gets no reply. */
+	else if (advice != NULL)
+		resp_fail(call, "UNSUPPORTED '%s' is not supported: %s", name, advice);
+	else
+		refuse_unknown(call);
 }
 
 bool resp_is_command(const uint8_t *word, size_t size, bool is_partial)
@@ -241,36 +282,16 @@ static void write_flags(struct resp_writer *reply, uint16_t flags)
 		{RESP_WRITE, "write"},	 {RESP_READ, "readonly"},   {RESP_FAST, "fast"},	 {RESP_ADMIN, "admin"},
 		{RESP_PUBSUB, "pubsub"}, {RESP_NO_AUTH, "no_auth"}, {RESP_NO_MULTI, "no_multi"},
 	};
+	uint32_t mark = resp_mark(reply);
 	size_t n = 0;
-	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
-		n += (flags & names[k].flag) != 0;
-	resp_put_set(reply, n);
-	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
-		if ((flags & names[k].flag) != 0)
-			resp_put_simple(reply, names[k].name);
-}
-
-/* Returns the number of subcommands, which directly follow the command in the table. */
-static size_t count_parts(const struct resp_command *command)
-{
-	size_t size = strlen(command->name), n = 0;
-	const struct resp_command *first = command + 1, *end = resp_commands + N_COMMANDS;
-	while ((command->flags & RESP_CONTAINER) != 0 && first + n < end &&
-	       strncmp(first[n].name, command->name, size) == 0 && first[n].name[size] == '|')
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++) {
+		if ((flags & names[k].flag) == 0)
+			continue;
+		resp_put_simple(reply, names[k].name);
 		n++;
-	return n;
+	}
+	resp_put_before(reply, mark, resp_put_set, n);
 }
-
-void resp_write_help(struct resp_writer *reply, const struct resp_command *command)
-{
-	size_t n = count_parts(command);
-	resp_put_array(reply, n + 1);
-	resp_put_simple(reply, "raft-redis(7) describes these:");
-	for (size_t k = 1; k <= n; k++)
-		resp_put_simple(reply, strchr(command[k].name, '|') + 1);
-}
-
-static void write_parts(struct resp_writer *reply, const struct resp_command *command);
 
 static void write_command(struct resp_writer *reply, const struct resp_command *command)
 {
@@ -284,11 +305,6 @@ static void write_command(struct resp_writer *reply, const struct resp_command *
 	resp_put_set(reply, 0);	  /* ACL categories */
 	resp_put_array(reply, 0); /* command tips */
 	resp_put_array(reply, 0); /* key specifications */
-	write_parts(reply, command);
-}
-
-static void write_parts(struct resp_writer *reply, const struct resp_command *command)
-{
 	size_t n = count_parts(command);
 	resp_put_array(reply, n);
 	for (size_t k = 1; k <= n; k++)
@@ -327,7 +343,7 @@ void resp_command_info(struct resp_call *call)
 	resp_spend(call, (uint64_t)call->n * COMMAND_EFFORT);
 	resp_put_array(&call->reply, call->n - 2);
 	for (uint32_t k = 2; k < call->n; k++) {
-		const struct resp_command *command = resp_command_find(&call->words[k], NULL);
+		const struct resp_command *command = resp_command_find(&call->words[k], 1);
 		if (command != NULL)
 			write_command(&call->reply, command);
 		else
@@ -346,47 +362,35 @@ static bool has_category(const struct resp_command *command, const struct line_w
 	return false;
 }
 
-/* `filter` points to the two arguments after FILTERBY, or is NULL. */
-static bool is_shown(struct resp *resp, const struct resp_command *command, const struct line_word *filter)
-{
-	if (filter == NULL)
-		return true;
-	if (resp_is(&filter[0], "aclcat"))
-		return has_category(command, &filter[1]);
-	return resp_is(&filter[0], "pattern") &&
-	       resp_glob_matches(&resp->glob, (const uint8_t *)command->name, strlen(command->name));
-}
-
-/* Validates the FILTERBY arguments. On failure, writes the error reply and returns false. */
-static bool check_filter(struct resp_call *call)
-{
-	const struct line_word *words = call->words;
-	if (call->n != 5 || !resp_is(&words[2], "filterby") ||
-	    !(resp_is(&words[3], "aclcat") || resp_is(&words[3], "module") || resp_is(&words[3], "pattern"))) {
-		resp_syntax_error(call);
-		return false;
-	}
-	if (!resp_is(&words[3], "pattern"))
-		return true;
-	if (words[4].size <= KV_KEY_SIZE_MAX)
-		return resp_check_pattern(call, &words[4], true);
-	resp_put_error(&call->reply, "LIMIT the pattern is longer than 1024 bytes");
-	return false;
-}
-
+/* COMMAND LIST [FILTERBY PATTERN pattern | ACLCAT category | MODULE name] */
 void resp_command_list(struct resp_call *call)
 {
-	const struct line_word *filter = call->n == 5 ? &call->words[3] : NULL;
+	enum { ALL, PATTERN, CATEGORY, MODULE } filter = ALL;
+	struct resp_glob *glob = &call->resp->glob;
 	size_t n = 0;
-	if (call->n > 2 && !check_filter(call))
+	if (call->n == 5 && resp_is(&call->words[2], "filterby"))
+		filter = resp_choice(&call->words[3], "pattern aclcat module");
+	if (call->n > 2 && filter == ALL)
+		resp_syntax_error(call);
+	if (resp_has_failed(call) || (filter == PATTERN && !resp_check_short_pattern(call, &call->words[4], true)))
 		return;
 	resp_spend(call, N_COMMANDS * COMMAND_EFFORT);
-	for (size_t k = 0; k < N_COMMANDS; k++)
-		n += is_shown(call->resp, &resp_commands[k], filter);
-	resp_put_array(&call->reply, n);
-	for (size_t k = 0; k < N_COMMANDS; k++)
-		if (is_shown(call->resp, &resp_commands[k], filter))
-			resp_put_text(&call->reply, resp_commands[k].name);
+	for (const struct resp_command *command = resp_commands; command < resp_commands + N_COMMANDS; command++) {
+		if (filter == MODULE || (filter == CATEGORY && !has_category(command, &call->words[4])) ||
+		    (filter == PATTERN &&
+		     !resp_glob_matches(glob, (const uint8_t *)command->name, strlen(command->name))))
+			continue;
+		resp_put_text(&call->reply, command->name);
+		n++;
+	}
+	resp_put_before(&call->reply, call->reply_at, resp_put_array, n);
+}
+
+static void write_keys(struct resp_call *call, const struct line_word *first, int64_t n, uint32_t step)
+{
+	resp_put_array(&call->reply, (size_t)n);
+	for (int64_t k = 0; k < n; k++)
+		resp_put_string(&call->reply, first[k * step].data, first[k * step].size);
 }
 
 /* Replies with the keys of a command in which words[at] gives the number of keys. The first key is the next word, and the keys are
@@ -397,39 +401,25 @@ static void write_counted_keys(struct resp_call *call, const struct line_word *w
 	int64_t n_keys;
 	if (!kv_integer_parse(words[at].data, words[at].size, &n_keys) || n_keys < 0 || n_keys > (n - at - 1) / step)
 		n_keys = 0;
-	resp_put_array(&call->reply, (size_t)n_keys);
-	for (uint32_t k = at + 1; n_keys-- > 0; k += step)
-		resp_put_string(&call->reply, words[k].data, words[k].size);
+	write_keys(call, &words[at + 1], n_keys, step);
 }
 
 void resp_command_getkeys(struct resp_call *call)
 {
 	const struct line_word *words = call->words + 2;
 	uint32_t n = call->n - 2;
-	const struct resp_command *command = resp_command_find(&words[0], NULL);
-	if (command != NULL && (command->flags & RESP_CONTAINER) != 0)
-		command = resp_command_find(&words[0], &words[1]);
-	if (command == NULL) {
-		resp_put_error(&call->reply, "ERR Invalid command specified");
-		return;
-	}
-	bool is_script = command->run == resp_eval || command->run == resp_evalsha,
-	     counts = is_script || command->run == resp_msetex;
-	if (command->first_key == 0 && !counts) {
-		resp_put_error(&call->reply, "ERR The command has no key arguments");
-		return;
-	}
-	if (!resp_has_arity(command, n)) {
-		resp_put_error(&call->reply, "ERR Invalid number of arguments specified for command");
-		return;
-	}
-	if (counts) {
-		write_counted_keys(call, words, n, is_script ? 2 : 1, is_script ? 1 : 2);
-		return;
-	}
-	uint32_t first = (uint32_t)command->first_key, step = (uint32_t)command->key_step;
-	uint32_t last = command->last_key < 0 ? n - 1 : (uint32_t)command->last_key;
-	resp_put_array(&call->reply, (last - first) / step + 1);
-	for (uint32_t k = first; k <= last; k += step)
-		resp_put_string(&call->reply, words[k].data, words[k].size);
+	const struct resp_command *command = resp_command_find(words, n);
+	if (command == NULL)
+		resp_fail(call, "ERR Invalid command specified");
+	else if (command->first_key == 0 && !resp_is(words, "eval evalsha msetex"))
+		resp_fail(call, "ERR The command has no key arguments");
+	else if (!resp_has_arity(command, n))
+		resp_fail(call, "ERR Invalid number of arguments specified for command");
+	else if (command->run == resp_msetex)
+		write_counted_keys(call, words, n, 1, 2);
+	else if (command->first_key == 0)
+		write_counted_keys(call, words, n, 2, 1);
+	else
+		write_keys(call, &words[command->first_key],
+			   (resp_last_key(command, n) - command->first_key) / command->key_step + 1, command->key_step);
 }

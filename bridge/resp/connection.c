@@ -1,24 +1,19 @@
 /* Commands that concern the connection: HELLO, AUTH, CLIENT, SELECT, PING and a few more. */
 #include "bridge/resp/internal.h"
 
-#include "bridge/base/memory.h"
-#include "bridge/base/key_space.h"
-#include "kv/store/number.h"
-
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define DESCRIPTION_SIZE_MAX 1024u
 
 /* Names ---------------------------------------------------------------------------------------------------- */
 
-static bool is_name(const struct line_word *word)
+static void check_name(struct resp_call *call, const struct line_word *word, const char *what)
 {
-	for (size_t k = 0; k < word->size; k++)
-		if (word->data[k] < '!' || word->data[k] > '~')
-			return false;
-	return true;
+	size_t k = 0;
+	while (k < word->size && word->data[k] >= '!' && word->data[k] <= '~')
+		k++;
+	if (k < word->size)
+		resp_fail(call, "ERR %s cannot contain spaces, newlines or special characters.", what);
 }
 
 static void set_name(struct resp_client *client, enum resp_name kind, const struct line_word *word)
@@ -35,14 +30,6 @@ static const char *name_of(const struct resp_client *client, enum resp_name kind
 	return client->names[kind] != NULL ? client->names[kind] : "";
 }
 
-static bool check_client_name(struct resp_call *call, const struct line_word *word)
-{
-	if (is_name(word))
-		return true;
-	resp_put_error(&call->reply, "ERR Client names cannot contain spaces, newlines or special characters.");
-	return false;
-}
-
 /* HELLO, AUTH ---------------------------------------------------------------------------------------------- */
 
 /* Compares in constant time, so that timing does not reveal the password. */
@@ -55,31 +42,24 @@ static bool is_password(const char *password, const struct line_word *word)
 	return difference == 0;
 }
 
-/* Authenticates the only user, "default". If no password is configured, any password is accepted. On failure, writes the error reply. */
-static bool log_in(struct resp_call *call, const struct line_word *name, const struct line_word *word)
+/* Authenticates the only user, "default". `name` may be NULL. If no password is configured, any password is accepted. */
+static void log_in(struct resp_call *call, const struct line_word *name, const struct line_word *word)
 {
 	const char *password = call->resp->options.password;
-	bool known = name->size == 7 && memcmp(name->data, "default", 7) == 0;
-	if (known && (password[0] == '\0' || is_password(password, word))) {
-		call->client->needs_auth = call->client->reader.needs_auth = false;
-		return true;
-	}
-	resp_put_error(&call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
-	return false;
+	if ((name != NULL && !line_word_is(name, "default")) || (password[0] != '\0' && !is_password(password, word)))
+		resp_fail(call, "WRONGPASS invalid username-password pair or user is disabled.");
+	if (!resp_has_failed(call))
+		call->client->reader.needs_auth = false;
 }
 
 void resp_auth(struct resp_call *call)
 {
-	static const struct line_word user = {(const uint8_t *)"default", 7};
-	const struct line_word *words = call->words;
 	if (call->n > 3)
 		resp_syntax_error(call);
-	else if (call->n == 2 && call->resp->options.password[0] == '\0')
-		resp_put_error(&call->reply,
-			       "ERR AUTH <password> called without any password configured for the default "
-			       "user. Are you sure your configuration is correct?");
-	else if (log_in(call, call->n == 3 ? &words[1] : &user, &words[call->n - 1]))
-		resp_put_simple(&call->reply, "OK");
+	if (call->n == 2 && call->resp->options.password[0] == '\0')
+		resp_fail(call, "ERR AUTH <password> called without any password configured for the default "
+				"user. Are you sure your configuration is correct?");
+	log_in(call, call->n == 3 ? &call->words[1] : NULL, &call->words[call->n - 1]);
 }
 
 static void write_hello(struct resp_call *call)
@@ -107,37 +87,28 @@ void resp_hello(struct resp_call *call)
 {
 	int64_t version = call->client->version;
 	const struct line_word *name = NULL;
-	if (call->n > 1 && !kv_integer_parse(call->words[1].data, call->words[1].size, &version)) {
-		resp_put_error(&call->reply, "ERR Protocol version is not an integer or out of range");
-		return;
-	}
-	if (version != 2 && version != 3) {
-		resp_put_error(&call->reply, "NOPROTO unsupported protocol version");
-		return;
-	}
+	if (call->n > 1 && !kv_integer_parse(call->words[1].data, call->words[1].size, &version))
+		resp_fail(call, "ERR Protocol version is not an integer or out of range");
+	if (version != 2 && version != 3)
+		resp_fail(call, "NOPROTO unsupported protocol version");
 	for (uint32_t k = 2; k < call->n; k++) {
 		const struct line_word *word = &call->words[k];
 		if (resp_is(word, "auth") && k + 2 < call->n) {
-			if (!log_in(call, &call->words[k + 1], &call->words[k + 2]))
-				return;
+			log_in(call, &call->words[k + 1], &call->words[k + 2]);
 			k += 2;
 		} else if (resp_is(word, "setname") && k + 1 < call->n) {
 			name = &call->words[++k];
-			if (!check_client_name(call, name))
-				return;
+			check_name(call, name, "Client names");
 		} else {
-			resp_put_error(&call->reply, "ERR Syntax error in HELLO option '%.*s'", (int)word->size,
-				       (const char *)word->data);
-			return;
+			resp_fail(call, "ERR Syntax error in HELLO option '%.*s'", RESP_WORD(word));
 		}
 	}
-	if (call->client->needs_auth) {
-		resp_put_error(&call->reply,
-			       "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
-			       "HELLO AUTH <user> <pass> option can be used to authenticate the client and "
-			       "select the RESP protocol version at the same time");
+	if (call->client->reader.needs_auth)
+		resp_fail(call, "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
+				"HELLO AUTH <user> <pass> option can be used to authenticate the client and "
+				"select the RESP protocol version at the same time");
+	if (resp_has_failed(call))
 		return;
-	}
 	if (name != NULL)
 		set_name(call->client, NAME_CLIENT, name);
 	call->client->version = (uint8_t)version;
@@ -161,36 +132,25 @@ void resp_client_getname(struct resp_call *call)
 
 void resp_client_setname(struct resp_call *call)
 {
-	if (!check_client_name(call, &call->words[2]))
-		return;
-	set_name(call->client, NAME_CLIENT, &call->words[2]);
-	resp_put_simple(&call->reply, "OK");
+	check_name(call, &call->words[2], "Client names");
+	if (!resp_has_failed(call))
+		set_name(call->client, NAME_CLIENT, &call->words[2]);
 }
 
 void resp_client_setinfo(struct resp_call *call)
 {
 	bool version = resp_is(&call->words[2], "lib-ver");
-	const struct line_word *word = &call->words[2];
-	if (!version && !resp_is(word, "lib-name")) {
-		resp_put_error(&call->reply, "ERR Unrecognized option '%.*s'", (int)word->size,
-			       (const char *)word->data);
-		return;
-	}
-	if (!is_name(&call->words[3])) {
-		resp_put_error(&call->reply, "ERR %s cannot contain spaces, newlines or special characters.",
-			       version ? "lib-ver" : "lib-name");
-		return;
-	}
-	set_name(call->client, version ? NAME_LIBRARY_VERSION : NAME_LIBRARY, &call->words[3]);
-	resp_put_simple(&call->reply, "OK");
+	if (!resp_is(&call->words[2], "lib-name lib-ver"))
+		resp_fail(call, "ERR Unrecognized option '%.*s'", RESP_WORD(&call->words[2]));
+	check_name(call, &call->words[3], version ? "lib-ver" : "lib-name");
+	if (!resp_has_failed(call))
+		set_name(call->client, version ? NAME_LIBRARY_VERSION : NAME_LIBRARY, &call->words[3]);
 }
 
 /* CLIENT NO-EVICT and NO-TOUCH have no effect, because raft-kv never evicts keys. */
 void resp_client_ignored(struct resp_call *call)
 {
-	if (resp_is(&call->words[2], "on") || resp_is(&call->words[2], "off"))
-		resp_put_simple(&call->reply, "OK");
-	else
+	if (!resp_is(&call->words[2], "on off"))
 		resp_syntax_error(call);
 }
 
@@ -233,30 +193,22 @@ static int compare_ids(const void *a, const void *b)
 	return (left > right) - (left < right);
 }
 
-/* Validates the TYPE or ID filter of CLIENT LIST, and sorts the ids. On failure, writes the error reply and returns false. */
-static bool check_filter(struct resp_call *call, int64_t ret_ids[RESP_SHORT_WORDS_MAX])
+/* Validates the TYPE or ID filter of CLIENT LIST, and sorts the ids. */
+static void check_filter(struct resp_call *call, int64_t ret_ids[RESP_SHORT_WORDS_MAX])
 {
 	const struct line_word *words = call->words;
 	if (call->n == 4 && resp_is(&words[2], "type")) {
-		if (resp_is(&words[3], "normal") || resp_is(&words[3], "pubsub") || resp_is(&words[3], "master") ||
-		    resp_is(&words[3], "replica") || resp_is(&words[3], "slave"))
-			return true;
-		resp_put_error(&call->reply, "ERR Unknown client type '%.*s'", (int)words[3].size,
-			       (const char *)words[3].data);
-		return false;
-	}
-	if (call->n > 3 && resp_is(&words[2], "id")) {
+		if (!resp_is(&words[3], "normal pubsub master replica slave"))
+			resp_fail(call, "ERR Unknown client type '%.*s'", RESP_WORD(&words[3]));
+	} else if (call->n > 3 && resp_is(&words[2], "id")) {
 		for (uint32_t k = 3; k < call->n; k++)
-			if (!kv_integer_parse(words[k].data, words[k].size, &ret_ids[k - 3]) || ret_ids[k - 3] < 1) {
-				resp_put_error(&call->reply, "ERR Invalid client ID");
-				return false;
-			}
-		qsort(ret_ids, call->n - 3, sizeof *ret_ids, compare_ids);
-		return true;
-	}
-	if (call->n > 2)
+			if (!kv_integer_parse(words[k].data, words[k].size, &ret_ids[k - 3]) || ret_ids[k - 3] < 1)
+				resp_fail(call, "ERR Invalid client ID");
+		if (!resp_has_failed(call))
+			qsort(ret_ids, call->n - 3, sizeof *ret_ids, compare_ids);
+	} else if (call->n > 2) {
 		resp_syntax_error(call);
-	return call->n == 2;
+	}
 }
 
 static bool is_listed(const struct resp_call *call, const int64_t *ids, const struct resp_client *client)
@@ -277,7 +229,8 @@ void resp_client_list(struct resp_call *call)
 	const struct resp_client *client;
 	char text[DESCRIPTION_SIZE_MAX];
 	int64_t ids[RESP_SHORT_WORDS_MAX];
-	if (!check_filter(call, ids))
+	check_filter(call, ids);
+	if (resp_has_failed(call))
 		return;
 	TAILQ_FOREACH(client, &call->resp->clients, entry)
 	{
@@ -292,24 +245,19 @@ void resp_client_list(struct resp_call *call)
 /* Other commands ------------------------------------------------------------------------------------------- */
 
 /* A RESP2 client in subscribe mode expects every reply to be an array. */
-static void pong_to_listener(struct resp_call *call)
-{
-	resp_put_array(&call->reply, 2);
-	resp_put_text(&call->reply, "pong");
-	if (call->n == 2)
-		resp_put_string(&call->reply, call->words[1].data, call->words[1].size);
-	else
-		resp_put_text(&call->reply, "");
-}
-
 void resp_ping(struct resp_call *call)
 {
+	bool listens = call->client->version == 2 && call->client->n_subscriptions > 0;
 	if (call->n > 2)
-		resp_put_error(&call->reply, "ERR wrong number of arguments for 'ping' command");
-	else if (call->client->version == 2 && call->client->n_subscriptions > 0)
-		pong_to_listener(call);
-	else if (call->n == 2)
-		resp_put_string(&call->reply, call->words[1].data, call->words[1].size);
+		resp_fail(call, "ERR wrong number of arguments for 'ping' command");
+	if (listens) {
+		resp_put_array(&call->reply, 2);
+		resp_put_text(&call->reply, "pong");
+	}
+	if (call->n == 2)
+		resp_echo(call);
+	else if (listens)
+		resp_put_text(&call->reply, "");
 	else
 		resp_put_simple(&call->reply, "PONG");
 }
@@ -321,47 +269,29 @@ void resp_echo(struct resp_call *call)
 
 void resp_select(struct resp_call *call)
 {
-	int64_t database;
-	if (!resp_integer(call, &call->words[1], &database))
-		return;
-	if (database != 0)
-		resp_put_error(&call->reply, RESP_NO_DATABASE);
-	else
-		resp_put_simple(&call->reply, "OK");
+	resp_check_database(call, &call->words[1]);
 }
 
-/* After READONLY, any member may answer this connection's reads, so they may be stale. */
+/* After READONLY, any member may answer this connection's reads, so they may be stale. READWRITE is the variant that ends this. */
 void resp_readonly(struct resp_call *call)
 {
-	call->client->stale = true;
-	resp_put_simple(&call->reply, "OK");
-}
-
-void resp_readwrite(struct resp_call *call)
-{
-	call->client->stale = false;
-	resp_put_simple(&call->reply, "OK");
+	call->client->stale = call->command->variant;
 }
 
 void resp_quit(struct resp_call *call)
 {
-	resp_put_simple(&call->reply, "OK");
 	call->last = true;
 }
 
 void resp_reset(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
-	call->waits = client->pending_watches > 0;
-	if (call->waits)
-		return;
 	resp_forget_subscriptions(call->resp, client);
 	resp_forget_monitor(call->resp, client);
-	resp_forget_queue(call->resp, client);
-	resp_forget_watched(client);
+	resp_end_multi(call->resp, client);
 	set_name(client, NAME_CLIENT, &(struct line_word){0});
 	client->version = 2;
 	client->stale = false;
-	client->needs_auth = client->reader.needs_auth = resp_needs_password(call->resp, client->speaker);
+	client->reader.needs_auth = resp_needs_password(call->resp, client->speaker);
 	resp_put_simple(&call->reply, "RESET");
 }

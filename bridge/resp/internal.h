@@ -4,13 +4,14 @@
 #ifndef RAFT_KV_BRIDGE_RESP_INTERNAL_H
 #define RAFT_KV_BRIDGE_RESP_INTERNAL_H
 
+#include "bridge/base/key_space.h"
 #include "bridge/resp/protocol.h"
 #include "bridge/resp/resp.h"
 #include "bridge/resp/subscriptions.h"
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
-#include "kv/store/range.h"
-#include "kv/store/transaction.h"
+#include "kv/protocol/request.h"
+#include "kv/store/number.h"
 
 #include <stdio.h>
 
@@ -19,8 +20,10 @@
 #define RESP_TIMEOUT_MS 1500u
 /* A buffer with more capacity than this limit is freed after the request, instead of being reused. */
 #define RESP_KEPT_BUFFER_MAX (64u * 1024u)
-#define RESP_NO_DATABASE                                                                                               \
-	"UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM REDIS in raft-redis(7)"
+#define RESP_NO_INTEGER "ERR value is not an integer or out of range"
+#define RESP_VALUE_TOO_LONG "LIMIT string exceeds maximum allowed size (proto-max-bulk-len)"
+#define RESP_NO_MEMORY "OVERLOADED the bridge is short of memory; nothing was written, try again"
+#define RESP_WORD(word) (int)(word)->size, (const char *)(word)->data /* the arguments for %.*s */
 #define RESP_SHORT_WORDS_MAX 1000u
 #define RESP_EFFORT_MAX 50000000u /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */
 #define RESP_EFFORT_PER_WORK 250u /* converts estimated nanoseconds to units of codec_input.work */
@@ -30,53 +33,52 @@
 
 /* The format of a command's reply. RESP_FORM_3 is ORed in if the connection used RESP3 when the request arrived. */
 enum resp_form {
-	FORM_OK,	  /* +OK */
-	FORM_SET,	  /* The reply is +OK, or null if a condition such as NX or XX prevented the write. */
-	FORM_VALUE,	  /* the key's value, or null if the key is missing */
-	FORM_VALUES,	  /* an array of values or nulls */
-	FORM_NUMBER,	  /* the integer result of the operation */
-	FORM_COUNT,	  /* the number of operations that succeeded */
-	FORM_FLAG,	  /* 1 if the operation succeeded, else 0 */
+	FORM_OK,     /* +OK */
+	FORM_SET,    /* The reply is +OK, or null if a condition such as NX or XX prevented the write. */
+	FORM_VALUE,  /* the key's value, or null if the key is missing */
+	FORM_VALUES, /* an array of values or nulls */
+	FORM_NUMBER, /* the integer result of the operation */
+	FORM_COUNT,  /* the number of operations that succeeded */
+	FORM_FLAG,   /* 1 if the operation succeeded and no check failed, else 0 */
 	FORM_FLAG_SOURCE, /* The reply is 1 on success, 0 if the command's condition failed, or an error if the source key is missing. */
-	FORM_ALL,	  /* 1 if all keys were written, 0 if a check failed */
-	FORM_TTL,	  /* time to live in seconds */
-	FORM_PTTL,	  /* time to live in milliseconds */
-	FORM_TIME,	  /* expiry as Unix time in seconds */
-	FORM_PTIME,	  /* expiry as Unix time in milliseconds */
+	FORM_TTL,   /* time to live in seconds */
+	FORM_PTTL,  /* time to live in milliseconds */
+	FORM_TIME,  /* expiry as Unix time in seconds */
+	FORM_PTIME, /* expiry as Unix time in milliseconds */
 	FORM_TYPE,
-	FORM_GETEX_REFUSED,    /* GETEX with an out-of-range time: replies "invalid expire time" if the key exists, else null */
-	FORM_GETEX_NO_TIME,    /* GETEX with a non-numeric time: replies "not an integer" if the key exists, else null */
+	FORM_GETEX_REFUSED, /* GETEX with an out-of-range time: replies "invalid expire time" if the key exists, else null */
+	FORM_GETEX_NO_TIME, /* GETEX with a non-numeric time: replies "not an integer" if the key exists, else null */
 	/* A script extends a lock by a non-numeric time. The reply is "not an integer" if the caller holds the lock, else 0. */
 	FORM_EXTEND_NO_TIME,
 	/* A script extends a lock by an out-of-range time. The reply is "invalid expire time" if the caller holds the lock, else 0. */
 	FORM_EXTEND_REFUSED,
-	FORM_PART,	       /* a substring; empty if the key is missing */
-	FORM_DECIMAL,	       /* the result of INCRBYFLOAT */
-	FORM_RENAME,	       /* +OK, or an error if the key is missing */
-	FORM_ENCODING,	       /* OBJECT ENCODING: int, embstr or raw */
-	FORM_COUNTER,	       /* django-redis incr: the new count, or null if the key is missing */
-	FORM_TRUE,	       /* a Lua boolean: 1 or null */
-	FORM_VALUE_PTTL,       /* [value or null, time to live in milliseconds] */
+	FORM_PART,	 /* a substring; empty if the key is missing */
+	FORM_DECIMAL,	 /* the result of INCRBYFLOAT */
+	FORM_RENAME,	 /* +OK, or an error if the key is missing */
+	FORM_ENCODING,	 /* OBJECT ENCODING: int, embstr or raw */
+	FORM_COUNTER,	 /* django-redis incr: the new count, or null if the key is missing */
+	FORM_TRUE,	 /* a Lua boolean: 1 or null */
+	FORM_VALUE_PTTL, /* [value or null, time to live in milliseconds] */
 	/* A lock script got an invalid number. The reply is null if the script's condition on the key fails, else an error. */
 	FORM_ARGUMENT_REFUSED,
 	/* A script releases a lock. The reply is 1 on success, 0 if another client holds the lock, or -1 if the key is missing. */
 	FORM_FLAG_OR_MISSING,
 	FORM_OK_OR_ZERO,
-	FORM_SIGN,	   /* A script extends a lock. The reply is 1 on success, or -1 if another client holds the lock. */
-	FORM_OWN_TAKEN,	   /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
+	FORM_SIGN, /* A script extends a lock. The reply is 1 on success, or -1 if another client holds the lock. */
+	FORM_OWN_TAKEN, /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
 	FORM_OWN_RELEASED, /* aioredlock's unlock script: replies 1, +OK for a missing key, or an error for another client's lock */
-	FORM_OWN_TTL,	   /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
+	FORM_OWN_TTL, /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
 	FORM_LIMITER,	   /* a rate limiter's reply; see script_counters.c */
 	FORM_CLEARED,	   /* the number of keys that a prefix delete removed */
 	FORM_HELD,	   /* RAFT.HELD replies +OK, or an error if the lock was lost. */
 	FORM_SHORTEST_TTL, /* the keys' lowest PTTL, or null if a check failed */
 	FORM_DIGEST,	   /* The reply is a hash of the key's value in hex, or null if the key is missing. */
 	FORM_PRESENT,	   /* The reply is 0 if the key exists, else null. */
-	FORM_FREQUENCY,	   /* OBJECT FREQ: an error if the key exists, else null */
-	FORM_MEMORY,	   /* The reply to MEMORY USAGE is the number of bytes that the key and its value occupy. */
-	FORM_NOTED,	   /* The reply is the int64_t that the command saved with resp_add_note(), or null if a check failed. */
-	FORM_RAFT_GET,	   /* [revision, value], or null */
-	FORM_RAFT_CAS,	   /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
+	FORM_FREQUENCY, /* OBJECT FREQ: an error if the key exists, else null. raft-kv never evicts, so it counts no uses. */
+	FORM_MEMORY, /* The reply to MEMORY USAGE is the number of bytes that the key and its value occupy. */
+	FORM_NOTED, /* The reply is the int64_t that the command saved with resp_add_note(), or null if a check failed. */
+	FORM_RAFT_GET, /* [revision, value], or null */
+	FORM_RAFT_CAS, /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
 	FORM_RAFT_TXN,
 	FORM_RAFT_SCAN,
 	FORM_HOLD,
@@ -107,8 +109,15 @@ enum resp_flag {
 	RESP_CONTAINER = 128, /* has subcommands */
 	RESP_ADMIN = 256,
 	RESP_PUBSUB = 512,
-	RESP_SHORT = 1024, /* accepts at most RESP_SHORT_WORDS_MAX arguments, because each one is costly */
+	RESP_SHORT = 1024,     /* accepts at most RESP_SHORT_WORDS_MAX arguments, because each one is costly */
+	RESP_UNWATCHES = 2048, /* forgets the watched keys, so it waits until all WATCH commands are answered */
+	/* waits until all earlier requests are answered, because a RESP2 client could mistake a push message for their replies */
+	RESP_ALONE = 4096,
+	RESP_SUBSCRIBES = RESP_PUBSUB | RESP_LISTENING | RESP_NO_MULTI | RESP_ALONE,
 };
+
+enum resp_time { RESP_TIME_NONE, RESP_EX, RESP_PX, RESP_EXAT, RESP_PXAT };
+#define RESP_TIME_OPTIONS "ex px exat pxat" /* resp_choice turns these into an enum resp_time */
 
 struct resp_call;
 struct resp_command {
@@ -116,23 +125,21 @@ struct resp_command {
 	void (*run)(struct resp_call *call);
 	int8_t arity; /* number of words, including the name; -2 means at least two */
 	uint16_t flags;
-	int8_t first_key, last_key, key_step; /* key positions, as COMMAND reports them */
+	/* the positions of the keys, as COMMAND reports them */
+	uint8_t first_key;
+	int8_t last_key;
+	uint8_t key_step;
+	uint8_t form; /* the handler may choose another form */
+	int8_t variant;
 };
-extern const struct resp_command resp_commands[];
-bool resp_has_arity(const struct resp_command *command, uint32_t n);
-const struct resp_command *resp_command_find(const struct line_word *name,
-					     /* `part` is the name of a subcommand, such as ID in CLIENT ID, or NULL. */
-					     const struct line_word *part);
+
+/* Returns the position of the last word that can be a key, in a request of `n` words. */
+static inline uint32_t resp_last_key(const struct resp_command *command, uint32_t n)
+{
+	return command->last_key < 0 ? n - 1 : (uint32_t)command->last_key;
+}
 
 /* Connections -------------------------------------------------------------------------------------------- */
-
-/* The state of a key at the time of WATCH. */
-struct resp_watched {
-	struct resp_watched *next;
-	uint64_t revision, deadline; /* The revision is 0 if the key did not exist. The deadline is 0 if the key had no deadline. */
-	uint16_t key_size;
-	uint8_t key[];
-};
 
 struct resp_client {
 	TAILQ_ENTRY(resp_client) entry;
@@ -150,7 +157,6 @@ struct resp_client {
 	uint64_t id;
 	uint64_t since_us;
 	uint8_t version; /* RESP version, 2 or 3 */
-	bool needs_auth;
 	bool stale; /* set by READONLY: reads may be stale */
 	bool monitors;
 	bool is_leaving; /* the client gets no more messages, and resp_sweep frees its subscriptions */
@@ -164,7 +170,7 @@ struct resp_client {
 	uint32_t n_queued;   /* commands queued since MULTI */
 	bool has_held;	     /* the queue contains a RAFT.HELD */
 	struct buffer queue; /* the commands queued since MULTI */
-	struct resp_watched *watched;
+	struct buffer watched;			 /* the state of each watched key at the time of WATCH */
 	const struct resp_command *last_command; /* NULL: none yet */
 	char *names[3];				 /* indexed by enum resp_name; NULL: not set */
 };
@@ -230,8 +236,8 @@ struct resp {
 	struct resp_script scripts[RESP_SCRIPTS];
 	uint32_t n_scripts; /* the number of scripts cached so far; the next script goes into slot n_scripts % RESP_SCRIPTS */
 
-	struct buffer spent_queue; /* the commands that the last EXEC ran; freed when the next request is read */
-	struct resp_watched *spent_watched;
+	/* The steps of the last EXEC point into these buffers, so they are freed when the next request is read. */
+	struct buffer spent_queue, spent_watched;
 
 	/* The fields from here to the end of the struct describe the request that is being read. */
 	struct resp_words words;
@@ -240,7 +246,9 @@ struct resp {
 	struct buffer line;
 	struct buffer reply;	  /* a reply that the bridge gives without asking the cluster */
 	struct buffer notes;
-	struct resp_scratch *scratch;
+	struct resp_scratch {
+		struct resp_scratch *next;
+	} * scratch; /* a list of allocations; the bytes of each follow its link */
 	struct kv_step *steps;
 	size_t n_steps, steps_capacity;
 	bool overflow; /* the request hit a limit, so no part of it may run */
@@ -255,7 +263,11 @@ static inline bool resp_needs_password(const struct resp *resp, const struct spe
 	return speaker->guarded && resp->options.password[0] != '\0';
 }
 
-/* A command that is being executed. Its handler writes the reply, adds transaction steps, or sets a key range to read. */
+/* A command that is being executed. Its handler writes the reply, adds transaction steps, or fills in `request`. If it does none of
+ * these, the reply is OK.
+ *
+ * A handler may go on after resp_fail or a problem. The first error is the whole reply, and nothing is sent to the cluster. So a handler
+ * asks resp_has_failed only before it changes the state of the bridge. */
 struct resp_call {
 	struct resp *resp;
 	struct resp_client *client;
@@ -265,23 +277,22 @@ struct resp_call {
 	bool in_exec;
 
 	struct resp_writer reply; /* writes the reply in the RESP version that the client used when the request arrived */
-	const char *problem;	  /* If not NULL, the client gets this error text as its reply, and the command's steps do not run. */
+	const char *problem;	  /* the error for a limit that the request has passed; NULL: none */
+	uint32_t reply_at, error_end; /* places in the reply's buffer; error_end is 0 before resp_fail */
 	uint8_t form;
-	bool has_range;
-	uint8_t holds;	  /* KV_PUT if the command takes a lock (RAFT.HOLD), KV_DELETE if the command releases a lock */
-	uint64_t wait_ms; /* how long RAFT.HOLD waits if another client holds the lock */
-	bool asks_status; /* the reply needs the store's statistics */
-	bool watches;	  /* the command is RAFT.WATCH, which streams the changes of a range of keys */
-	bool lists;	  /* RAFT.WATCH LIST: send the existing keys first */
-	bool has_after;	  /* RAFT.WATCH has the option AFTER, which names the revision after which the watch starts. */
-	uint64_t after;
-	bool repeats;
-	bool stale; /* any member may answer, not only the leader */
-	bool fresh; /* only the leader may answer the command, even if the client has allowed stale reads with READONLY */
+	struct request_call request; /* Its kind is REQUEST_READ at first, or REQUEST_STALE after READONLY. */
 	bool last;  /* close the connection after the reply */
-	bool waits; /* The command is deferred, and runs again when the client's earlier requests are answered. */
+	bool waits; /* The command is deferred. It runs again in a later turn, when the client's earlier requests are answered. */
 };
 
+static inline bool resp_has_failed(const struct resp_call *call)
+{
+	return call->problem != NULL || call->error_end > 0;
+}
+
+/* call.c */
+/* Makes the error the command's reply, unless the command has failed already. */
+void resp_fail(struct resp_call *call, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Adds a step on `key` to the command's transaction. The pointer is valid until the next step is added. */
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
 /* Adds a step that works on a key prefix to the call. The prefix may be empty. */
@@ -298,25 +309,32 @@ void resp_add_note(struct resp_call *call, const void *bytes, size_t size);
 void resp_spend(struct resp_call *call, uint64_t effort);
 /* Makes the command read all keys that begin with the prefix. */
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size);
+void resp_range_after(struct kv_range *range, const struct line_word *key); /* leaves out the keys up to `key` */
 
-bool resp_is(const struct line_word *word, const char *text); /* Compares `word` with the lowercase `text`, ignoring case. */
-/* Parses an integer argument. On failure, writes the error reply and returns false. */
-bool resp_integer(struct resp_call *call, const struct line_word *word, int64_t *ret_number);
-void resp_syntax_error(struct resp_call *call);
+/* Compares `word` with each of the lowercase `choices`, which spaces separate, ignoring case. Returns the number of the choice that
+ * matches, counted from 1, or 0. */
+unsigned resp_choice(const struct line_word *word, const char *choices);
+#define resp_is(word, choices) (resp_choice(word, choices) != 0)
+int64_t resp_integer(struct resp_call *call,
+		     const struct line_word *word); /* Fails and returns 0 if the word is no integer. */
+void resp_check_database(struct resp_call *call, const struct line_word *word);
+/* Returns the time in milliseconds, or 0 if it is not positive or the deadline would overflow. */
+int64_t resp_valid_ms(const struct resp_call *call, enum resp_time unit, int64_t time);
+/* Sets the step's deadline from the time in `word`. Fails if the time is invalid or not positive. */
+void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct line_word *word);
+void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct line_word *wanted);
+/* Runs the handler of call->command. Returns true if the command needs the cluster. */
+bool resp_run(struct resp_call *call);
 
-void resp_write_help(struct resp_writer *reply, const struct resp_command *command); /* answers the HELP subcommand */
-/* Writes an error with advice for a Redis command that raft-kv lacks. Returns false if the command is unknown to Redis, too. */
-bool resp_refuse(struct resp_call *call);
-/* Returns advice for a Redis subcommand that raft-kv lacks, or NULL if the subcommand is unknown. */
-const char *resp_missing_part(const struct line_word *name, const struct line_word *part);
-
-/* Runs the handler of call->command. On an error, discards the steps that the handler added. */
-void resp_run(struct resp_call *call);
+/* commands.c */
+/* Returns the command or subcommand that the first words name, or NULL. */
+const struct resp_command *resp_command_find(const struct line_word *words, uint32_t n);
+bool resp_has_arity(const struct resp_command *command, uint32_t n);
+void resp_answer_unknown(struct resp_call *call); /* answers a request for which resp_command_find has no command */
 
 /* transactions.c */
 void resp_enqueue(struct resp_call *call);
-void resp_forget_queue(struct resp *resp, struct resp_client *client);
-void resp_forget_watched(struct resp_client *client);
+void resp_end_multi(struct resp *resp, struct resp_client *client); /* also forgets the watched keys */
 void resp_free_spent(struct resp *resp);
 void resp_take_watched(struct resp_client *client, const struct answer *answer);
 struct resp_note {
@@ -343,9 +361,6 @@ void resp_show(const struct resp_call *call);
 void resp_forget_monitor(struct resp *resp, struct resp_client *client);
 
 /* subscriptions.c */
-/* If earlier requests of the client are unanswered, defers the command and returns true. The command must wait because a RESP2 client
- * could mistake a push message for the reply to an earlier request. */
-bool resp_waits_for_replies(struct resp_call *call);
 void resp_forget_subscriptions(struct resp *resp, struct resp_client *client);
 void resp_leave(struct resp *resp, struct resp_client *client); /* Hands the client to resp_sweep. */
 void resp_free_topics(struct resp *resp);
@@ -361,7 +376,7 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel,
 /* Delivers a finished transaction's unreplicated PUBLISH messages to this bridge's subscribers. Messages stay unreplicated ("muted") if
  * the cluster's version is too old to replicate them. */
 void resp_send_muted(struct resp *resp, struct resp_client *client, const struct answer *answer, struct output *output);
-/* Defers a command that must not overtake work for subscribers, does a part of that work, and returns true if some is left. Pub/Sub
+/* If the command must not overtake work for subscribers, does a part of that work, and returns true if some is left. Pub/Sub
  * commands wait for resp_sweep, so that neither their counts nor their limits include closed connections. */
 bool resp_waits_for_subscribers(struct resp_call *call);
 
@@ -376,10 +391,6 @@ void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_ste
 			      const struct kv_result *result, struct resp_writer *writer);
 void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
 		       struct output *output);
-/* Writes the error for a command of which the store skipped `n_left_out` of `n` steps because of a size limit. */
-void resp_put_left_out(struct resp_writer *writer, uint32_t n_left_out, uint32_t n);
-/* Writes the error for a read whose values exceed the size limit of a reply. */
-void resp_put_too_many_values(struct resp_writer *writer);
 void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revision, const uint8_t *value,
 			  uint32_t size);
 
@@ -393,40 +404,40 @@ bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZ
 size_t resp_glob_prefix(const uint8_t *pattern, size_t size, uint8_t *buf, size_t max);
 
 /* Deletes all keys with the prefix. An empty prefix needs redis_flush = yes in raft.conf. */
-void resp_clear(struct resp_call *call, const struct line_word *prefix, enum resp_form form);
+void resp_clear(struct resp_call *call, const struct line_word *prefix);
 
 /* script_counters.c */
 void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer);
 
 /* scan.c */
-/* Compiles the pattern into resp->glob. On failure, writes the error reply and returns false. */
+/* Compiles the pattern into resp->glob. Returns false if the command has failed. */
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
-void resp_write_page(struct resp *resp, const struct speaker *speaker, const struct answer *answer,
-		     struct resp_writer *writer);
+/* Like resp_check_pattern, for a pattern that may be only as long as a key. */
+bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
+void resp_write_page(const struct speaker *speaker, const struct answer *answer, struct resp_writer *writer);
 /* Writes the reply of SCAN, KEYS, RANDOMKEY or DBSIZE inside MULTI, from the result of a KV_STEP_KEYS. */
 void resp_write_listed(const struct speaker *speaker, const struct answer *answer, const struct kv_result *result,
 		       struct resp_writer *writer);
 void resp_free_cursors(struct resp *resp);
 
 /* server.c */
-/* Statistics of the store for INFO. A socket with a key prefix gets only the number of its own keys. */
-struct resp_store {
-	bool has_keys, has_memory; /* whether the number of keys is known, and whether the memory use is known */
-	uint64_t keys, deadline_keys, bytes, bytes_max;
-};
-/* Writes the reply to INFO or CONFIG GET, depending on answer->form. */
-void resp_write_server(struct resp *resp, const struct answer *answer, const struct resp_store *store,
-		       struct resp_writer *writer);
+/* Writes the reply to INFO or CONFIG GET. The answer may be a member's status, a count of keys, or a problem. */
+void resp_write_server(struct resp *resp, const struct answer *answer, struct resp_writer *writer);
 
 /* answers.c */
 /* Writes the error reply and returns true if the step failed. A missing key or an unmet condition is not a failure here. */
 bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result);
 /* Returns the reply to TTL, PTTL, EXPIRETIME or PEXPIRETIME, selected by `form`, from the result of a KV_STEP_GET. */
 int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time_ms);
+void resp_write_value(struct resp_writer *writer, const struct kv_result *result);
+/* If the store skipped any step because of a size limit, writes the error and returns true. */
+bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, bool only_gets);
+void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results,
+		     struct resp_writer *writer);
 void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output);
 
 /* Declares the handler of every command in commands.def. */
-#define COMMAND(name, run, arity, flags, first_key, last_key, key_step) void run(struct resp_call *call);
+#define COMMAND(name, run, ...) void run(struct resp_call *call);
 #include "bridge/resp/commands.def"
 #undef COMMAND
 

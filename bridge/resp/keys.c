@@ -1,134 +1,62 @@
 /* Generic key commands: DEL, EXISTS, EXPIRE, TTL, RENAME, FLUSHDB, OBJECT and their relatives. */
-#include "bridge/resp/options.h"
+#include "bridge/resp/internal.h"
 
-#include "kv/store/number.h"
-
-#include <string.h>
-
-/* DEL, EXISTS, TYPE ---------------------------------------------------------------------------------------- */
-
-void resp_del(struct resp_call *call)
+/* The handler of the commands that make the same step for each of their keys. A value follows its key. */
+void resp_on_keys(struct resp_call *call)
 {
-	for (uint32_t k = 1; k < call->n; k++)
-		(void)resp_step(call, KV_STEP_DELETE, &call->words[k]);
-	call->form = FORM_COUNT;
-}
-
-void resp_exists(struct resp_call *call)
-{
-	for (uint32_t k = 1; k < call->n; k++)
-		(void)resp_step(call, KV_STEP_GET, &call->words[k]);
-	call->form = FORM_COUNT;
-}
-
-static void ask(struct resp_call *call, enum resp_form form)
-{
-	(void)resp_step(call, KV_STEP_GET, &call->words[1]);
-	call->form = (uint8_t)form;
-}
-
-void resp_type(struct resp_call *call)
-{
-	ask(call, FORM_TYPE);
+	const struct resp_command *command = call->command;
+	bool returns_values = call->form == FORM_VALUE || call->form == FORM_VALUES || call->form == FORM_RAFT_GET ||
+			      call->form == FORM_DIGEST;
+	if (command->key_step == 2 && call->n % 2 == 0) {
+		resp_fail(call, "ERR wrong number of arguments for '%s' command", command->name);
+		return;
+	}
+	for (uint32_t k = command->first_key; k <= resp_last_key(command, call->n); k += command->key_step) {
+		struct kv_step *step = resp_step(call, command->variant, &call->words[k]);
+		step->flags = returns_values ? KV_STEP_VALUE : 0;
+		if (command->variant == KV_STEP_PUT || command->variant == KV_STEP_APPEND)
+			resp_set_value(call, step, &call->words[k + 1]);
+	}
 }
 
 /* Deadlines ------------------------------------------------------------------------------------------------ */
 
-void resp_ttl(struct resp_call *call)
-{
-	ask(call, FORM_TTL);
-}
-
-void resp_pttl(struct resp_call *call)
-{
-	ask(call, FORM_PTTL);
-}
-
-void resp_expiretime(struct resp_call *call)
-{
-	ask(call, FORM_TIME);
-}
-
-void resp_pexpiretime(struct resp_call *call)
-{
-	ask(call, FORM_PTIME);
-}
-
 void resp_persist(struct resp_call *call)
 {
 	resp_step(call, KV_STEP_EXPIRE, &call->words[1])->flags = KV_STEP_IF_DEADLINE;
-	call->form = FORM_FLAG;
 }
 
-/* Converts the options NX, XX, GT and LT to step flags. On failure, writes the error reply and returns false. */
-static bool read_rules(struct resp_call *call, uint8_t *ret_flags)
+/* Converts the options NX, XX, GT and LT to step flags. */
+static uint8_t read_rules(struct resp_call *call)
 {
+	static const uint8_t rules[] = {0, KV_STEP_IF_NO_DEADLINE, KV_STEP_IF_DEADLINE, KV_STEP_IF_LATER,
+					KV_STEP_IF_EARLIER};
 	uint8_t flags = 0;
 	for (uint32_t k = 3; k < call->n; k++) {
-		const struct line_word *word = &call->words[k];
-		uint8_t flag = resp_is(word, "nx")   ? KV_STEP_IF_NO_DEADLINE
-			       : resp_is(word, "xx") ? KV_STEP_IF_DEADLINE
-			       : resp_is(word, "gt") ? KV_STEP_IF_LATER
-			       : resp_is(word, "lt") ? KV_STEP_IF_EARLIER
-						     : 0;
-		if (flag == 0) {
-			resp_put_error(&call->reply, "ERR Unsupported option %.*s", (int)word->size,
-				       (const char *)word->data);
-			return false;
-		}
+		uint8_t flag = rules[resp_choice(&call->words[k], "nx xx gt lt")];
+		if (flag == 0)
+			resp_fail(call, "ERR Unsupported option %.*s", RESP_WORD(&call->words[k]));
 		flags |= flag;
 	}
-	bool order = (flags & (KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)) != 0;
-	if ((flags & KV_STEP_IF_NO_DEADLINE) != 0 && (order || (flags & KV_STEP_IF_DEADLINE) != 0)) {
-		resp_put_error(&call->reply, "ERR NX and XX, GT or LT options at the same time are not compatible");
-		return false;
-	}
-	if ((flags & KV_STEP_IF_LATER) != 0 && (flags & KV_STEP_IF_EARLIER) != 0) {
-		resp_put_error(&call->reply, "ERR GT and LT options at the same time are not compatible");
-		return false;
-	}
-	*ret_flags = flags;
-	return true;
+	if ((flags & KV_STEP_IF_NO_DEADLINE) != 0 && flags != KV_STEP_IF_NO_DEADLINE)
+		resp_fail(call, "ERR NX and XX, GT or LT options at the same time are not compatible");
+	if ((flags & KV_STEP_IF_LATER) != 0 && (flags & KV_STEP_IF_EARLIER) != 0)
+		resp_fail(call, "ERR GT and LT options at the same time are not compatible");
+	return flags;
 }
 
-static void expire(struct resp_call *call, enum resp_time unit)
-{
-	uint8_t flags;
-	int64_t time;
-	bool relative = unit == RESP_EX || unit == RESP_PX;
-	if (!read_rules(call, &flags) || !resp_integer(call, &call->words[2], &time))
-		return;
-	int64_t now_ms = relative ? (int64_t)(call->resp->options.time_us() / 1000) : 0;
-	bool seconds = unit == RESP_EX || unit == RESP_EXAT;
-	if ((seconds && __builtin_mul_overflow(time, 1000, &time)) || time > INT64_MAX - now_ms) {
-		resp_put_error(&call->reply, "ERR invalid expire time in '%s' command", call->command->name);
-		return;
-	}
-	struct kv_step *step = resp_step(call, KV_STEP_EXPIRE, &call->words[1]);
-	step->flags = flags;
-	step->deadline = relative && time >= 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_AT;
-	step->time = time >= 0 ? (uint64_t)time : 0; /* a negative time deletes the key at once */
-	call->form = FORM_FLAG;
-}
-
+/* The variant is the unit of the time. */
 void resp_expire(struct resp_call *call)
 {
-	expire(call, RESP_EX);
-}
-
-void resp_pexpire(struct resp_call *call)
-{
-	expire(call, RESP_PX);
-}
-
-void resp_expireat(struct resp_call *call)
-{
-	expire(call, RESP_EXAT);
-}
-
-void resp_pexpireat(struct resp_call *call)
-{
-	expire(call, RESP_PXAT);
+	enum resp_time unit = call->command->variant;
+	uint8_t flags = read_rules(call);
+	int64_t time = resp_integer(call, &call->words[2]), ms = resp_valid_ms(call, unit, time);
+	if (time > 0 ? ms == 0 : (unit == RESP_EX || unit == RESP_EXAT) && time < INT64_MIN / 1000)
+		resp_fail(call, "ERR invalid expire time in '%s' command", call->command->name);
+	struct kv_step *step = resp_step(call, KV_STEP_EXPIRE, &call->words[1]);
+	step->flags = flags;
+	step->deadline = (unit == RESP_EX || unit == RESP_PX) && time >= 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_AT;
+	step->time = (uint64_t)ms; /* a negative time deletes the key at once */
 }
 
 /* RENAME, COPY, FLUSHDB ------------------------------------------------------------------------------------ */
@@ -144,71 +72,49 @@ static struct kv_step *move(struct resp_call *call, enum kv_step_operation opera
 	return step;
 }
 
+/* The variant is the condition for the destination. */
 void resp_rename(struct resp_call *call)
 {
-	(void)move(call, KV_STEP_MOVE);
-	call->form = FORM_RENAME;
-}
-
-void resp_renamenx(struct resp_call *call)
-{
-	move(call, KV_STEP_MOVE)->condition = KV_IF_ABSENT;
-	call->form = FORM_FLAG_SOURCE;
+	move(call, KV_STEP_MOVE)->condition = (uint8_t)call->command->variant;
 }
 
 void resp_copy(struct resp_call *call)
 {
 	bool replace = false;
 	for (uint32_t k = 3; k < call->n; k++) {
-		int64_t database;
-		if (resp_is(&call->words[k], "replace")) {
+		if (resp_is(&call->words[k], "replace"))
 			replace = true;
-		} else if (resp_is(&call->words[k], "db") && k + 1 < call->n) {
-			if (!resp_integer(call, &call->words[++k], &database))
-				return;
-			if (database != 0) {
-				resp_put_error(&call->reply, RESP_NO_DATABASE);
-				return;
-			}
-		} else {
+		else if (resp_is(&call->words[k], "db") && k + 1 < call->n)
+			resp_check_database(call, &call->words[++k]);
+		else
 			resp_syntax_error(call);
-			return;
-		}
 	}
-	const struct line_word *from = &call->words[1], *to = &call->words[2];
-	if (from->size == to->size && memcmp(from->data, to->data, to->size) == 0) {
-		resp_put_error(&call->reply, "ERR source and destination objects are the same");
-		return;
-	}
+	if (line_compare(&call->words[1], &call->words[2]) == 0)
+		resp_fail(call, "ERR source and destination objects are the same");
 	move(call, KV_STEP_COPY)->condition = replace ? KV_IF_ANY : KV_IF_ABSENT;
-	call->form = FORM_FLAG;
 }
 
 /* The request repeats until no key is left, and deletes up to 1000 keys per transaction. */
-void resp_clear(struct resp_call *call, const struct line_word *prefix, enum resp_form form)
+void resp_clear(struct resp_call *call, const struct line_word *prefix)
 {
 	const struct speaker *speaker = call->client->speaker;
-	if (prefix->size == 0 && !speaker->may_flush) {
-		const char *name = speaker->space->name;
-		resp_put_error(&call->reply,
-			       "NOPERM '%s' is switched off; redis_flush = yes in section [%s%s] of "
-			       "/etc/raft/raft.conf allows it",
-			       form == FORM_OK ? call->command->name : "flushdb",
-			       name[0] != '\0' ? "socket " : "bridge", name);
-		return;
-	}
+	const char *name = speaker->space->name;
+	if (prefix->size == 0 && !speaker->may_flush)
+		resp_fail(call,
+			  "NOPERM '%s' is switched off; redis_flush = yes in section [%s%s] of /etc/raft/raft.conf "
+			  "allows it",
+			  call->form == FORM_OK ? call->command->name : "flushdb",
+			  name[0] != '\0' ? "socket " : "bridge", name);
 	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
-	call->repeats = true;
-	call->form = (uint8_t)form;
+	call->request.repeats = true;
 }
 
 /* Handles both FLUSHALL and FLUSHDB. */
 void resp_flush(struct resp_call *call)
 {
-	if (call->n > 2 || (call->n == 2 && !resp_is(&call->words[1], "async") && !resp_is(&call->words[1], "sync")))
+	if (call->n > 2 || (call->n == 2 && !resp_is(&call->words[1], "async sync")))
 		resp_syntax_error(call);
-	else
-		resp_clear(call, &(struct line_word){.size = 0}, FORM_OK);
+	resp_clear(call, &(struct line_word){.size = 0});
 }
 
 /* OBJECT, MEMORY USAGE ------------------------------------------------------------------------------------- */
@@ -217,35 +123,12 @@ void resp_object_encoding(struct resp_call *call)
 {
 	(void)resp_step(call, KV_STEP_SIZE, &call->words[2]);
 	resp_step(call, KV_STEP_PART, &call->words[2])->last = KV_INTEGER_TEXT_MAX - 1;
-	call->form = FORM_ENCODING;
-}
-
-/* raft-kv never evicts keys, so it does not track how often they are used. */
-void resp_object_freq(struct resp_call *call)
-{
-	(void)resp_step(call, KV_STEP_GET, &call->words[2]);
-	call->form = FORM_FREQUENCY;
-}
-
-void resp_object_idletime(struct resp_call *call)
-{
-	(void)resp_step(call, KV_STEP_GET, &call->words[2]);
-	call->form = FORM_PRESENT;
 }
 
 void resp_memory_usage(struct resp_call *call)
 {
-	int64_t samples;
-	if (call->n != 3 && (call->n != 5 || !resp_is(&call->words[3], "samples"))) {
+	if (call->n != 3 &&
+	    (call->n != 5 || !resp_is(&call->words[3], "samples") || resp_integer(call, &call->words[4]) < 0))
 		resp_syntax_error(call);
-		return;
-	}
-	if (call->n == 5 && !resp_integer(call, &call->words[4], &samples))
-		return;
-	if (call->n == 5 && samples < 0) {
-		resp_syntax_error(call);
-		return;
-	}
 	(void)resp_step(call, KV_STEP_SIZE, &call->words[2]);
-	call->form = FORM_MEMORY;
 }

@@ -191,10 +191,8 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 			       &(struct line_word){bytes, size});
 		return;
 	}
-	struct kv_step *step = resp_step(call, KV_MUTED_OPERATION, &resp_message_key);
-	step->condition = KV_MUTED_CONDITION;
-	step->wanted = bytes;
-	step->wanted_size = (uint32_t)size;
+	resp_set_wanted(resp_step(call, KV_MUTED_OPERATION, &resp_message_key), KV_MUTED_CONDITION,
+			&(struct line_word){bytes, size});
 }
 
 /* The reply counts only this bridge's subscribers, as a Redis Cluster node does. If the count pauses, the command runs again in a
@@ -217,7 +215,6 @@ void resp_publish(struct resp_call *call)
 	resp_add_message(call, &call->words[1], &call->words[2]);
 	resp_add_note(call, &place->n_reached, sizeof place->n_reached);
 	*place = (struct resp_place){0};
-	call->form = FORM_NOTED;
 }
 
 /* Changes of keys ------------------------------------------------------------------------------------------ */
@@ -421,10 +418,10 @@ bool resp_waits_for_subscribers(struct resp_call *call)
 	struct resp *resp = call->resp;
 	if (call->client->sends_muted && resp->backlog.len > MUTED_BACKLOG_MAX) {
 		resp_spend(call, (uint64_t)resp_deliver(resp, RESP_PART_WORK) * RESP_EFFORT_PER_WORK);
-		call->waits = resp->backlog.len > MUTED_BACKLOG_MAX;
-	} else if ((call->command->flags & RESP_PUBSUB) != 0) {
-		(void)resp_sweep(resp, RESP_PART_WORK);
-		call->waits = !SLIST_EMPTY(&resp->leaving);
+		return resp->backlog.len > MUTED_BACKLOG_MAX;
 	}
-	return call->waits;
+	if ((call->command->flags & RESP_PUBSUB) == 0)
+		return false;
+	(void)resp_sweep(resp, RESP_PART_WORK);
+	return !SLIST_EMPTY(&resp->leaving);
 }

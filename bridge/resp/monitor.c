@@ -65,8 +65,6 @@ void resp_show(const struct resp_call *call)
 
 void resp_monitor(struct resp_call *call)
 {
-	if (resp_waits_for_replies(call))
-		return;
 	resp_forget_monitor(call->resp, call->client);
 	if (call->resp->n_monitors == MONITORS_MAX) {
 		call->problem = "OVERLOADED this host has 16 monitors already";
@@ -75,7 +73,6 @@ void resp_monitor(struct resp_call *call)
 	call->resp->n_monitors++;
 	TAILQ_INSERT_TAIL(&call->resp->monitors, call->client, monitor);
 	call->client->monitors = true;
-	resp_put_simple(&call->reply, "OK");
 }
 
 void resp_forget_monitor(struct resp *resp, struct resp_client *client)

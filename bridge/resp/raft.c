@@ -2,195 +2,145 @@
  * The RAFT.* commands offer features that Redis lacks. A key's revision is the index of the log entry that wrote it (see raft-kv(7)). A
  * conditional command replies with an array that begins with 1 on success, or 0 if nothing was done.
  */
-#include "bridge/resp/options.h"
-
-#include "bridge/base/key_space.h"
-#include "kv/store/changes.h"
-#include "kv/store/number.h"
+#include "bridge/resp/internal.h"
 
 /* Requests ------------------------------------------------------------------------------------------------- */
 
-static bool read_revision(struct resp_call *call, const struct line_word *word, uint64_t *ret_revision)
+static uint64_t read_revision(struct resp_call *call, const struct line_word *word)
 {
-	int64_t number;
-	if (!resp_integer(call, word, &number))
-		return false;
+	int64_t number = resp_integer(call, word);
 	if (number < 0)
-		resp_put_error(&call->reply, "ERR a revision is not negative");
-	*ret_revision = (uint64_t)number;
-	return number >= 0;
+		resp_fail(call, "ERR a revision is not negative");
+	return (uint64_t)number;
 }
 
-void resp_raft_get(struct resp_call *call)
+static struct kv_step *if_revision(struct kv_step *step, uint64_t revision)
 {
-	resp_step(call, KV_STEP_GET, &call->words[1])->flags = KV_STEP_VALUE;
-	call->form = FORM_RAFT_GET;
+	step->condition = KV_IF_REVISION;
+	step->revision = revision;
+	return step;
 }
 
-/* Parses an optional EX, PX, EXAT, PXAT or KEEPTTL at word `k`. Returns the number of words consumed, or -1 after writing an error
- * reply. */
-static int read_deadline(struct resp_call *call, struct kv_step *step, uint32_t k)
+/* Parses the value at word `k`, and an optional EX, PX, EXAT, PXAT or KEEPTTL after it. Returns the position of the next word. */
+static uint32_t read_value(struct resp_call *call, struct kv_step *step, uint32_t k)
 {
-	enum resp_time unit = k + 1 < call->n ? resp_time_option(&call->words[k]) : RESP_TIME_NONE;
-	if (unit != RESP_TIME_NONE)
-		return resp_set_time(call, step, unit, &call->words[k + 1]) ? 2 : -1;
+	resp_set_value(call, step, &call->words[k++]);
+	enum resp_time unit = k + 1 < call->n ? resp_choice(&call->words[k], RESP_TIME_OPTIONS) : RESP_TIME_NONE;
+	if (unit != RESP_TIME_NONE) {
+		resp_set_time(call, step, unit, &call->words[k + 1]);
+		return k + 2;
+	}
 	if (k == call->n || !resp_is(&call->words[k], "keepttl"))
-		return 0;
+		return k;
 	step->deadline = KV_DEADLINE_KEEP;
-	return 1;
+	return k + 1;
 }
 
 /* RAFT.CAS key revision value [deadline] */
 void resp_raft_cas(struct resp_call *call)
 {
-	uint64_t revision;
-	if (!read_revision(call, &call->words[2], &revision))
-		return;
-	struct kv_step *step = resp_step(call, KV_STEP_PUT, &call->words[1]);
-	step->condition = KV_IF_REVISION;
-	step->revision = revision;
-	resp_set_value(call, step, &call->words[3]);
-	int n = read_deadline(call, step, 4);
-	if (n >= 0 && call->n != 4 + (uint32_t)n)
+	uint64_t revision = read_revision(call, &call->words[2]);
+	if (read_value(call, if_revision(resp_step(call, KV_STEP_PUT, &call->words[1]), revision), 3) != call->n)
 		resp_syntax_error(call);
-	call->form = FORM_RAFT_CAS;
 }
 
-/* Parses the RAFT.TXN step at word `k`. Returns the number of words consumed, or 0 after writing an error reply. */
+/* Parses the RAFT.TXN step at word `k`. Returns the position of the next word. */
 static uint32_t read_step(struct resp_call *call, uint32_t k)
 {
+	enum { NONE, IF, EQUAL, PUT, DELETE, GET };
+	static const uint8_t operations[] = {0, KV_STEP_CHECK, KV_STEP_CHECK, KV_STEP_PUT, KV_STEP_DELETE, KV_STEP_GET};
 	const struct line_word *words = call->words + k;
-	uint32_t left = call->n - k;
-	if (resp_is(words, "if") && left >= 3) {
-		struct kv_step *step = resp_step(call, KV_STEP_CHECK, &words[1]);
-		step->condition = KV_IF_REVISION;
-		return read_revision(call, &words[2], &step->revision) ? 3 : 0;
+	unsigned kind = resp_choice(words, "if equal put delete get");
+	uint32_t next = k + (kind < DELETE ? 3 : 2);
+	if (kind == NONE || next > call->n) {
+		resp_fail(call, "ERR the steps are IF key revision, EQUAL key value, PUT key value [EX seconds], "
+				"DELETE key, GET key");
+		return next;
 	}
-	if (resp_is(words, "equal") && left >= 3) {
-		struct kv_step *step = resp_step(call, KV_STEP_CHECK, &words[1]);
-		step->condition = KV_IF_EQUAL;
-		step->wanted = words[2].data;
-		step->wanted_size = (uint32_t)words[2].size;
-		return 3;
-	}
-	if (resp_is(words, "put") && left >= 3) {
-		struct kv_step *step = resp_step(call, KV_STEP_PUT, &words[1]);
-		resp_set_value(call, step, &words[2]);
-		int n = read_deadline(call, step, k + 3);
-		return n >= 0 ? 3 + (uint32_t)n : 0;
-	}
-	if (resp_is(words, "delete") && left >= 2) {
-		(void)resp_step(call, KV_STEP_DELETE, &words[1]);
-		return 2;
-	}
-	if (resp_is(words, "get") && left >= 2) {
-		resp_step(call, KV_STEP_GET, &words[1])->flags = KV_STEP_VALUE;
-		return 2;
-	}
-	resp_put_error(
-		&call->reply,
-		"ERR the steps are IF key revision, EQUAL key value, PUT key value [EX seconds], DELETE key, GET key");
-	return 0;
+	struct kv_step *step = resp_step(call, operations[kind], &words[1]);
+	step->flags = kind == GET ? KV_STEP_VALUE : 0;
+	if (kind == IF)
+		(void)if_revision(step, read_revision(call, &words[2]));
+	if (kind == EQUAL)
+		resp_set_wanted(step, KV_IF_EQUAL, &words[2]);
+	return kind == PUT ? read_value(call, step, k + 2) : next;
 }
 
 /* RAFT.TXN step … */
 void resp_raft_txn(struct resp_call *call)
 {
 	bool operates = false;
-	for (uint32_t k = 1; k < call->n && call->problem == NULL;) {
-		uint32_t n = read_step(call, k);
-		if (n == 0)
-			return;
-		k += n;
-		bool checks = call->resp->n_steps > 0 &&
-			      call->resp->steps[call->resp->n_steps - 1].operation == KV_STEP_CHECK;
+	for (uint32_t k = 1; k < call->n && !resp_has_failed(call);) {
+		bool checks = resp_is(&call->words[k], "if equal");
+		k = read_step(call, k);
 		if (checks && operates)
 			call->problem = "ERR IF and EQUAL must stand before the other steps; nothing was written";
 		operates |= !checks;
 	}
-	call->form = FORM_RAFT_TXN;
 }
 
 /* RAFT.SCAN prefix [AFTER key] [COUNT n] [KEYS] */
 void resp_raft_scan(struct resp_call *call)
 {
 	const struct line_word *prefix = &call->words[1], *after = NULL;
+	struct kv_range *range = resp_range(call, prefix->data, prefix->size);
 	int64_t count = 0;
-	uint8_t flags = 0;
 	for (uint32_t k = 2; k < call->n; k++) {
 		const struct line_word *word = &call->words[k];
-		bool more = k + 1 < call->n;
-		if (resp_is(word, "keys")) {
-			flags |= KV_RANGE_KEYS;
-		} else if (resp_is(word, "after") && more) {
+		if (resp_is(word, "keys"))
+			range->flags |= KV_RANGE_KEYS;
+		else if (resp_is(word, "after") && k + 1 < call->n)
 			after = &call->words[++k];
-		} else if (resp_is(word, "count") && more) {
-			if (!resp_integer(call, &call->words[++k], &count))
-				return;
-		} else {
+		else if (resp_is(word, "count") && k + 1 < call->n)
+			count = resp_integer(call, &call->words[++k]);
+		else
 			resp_syntax_error(call);
-			return;
-		}
 	}
 	if (count < 0 || count > UINT32_MAX || prefix->size > KV_KEY_SIZE_MAX ||
-	    (after != NULL && after->size > KV_KEY_SIZE_MAX)) {
+	    (after != NULL && after->size > KV_KEY_SIZE_MAX))
 		resp_syntax_error(call);
-		return;
-	}
-	struct kv_range *range = resp_range(call, prefix->data, prefix->size);
-	range->flags = flags;
 	range->limit = (uint32_t)count;
-	if (after != NULL && line_compare(after, prefix) >= 0) {
-		range->from = after->data;
-		range->from_size = after->size;
-		range->flags |= KV_RANGE_AFTER;
-	}
-	call->form = FORM_RAFT_SCAN;
+	if (after != NULL)
+		resp_range_after(range, after);
 }
 
 /* RAFT.WATCH prefix [LIST] [AFTER revision] */
 void resp_raft_watch(struct resp_call *call)
 {
+	struct request_call *request = &call->request;
+	*request = (struct request_call){.kind = REQUEST_WATCH,
+					 .range = resp_range(call, call->words[1].data, call->words[1].size)};
 	for (uint32_t k = 2; k < call->n; k++) {
 		if (resp_is(&call->words[k], "list")) {
-			call->lists = true;
+			request->type |= WATCH_CALL_LIST;
 		} else if (resp_is(&call->words[k], "after") && k + 1 < call->n) {
-			call->has_after = true;
-			if (!read_revision(call, &call->words[++k], &call->after))
-				return;
+			request->type |= WATCH_CALL_AFTER;
+			request->expected = read_revision(call, &call->words[++k]);
 		} else {
 			resp_syntax_error(call);
-			return;
 		}
 	}
-	if (call->words[1].size > KV_KEY_SIZE_MAX) {
+	if (call->words[1].size > KV_KEY_SIZE_MAX)
 		resp_syntax_error(call);
-		return;
-	}
-	(void)resp_range(call, call->words[1].data, call->words[1].size);
-	call->watches = true;
-	call->form = FORM_RAFT_WATCH;
 }
 
 /* RAFT.HOLD key value [WAIT milliseconds] */
 void resp_raft_hold(struct resp_call *call)
 {
-	int64_t wait_ms = 0;
-	resp_check_key(call, &call->words[1]);
-	if (call->n != 3 && (call->n != 5 || !resp_is(&call->words[3], "wait"))) {
+	const struct line_word *words = call->words;
+	resp_check_key(call, &words[1]);
+	if (call->n != 3 && (call->n != 5 || !resp_is(&words[3], "wait")))
 		resp_syntax_error(call);
-		return;
-	}
-	if (call->n == 5 && (!resp_integer(call, &call->words[4], &wait_ms) || wait_ms < 0)) {
-		if (wait_ms < 0)
-			resp_put_error(&call->reply, "ERR timeout is negative");
-		return;
-	}
-	if (call->words[2].size > KV_VALUE_SIZE_MAX)
-		call->problem = "LIMIT string exceeds maximum allowed size (proto-max-bulk-len)";
-	call->holds = KV_PUT;
-	call->wait_ms = (uint64_t)wait_ms;
-	call->form = FORM_HOLD;
+	int64_t wait_ms = call->n == 5 ? resp_integer(call, &words[4]) : 0;
+	if (wait_ms < 0)
+		resp_fail(call, "ERR timeout is negative");
+	if (words[2].size > KV_VALUE_SIZE_MAX)
+		call->problem = RESP_VALUE_TOO_LONG;
+	call->request = (struct request_call){.kind = REQUEST_HOLD,
+					      .operation = KV_PUT,
+					      .key = words[1],
+					      .value = words[2],
+					      .expected = (uint64_t)wait_ms};
 }
 
 void resp_add_held_check(struct resp_call *call, const struct line_word *words)
@@ -198,28 +148,22 @@ void resp_add_held_check(struct resp_call *call, const struct line_word *words)
 	int64_t token = 0;
 	if (!kv_integer_parse(words[2].data, words[2].size, &token) || token <= 0)
 		call->problem = "ERR the token is the number that RAFT.HOLD has replied; nothing was written";
-	struct kv_step *step = resp_step(call, KV_STEP_CHECK, &words[1]);
-	step->condition = KV_IF_REVISION;
-	step->revision = (uint64_t)token;
-	call->fresh = true;
+	(void)if_revision(resp_step(call, KV_STEP_CHECK, &words[1]), (uint64_t)token);
+	call->request.kind = REQUEST_READ; /* never stale */
 }
 
 /* RAFT.HELD key token. Inside MULTI the command only replies OK, because EXEC has already added the token check as a guard for the whole
  * transaction. */
 void resp_raft_held(struct resp_call *call)
 {
-	if (call->in_exec)
-		resp_put_simple(&call->reply, "OK");
-	else
+	if (!call->in_exec)
 		resp_add_held_check(call, call->words);
-	call->form = FORM_HELD;
 }
 
 void resp_raft_release(struct resp_call *call)
 {
 	resp_check_key(call, &call->words[1]);
-	call->holds = KV_DELETE;
-	call->form = FORM_HOLD;
+	call->request = (struct request_call){.kind = REQUEST_HOLD, .operation = KV_DELETE, .key = call->words[1]};
 }
 
 /* Answers -------------------------------------------------------------------------------------------------- */
@@ -267,27 +211,17 @@ void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_ste
 void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
 			 struct resp_writer *writer)
 {
-	const struct kv_steps all = {.cursor = answer->body, .size = answer->body_size};
-	struct kv_steps steps = all;
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
 	struct kv_step step;
-	struct kv_results rest = results;
 	struct kv_result result;
-	uint32_t n = 0, n_results = 0, n_left_out = 0;
-	while (kv_steps_next(&steps, &step)) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&rest, &result))
-			continue;
-		n_results++;
+	uint32_t n = 0;
+	bool only_gets = true;
+	while (kv_steps_next(&rest, &step)) {
 		n += step.operation == KV_STEP_GET;
-		n_left_out += result.status == KV_STEP_LIMIT;
+		only_gets &= step.operation == KV_STEP_GET || step.operation == KV_STEP_CHECK;
 	}
-	if (n_left_out > 0) {
-		if (n == n_results)
-			resp_put_too_many_values(writer);
-		else
-			resp_put_left_out(writer, n_left_out, n_results);
+	if (resp_write_left_out(writer, results, only_gets))
 		return;
-	}
-	steps = all;
 	resp_put_array(writer, 3);
 	resp_put_integer(writer, 1);
 	resp_put_integer(writer, (int64_t)answer->number);
@@ -299,10 +233,7 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 		resp_put_array(writer, 3);
 		write_key(speaker, writer, step.key, step.key_size);
 		resp_put_integer(writer, (int64_t)result.revision);
-		if (result.has_value)
-			resp_put_string(writer, result.value, result.value_size);
-		else
-			resp_put_null(writer);
+		resp_write_value(writer, &result);
 	}
 }
 

@@ -4,14 +4,6 @@
  */
 #include "bridge/resp/internal.h"
 
-#include "bridge/base/memory.h"
-#include "bridge/base/key_space.h"
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "kv/store/number.h"
-
-#include <string.h>
-
 #define SCAN_COUNT 10u /* default for SCAN's COUNT */
 #define PATTERN_SIZE_MAX 16384u
 #define SCAN_COUNT_MAX 100000u
@@ -52,136 +44,102 @@ void resp_free_cursors(struct resp *resp)
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
 {
 	struct resp *resp = call->resp;
-	if (pattern->size > PATTERN_SIZE_MAX || resp->effort > RESP_EFFORT_MAX) {
-		resp_put_error(
-			&call->reply,
-			"LIMIT the patterns are too long; a pattern has at most 16384 bytes, use several requests");
+	if (pattern->size > PATTERN_SIZE_MAX || resp->effort > RESP_EFFORT_MAX)
+		resp_fail(call,
+			  "LIMIT the patterns are too long; a pattern has at most 16384 bytes, use several requests");
+	if (resp_has_failed(call))
 		return false;
-	}
-	bool fits = resp_glob_compile(&resp->glob, pattern, any_case);
+	if (!resp_glob_compile(&resp->glob, pattern, any_case))
+		resp_fail(call, "LIMIT the pattern has more than 64 characters between two asterisks");
 	resp_spend(call, resp->glob.effort);
-	if (!fits)
-		resp_put_error(&call->reply, "LIMIT the pattern has more than 64 characters between two asterisks");
-	return fits;
+	return !resp_has_failed(call);
 }
 
-/* Sets the key range to the pattern's literal prefix, and saves the pattern for filtering the answer. */
-static struct kv_range *set_pattern(struct resp_call *call, const struct line_word *pattern)
+bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
+{
+	if (pattern->size > KV_KEY_SIZE_MAX)
+		resp_fail(call, "LIMIT the pattern is longer than 1024 bytes");
+	return resp_check_pattern(call, pattern, any_case);
+}
+
+/* Asks for the keys that begin with the pattern's literal prefix, and saves the pattern for filtering the answer. A `limit` of 0 means
+ * all keys. `after` may be NULL. Inside MULTI, a step lists the keys. */
+static void list_keys(struct resp_call *call, const struct line_word *pattern, uint32_t limit,
+		      const struct line_word *after)
 {
 	struct resp *resp = call->resp;
-	if (pattern->size > KV_KEY_SIZE_MAX)
-		call->problem = "LIMIT the pattern is longer than 1024 bytes";
-	else
-		(void)resp_check_pattern(call, pattern, false);
-	size_t size = resp_glob_prefix(pattern->data, pattern->size, resp->range_from, sizeof resp->range_from);
-	struct kv_range *range = resp_range(call, resp->range_from, size);
-	resp_add_note(call, pattern->data, pattern->size);
-	range->flags = KV_RANGE_KEYS;
-	return range;
-}
-
-/* Sets the reply format. Inside MULTI, also turns the range read into a step that lists the keys with `prefix`. */
-static void finish_range(struct resp_call *call, struct line_word prefix, enum resp_form form)
-{
-	const struct kv_range *range = &call->resp->range;
-	call->form = (uint8_t)form;
 	resp_spend(call, 500);
-	/* Inside MULTI the prefix is copied, because the next command overwrites the prefix's buffer. */
-	uint8_t *copy = call->in_exec ? resp_scratch(call, prefix.size) : NULL;
-	if (copy == NULL)
+	if (!resp_check_short_pattern(call, pattern, false))
 		return;
-	put_bytes(copy, prefix.data, prefix.size);
-	struct kv_step *step = resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){copy, prefix.size});
-	if ((range->flags & KV_RANGE_COUNT) != 0)
+	/* Inside MULTI the prefix needs memory of its own, because the next command overwrites resp->range_from. */
+	uint8_t *prefix = call->in_exec ? resp_scratch(call, pattern->size) : resp->range_from;
+	if (prefix == NULL)
+		return;
+	size_t size = resp_glob_prefix(pattern->data, pattern->size, prefix, pattern->size);
+	struct kv_range *range = resp_range(call, prefix, size);
+	resp_add_note(call, pattern->data, pattern->size);
+	range->flags = call->form == FORM_DBSIZE ? KV_RANGE_COUNT : KV_RANGE_KEYS;
+	range->limit = limit;
+	if (after != NULL)
+		resp_range_after(range, after);
+	if (!call->in_exec)
+		return;
+	struct kv_step *step = resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){prefix, size});
+	if (call->form == FORM_DBSIZE)
 		return;
 	step->flags = KV_STEP_VALUE;
-	step->first = range->limit > 0 ? range->limit : INT64_MAX;
+	step->first = limit > 0 ? limit : INT64_MAX;
 	if ((range->flags & KV_RANGE_AFTER) != 0)
-		resp_set_value(call, step, &(struct line_word){range->from, range->from_size});
+		resp_set_value(call, step, after);
 }
 
-struct scan_options {
-	struct line_word pattern;
-	int64_t count;
-	bool other_type; /* SCAN's TYPE option names a type other than "string", so no key matches */
-};
+static const struct line_word all_keys = {(const uint8_t *)"*", 1};
 
-/* Parses the options of SCAN. On failure, writes the error reply and returns false. */
-static bool read_scan_options(struct resp_call *call, struct scan_options *options)
-{
-	for (uint32_t k = 2; k < call->n; k += 2) {
-		const struct line_word *name = &call->words[k], *value = &call->words[k + 1];
-		if (k + 1 == call->n) {
-			resp_syntax_error(call);
-			return false;
-		}
-		if (resp_is(name, "count")) {
-			if (!resp_integer(call, value, &options->count))
-				return false;
-		} else if (resp_is(name, "match")) {
-			options->pattern = *value;
-		} else if (resp_is(name, "type")) {
-			options->other_type = !resp_is(value, "string");
-		}
-		if (options->count < 1 ||
-		    !(resp_is(name, "count") || resp_is(name, "match") || resp_is(name, "type"))) {
-			resp_syntax_error(call);
-			return false;
-		}
-	}
-	return true;
-}
-
+/* SCAN cursor [COUNT n] [MATCH pattern] [TYPE type] */
 void resp_scan(struct resp_call *call)
 {
-	struct scan_options options = {.pattern = {(const uint8_t *)"*", 1}, .count = SCAN_COUNT};
-	const struct resp_cursor *cursor = NULL;
-	int64_t number;
-	if (!kv_integer_parse(call->words[1].data, call->words[1].size, &number) || number < 0) {
-		resp_put_error(&call->reply, "ERR invalid cursor");
-		return;
+	const struct line_word *pattern = &all_keys;
+	int64_t number = 0, count = SCAN_COUNT;
+	bool other_type = false; /* TYPE names a type other than "string", so no key matches */
+	if (!kv_integer_parse(call->words[1].data, call->words[1].size, &number) || number < 0)
+		resp_fail(call, "ERR invalid cursor");
+	for (uint32_t k = 2; k < call->n; k += 2) {
+		const struct line_word *name = &call->words[k], *value = name + 1;
+		if (k + 1 == call->n || !resp_is(name, "count match type"))
+			resp_syntax_error(call);
+		else if (resp_is(name, "match"))
+			pattern = value;
+		else if (resp_is(name, "type"))
+			other_type = !resp_is(value, "string");
+		else if ((count = resp_integer(call, value)) < 1)
+			resp_syntax_error(call);
 	}
-	if (!read_scan_options(call, &options))
-		return;
-	if (number != 0 && (cursor = find_cursor(call, (uint64_t)number)) == NULL) {
-		resp_put_error(&call->reply, "LIMIT invalid cursor; begin again with 0");
-		return;
-	}
-	if (options.other_type) {
+	const struct resp_cursor *cursor = number != 0 ? find_cursor(call, (uint64_t)number) : NULL;
+	if (number != 0 && cursor == NULL)
+		resp_fail(call, "LIMIT invalid cursor; begin again with 0");
+	if (other_type) {
 		resp_put_array(&call->reply, 2);
 		resp_put_text(&call->reply, "0");
 		resp_put_array(&call->reply, 0);
 		return;
 	}
-	struct kv_range *range = set_pattern(call, &options.pattern);
-	const struct line_word prefix = {range->from, range->from_size};
-	range->limit = options.count < SCAN_COUNT_MAX ? (uint32_t)options.count : SCAN_COUNT_MAX;
-	if (cursor != NULL && line_compare(&(struct line_word){cursor->key, cursor->key_size}, &prefix) >= 0) {
-		range->from = cursor->key;
-		range->from_size = cursor->key_size;
-		range->flags |= KV_RANGE_AFTER;
-	}
-	finish_range(call, prefix, FORM_SCAN);
+	list_keys(call, pattern, count < SCAN_COUNT_MAX ? (uint32_t)count : SCAN_COUNT_MAX,
+		  cursor != NULL ? &(struct line_word){cursor->key, cursor->key_size} : NULL);
 }
 
 void resp_keys(struct resp_call *call)
 {
-	const struct kv_range *range = set_pattern(call, &call->words[1]);
-	finish_range(call, (struct line_word){range->from, range->from_size}, FORM_KEYS);
+	list_keys(call, &call->words[1], 0, NULL);
 }
 
 void resp_randomkey(struct resp_call *call)
 {
-	struct kv_range *range = resp_range(call, NULL, 0);
-	range->flags = KV_RANGE_KEYS;
-	range->limit = RANDOM_KEYS;
-	finish_range(call, (struct line_word){.size = 0}, FORM_RANDOM);
+	list_keys(call, &all_keys, RANDOM_KEYS, NULL);
 }
 
 void resp_dbsize(struct resp_call *call)
 {
-	resp_range(call, NULL, 0)->flags = KV_RANGE_COUNT;
-	finish_range(call, (struct line_word){.size = 0}, FORM_DBSIZE);
+	list_keys(call, &all_keys, 0, NULL);
 }
 
 /* Answers -------------------------------------------------------------------------------------------------- */
@@ -217,24 +175,18 @@ static bool next_key(struct keys *keys, struct line_word *ret_key)
 /* Writes an array of the keys that match the request's pattern. */
 static void write_matching(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
 {
-	struct buffer list = {0};
-	struct output output = {.pool = writer->output->pool, .buffer = &list};
-	struct resp_writer names = {.output = &output, .version = writer->version};
+	uint32_t mark = resp_mark(writer);
 	struct line_word key;
 	size_t n = 0;
 	(void)resp_glob_compile(&resp->glob, &(struct line_word){answer->notes, answer->notes_size}, false);
 	while (next_key(&keys, &key)) {
 		if (!resp_glob_matches(&resp->glob, key.data, key.size))
 			continue;
-		resp_put_string(&names, key.data, key.size);
+		resp_put_string(writer, key.data, key.size);
 		n++;
 	}
 	resp->effort += resp->glob.effort;
-	writer->output->failed |= output.failed;
-	resp_put_array(writer, n);
-	if (list.len > 0)
-		resp_put_bytes(writer, list.bytes + list.at, list.len);
-	buffer_release(output.pool, &list);
+	resp_put_before(writer, mark, resp_put_array, n);
 }
 
 static void write_scan(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
@@ -268,7 +220,7 @@ static void write_random(const struct resp *resp, struct keys keys, struct resp_
 
 static void write_keys(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
 {
-	switch (answer->form & (uint8_t)~RESP_FORM_3) {
+	switch (answer->form) {
 	case FORM_SCAN:
 		write_scan(resp, answer, keys, writer);
 		break;
@@ -296,17 +248,13 @@ void resp_write_listed(const struct speaker *speaker, const struct answer *answe
 	write_keys(speaker->codec->arg, answer, (struct keys){speaker->space, page, true}, writer);
 }
 
-void resp_write_page(struct resp *resp, const struct speaker *speaker, const struct answer *answer,
-		     struct resp_writer *writer)
+void resp_write_page(const struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
 {
-	uint8_t form = answer->form & (uint8_t)~RESP_FORM_3;
 	struct kv_range_page page;
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page);
 	raft_assert(valid); /* decoding cannot fail, because session.c has already validated the answer */
-	if (form == FORM_RAFT_SCAN)
+	if (answer->form == FORM_RAFT_SCAN)
 		resp_write_raft_page(speaker, answer, page, writer);
-	else if (form == FORM_INFO)
-		resp_write_server(resp, answer, &(struct resp_store){.has_keys = true, .keys = page.count}, writer);
 	else
-		write_keys(resp, answer, (struct keys){speaker->space, page, false}, writer);
+		write_keys(speaker->codec->arg, answer, (struct keys){speaker->space, page, false}, writer);
 }

@@ -4,10 +4,6 @@
  */
 #include "bridge/resp/scripts.h"
 
-#include "kv/store/number.h"
-
-#include <string.h>
-
 #define LUA_INTEGER_MAX ((INT64_C(1) << 53) - 1)
 
 /* How a script detects that a new rate-limit window starts. */
@@ -91,61 +87,47 @@ struct arguments {
 
 static bool has_text(const struct script_words *words, uint8_t place, const char *text)
 {
-	if (place == 0 || place > words->n_arguments)
-		return false;
-	const struct line_word *word = &words->arguments[place - 1];
-	return word->size == strlen(text) && memcmp(word->data, text, word->size) == 0;
+	return place > 0 && place <= words->n_arguments && line_word_is(&words->arguments[place - 1], text);
 }
 
-/* Reads ARGV[place], or leaves *number unchanged if `place` is 0. On failure, writes the error reply and returns false. */
-static bool read_number(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t *number)
+/* Reads ARGV[place]. Returns `otherwise` if `place` is 0 or the argument is missing. */
+static int64_t read_number(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t otherwise)
 {
-	if (place > words->n_arguments) {
-		resp_put_error(&call->reply, SCRIPT_TOO_FEW_WORDS);
-		return false;
-	}
-	return place == 0 || resp_integer(call, &words->arguments[place - 1], number);
+	if (place > words->n_arguments)
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
+	return place > 0 && place <= words->n_arguments ? resp_integer(call, &words->arguments[place - 1]) : otherwise;
 }
 
-static bool read_time(struct resp_call *call, const struct script_words *words, uint8_t place, bool in_seconds,
-		      int64_t *ms)
+static int64_t read_ms(struct resp_call *call, const struct script_words *words, uint8_t place, enum resp_time unit)
 {
-	if (!read_number(call, words, place, ms))
-		return false;
-	if (place > 0 && !resp_time_is_valid(call, in_seconds ? RESP_EX : RESP_PX, *ms)) {
-		resp_put_error(&call->reply, "ERR invalid expire time in script");
-		return false;
-	}
-	*ms *= in_seconds ? 1000 : 1;
-	return true;
+	int64_t ms = resp_valid_ms(call, unit, read_number(call, words, place, 0));
+	if (place > 0 && ms == 0)
+		resp_fail(call, "ERR invalid expire time in script");
+	return ms;
 }
 
 /* JavaScript clients send "Infinity" to mean no limit. */
-static bool read_limit(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t *limit)
+static int64_t read_limit(struct resp_call *call, const struct script_words *words, uint8_t place)
 {
-	*limit = LUA_INTEGER_MAX;
-	if (!has_text(words, place, "Infinity") && !read_number(call, words, place, limit))
-		return false;
-	if (*limit > LUA_INTEGER_MAX || *limit < -LUA_INTEGER_MAX)
-		*limit = *limit > 0 ? LUA_INTEGER_MAX : -LUA_INTEGER_MAX;
-	return true;
+	int64_t limit = read_number(call, words, has_text(words, place, "Infinity") ? 0 : place, LUA_INTEGER_MAX);
+	return limit > LUA_INTEGER_MAX ? LUA_INTEGER_MAX : limit < -LUA_INTEGER_MAX ? -LUA_INTEGER_MAX : limit;
 }
 
-static bool read_arguments(struct resp_call *call, const struct counter *counter, const struct script_words *words,
-			   struct arguments *ret)
+static struct arguments read_arguments(struct resp_call *call, const struct counter *counter,
+				       const struct script_words *words)
 {
-	*ret = (struct arguments){.amount_text = {(const uint8_t *)"1", 1},
-				  .amount = 1,
-				  .renews = has_text(words, counter->renews, "1"),
-				  .extends = has_text(words, counter->extends, "true"),
-				  .doubles = has_text(words, counter->doubles, "true")};
-	if (!read_number(call, words, counter->amount, &ret->amount))
-		return false;
-	if (counter->amount > 0)
-		ret->amount_text = words->arguments[counter->amount - 1];
-	return read_time(call, words, counter->window, counter->in_seconds, &ret->window_ms) &&
-	       read_time(call, words, counter->block, false, &ret->block_ms) &&
-	       read_limit(call, words, counter->limit, &ret->limit) && read_limit(call, words, counter->ban, &ret->ban);
+	struct arguments arguments = {.amount_text = {(const uint8_t *)"1", 1},
+				      .renews = has_text(words, counter->renews, "1"),
+				      .extends = has_text(words, counter->extends, "true"),
+				      .doubles = has_text(words, counter->doubles, "true")};
+	arguments.amount = read_number(call, words, counter->amount, 1);
+	if (counter->amount > 0 && !resp_has_failed(call))
+		arguments.amount_text = words->arguments[counter->amount - 1];
+	arguments.window_ms = read_ms(call, words, counter->window, counter->in_seconds ? RESP_EX : RESP_PX);
+	arguments.block_ms = read_ms(call, words, counter->block, RESP_PX);
+	arguments.limit = read_limit(call, words, counter->limit);
+	arguments.ban = read_limit(call, words, counter->ban);
+	return arguments;
 }
 
 /* Steps ---------------------------------------------------------------------------------------------------- */
@@ -178,13 +160,10 @@ static void add_count(struct resp_call *call, const struct counter *counter, con
 		remove_unless_running(call, key);
 	resp_step(call, KV_STEP_ADD, key)->first = arguments->amount;
 	struct kv_step *start = expire(call, key, arguments->window_ms);
-	if (counter->start == START_AT_AMOUNT) {
-		start->condition = KV_IF_EQUAL;
-		start->wanted = arguments->amount_text.data;
-		start->wanted_size = (uint32_t)arguments->amount_text.size;
-	} else if (!arguments->renews) {
+	if (counter->start == START_AT_AMOUNT)
+		resp_set_wanted(start, KV_IF_EQUAL, &arguments->amount_text);
+	else if (!arguments->renews)
 		start->flags = KV_STEP_IF_NO_DEADLINE;
-	}
 }
 
 /* Emulates a window that doubles with each hit over the limit. Adds one EXPIRE step for each possible length, which runs only if the
@@ -225,7 +204,7 @@ static void add_decrement(struct resp_call *call, const struct line_word *key, i
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
 	step->condition = KV_IF_PRESENT;
 	if (__builtin_sub_overflow(0, amount, &step->first))
-		resp_put_error(&call->reply, "ERR decrement would overflow");
+		resp_fail(call, "ERR decrement would overflow");
 }
 
 void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words)
@@ -233,12 +212,10 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 	const struct counter *counter = &counters[script];
 	const struct line_word *keys = words->keys;
 	bool only_reports = script == SCRIPT_FASTIFY_READ || script == SCRIPT_FASTIFY_REFUND;
-	struct arguments arguments;
-	if (words->n_keys < (counter->block > 0 ? 2 : 1)) {
-		resp_put_error(&call->reply, SCRIPT_TOO_FEW_WORDS);
-		return;
-	}
-	if (!read_arguments(call, counter, words, &arguments))
+	if (words->n_keys < (counter->block > 0 ? 2 : 1))
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
+	const struct arguments arguments = read_arguments(call, counter, words);
+	if (resp_has_failed(call))
 		return;
 	if (script == SCRIPT_DECREMENT_PRESENT)
 		add_decrement(call, keys, arguments.amount);

@@ -1,10 +1,6 @@
 /* Emulates the Lua scripts of lock and cache libraries. Most of them compare a key's value with a lock token. */
 #include "bridge/resp/scripts.h"
 
-#include "kv/store/number.h"
-
-#include <string.h>
-
 /* Describes how each script translates into transaction steps. */
 static const struct plan {
 	uint8_t operation, condition, form;
@@ -58,8 +54,7 @@ static void set_condition(struct kv_step *step, uint8_t condition, const struct 
 	step->condition = condition;
 	if (kind != KV_IF_EQUAL && kind != KV_IF_DIFFERENT && kind != KV_IF_BEGINS)
 		return;
-	step->wanted = arguments[0].data;
-	step->wanted_size = (uint32_t)arguments[0].size;
+	resp_set_wanted(step, condition, &arguments[0]);
 	/* With KV_IF_BEGINS, the lock's token is a prefix of the script's first argument. The second argument gives the token's length. */
 	if (kind == KV_IF_BEGINS && kv_integer_parse(arguments[1].data, arguments[1].size, &size) && size >= 0 &&
 	    (uint64_t)size < arguments[0].size)
@@ -98,7 +93,6 @@ static void run_count(struct resp_call *call, const struct plan *plan, const str
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
 	step->first = number;
 	step->condition = plan->condition;
-	call->form = plan->form;
 }
 
 /* Emulates scripts that test a condition and then call SET or SETEX. */
@@ -109,10 +103,9 @@ static void run_take(struct resp_call *call, enum script script, const struct li
 	enum resp_time unit = script == SCRIPT_TAKE_SECONDS ? RESP_EX : RESP_PX;
 	uint8_t condition = plan->condition;
 	int64_t time;
-	if (script == SCRIPT_TAKE_OR_EXTEND && n_arguments > 2 && arguments[2].size == 3 &&
-	    memcmp(arguments[2].data, "yes", 3) == 0)
+	if (script == SCRIPT_TAKE_OR_EXTEND && n_arguments > 2 && line_word_is(&arguments[2], "yes"))
 		condition |= KV_OR_ABSENT;
-	if (!kv_integer_parse(arguments[1].data, arguments[1].size, &time) || !resp_time_is_valid(call, unit, time)) {
+	if (!kv_integer_parse(arguments[1].data, arguments[1].size, &time) || resp_valid_ms(call, unit, time) == 0) {
 		refuse_argument(call, key, condition, arguments, FORM_ARGUMENT_REFUSED);
 		return;
 	}
@@ -120,7 +113,6 @@ static void run_take(struct resp_call *call, enum script script, const struct li
 	set_condition(step, condition, arguments);
 	resp_set_value(call, step, &arguments[0]);
 	set_time(step, script, unit == RESP_EX ? 1000 * time : time);
-	call->form = plan->form;
 }
 
 static void run_swap(struct resp_call *call, const struct line_word *key, const struct line_word *arguments)
@@ -128,7 +120,6 @@ static void run_swap(struct resp_call *call, const struct line_word *key, const 
 	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
 	set_condition(step, KV_IF_EQUAL, arguments);
 	resp_set_value(call, step, &arguments[1]);
-	call->form = FORM_FLAG;
 }
 
 static void run_release_and_publish(struct resp_call *call, const struct line_word *key,
@@ -139,7 +130,6 @@ static void run_release_and_publish(struct resp_call *call, const struct line_wo
 	(void)resp_step(call, KV_STEP_DELETE, key);
 	resp_add_message(call, &arguments[1], key);
 	resp_add_note(call, &reply, sizeof reply);
-	call->form = FORM_NOTED;
 }
 
 static void run_plan(struct resp_call *call, enum script script, const struct line_word *keys, uint32_t n_keys,
@@ -162,18 +152,16 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_NO_TIME);
 		return;
 	}
-	if (timed && !resp_integer(call, time_word, &time))
-		return;
+	if (timed)
+		time = resp_integer(call, time_word);
 	if (script == SCRIPT_EXTEND_SECONDS && __builtin_mul_overflow(time, 1000, &time))
 		time = INT64_MAX;
-	if (extends && time > 0 && !resp_time_is_valid(call, RESP_PX, time)) {
+	if (extends && time > 0 && resp_valid_ms(call, RESP_PX, time) == 0) {
 		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_REFUSED);
 		return;
 	}
-	if (timed && (time > 0 || plan->operation == KV_STEP_PUT) && !resp_time_is_valid(call, RESP_PX, time)) {
-		resp_put_error(&call->reply, "ERR invalid expire time in script");
-		return;
-	}
+	if (timed && (time > 0 || plan->operation == KV_STEP_PUT) && resp_valid_ms(call, RESP_PX, time) == 0)
+		resp_fail(call, "ERR invalid expire time in script");
 	uint32_t n = plan->several ? n_keys : 1;
 	bool checks = plan->all && n > 1;
 	for (uint32_t k = 0; checks && k < n; k++)
@@ -192,19 +180,19 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 		if (script == SCRIPT_EXTEND_BY && n_arguments > 2 && !resp_is(&arguments[2], "0"))
 			step->deadline = KV_DEADLINE_AFTER;
 	}
-	call->form = plan->form;
 }
 
 void resp_run_lock_script(struct resp_call *call, enum script script, const struct script_words *words)
 {
 	const struct plan *plan = &plans[script];
 	const struct line_word *keys = words->keys;
+	call->form = plan->form;
 	if (script == SCRIPT_SYMFONY_TIME)
 		resp_put_integer(&call->reply, 1);
 	else if (script == SCRIPT_WARLOCK_TOUCH && words->n_keys >= 3)
 		run_plan(call, script, keys, 1, (const struct line_word[]){keys[2], keys[1]}, 2);
 	else if (words->n_keys == 0 || words->n_arguments < (uint32_t)plan->n_skipped + plan->n_arguments)
-		resp_put_error(&call->reply, SCRIPT_TOO_FEW_WORDS);
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
 	else if (script == SCRIPT_SWAP)
 		run_swap(call, keys, words->arguments);
 	else if (script == SCRIPT_RELEASE_AND_PUBLISH)

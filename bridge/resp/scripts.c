@@ -4,10 +4,7 @@
  */
 #include "bridge/resp/scripts.h"
 
-#include "bridge/resp/sha1.h"
-
 #include <endian.h>
-#include <string.h>
 
 #define SCRIPT_SIZE_MAX 4096u
 
@@ -183,7 +180,7 @@ static enum script find_seen(struct resp *resp, const struct line_word *name)
 	return SCRIPT_NONE;
 }
 
-/* Recognises a script and caches its SHA-1. For an unknown script, writes the error reply and returns SCRIPT_NONE. */
+/* Recognises a script and caches its SHA-1. For an unknown script, fails and returns SCRIPT_NONE. */
 static enum script learn(struct resp_call *call, const struct line_word *text, char *ret_name)
 {
 	struct resp *resp = call->resp;
@@ -191,8 +188,8 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 	enum script script = recognise(text);
 	resp_spend(call, text->size <= SCRIPT_SIZE_MAX ? 1500 + 20 * text->size : 0);
 	if (script == SCRIPT_NONE) {
-		resp_put_error(
-			&call->reply,
+		resp_fail(
+			call,
 			"UNSUPPORTED only scripts of common libraries are known; use WATCH and MULTI, or SET and DELEX "
 			"with IFEQ, as SCRIPTS in raft-redis(7) shows");
 		return script;
@@ -212,34 +209,27 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 
 /* Running -------------------------------------------------------------------------------------------------- */
 
-/* Parses the numkeys argument. On failure, writes the error reply and returns false. */
-static bool read_n_keys(struct resp_call *call, uint32_t *ret_n)
+static uint32_t read_n_keys(struct resp_call *call)
 {
-	int64_t n;
-	if (!resp_integer(call, &call->words[2], &n))
-		return false;
-	*ret_n = (uint32_t)n;
+	int64_t n = resp_integer(call, &call->words[2]);
 	if (n < 0)
-		resp_put_error(&call->reply, "ERR Number of keys can't be negative");
-	else if (n > (int64_t)call->n - 3)
-		resp_put_error(&call->reply, "ERR Number of keys can't be greater than number of args");
-	else
-		return true;
-	return false;
+		resp_fail(call, "ERR Number of keys can't be negative");
+	if (n > (int64_t)call->n - 3)
+		resp_fail(call, "ERR Number of keys can't be greater than number of args");
+	return (uint32_t)n;
 }
 
 /* Deletes the keys that match the pattern. Only "prefix*" is supported, because the store deletes by prefix. */
 static void clear(struct resp_call *call, const struct line_word *pattern)
 {
-	struct line_word prefix = {.data = call->resp->range_from};
+	struct line_word prefix = {call->resp->range_from, 0};
 	if (!resp_glob_is_prefix(pattern, call->resp->range_from, &prefix.size))
-		resp_put_error(&call->reply,
-			       "UNSUPPORTED this script deletes only by a pattern of the form prefix*; use SCAN "
-			       "and DEL, or see WordPress in raft-redis(7)");
+		resp_fail(call, "UNSUPPORTED this script deletes only by a pattern of the form prefix*; use SCAN "
+				"and DEL, or see WordPress in raft-redis(7)");
 	else if (call->in_exec)
-		resp_put_error(&call->reply, "UNSUPPORTED this script is not possible between MULTI and EXEC");
-	else
-		resp_clear(call, &prefix, FORM_CLEARED);
+		resp_fail(call, "UNSUPPORTED this script is not possible between MULTI and EXEC");
+	call->form = FORM_CLEARED;
+	resp_clear(call, &prefix);
 }
 
 static void evaluate(struct resp_call *call, enum script script, uint32_t n_keys)
@@ -252,7 +242,7 @@ static void evaluate(struct resp_call *call, enum script script, uint32_t n_keys
 		const struct line_word pattern = find_pattern(&call->words[1]);
 		clear(call, &pattern);
 	} else if (script == SCRIPT_CLEAR_KEY && n_keys == 0) {
-		resp_put_error(&call->reply, SCRIPT_TOO_FEW_WORDS);
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
 	} else if (script == SCRIPT_CLEAR_KEY) {
 		clear(call, words.keys);
 	} else if (script >= SCRIPT_FIRST_COUNTER) {
@@ -265,28 +255,20 @@ static void evaluate(struct resp_call *call, enum script script, uint32_t n_keys
 void resp_eval(struct resp_call *call)
 {
 	char name[2 * SHA1_SIZE + 1];
-	uint32_t n_keys;
-	if (!read_n_keys(call, &n_keys))
-		return;
-	enum script script = learn(call, &call->words[1], name);
+	uint32_t n_keys = read_n_keys(call);
+	enum script script = resp_has_failed(call) ? SCRIPT_NONE : learn(call, &call->words[1], name);
 	if (script != SCRIPT_NONE)
 		evaluate(call, script, n_keys);
 }
 
 void resp_evalsha(struct resp_call *call)
 {
-	uint32_t n_keys;
-	if (call->words[1].size != 2 * SHA1_SIZE) {
-		resp_put_error(&call->reply, "NOSCRIPT No matching script. Please use EVAL.");
-		return;
-	}
-	if (!read_n_keys(call, &n_keys))
-		return;
+	uint32_t n_keys = call->words[1].size == 2 * SHA1_SIZE ? read_n_keys(call) : 0;
 	enum script script = find_seen(call->resp, &call->words[1]);
-	if (script != SCRIPT_NONE)
+	if (script == SCRIPT_NONE)
+		resp_fail(call, "NOSCRIPT No matching script. Please use EVAL.");
+	if (!resp_has_failed(call))
 		evaluate(call, script, n_keys);
-	else
-		resp_put_error(&call->reply, "NOSCRIPT No matching script. Please use EVAL.");
 }
 
 void resp_script_load(struct resp_call *call)
@@ -305,11 +287,10 @@ void resp_script_exists(struct resp_call *call)
 
 void resp_script_flush(struct resp_call *call)
 {
-	if (call->n > 3 || (call->n == 3 && !resp_is(&call->words[2], "sync") && !resp_is(&call->words[2], "async"))) {
-		resp_put_error(&call->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+	if (call->n > 3 || (call->n == 3 && !resp_is(&call->words[2], "sync async"))) {
+		resp_fail(call, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
 		return;
 	}
 	memset(call->resp->scripts, 0, sizeof call->resp->scripts);
 	call->resp->n_scripts = 0;
-	resp_put_simple(&call->reply, "OK");
 }

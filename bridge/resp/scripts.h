@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_RESP_SCRIPTS_H
 #define RAFT_KV_BRIDGE_RESP_SCRIPTS_H
 
-#include "bridge/resp/options.h"
+#include "bridge/resp/internal.h"
 
 enum script {
 	SCRIPT_NONE,
@@ -80,6 +80,10 @@ struct script_words {
 	const struct line_word *keys, *arguments;
 	uint32_t n_keys, n_arguments;
 };
+
+/* SHA-1 only identifies scripts. No security depends on it. */
+#define SHA1_SIZE 20u
+void sha1(const uint8_t *data, size_t size, uint8_t ret_digest[SHA1_SIZE]);
 
 void resp_run_lock_script(struct resp_call *call, enum script script, const struct script_words *words);
 void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words);

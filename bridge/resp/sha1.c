@@ -1,8 +1,7 @@
 /* SHA-1 as specified in FIPS 180-4, section 6.1. */
-#include "bridge/resp/sha1.h"
+#include "bridge/resp/scripts.h"
 
 #include <endian.h>
-#include <string.h>
 
 #define BLOCK_SIZE 64u
 

@@ -225,7 +225,7 @@ struct resp_wish resp_get_wish(const struct resp *resp)
 /* Requests ------------------------------------------------------------------------------------------------- */
 
 /* Writes a confirmation such as ["subscribe", channel, number of subscriptions]. */
-static void confirm(struct resp_call *call, const char *what, const struct line_word *channel)
+static void confirm(struct resp_call *call, const char *what, const struct line_word *channel, uint32_t n)
 {
 	resp_put_push(&call->reply, 3);
 	resp_put_text(&call->reply, what);
@@ -233,10 +233,10 @@ static void confirm(struct resp_call *call, const char *what, const struct line_
 		resp_put_string(&call->reply, channel->data, channel->size);
 	else
 		resp_put_null(&call->reply);
-	resp_put_integer(&call->reply, call->client->n_subscriptions);
+	resp_put_integer(&call->reply, n);
 }
 
-/* Subscribes the client. On failure, writes the error reply and returns false. */
+/* Subscribes the client. Returns false if that has failed. */
 static bool add(struct resp_call *call, const struct line_word *name, bool is_pattern, uint64_t after)
 {
 	struct resp *resp = call->resp;
@@ -245,19 +245,17 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	struct resp_topic *topic = find_topic(call, name, is_pattern);
 	if (find(call, topic) != NULL)
 		return true;
-	if (client->n_subscriptions == SUBSCRIPTIONS_MAX || name->size > RESP_CHANNEL_SIZE_MAX) {
-		resp_put_error(&call->reply, "LIMIT a connection has at most 10000 subscriptions, of 4096 bytes each");
-		return false;
-	}
-	if (is_pattern && !resp_check_pattern(call, name, false))
+	if (client->n_subscriptions == SUBSCRIPTIONS_MAX || name->size > RESP_CHANNEL_SIZE_MAX)
+		resp_fail(call, "LIMIT a connection has at most 10000 subscriptions, of 4096 bytes each");
+	if (resp_has_failed(call) || (is_pattern && !resp_check_pattern(call, name, false)))
 		return false;
 	struct resp_subscription *subscription = memory_get(sizeof *subscription);
 	if (subscription != NULL && topic == NULL)
 		topic = add_topic(&resp->topics, client->speaker->space, name, is_pattern);
 	if (subscription == NULL || topic == NULL) {
 		memory_free(subscription);
-		resp_put_error(&call->reply, "OVERLOADED the clients of this host have too many subscriptions; they "
-					     "can have 16384 different patterns");
+		resp_fail(call, "OVERLOADED the clients of this host have too many subscriptions; they "
+				"can have 16384 different patterns");
 		return false;
 	}
 	*subscription = (struct resp_subscription){
@@ -274,18 +272,10 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	return true;
 }
 
-bool resp_waits_for_replies(struct resp_call *call)
-{
-	call->waits = call->client->speaker->busy;
-	return call->waits;
-}
-
 /* Sends a dummy read to the leader; the subscription begins when it is answered. Until then the request keeps the channel names, each as
  * a u32 size followed by the bytes. */
-static void subscribe(struct resp_call *call, enum resp_form form)
+void resp_subscribe(struct resp_call *call)
 {
-	if (resp_waits_for_replies(call))
-		return;
 	for (uint32_t k = 1; k < call->n; k++) {
 		uint32_t size = (uint32_t)call->words[k].size;
 		resp_add_note(call, &size, sizeof size);
@@ -293,18 +283,7 @@ static void subscribe(struct resp_call *call, enum resp_form form)
 	}
 	(void)resp_step(call, KV_STEP_SIZE, &resp_message_key);
 	call->client->subscribing = call->problem == NULL;
-	call->fresh = true;
-	call->form = (uint8_t)form;
-}
-
-void resp_subscribe(struct resp_call *call)
-{
-	subscribe(call, FORM_SUBSCRIBE);
-}
-
-void resp_psubscribe(struct resp_call *call)
-{
-	subscribe(call, FORM_PSUBSCRIBE);
+	call->request.kind = REQUEST_READ; /* never stale */
 }
 
 /* Subscribes even if the leader did not answer, because client libraries do not retry. Messages start once there is a leader. */
@@ -312,8 +291,7 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 			      struct resp_writer *writer)
 {
 	struct resp_call call = {.resp = resp, .client = client, .reply = *writer};
-	bool is_pattern = (answer->form & ~RESP_FORM_3) == FORM_PSUBSCRIBE,
-	     has_revision = answer->kind != ANSWER_PROBLEM;
+	bool is_pattern = answer->form == FORM_PSUBSCRIBE, has_revision = answer->kind != ANSWER_PROBLEM;
 	uint32_t size;
 	if (resp->topics.n_subscriptions == 0)
 		resp->first_after = RESP_AFTER_NOW;
@@ -322,56 +300,43 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 	for (size_t at = 0; at < answer->notes_size; at += sizeof size + size) {
 		memcpy(&size, answer->notes + at, sizeof size);
 		const struct line_word name = {answer->notes + at + sizeof size, size};
+		call.reply_at = resp_mark(writer);
 		if (!add(&call, &name, is_pattern, has_revision ? answer->number : 0))
 			return;
-		confirm(&call, is_pattern ? "psubscribe" : "subscribe", &name);
+		confirm(&call, is_pattern ? "psubscribe" : "subscribe", &name, client->n_subscriptions);
 	}
 }
 
 /* Removes all of the client's patterns, or all of its channels. */
-static void unsubscribe_all(struct resp_call *call, const char *what, bool is_pattern)
+static void unsubscribe_all(struct resp_call *call, bool is_pattern)
 {
-	struct resp_subscription *next, *subscription = TAILQ_FIRST(&call->client->subscriptions);
-	bool any = false;
+	struct resp_client *client = call->client;
+	struct resp_subscription *next, *subscription = TAILQ_FIRST(&client->subscriptions);
 	for (; subscription != NULL; subscription = next) {
 		const struct resp_topic *topic = subscription->topic;
-		uint8_t copy[RESP_CHANNEL_SIZE_MAX];
-		const struct line_word name = {copy, topic->size};
 		next = TAILQ_NEXT(subscription, of_client);
 		resp_spend(call, 10);
 		if (topic->is_pattern != is_pattern)
 			continue;
-		memcpy(copy, topic->name, topic->size);
+		confirm(call, call->command->name, &(struct line_word){topic->name, topic->size},
+			client->n_subscriptions - 1);
 		drop(call->resp, subscription);
-		confirm(call, what, &name);
-		any = true;
 	}
-	if (!any)
-		confirm(call, what, NULL);
-}
-
-static void unsubscribe(struct resp_call *call, const char *what, bool is_pattern)
-{
-	if (resp_waits_for_replies(call))
-		return;
-	if (call->n == 1)
-		unsubscribe_all(call, what, is_pattern);
-	for (uint32_t k = 1; k < call->n; k++) {
-		struct resp_subscription *subscription = find(call, find_topic(call, &call->words[k], is_pattern));
-		if (subscription != NULL)
-			drop(call->resp, subscription);
-		confirm(call, what, &call->words[k]);
-	}
+	if (resp_mark(&call->reply) == call->reply_at)
+		confirm(call, call->command->name, NULL, client->n_subscriptions);
 }
 
 void resp_unsubscribe(struct resp_call *call)
 {
-	unsubscribe(call, "unsubscribe", false);
-}
-
-void resp_punsubscribe(struct resp_call *call)
-{
-	unsubscribe(call, "punsubscribe", true);
+	bool is_pattern = call->form == FORM_PSUBSCRIBE;
+	if (call->n == 1)
+		unsubscribe_all(call, is_pattern);
+	for (uint32_t k = 1; k < call->n; k++) {
+		struct resp_subscription *subscription = find(call, find_topic(call, &call->words[k], is_pattern));
+		if (subscription != NULL)
+			drop(call->resp, subscription);
+		confirm(call, call->command->name, &call->words[k], call->client->n_subscriptions);
+	}
 }
 
 /* PUBSUB --------------------------------------------------------------------------------------------------- */
@@ -382,15 +347,11 @@ void resp_pubsub_channels(struct resp_call *call)
 	struct resp *resp = call->resp;
 	const struct resp_audience *audience = resp_audience_find(&resp->topics, call->client->speaker->space);
 	const struct resp_topic *topic = audience != NULL ? LIST_FIRST(&audience->channels) : NULL;
-	uint32_t begin = resp_mark(&call->reply);
 	size_t n = 0;
-	if (call->n > 3) {
-		resp_put_error(&call->reply,
-			       "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB HELP.",
-			       (int)call->words[1].size, (const char *)call->words[1].data);
-		return;
-	}
-	if (call->n == 3 && !resp_check_pattern(call, &call->words[2], false))
+	if (call->n > 3)
+		resp_fail(call, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB HELP.",
+			  RESP_WORD(&call->words[1]));
+	if (call->n > 2 && !resp_check_pattern(call, &call->words[2], false))
 		return;
 	for (resp->glob.effort = 0; topic != NULL && resp->glob.effort <= RESP_EFFORT_MAX;
 	     topic = LIST_NEXT(topic, of_kind)) {
@@ -402,7 +363,7 @@ void resp_pubsub_channels(struct resp_call *call)
 		n++;
 	}
 	resp_spend(call, resp->glob.effort);
-	resp_put_before(&call->reply, begin, resp_put_array, n);
+	resp_put_before(&call->reply, call->reply_at, resp_put_array, n);
 	if (topic != NULL)
 		call->problem = "LIMIT this host has too many channels to list; use PUBSUB NUMSUB";
 }

@@ -5,12 +5,6 @@
  */
 #include "bridge/resp/internal.h"
 
-#include "bridge/base/memory.h"
-#include "bridge/base/key_space.h"
-#include "daemon/base/assert.h"
-
-#include <string.h>
-
 /* Size limit for one connection's MULTI queue. The encoded transaction has a lower limit of its own, 1 MiB. */
 #define QUEUE_SIZE_MAX (2u * 1024u * 1024u)
 #define QUEUES_SIZE_MAX (256u * 1024u * 1024u) /* Size limit for the MULTI queues of all connections together. */
@@ -18,15 +12,14 @@
 /* Size limit for the replies that the bridge computes itself, summed over the commands of one EXEC. */
 #define REPLIES_SIZE_MAX (4u * 1024u * 1024u)
 
-/* Commands that wait for EXEC ------------------------------------------------------------------------------ */
+/* The state of a key at the time of WATCH. The key's name follows. */
+struct watched {
+	uint64_t revision,
+		deadline; /* The revision is 0 if the key did not exist. The deadline is 0 if the key had no deadline. */
+	size_t key_size;
+};
 
-void resp_forget_queue(struct resp *resp, struct resp_client *client)
-{
-	resp->queued_bytes -= client->queue.capacity;
-	buffer_release(resp->options.pool, &client->queue);
-	client->in_multi = client->multi_failed = client->has_held = false;
-	client->n_queued = 0;
-}
+/* Commands that wait for EXEC ------------------------------------------------------------------------------ */
 
 static bool keep_words(struct resp *resp, struct resp_client *client, const struct line_word *words, uint32_t n)
 {
@@ -50,25 +43,18 @@ static bool keep_words(struct resp *resp, struct resp_client *client, const stru
 void resp_enqueue(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
-	if ((call->command->flags & RESP_NO_MULTI) != 0) {
-		client->multi_failed = true;
-		resp_put_error(&call->reply, "ERR Command not allowed inside a transaction");
-		return;
-	}
+	if ((call->command->flags & RESP_NO_MULTI) != 0)
+		resp_fail(call, "ERR Command not allowed inside a transaction");
 	/* After an error inside MULTI, EXEC will fail anyway. Later commands get QUEUED, so that a pipelining client sees no further
 	 * errors. */
-	if (client->multi_failed) {
+	else if (!client->multi_failed &&
+		 (client->n_queued == KV_STEPS_MAX || !keep_words(call->resp, client, call->words, call->n)))
+		resp_fail(call, "LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB");
+	else
 		resp_put_simple(&call->reply, "QUEUED");
-		return;
-	}
-	if (client->n_queued == KV_STEPS_MAX || !keep_words(call->resp, client, call->words, call->n)) {
-		client->multi_failed = true;
-		resp_put_error(&call->reply, "LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB");
-		return;
-	}
-	client->n_queued++;
+	client->multi_failed |= resp_has_failed(call);
+	client->n_queued += !client->multi_failed;
 	client->has_held |= call->command->run == resp_raft_held;
-	resp_put_simple(&call->reply, "QUEUED");
 }
 
 /* Reads the queued command at offset *at into resp->queued, and advances *at. Returns false if out of memory. */
@@ -89,31 +75,6 @@ static bool take_words(struct resp *resp, const struct resp_client *client, size
 	return true;
 }
 
-/* Adds (sign 1) or subtracts (sign -1) a watched key's size in the connection's memory account. */
-static void keep_watched(struct resp_client *client, const struct resp_watched *key, int sign)
-{
-	resp_keep(client->speaker->codec->arg, client, sign * (int64_t)(sizeof *key + key->key_size));
-}
-
-/* Detaches the list of watched keys from the connection. The caller must free it. */
-static struct resp_watched *take_watched(struct resp_client *client)
-{
-	struct resp_watched *first = client->watched;
-	for (const struct resp_watched *key = first; key != NULL; key = key->next)
-		keep_watched(client, key, -1);
-	client->watched = NULL;
-	return first;
-}
-
-static void free_watched(struct resp_watched **first)
-{
-	while (*first != NULL) {
-		struct resp_watched *key = *first;
-		*first = key->next;
-		memory_free(key);
-	}
-}
-
 /* EXEC ----------------------------------------------------------------------------------------------------- */
 
 /* Locks are checked before watched keys, so that EXEC reports a lost lock as an error. Otherwise a changed key could hide the loss: EXEC
@@ -127,11 +88,15 @@ static void add_checks(struct resp_call *call)
 		else if (resp_is(&resp->queued.words[0], "raft.held"))
 			resp_add_held_check(call, resp->queued.words);
 	}
-	for (const struct resp_watched *key = call->client->watched; key != NULL; key = key->next) {
-		struct kv_step *step = resp_step(call, KV_STEP_CHECK, &(struct line_word){key->key, key->key_size});
+	const struct buffer *watched = &call->client->watched;
+	struct watched key;
+	for (size_t at = 0; at < watched->len; at += sizeof key + key.key_size) {
+		memcpy(&key, watched->bytes + at, sizeof key);
+		struct kv_step *step = resp_step(call, KV_STEP_CHECK,
+						 &(struct line_word){watched->bytes + at + sizeof key, key.key_size});
 		step->condition = KV_IF_UNCHANGED;
-		step->revision = key->revision;
-		step->wanted_deadline = key->deadline;
+		step->revision = key.revision;
+		step->wanted_deadline = key.deadline;
 	}
 }
 
@@ -160,14 +125,12 @@ static void add_command(struct resp_call *call, struct output *notes)
 				 .in_exec = true,
 				 .reply = call->reply};
 	struct resp_note note = {.size = 0};
-	part.command = resp_command_find(&part.words[0], NULL);
-	if ((part.command->flags & RESP_CONTAINER) != 0 && part.n > 1)
-		part.command = resp_command_find(&part.words[0], &part.words[1]);
+	part.command = resp_command_find(part.words, part.n);
 	output_add(notes, &note, sizeof note);
 	resp->overflow |= notes->failed;
 	if (resp->overflow)
 		return;
-	resp_run(&part);
+	(void)resp_run(&part);
 	note.form = part.form;
 	note.n_steps = (uint16_t)(resp->n_steps - n_steps);
 	if (note.n_steps > 0) {
@@ -195,137 +158,97 @@ static void add_commands(struct resp_call *call)
 			resp->overflow = true;
 	}
 	resp->overflow |= notes.failed;
-	call->form = FORM_EXEC;
-}
-
-/* Writes the reply to an EXEC whose commands were all answered by the bridge itself. */
-static void write_notes(struct resp_call *call)
-{
-	const uint8_t *bytes = call->resp->notes.bytes;
-	size_t at = sizeof(uint32_t);
-	struct resp_note note;
-	resp_put_array(&call->reply, call->client->n_queued);
-	for (; at < call->resp->notes.len; at += note.size) {
-		memcpy(&note, bytes + at, sizeof note);
-		at += sizeof note;
-		resp_put_bytes(&call->reply, bytes + at, note.size);
-	}
-}
-
-/* Ends MULTI. The queue and the watched keys stay allocated until the next request, because the steps point into them. */
-static void end_multi(struct resp *resp, struct resp_client *client)
-{
-	resp->spent_queue = client->queue;
-	resp->spent_watched = take_watched(client);
-	resp->queued_bytes -= client->queue.capacity;
-	client->queue = (struct buffer){0};
-	resp_forget_queue(resp, client);
-	resp_forget_watched(client);
+	if (resp->overflow)
+		call->problem = "LIMIT the transaction is too big; nothing was written, use several";
+	else if (resp->n_steps == 0) /* the bridge itself has answered all commands */
+		resp_write_exec(call->client->speaker,
+				&(struct answer){.notes = resp->notes.bytes, .notes_size = resp->notes.len},
+				(struct kv_results){0}, &call->reply);
 }
 
 void resp_free_spent(struct resp *resp)
 {
 	buffer_release(resp->options.pool, &resp->spent_queue);
-	free_watched(&resp->spent_watched);
+	buffer_release(resp->options.pool, &resp->spent_watched);
+}
+
+void resp_end_multi(struct resp *resp, struct resp_client *client)
+{
+	resp_free_spent(resp);
+	resp->queued_bytes -= client->queue.capacity;
+	resp_keep(resp, client, -(int64_t)client->watched.capacity);
+	resp->spent_queue = client->queue;
+	resp->spent_watched = client->watched;
+	client->queue = client->watched = (struct buffer){0};
+	client->in_multi = client->multi_failed = client->has_held = client->watch_lost = false;
+	client->n_queued = client->n_watched = 0;
 }
 
 void resp_exec(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
 	if (!client->in_multi) {
-		resp_put_error(&call->reply, "ERR EXEC without MULTI");
+		resp_fail(call, "ERR EXEC without MULTI");
 		return;
 	}
-	if (client->pending_watches > 0) {
-		call->waits = true;
-		return;
-	}
-	if (client->multi_failed) {
-		resp_put_error(&call->reply, "EXECABORT Transaction discarded because of previous errors.");
-	} else if (client->watch_lost) {
+	client->in_multi = false; /* the queued commands run as if outside MULTI */
+	if (client->multi_failed)
+		resp_fail(call, "EXECABORT Transaction discarded because of previous errors.");
+	else if (client->watch_lost)
 		resp_put_null_array(&call->reply);
-	} else {
-		client->in_multi = false; /* the queued commands run as if outside MULTI */
+	else
 		add_commands(call);
-		if (call->resp->overflow) {
-			call->problem = "LIMIT the transaction is too big; nothing was written, use several";
-		} else if (call->resp->n_steps == 0) {
-			write_notes(call);
-		}
-	}
-	end_multi(call->resp, client);
+	resp_end_multi(call->resp, client);
 }
 
 /* MULTI, DISCARD ------------------------------------------------------------------------------------------- */
 
 void resp_multi(struct resp_call *call)
 {
-	if (call->client->in_multi) {
-		resp_put_error(&call->reply, "ERR MULTI calls can not be nested");
-		return;
-	}
+	if (call->client->in_multi)
+		resp_fail(call, "ERR MULTI calls can not be nested");
 	call->client->in_multi = true;
-	resp_put_simple(&call->reply, "OK");
 }
 
 void resp_discard(struct resp_call *call)
 {
-	if (!call->client->in_multi) {
-		resp_put_error(&call->reply, "ERR DISCARD without MULTI");
-		return;
-	}
-	call->waits = call->client->pending_watches > 0;
-	if (call->waits)
-		return;
-	resp_forget_queue(call->resp, call->client);
-	resp_forget_watched(call->client);
-	resp_put_simple(&call->reply, "OK");
+	if (call->client->in_multi)
+		resp_end_multi(call->resp, call->client);
+	else
+		resp_fail(call, "ERR DISCARD without MULTI");
 }
 
 /* Watched keys --------------------------------------------------------------------------------------------- */
 
-void resp_forget_watched(struct resp_client *client)
-{
-	struct resp_watched *keys = take_watched(client);
-	free_watched(&keys);
-	client->n_watched = 0;
-	client->watch_lost = false;
-}
-
 void resp_watch(struct resp_call *call)
 {
-	if (call->client->in_multi) {
-		resp_put_error(&call->reply, "ERR WATCH inside MULTI is not allowed");
-		return;
+	struct resp_client *client = call->client;
+	if (client->in_multi) {
+		resp_fail(call, "ERR WATCH inside MULTI is not allowed");
+	} else if (client->n_watched + call->n - 1 > WATCHED_MAX) {
+		client->watch_lost = true;
+		resp_fail(call, "LIMIT more than 1000 keys are watched; EXEC will do nothing");
 	}
-	if (call->client->n_watched + call->n - 1 > WATCHED_MAX) {
-		call->client->watch_lost = true;
-		resp_put_error(&call->reply, "LIMIT more than 1000 keys are watched; EXEC will do nothing");
+	resp_on_keys(call);
+	if (resp_has_failed(call))
 		return;
-	}
-	for (uint32_t k = 1; k < call->n; k++)
-		(void)resp_step(call, KV_STEP_GET, &call->words[k]);
-	if (call->problem != NULL)
-		return;
-	call->client->pending_watches++;
-	call->client->n_watched += call->n - 1;
-	call->form = FORM_WATCH;
+	client->pending_watches++;
+	client->n_watched += call->n - 1;
 }
 
 void resp_unwatch(struct resp_call *call)
 {
-	call->waits = call->client->pending_watches > 0;
-	if (call->waits)
-		return;
 	if (!call->in_exec) /* an UNWATCH inside EXEC has nothing to do, because EXEC itself forgets all watched keys */
-		resp_forget_watched(call->client);
-	resp_put_simple(&call->reply, "OK");
+		resp_end_multi(call->resp, call->client);
 }
 
 /* If a key is watched twice, EXEC checks both recorded states. So any change since the first WATCH aborts the transaction. */
 void resp_take_watched(struct resp_client *client, const struct answer *answer)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	struct resp *resp = client->speaker->codec->arg;
+	struct output output = {.pool = resp->options.pool, .buffer = &client->watched};
+	int64_t before = client->watched.capacity;
 	struct kv_results results;
 	struct kv_step step;
 	struct kv_result result;
@@ -339,17 +262,11 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer)
 		const uint8_t *bytes = step.key;
 		size_t key_size = step.key_size;
 		key_space_strip(client->speaker->space, &bytes, &key_size);
-		struct resp_watched *key = memory_get(sizeof *key + key_size);
-		if (key == NULL) {
-			client->watch_lost = true;
-			return;
-		}
-		*key = (struct resp_watched){.next = client->watched,
-					     .revision = result.revision,
-					     .deadline = (uint64_t)result.number,
-					     .key_size = (uint16_t)key_size};
-		memcpy(key->key, bytes, key_size);
-		client->watched = key;
-		keep_watched(client, key, 1);
+		(void)output_reserve(&output, sizeof(struct watched) + key_size);
+		output_add(&output, &(struct watched){result.revision, (uint64_t)result.number, key_size},
+			   sizeof(struct watched));
+		output_add(&output, bytes, key_size);
 	}
+	client->watch_lost |= output.failed;
+	resp_keep(resp, client, client->watched.capacity - before);
 }

@@ -4,7 +4,6 @@
 #include "daemon/base/assert.h"
 #include "kv/store/number.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -26,10 +25,8 @@ static size_t write_header(uint8_t *buf, char type, int64_t number)
 {
 	buf[0] = (uint8_t)type;
 	size_t size = 1 + kv_integer_write(number, buf + 1);
-	buf[size++] = '\r';
-	buf[size++] = '\n';
-	raft_assert(size <= HEADER_SIZE_MAX);
-	return size;
+	end_line(buf + size);
+	return size + 2;
 }
 
 static void put_header(struct resp_writer *writer, char type, int64_t number)
@@ -46,10 +43,9 @@ void resp_put_simple(struct resp_writer *writer, const char *text)
 	resp_put_bytes(writer, "\r\n", 2);
 }
 
-void resp_put_error(struct resp_writer *writer, const char *format, ...)
+void resp_put_verror(struct resp_writer *writer, const char *format, va_list arguments)
 {
-	va_list arguments, again;
-	va_start(arguments, format);
+	va_list again;
 	va_copy(again, arguments);
 	int size = vsnprintf(NULL, 0, format, arguments);
 	raft_assert(size >= 0);
@@ -64,6 +60,13 @@ void resp_put_error(struct resp_writer *writer, const char *format, ...)
 		output_use(writer->output, (size_t)size + 3);
 	}
 	va_end(again);
+}
+
+void resp_put_error(struct resp_writer *writer, const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	resp_put_verror(writer, format, arguments);
 	va_end(arguments);
 }
 

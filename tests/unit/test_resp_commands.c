@@ -66,6 +66,18 @@ static void a_value_that_is_set_loses_its_deadline(void **state)
 	       ":0\r\n:1\r\n:0\r\n:1\r\n:1\r\n:0\r\n:1\r\n$-1\r\n");
 }
 
+/* Handlers go on after an error. Nothing of what they do then may show. */
+static void the_first_error_is_the_whole_reply(void **state)
+{
+	expect(*state, "COMMAND LIST x\r\nPING a b\r\nSCAN x TYPE list\r\n",
+	       "-ERR syntax error\r\n-ERR wrong number of arguments for 'ping' command\r\n-ERR invalid cursor\r\n");
+	expect(*state, "SET \"\" 1 EX x\r\nSETRANGE \"\" -1 x\r\n",
+	       "-LIMIT the key is empty; raft-kv has no such key\r\n-ERR offset is out of range\r\n");
+	expect(*state, "MULTI\r\nSET a 1 EX x\r\nMSET b 1 c\r\nEXISTS a b\r\nEXEC\r\n",
+	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n-ERR value is not an integer or out of range\r\n"
+	       "-ERR wrong number of arguments for 'mset' command\r\n:0\r\n");
+}
+
 static void numbers_stay_numbers(void **state)
 {
 	expect(*state, "INCR n\r\nDECRBY n 11\r\nINCRBYFLOAT n 0.5\r\nINCR n\r\n",
@@ -1012,6 +1024,7 @@ int main(void)
 		TEST(values_are_set_on_conditions),
 		TEST(a_value_that_is_set_loses_its_deadline),
 		TEST(numbers_stay_numbers),
+		TEST(the_first_error_is_the_whole_reply),
 		TEST(a_transaction_runs_all_commands_on_one_state),
 		TEST(a_watched_key_that_changed_ends_the_transaction),
 		TEST(a_thousand_keys_can_be_watched),

@@ -1,0 +1,224 @@
+/* Runs a command's handler, and has what handlers share: errors, arguments and steps. The error texts match Redis 7.0. */
+#include "bridge/resp/internal.h"
+
+/* Steps ---------------------------------------------------------------------------------------------------- */
+
+static struct kv_step *new_step(struct resp *resp)
+{
+	if (resp->n_steps == resp->steps_capacity) {
+		size_t capacity = resp->steps_capacity == 0 ? 16 : 2 * resp->steps_capacity;
+		struct kv_step *steps = memory_resize(resp->steps, capacity, sizeof *steps);
+		if (steps == NULL)
+			return NULL;
+		resp->steps = steps;
+		resp->steps_capacity = capacity;
+	}
+	return &resp->steps[resp->n_steps++];
+}
+
+void resp_check_key(struct resp_call *call, const struct line_word *key)
+{
+	if (key->size == 0)
+		call->problem = "LIMIT the key is empty; raft-kv has no such key";
+	else if (key->size > KV_KEY_SIZE_MAX)
+		call->problem = "LIMIT the key is longer than 1024 bytes";
+}
+
+struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key)
+{
+	static struct kv_step
+		nowhere; /* If no step can be added, this dummy is returned, so that callers need no NULL check. */
+	struct resp *resp = call->resp;
+	struct kv_step *step = resp->n_steps < KV_STEPS_MAX ? new_step(resp) : NULL;
+	resp_check_key(call, key);
+	if (step == NULL) {
+		call->problem = resp->n_steps < KV_STEPS_MAX ? RESP_NO_MEMORY
+							     : "LIMIT the request has more than 4096 keys; nothing was "
+							       "written, use several requests";
+		resp->overflow = true;
+		step = &nowhere;
+	}
+	*step = (struct kv_step){.operation = (uint8_t)operation, .key = key->data, .key_size = (uint16_t)key->size};
+	return step;
+}
+
+struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
+				 const struct line_word *prefix)
+{
+	struct kv_step *step = resp_step(call, operation, prefix->size > 0 ? prefix : &resp_message_key);
+	step->key_size = (uint16_t)prefix->size;
+	return step;
+}
+
+void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value)
+{
+	if (value->size > KV_VALUE_SIZE_MAX)
+		call->problem = RESP_VALUE_TOO_LONG;
+	step->argument = value->data;
+	step->argument_size = (uint32_t)value->size;
+}
+
+void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct line_word *wanted)
+{
+	step->condition = condition;
+	step->wanted = wanted->data;
+	step->wanted_size = (uint32_t)wanted->size;
+}
+
+uint8_t *resp_scratch(struct resp_call *call, size_t size)
+{
+	struct resp_scratch *scratch = memory_get(sizeof *scratch + size);
+	if (scratch == NULL) {
+		call->problem = RESP_NO_MEMORY;
+		call->resp->overflow = true;
+		return NULL;
+	}
+	scratch->next = call->resp->scratch;
+	call->resp->scratch = scratch;
+	return (uint8_t *)(scratch + 1);
+}
+
+void resp_add_note(struct resp_call *call, const void *bytes, size_t size)
+{
+	struct output notes = {.pool = call->resp->options.pool, .buffer = &call->resp->notes};
+	output_add(&notes, bytes, size);
+	call->resp->overflow |= notes.failed;
+	if (notes.failed)
+		call->problem = RESP_NO_MEMORY;
+}
+
+void resp_spend(struct resp_call *call, uint64_t effort)
+{
+	call->resp->effort += effort;
+	call->resp->overflow |= call->in_exec && call->resp->effort > RESP_EFFORT_MAX;
+}
+
+struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size)
+{
+	struct resp *resp = call->resp;
+	if (prefix_size > KV_KEY_SIZE_MAX)
+		prefix_size = KV_KEY_SIZE_MAX;
+	resp->range = (struct kv_range){.from = prefix, .from_size = prefix_size, .end = resp->range_end};
+	resp->range.end_size = kv_prefix_end(prefix, prefix_size, resp->range_end);
+	call->request.type = KV_REQUEST_RANGE;
+	call->request.range = &resp->range;
+	return &resp->range;
+}
+
+void resp_range_after(struct kv_range *range, const struct line_word *key)
+{
+	if (line_compare(key, &(struct line_word){range->from, range->from_size}) < 0)
+		return;
+	range->from = key->data;
+	range->from_size = key->size;
+	range->flags |= KV_RANGE_AFTER;
+}
+
+/* Arguments ------------------------------------------------------------------------------------------------ */
+
+void resp_fail(struct resp_call *call, const char *format, ...)
+{
+	va_list arguments;
+	if (resp_has_failed(call))
+		return;
+	call->reply.output->buffer->len = call->reply_at;
+	va_start(arguments, format);
+	resp_put_verror(&call->reply, format, arguments);
+	va_end(arguments);
+	call->error_end = resp_mark(&call->reply);
+	if (call->reply.output->failed)
+		call->problem = RESP_NO_MEMORY;
+}
+
+void resp_syntax_error(struct resp_call *call)
+{
+	resp_fail(call, "ERR syntax error");
+}
+
+unsigned resp_choice(const struct line_word *word, const char *choices)
+{
+	for (unsigned choice = 1;; choice++) {
+		const char *end = strchrnul(choices, ' ');
+		if ((size_t)(end - choices) == word->size &&
+		    strncasecmp(choices, (const char *)word->data, word->size) == 0)
+			return choice;
+		if (*end == '\0')
+			return 0;
+		choices = end + 1;
+	}
+}
+
+int64_t resp_integer(struct resp_call *call, const struct line_word *word)
+{
+	int64_t number;
+	if (kv_integer_parse(word->data, word->size, &number))
+		return number;
+	resp_fail(call, RESP_NO_INTEGER);
+	return 0;
+}
+
+void resp_check_database(struct resp_call *call, const struct line_word *word)
+{
+	if (resp_integer(call, word) != 0)
+		resp_fail(call, "UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM "
+				"REDIS in raft-redis(7)");
+}
+
+int64_t resp_valid_ms(const struct resp_call *call, enum resp_time unit, int64_t time)
+{
+	int64_t now_ms = unit == RESP_EX || unit == RESP_PX ? (int64_t)(call->resp->options.time_us() / 1000) : 0;
+	if (time <= 0 || ((unit == RESP_EX || unit == RESP_EXAT) && __builtin_mul_overflow(time, 1000, &time)))
+		return 0;
+	return time <= INT64_MAX - now_ms ? time : 0;
+}
+
+void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct line_word *word)
+{
+	step->deadline = unit == RESP_EX || unit == RESP_PX ? KV_DEADLINE_AFTER : KV_DEADLINE_AT;
+	step->time = (uint64_t)resp_valid_ms(call, unit, resp_integer(call, word));
+	if (step->time == 0)
+		resp_fail(call, "ERR invalid expire time in '%s' command", call->command->name);
+}
+
+/* Running -------------------------------------------------------------------------------------------------- */
+
+/* Returns true if all steps fit into a log entry. */
+static bool fits(const struct resp *resp)
+{
+	size_t size = 0;
+	for (size_t k = 0; k < resp->n_steps; k++)
+		size += kv_step_size(&resp->steps[k]);
+	return size <= KV_STEPS_SIZE_MAX;
+}
+
+bool resp_run(struct resp_call *call)
+{
+	struct resp *resp = call->resp;
+	size_t n_steps = resp->n_steps;
+	call->reply_at = resp->reply.len;
+	call->form = call->command->form;
+	call->request.kind = call->client->stale ? REQUEST_STALE : REQUEST_READ;
+	if ((call->command->flags & RESP_SHORT) != 0 && call->n > RESP_SHORT_WORDS_MAX)
+		call->problem = "LIMIT this command has at most 1000 words; use several requests";
+	else
+		call->command->run(call);
+	if (call->waits)
+		return false;
+	/* A command that EXEC runs is not checked against the request size limit here, because EXEC checks all its commands together. */
+	if (call->problem == NULL && !call->in_exec && !fits(resp))
+		call->problem = "LIMIT the request has more than 1 MiB; nothing was written, use several requests";
+	if (!TAILQ_EMPTY(&resp->monitors))
+		resp_show(call);
+	if (resp_has_failed(call)) {
+		resp->n_steps = n_steps;
+		resp->reply.len = call->error_end > 0 ? call->error_end : call->reply_at;
+		if (call->error_end == 0)
+			resp_put_error(&call->reply, "%s", call->problem);
+		return false;
+	}
+	bool asks = resp->n_steps > n_steps || call->request.range != NULL || call->request.kind == REQUEST_HOLD ||
+		    call->request.kind == REQUEST_STATUS;
+	if (!asks && resp->reply.len == call->reply_at)
+		resp_put_simple(&call->reply, "OK");
+	return asks;
+}
