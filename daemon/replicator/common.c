@@ -18,12 +18,29 @@ bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t i
 	return true;
 }
 
+bool replica_note_claim(const struct replica *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
+			uint64_t kept_us)
+{
+	if (replica->now_us >= claim->until_us)
+		*claim = (struct replica_claim){.first_us = replica->now_us};
+	claim->from = from;
+	claim->until_us = replica->now_us + kept_us;
+	if (claim->is_certain || replica->now_us < claim->first_us + certain_us)
+		return false;
+	claim->is_certain = true;
+	return true;
+}
+
+bool replica_believes(const struct replica *replica, const struct replica_claim *claim)
+{
+	return claim->is_certain && replica->now_us < claim->until_us;
+}
+
 bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from)
 {
-	if (claim->from != from || replica->now_us >= claim->last_us + CLAIM_KEPT_US)
-		*claim = (struct replica_claim){.from = from, .first_us = replica->now_us};
-	claim->last_us = replica->now_us;
-	return replica->now_us >= claim->first_us + REPEATED_US;
+	if (claim->from != from)
+		claim->until_us = 0;
+	return replica_note_claim(replica, claim, from, REPEATED_US, CLAIM_KEPT_US) || claim->is_certain;
 }
 
 /* The configuration ----------------------------------------------------------------------------------- */
@@ -88,19 +105,14 @@ unsigned replica_agreed_level(const struct replica *replica)
 	return (unsigned)max_u64(limit, max_u64(replica->level, replica->heard_level));
 }
 
-bool replica_meets(const struct replica *replica, const struct replica_meeting *meeting)
-{
-	return meeting->is_certain && replica->now_us < meeting->until_us;
-}
-
 bool replica_is_former(const struct replica *replica)
 {
-	return replica_meets(replica, &replica->successor);
+	return replica_believes(replica, &replica->successor);
 }
 
 bool replica_yields(const struct replica *replica)
 {
-	return replica_is_former(replica) || (replica_meets(replica, &replica->other_founding) &&
+	return replica_is_former(replica) || (replica_believes(replica, &replica->other_founding) &&
 					      2 * replica->status.n_voters <= replica->options.founders.n_members);
 }
 

@@ -96,17 +96,12 @@ struct replica_frame {
 	struct replica_peer *peer;     /* the state for the sender's id; NULL: there is none */
 };
 
-/* A claim in another member's frames, such as a very high term. See replica_is_repeated. */
+/* Something that frames say or show, such as a very high term or another cluster. One frame may come from a faulty program, so a claim is
+ * believed only when it has been repeated. */
 struct replica_claim {
-	uint64_t from;
-	uint64_t first_us, last_us;
-};
-
-/* Frames which show that another cluster with the same name exists. */
-struct replica_meeting {
-	uint64_t peer; /* the sender of the latest frame */
+	uint64_t from; /* the sender of the latest frame */
 	uint64_t first_us;
-	uint64_t until_us; /* when this record expires, unless another frame comes */
+	uint64_t until_us; /* when the claim is forgotten, unless another frame comes */
 	bool is_certain;
 };
 
@@ -130,7 +125,7 @@ struct replica {
 	bool is_removed;
 	uint64_t followed_config_index; /* the configuration that the connections match; UINT64_MAX: they need an update */
 	uint64_t founding_number;	/* the nonce in a founder's hellos; a reply that echoes it is fresh */
-	struct replica_meeting successor, other_founding;
+	struct replica_claim successor, other_founding;
 	struct replica_peer *peers; /* REPLICA_PEERS_MAX */
 
 	unsigned level;		/* the feature level of the configuration in force */
@@ -210,7 +205,11 @@ static inline uint64_t span_us(uint64_t from_us, uint64_t to_us)
 
 /* A rate limit. Returns true and sets *last_us to now if the interval has passed, or if *last_us is 0. */
 bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t interval_us);
-/* True once `from` has repeated its claim for half a second. A single frame may come from a faulty program. */
+/* Records a frame that makes the claim. Returns true once, when such frames have kept arriving for certain_us. */
+bool replica_note_claim(const struct replica *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
+			uint64_t kept_us);
+bool replica_believes(const struct replica *replica, const struct replica_claim *claim);
+/* Records a claim that one sender must repeat for half a second. Returns true if it has. */
 bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from);
 
 /* The configuration ----------------------------------------------------------------------------------- */
@@ -229,7 +228,6 @@ unsigned replica_agreed_level(const struct replica *replica);
 
 /* True if this member has data from before a recovery or a restore. Such a member serves no requests. */
 bool replica_is_former(const struct replica *replica);
-bool replica_meets(const struct replica *replica, const struct replica_meeting *meeting);
 /* True if this member must refuse reads and writes (README.md, "Several clusters with one name"). */
 bool replica_yields(const struct replica *replica);
 

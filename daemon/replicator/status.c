@@ -104,7 +104,8 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.voter = core.self_voter,
 		.n_voters = core.n_voters,
 		.n_peers = core.n_peers,
-		.other_founding = replica_meets(replica, &replica->other_founding) ? replica->other_founding.peer : 0,
+		.other_founding =
+			replica_believes(replica, &replica->other_founding) ? replica->other_founding.from : 0,
 		.yields = replica_yields(replica),
 		.missing = replica_missing_founder(replica),
 		.duplicate = replica_duplicate(replica),

@@ -94,15 +94,15 @@ REASONS += [
     (NO_MEMORY, "daemon/storage/recovery_heal.c", "recovery_note_config", "an older one remains"),
     (NO_MEMORY, "daemon/storage/segments.c", "segments_retire", "until the next compaction"),
     (NO_MEMORY, "daemon/storage/check.c", "walk_records|walk_segment|check_snapshot", "return (r|verdict.result);"),
-    (NO_MEMORY, "daemon/replicator/", "pending_push|replica_propose_step|replica_read", "return r;"),
+    (NO_MEMORY, "daemon/replicator/", "pending_push|propose_at|replica_start_read", "return r;"),
     (NO_MEMORY, "daemon/replicator/entries/step.c", "replica_on_unreadable", "log-unreadable|storage_result_name"),
     (TOO_MUCH_HERE, "daemon/storage/flush.c", "flush_release_buffers", ""),  # records of more than 256 KiB
     (TOO_MUCH_HERE, "daemon/storage/log_cache.c", "log_cache_shrink", "reserve"),  # chunks of 256 KiB
     (TOO_MUCH_HERE, "daemon/storage/storage.c", "relax", "markers"),  # 1024 writes under way
     (TOO_MUCH_HERE, "daemon/storage/recovery_heal.c", "set_aside", "ENAMETOOLONG"),  # a name of 60 characters
     (TOO_MUCH_HERE, "daemon/storage/recovery_repair.c", "adopt_spare", "return false"),  # spare files, or numbers of them
-    (TOO_MUCH_HERE, "daemon/replicator/door.c", "replica_receive", r"work_left = true|return 0"),  # 256 frames in one turn
-    ("the simulated disk finishes writes between turns", "daemon/replicator/replica.c", "replica_process", "work_left = true"),
+    (TOO_MUCH_HERE, "daemon/replicator/door.c", "replica_receive", r"work_left = true|return;"),  # 256 frames in one turn
+    ("the simulated disk finishes writes between turns", "daemon/replicator/replica.c", "flush", "work_left = true"),
     (NOT_ASKED_OF_LOG, "daemon/storage/storage.c", "storage_open|check_write|append_reset|storage_read|storage_compact", r"EINVAL|impossible options|E_COMPACTED|return 0;|append.cut = write->truncate_from"),
     (NOT_ASKED_OF_LOG, "daemon/storage/storage.c", "append_reset|storage_append", "E_FULL"),  # it asks for room first
     (NOT_ASKED_OF_LOG, "daemon/storage/snapshot_output.c", "check_begin|check_filling|storage_snapshot_begin|storage_receive_write", "EINVAL|E_BUSY"),
@@ -115,23 +115,21 @@ REASONS += [
     (READ_FAILS, "daemon/replicator/snapshots/take.c", "sending_open|replica_on_snapshot_request", "return|snapshot-unreadable|sending->index"),
     (NONSENSE, "daemon/storage/snapshot.c", "parse_header|parse_block|snapshot_parse", "SNAPSHOT_BAD"),
     (NONSENSE, "daemon/raft/snapshot_meta.c", "snapshot_meta_decode_with_runs|take_runs", "return false"),
-    (NONSENSE, "daemon/replicator/snapshots/install.c", "read_meta", "EBADMSG|E_VERSION"),
-    (NONSENSE, "daemon/replicator/start.c", "may_give_up|replica_recover_config|replica_recover_run", "return (false|STORAGE_E_VERSION|r);"),
+    (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "EBADMSG|E_VERSION"),
+    (NONSENSE, "daemon/replicator/start.c", "may_give_up|recover_entry", "return (false|STORAGE_E_VERSION|r);"),
     ("damage that could cost the cluster its data is not drawn", "daemon/replicator/start.c", "may_give_up", "return false"),
-    ("a state machine that has no snapshots", "daemon/replicator/", "replica_snapshot|replica_load_snapshot|replica_tend_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return 0;"),
+    ("a state machine that has no snapshots", "daemon/replicator/", "replica_snapshot|replica_load_snapshot|replica_tend_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return;"),
     ("the simulator's transport takes every endpoint", "daemon/replicator/members/connections.c", "connect_at", "unreachable|cannot connect|endpoint"),
     ("no frame holds an endpoint that is too long", "daemon/replicator/members/membership.c", "set_endpoints|change_config", "return (false|-EINVAL)"),
     (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_question", "other checkpoints"),
-    (NEVER_BROKEN, "daemon/replicator/members/membership.c", "result_from_change", "E_NOT_LEADER|E_STALE|return r;"),  # replica_change looks first
-    (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "replica_propose_step|replica_propose", "EINVAL"),  # of its size
-    (NEVER_BROKEN, "daemon/replicator/door.c", "replica_take_message|admit|take_news", "return 0;"),
-    (NEVER_BROKEN, "daemon/replicator/", "replica_find_read", "return NULL"),
-    (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "failed = r|return r;"),  # the disk fails between two writes
+    (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "propose_at", "EINVAL"),  # of its size
+    (NEVER_BROKEN, "daemon/replicator/door.c", "take_message|admit|take_news", "return;"),
+    (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "return result;"),  # the disk fails between two writes
     (SELDOM, "daemon/replicator/", "replica_note_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
-    (SELDOM, "daemon/replicator/entries/hand_over.c", "replica_tick", "tick_held_us|return 0;"),  # a full disk when an election is due
+    (SELDOM, "daemon/replicator/entries/hand_over.c", "replica_tick", "tick_held_us"),  # a full disk when an election is due
     (SELDOM, "daemon/replicator/members/founding.c", "found|replica_bootstrap", r"DISK_FULL|return found"),  # told before it is founded
-    (SELDOM, "daemon/replicator/entries/requests.c", "replica_propose_step", "DISK_FULL"),
-    (SELDOM, "daemon/replicator/snapshots/install.c", "ask_ahead|is_here|replica_on_snapshot_offer", "requested = wanted|newest.term|return install"),
+    (SELDOM, "daemon/replicator/entries/requests.c", "replica_request", "DISK_FULL"),
+    (SELDOM, "daemon/replicator/snapshots/install.c", "ask_ahead|is_here|replica_on_snapshot_offer", "requested = wanted|newest.term|install"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "install|replica_on_snapshot_chunk", "replica_fail_level|return replica->failed"),  # an older program meets a newer snapshot
     (SELDOM, "daemon/storage/flush.c", "plan", "return 0;"),  # no spare file, and the record just fits
     (SELDOM, "daemon/storage/recovery_repair.c", "adopt_part", "return 0;"),  # a part that does not begin like one
@@ -139,17 +137,17 @@ REASONS += [
     ("a simulated directory holds nothing but files", "daemon/storage/", "visit_file|refuse_no_file|recovery_run|storage_check", "no_file|FILE_TEMPORARY|is no regular file"),
     (NONSENSE, "daemon/raft/config_codec.c", "raft_config_decode", "E_FORMAT"),  # bytes behind the last member
     (NO_MEMORY, "daemon/storage/flush.c", "flush_submit", "retry_memory_us"),
-    (NO_MEMORY, "daemon/replicator/snapshots/install.c", "load_whole", r"restoring_close|return r;"),
+    (NO_MEMORY, "daemon/replicator/snapshots/install.c", "replica_load_snapshot", "restoring_drop"),
     (NO_MEMORY, "daemon/replicator/snapshots/install.c", "give_up", "wait_after"),
     (NO_MEMORY, "daemon/replicator/replica.c", "replica_deadline_us", "apply_retry_us"),
     (READ_FAILS, "daemon/storage/", "see|find_configs_in|find_later_configs", "return r;"),
     (LOCKED, "daemon/storage/recovery_repair.c", "rewrite_part", "recovery_refuse_error"),
     ("no program sends what a newer one alone knows: tests/unit", "daemon/replicator/members/level.c", "replica_may_take", ""),
-    (NONSENSE, "daemon/replicator/snapshots/install.c", "read_meta", "REPLICA_E_REFUSED"),
+    (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "REPLICA_E_REFUSED"),
     (SELDOM, "daemon/storage/snapshot_list.c", "storage_snapshot_distrust|storage_snapshot_drop", "return false"),  # it is being read
     (SELDOM, "daemon/replicator/snapshots/take.c", "replace_damaged", "is being read"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "is_here", r"newest.index|struct replica_receiving"),  # unit: older_offer_brings_…
-    (SELDOM, "daemon/replicator/snapshots/install.c", "replica_tend_installing", "storage_receive_abort|receiving_end|return 0"),  # unit: …_may_be_shorter
+    (SELDOM, "daemon/replicator/snapshots/install.c", "replica_tend_installing", "storage_receive_abort|receiving_end"),  # unit: …_may_be_shorter
 ]
 
 

@@ -229,31 +229,25 @@ uint64_t replica_poll_majority_ms(const struct replica *replica)
 /* Asking for wall clocks, and answering --------------------------------------------------------------- */
 
 /* Until the cluster reaches RAFT_LEVEL_MAJORITY_TIME, only members that support that level are asked for their clocks. */
-static void ask_member(struct replica *replica, uint64_t id)
-{
-	struct replica_peer *peer = replica_find_peer(replica, id);
-	struct wire_message wire = replica_wire_message(replica, WIRE_CLOCK_QUESTION, id);
-
-	if (peer == NULL || !replica_knows_level(replica, id))
-		return;
-	if (replica->level < RAFT_LEVEL_MAJORITY_TIME && peer->level < RAFT_LEVEL_MAJORITY_TIME) {
-		replica_greet(replica, peer); /* the peer replies with the levels that it supports */
-		return;
-	}
-	wire.term = replica->poll->term;
-	wire.clock_question.number = replica->now_us;
-	wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
-	wire.clock_question.majority_ms = replica_poll_majority_ms(replica);
-	replica_send_wire(replica, &wire);
-}
-
 static void ask(struct replica *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 
 	replica->poll->asked_us = replica->now_us;
-	for (unsigned k = 0; k < config->n_members; k++)
-		ask_member(replica, config->members[k].id);
+	for (unsigned k = 0; k < config->n_members; k++) {
+		struct replica_peer *peer = replica_find_peer(replica, config->members[k].id);
+		if (peer == NULL || !replica_knows_level(replica, peer->id))
+			continue;
+		struct wire_message wire = replica_wire_message(replica, WIRE_CLOCK_QUESTION, peer->id);
+		wire.term = replica->poll->term;
+		wire.clock_question.number = replica->now_us;
+		wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+		wire.clock_question.majority_ms = replica_poll_majority_ms(replica);
+		if (has_steps(replica) || peer->level >= RAFT_LEVEL_MAJORITY_TIME)
+			replica_send_wire(replica, &wire);
+		else
+			replica_greet(replica, peer); /* the peer replies with the levels that it supports */
+	}
 }
 
 void replica_on_clock_question(struct replica *replica, const struct replica_frame *frame)

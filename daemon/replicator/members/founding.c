@@ -139,13 +139,19 @@ void replica_tend_founding(struct replica *replica)
 
 /* Other clusters with this name ----------------------------------------------------------------------- */
 
+/* Above 0 for a cluster that was recovered or restored. */
+static uint64_t own_generation(const struct replica *replica)
+{
+	return replica->identity != 0 ? raft_identity_generation(replica->identity) : replica_infer_generation(replica);
+}
+
 /* After `raftctl restore` the configuration names members before they are heard. Such a member may still run with its old data, and may
  * not know the restored leader's endpoint. It is sent "not a member", or the old cluster would go on serving. The index in that frame is
  * rounded down to a multiple of the gap, so that a member of this cluster that is being added again does not take it for its removal. */
 static void tell_unheard(struct replica *replica, const struct raft_config_member *member)
 {
 	const struct replica_frame unasked = {.wire.from = member->id, .peer = replica_find_peer(replica, member->id)};
-	uint64_t index = replica->status.config_index / RAFT_RECOVERY_GAP * RAFT_RECOVERY_GAP;
+	uint64_t index = own_generation(replica) * RAFT_RECOVERY_GAP;
 
 	if (index != 0 && replica_leads(replica) && member->incarnation == 0 && unasked.peer != NULL &&
 	    unasked.peer->hello.heard_us == 0)
@@ -169,23 +175,9 @@ void replica_look_for_other_clusters(struct replica *replica)
 		replica_send_hello(replica, founders->members[k].id);
 		/* A cluster made by `raftctl recover` sends "not a member" to its former members unasked. They may be unable to reply to
 		 * a hello, because they lack this member's new endpoint or an accepted access key. */
-		if (replica->status.config_index >= RAFT_RECOVERY_GAP)
+		if (own_generation(replica) > 0)
 			replica_tell_unasked(replica, founders->members[k].id);
 	}
-}
-
-/* Records that a frame has come from another cluster. Returns true once, when such frames have kept arriving for `certain_us`. */
-static bool note_meeting(const struct replica *replica, struct replica_meeting *meeting, uint64_t peer,
-			 uint64_t certain_us, uint64_t kept_us)
-{
-	if (replica->now_us >= meeting->until_us)
-		*meeting = (struct replica_meeting){.first_us = replica->now_us};
-	meeting->peer = peer;
-	meeting->until_us = replica->now_us + kept_us;
-	if (meeting->is_certain || replica->now_us < meeting->first_us + certain_us)
-		return false;
-	meeting->is_certain = true;
-	return true;
 }
 
 void replica_meet_other_cluster(struct replica *replica, const struct replica_frame *frame)
@@ -195,7 +187,7 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 	uint64_t election_us = max_u64(CERTAIN_US, 4 * replica->options.raft.election_timeout_max_us);
 
 	if (frame->sender == SENDER_SUCCESSOR) {
-		if (note_meeting(replica, &replica->successor, about.peer, CERTAIN_US, SUCCESSOR_KEPT_US))
+		if (replica_note_claim(replica, &replica->successor, about.peer, CERTAIN_US, SUCCESSOR_KEPT_US))
 			replica_log_about(replica, about, 2, "former-data",
 					  "the cluster was recovered without this member, which has the data from "
 					  "before. This member refuses writes and reads. Stop it, put its data "
@@ -209,7 +201,7 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 				    "it, put its data directory away and start it again",
 				    about.peer);
 	if (!is_former &&
-	    note_meeting(replica, &replica->other_founding, about.peer, election_us, OTHER_FOUNDING_KEPT_US))
+	    replica_note_claim(replica, &replica->other_founding, about.peer, election_us, OTHER_FOUNDING_KEPT_US))
 		replica_log_about(replica, about, 2, "other-founding",
 				  "member %ju belongs to another cluster with the same name and different data. %sSee "
 				  "\"Repair a cluster that was begun twice\" in raft-kv(7)",

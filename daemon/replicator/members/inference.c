@@ -24,6 +24,11 @@ static bool is_far_behind(uint64_t index, uint64_t other)
 	return other >= FAR && index <= other - FAR;
 }
 
+uint64_t replica_infer_generation(const struct replica *replica)
+{
+	return replica->status.config_index / RAFT_RECOVERY_GAP;
+}
+
 void replica_note_leader_directory(struct replica *replica, const struct wire_message *append)
 {
 	if (replica->status.leader == append->from && replica_term(replica) == append->term)

@@ -50,6 +50,7 @@ bool replica_lets_others_ask(const struct replica *replica);
 
 /* Returns frame->by_config, unless the frame's contents show that it comes from another cluster. */
 enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame);
+uint64_t replica_infer_generation(const struct replica *replica);
 uint64_t replica_index_for_former(const struct replica *replica, const struct replica_frame *request);
 /* Call this after the core has accepted the append. */
 void replica_note_leader_directory(struct replica *replica, const struct wire_message *append);
