@@ -177,6 +177,7 @@ $(eval $(call archive,linearizability,$(LINEARIZABILITY)))
 $(OUT)/tests/test_wires: $(call obj,bridge/common/wires.c)
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/applications.c daemon/admission.c)
+$(OUT)/tests/test_writes: $(call obj,$(filter-out daemon/main.c daemon/writes.c,$(RAFTD)))
 $(OUT)/tests/%: $(OUT)/obj/tests/unit/%.o $(foreach l,unit front engine clients,$(OUT)/lib$(l).a) $(LIBS) $(OUT)/liblinearizability.a
 	@mkdir -p $(@D)
 	$(call say,LINK $@)

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #define LOG_PAGE_ENTRIES_MAX 4096u
+#define LEASES_PER_WORK 32u	  /* the state's hash, which a status has, visits every lease */
+#define STREAM_BYTES_PER_WORK 256u /* of a backup with tiny keys */
 
 _Static_assert((int)KV_CHANGE_ADD == (int)REPLICATOR_ADD && (int)KV_CHANGE_REMOVE == (int)REPLICATOR_REMOVE &&
 		       (int)KV_CHANGE_PROMOTE == (int)REPLICATOR_PROMOTE && (int)KV_CHANGE_MOVE == (int)REPLICATOR_MOVE,
@@ -34,6 +36,7 @@ static bool answer_status(const struct admin *admin, struct client *client, cons
 	struct replicator_metrics metrics;
 	struct kv_member_status facts;
 	health_get_facts(admin->health, &metrics, &facts);
+	admin->member->work += facts.leases / LEASES_PER_WORK;
 	uint8_t *data = client_answer_data(client, item->id, KV_STATUS_SIZE);
 	if (data != NULL)
 		kv_status_encode(data, &facts);
@@ -208,10 +211,9 @@ static bool answer_dump(const struct admin *admin, struct client *client, const 
 	const struct kv_snapshot *snapshot = pin(admin, client, item->id, request.applied);
 	if (snapshot == NULL)
 		return true;
-	size_t size = answers_dump_measure(snapshot, &request, KV_PAGE_SIZE_MAX, &page);
-	uint8_t *data = client_answer_data(client, item->id, size);
-	if (data != NULL)
-		answers_dump_write(snapshot, &request, &page, data, size);
+	size_t size = answers_dump(snapshot, &request, KV_PAGE_SIZE_MAX, clients_page(), &page);
+	client_answer(client, item->id,
+		      (struct kv_answer_body){.answer = KV_ANSWER_OK, .data = clients_page(), .size = (uint32_t)size});
 	if (!page.more)
 		kv_pins_finish(admin->pins, kv_snapshot_applied(snapshot));
 	return true;
@@ -228,9 +230,11 @@ static bool answer_backup(const struct admin *admin, struct client *client, cons
 	uint64_t applied = kv_snapshot_applied(snapshot);
 	uint8_t *data = clients_page();
 	size_t size = 0;
+	uint64_t streamed_before = admin->pins->streamed_bytes;
 	int r = kv_pins_read(admin->pins, admin->member->store, applied, request.offset,
 			     data + KV_BACKUP_DATA_HEADER_SIZE,
 			     request.size < KV_PAGE_SIZE_MAX ? request.size : KV_PAGE_SIZE_MAX, &size);
+	admin->member->work += (admin->pins->streamed_bytes - streamed_before) / STREAM_BYTES_PER_WORK;
 	if (r != KV_PINS_OK) {
 		client_answer_plain(client, item->id, r == KV_PINS_GONE ? KV_ANSWER_NOT_FOUND : KV_ANSWER_BUSY,
 				    applied);

@@ -114,79 +114,43 @@ void answers_log_write(const struct kv_log_page *page, const struct raft_entry *
 
 /* The store -------------------------------------------------------------------------------------------- */
 
-struct measure {
+/* A page of tiny keys ends after this many, which take about one share of a turn's work. */
+#define DUMP_ITEMS_MAX 4096U
+
+struct dump {
 	uint8_t flags; /* of the request */
+	uint8_t *data;
 	size_t size, size_max;
-	uint32_t count;
-	bool more;
+	struct kv_dump_page *page;
 };
 
-struct writing {
-	uint8_t flags; /* of the request */
-	uint32_t left;
-	uint8_t *cursor;
-};
-
-/* Tools of older versions know no deadlines, or no leases. */
-static struct kv_item shown_item(const struct kv_item *item, uint8_t flags)
+static bool add_item(void *arg, const struct kv_item *item)
 {
+	struct dump *dump = arg;
+	struct kv_dump_page *page = dump->page;
 	struct kv_item shown = *item;
-	if ((flags & KV_DUMP_DEADLINES) == 0)
+	/* Tools of older versions know no deadlines, or no leases. */
+	if ((dump->flags & KV_DUMP_DEADLINES) == 0)
 		shown.deadline = 0;
-	if ((flags & KV_DUMP_LEASES) == 0)
+	if ((dump->flags & KV_DUMP_LEASES) == 0)
 		shown.lease = 0;
-	return shown;
-}
-
-static bool measure_item(void *arg, const struct kv_item *item)
-{
-	struct measure *measure = arg;
-	const struct kv_item shown = shown_item(item, measure->flags);
 	size_t size = kv_item_size(&shown);
-	measure->more = measure->count > 0 && measure->size + size > measure->size_max;
-	if (measure->more)
+	page->more = page->count == DUMP_ITEMS_MAX || (page->count > 0 && dump->size + size > dump->size_max);
+	if (page->more)
 		return false;
-	measure->size += size;
-	measure->count++;
+	kv_item_encode(dump->data + dump->size, &shown);
+	dump->size += size;
+	page->count++;
 	return true;
 }
 
-static bool write_item(void *arg, const struct kv_item *item)
+size_t answers_dump(const struct kv_snapshot *snapshot, const struct kv_dump_request *request, size_t size_max,
+		    uint8_t *data, struct kv_dump_page *ret_page)
 {
-	struct writing *writing = arg;
-	if (writing->left == 0)
-		return false;
-	const struct kv_item shown = shown_item(item, writing->flags);
-	kv_item_encode(writing->cursor, &shown);
-	writing->cursor += kv_item_size(&shown);
-	writing->left--;
-	return true;
-}
-
-static void walk(const struct kv_snapshot *snapshot, const struct kv_dump_request *request,
-		 bool (*visit)(void *arg, const struct kv_item *item), void *arg)
-{
-	kv_snapshot_walk(snapshot, request->key, request->key_size, (request->flags & KV_DUMP_AFTER) != 0, visit, arg);
-}
-
-size_t answers_dump_measure(const struct kv_snapshot *snapshot, const struct kv_dump_request *request, size_t size_max,
-			    struct kv_dump_page *ret_page)
-{
-	struct measure measure = {.flags = request->flags, .size = KV_DUMP_PAGE_HEADER_SIZE, .size_max = size_max};
-	walk(snapshot, request, measure_item, &measure);
-	*ret_page = (struct kv_dump_page){.applied = kv_snapshot_applied(snapshot),
-					  .hash = kv_snapshot_hash(snapshot),
-					  .more = measure.more,
-					  .count = measure.count};
-	return measure.size;
-}
-
-void answers_dump_write(const struct kv_snapshot *snapshot, const struct kv_dump_request *request,
-			const struct kv_dump_page *page, uint8_t *data, size_t size)
-{
-	struct writing writing = {
-		.flags = request->flags, .left = page->count, .cursor = data + KV_DUMP_PAGE_HEADER_SIZE};
-	kv_dump_page_encode(data, page);
-	walk(snapshot, request, write_item, &writing);
-	raft_assert(writing.left == 0 && writing.cursor == data + size);
+	struct dump dump = {request->flags, data, KV_DUMP_PAGE_HEADER_SIZE, size_max, ret_page};
+	*ret_page = (struct kv_dump_page){.applied = kv_snapshot_applied(snapshot), .hash = kv_snapshot_hash(snapshot)};
+	kv_snapshot_walk(snapshot, request->key, request->key_size, (request->flags & KV_DUMP_AFTER) != 0, add_item,
+			 &dump);
+	kv_dump_page_encode(data, ret_page);
+	return dump.size;
 }

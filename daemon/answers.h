@@ -31,12 +31,8 @@ void answers_beats(const struct replicator_beat *beats, unsigned n, struct kv_be
 size_t answers_log_size(const struct raft_entry *entries, uint32_t n);
 void answers_log_write(const struct kv_log_page *page, const struct raft_entry *entries, uint8_t *data);
 
-/* A page of the store: first measured, then written, so that no buffer of unknown size is needed. Measuring returns the bytes of the
- * page, header included: at most size_max, or one item and what belongs to it. Writing takes the same snapshot and request, and
- * the page and the size that measuring gave. */
-size_t answers_dump_measure(const struct kv_snapshot *snapshot, const struct kv_dump_request *request, size_t size_max,
-			    struct kv_dump_page *ret_page);
-void answers_dump_write(const struct kv_snapshot *snapshot, const struct kv_dump_request *request,
-			const struct kv_dump_page *page, uint8_t *data, size_t size);
+/* Writes a page of a dump, and returns its size: at most size_max, or the header and one item. */
+size_t answers_dump(const struct kv_snapshot *snapshot, const struct kv_dump_request *request, size_t size_max,
+		    uint8_t *data, struct kv_dump_page *ret_page);
 
 #endif

@@ -45,6 +45,7 @@ void health_note_turn(struct health *health, uint64_t began_us)
 	metrics_count(&health->turns, now_us - began_us);
 	if (now_us - began_us > health->turn_us_max)
 		health->turn_us_max = now_us - began_us;
+	health->total_work += work;
 	if (work > health->turn_work_max)
 		health->turn_work_max = work;
 	if (status->leader != health->leader || status->term != health->leader_term)

@@ -21,7 +21,7 @@ struct health {
 	struct kv_story story; /* the journal's last lines about elections, alarms and members */
 	uint64_t leader, leader_term, leader_since_us;
 	struct metrics_histogram turns; /* durations of the event loop's turns */
-	uint64_t turn_us_max, turn_work_max;
+	uint64_t turn_us_max, turn_work_max, total_work;
 };
 
 /* Starts copying journal lines into health.story, the list of recent events. */

@@ -309,6 +309,7 @@ static void render_process(const struct view *view, const struct metrics_endpoin
 	metrics_histogram(view->text, &health->turns);
 	single(view, METRICS_GAUGE, "raftkv_loop_turn_work_max",
 	       "Most work of one turn since the start, in units of about a small put.", health->turn_work_max);
+	single(view, METRICS_COUNTER, "raftkv_loop_work_total", "Work of all turns, in the same units.", health->total_work);
 	service_get_stats(&journal);
 	single(view, METRICS_COUNTER, "raftkv_journal_lines_total", "Lines written to the journal or stderr.",
 	       journal.lines);

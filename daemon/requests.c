@@ -67,10 +67,11 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
+		return WORK_SHARE; /* these requests copy up to a mebibyte */
 	case KV_REQUEST_RELOAD:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_CHANGE_KEYS:
-		return WORK_SHARE; /* these requests copy up to a mebibyte, handle the list of access keys, or read files */
+		return 3 * WORK_SHARE; /* these requests read files, or handle the list of access keys */
 	default:
 		return SMALL_ANSWER_WORK;
 	}
@@ -109,7 +110,7 @@ static void take_frame(struct requests *requests, const struct transport_event *
 	struct clients *clients = requests->clients;
 	struct kv_frame_reader first;
 	struct kv_frame_item item;
-	uint64_t paid = 0;
+	uint64_t work_end = requests->member->work + WORK_SHARE;
 	int r = kv_frame_read(frame->data, frame->len, KV_FRAME_REQUESTS, requests->member->status.cluster, &first);
 	if (r != KV_FRAME_OK) {
 		clients->bad_frames++;
@@ -127,14 +128,13 @@ static void take_frame(struct requests *requests, const struct transport_event *
 			continue;
 		/* A frame must be handled in one turn. So requests that exceed one share of work are answered "busy". */
 		uint64_t price = price_at_once(&item);
-		if (price > 0 && paid >= WORK_SHARE) {
+		if (price > 0 && requests->member->work >= work_end) {
 			client_answer_plain(client, item.id, KV_ANSWER_BUSY, 0);
 			continue;
 		}
-		paid += price;
+		requests->member->work += price;
 		take_item(requests, client, &item);
 	}
-	requests->member->work += paid;
 	writes_end_frame(requests->writes);
 	reads_end_frame(requests->reads, client, &first);
 }

@@ -2,6 +2,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 #include "kv/protocol/admin.h"
 #include "kv/store/transaction.h"
 
@@ -21,6 +22,10 @@
 /* Maximum duration of the timer that waits for a key's deadline. The cluster's time may run 0.1 % faster than the timer, so this limit
  * keeps expiry at most 10 ms late. */
 #define WAIT_MAX_MS 10000U
+/* The leader visits each step of a transaction to decode it, to estimate its growth, and once for each quota. */
+#define VISITS_PER_WORK 4U
+/* A frame cannot be divided. So once its visits have cost this much, it is told "busy" from the next transaction of several steps on. */
+#define FRAME_VISITS_MAX (32U * WORK_SHARE * VISITS_PER_WORK)
 
 struct proposal {
 	struct client *client; /* NULL: a command of the leader itself */
@@ -130,18 +135,17 @@ static void propose_taken(struct writes *writes)
  * a small read. After a large reply is found, every transaction gets an estimate for a while. */
 static void measure(struct writes *writes, const struct kv_command *command, struct proposal *proposal)
 {
-	const struct kv_store *store = writes->member->store;
 	if (writes->looks > 0)
 		writes->looks--;
 	else if (++writes->unseen < UNSEEN_MAX)
 		return;
 	writes->unseen = 0;
-	uint64_t rewritten = kv_store_rewritten_size(store, command);
-	uint64_t size = kv_store_answer_size(store, command) + (rewritten / REWRITTEN_PER_RETURNED);
+	struct kv_traffic traffic = kv_command_traffic(writes->member->store, command);
+	uint64_t size = traffic.returned + (traffic.rewritten / REWRITTEN_PER_RETURNED);
 	if (size > RETURNING_SMALL)
 		writes->looks = LOOKS;
 	proposal->returning = (uint32_t)size;
-	proposal->pace = rewritten >= PACED_SIZE;
+	proposal->pace = traffic.rewritten >= PACED_SIZE;
 }
 
 /* Returns true if the write must wait, because its client reads replies too slowly or already awaits too many reply bytes. A client
@@ -216,8 +220,15 @@ void writes_take(struct writes *writes, struct client *client, const struct kv_f
 		frame->now_us = clock_us(CLOCK_MONOTONIC);
 		frame->store_limit = admission_store_limit(member->store, writes->limit->store_max);
 	}
-	if (member->status.role == RAFT_LEADER) { /* on a follower, replicator_propose refuses the write */
+	bool leads = member->status.role == RAFT_LEADER; /* on a follower, replicator_propose refuses the write */
+	if (leads && command.n_steps > 1 && frame->step_visits >= FRAME_VISITS_MAX && frame->refusal == 0) {
+		propose_taken(writes);
+		frame->refusal = REPLICATOR_E_BUSY;
+	}
+	frame->step_visits += command.n_steps;
+	if (leads && frame->refusal == 0) {
 		struct kv_answer_body refusal;
+		frame->step_visits += command.n_steps + (max_u64(command.n_steps, 1) * writes->applications.n_quotas);
 		if (command.operation == KV_TRANSACTION)
 			measure(writes, &command, &proposal);
 		bool waits =
@@ -247,6 +258,7 @@ void writes_end_frame(struct writes *writes)
 	if (writes->frame.now_us == 0)
 		return;
 	propose_taken(writes);
+	writes->member->work += writes->frame.step_visits / VISITS_PER_WORK;
 	writes->frame = (struct writes_frame){.now_us = 0};
 }
 
@@ -287,12 +299,8 @@ uint64_t writes_tend(struct writes *writes)
 	uint64_t time_ms = replicator_time_ms(member->replicator);
 	if (due_ms > time_ms)
 		return (due_ms - time_ms < WAIT_MAX_MS ? due_ms - time_ms : WAIT_MAX_MS) * 1000U;
-	int r;
-	do {
-		r = propose_expiry(writes, &(struct proposal){.client = NULL}, step);
-		expiry_proposed(&writes->expiry, r, time_ms);
-	} while (r == 0 && step.step_ms == 0 && expiry_due_ms(&writes->expiry, status, member->store) <= time_ms);
-	return 0;
+	expiry_proposed(&writes->expiry, propose_expiry(writes, &(struct proposal){.client = NULL}, step), time_ms);
+	return 0; /* the next turn has a fresh status, and proposes the next command if one is due */
 }
 
 /* Returns why the leader must not step the cluster's time, or NULL if it may. A repeated request for the same step is refused, because

@@ -2,6 +2,7 @@
 #include "daemon/keys/keys_internal.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/base/hash.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -40,13 +41,10 @@ const char *key_host(const struct key_line *line)
 
 /* Look-up -------------------------------------------------------------------------------------------------- */
 
-/* Returns the slot where probing starts. Keys are random, so their first bytes suffice for the hash. */
+/* Returns the slot where probing starts. A client can send any bytes as keys, so the hash has a seed that the client does not know. */
 static size_t first_slot(const struct keyring *ring, const struct key *key)
 {
-	uint64_t bytes;
-
-	memcpy(&bytes, key->bytes, sizeof(bytes));
-	return (size_t)(bytes * UINT64_C(0x9e3779b97f4a7c15) >> 32) & (ring->n_slots - 1);
+	return (size_t)hash_seeded(key->bytes, sizeof(key->bytes), (uintptr_t)ring) & (ring->n_slots - 1);
 }
 
 /* Returns the slot that holds this key, or the empty slot where the key would be inserted. */

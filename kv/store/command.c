@@ -127,8 +127,10 @@ uint32_t kv_command_lease_ms(const struct kv_command *command)
 
 static bool value_fits_operation(struct kv_command *command)
 {
-	if (command->operation == KV_TRANSACTION)
-		return kv_steps_check(command->value, command->value_size, &command->steps_level);
+	if (command->operation == KV_TRANSACTION) {
+		command->n_steps = kv_steps_check(command->value, command->value_size, &command->steps_level);
+		return command->n_steps > 0;
+	}
 	if (command->operation == KV_LEASE)
 		return kv_command_lease_ms(command) <= KV_LEASE_MAX_MS &&
 		       (kv_command_lease_ms(command) > 0 || command->expected != 0);

@@ -71,7 +71,9 @@ struct kv_command {
 	uint16_t key_size;
 	const uint8_t *value; /* not owned */
 	uint32_t value_size;
-	uint8_t steps_level; /* feature level that a transaction's steps need; set by the decoder, and ignored by the encoder */
+	/* The decoder sets these two for a transaction, and the encoder ignores them. */
+	uint8_t steps_level; /* the feature level that the steps need */
+	uint16_t n_steps;
 };
 
 /* Reasons why a command cannot be decoded. Every member answers such an entry with KV_BAD_COMMAND. */

@@ -3,6 +3,8 @@
 
 #include "daemon/base/assert.h"
 
+#define LEASES_PER_EFFORT 256u /* that are looked at or moved */
+
 /* The state of one running KV_EXPIRE command. The struct counts the removed keys and bytes against the command's limits. */
 struct removal {
 	struct kv_store *store;
@@ -46,10 +48,12 @@ static void expire_leases(struct removal *removal)
 	struct kv_due_key keys[KV_DUE_KEYS_MAX];
 	uint64_t lease;
 
+	removal->store->effort += leases->count / LEASES_PER_EFFORT;
 	kv_leases_end(leases);
 	while (removal->keys_left > 0 && (lease = kv_leases_ended(leases)) != 0) {
 		unsigned n = kv_deadlines_list_at(&leases->keys, lease, keys);
 
+		removal->store->effort += 1 + (leases->count / LEASES_PER_EFFORT);
 		if (remove_keys(removal, keys, n) < n)
 			return;
 		if (n == 0) {

@@ -44,6 +44,11 @@ static uint64_t value_size_of(const struct kv_record *record)
 	return record != NULL ? kv_record_value_size(record) : 0;
 }
 
+static uint64_t stored_size(const struct kv_store *store, const uint8_t *key, size_t key_size)
+{
+	return value_size_of(kv_tree_find(store->tree.root, key, key_size));
+}
+
 /* Returns the current size of the source value of a COPY or MOVE, or the maximum size if it is unknown. Pending writes are not
  * considered. */
 static uint64_t source_size(const struct estimate *estimate, const struct kv_step *step)
@@ -54,7 +59,7 @@ static uint64_t source_size(const struct estimate *estimate, const struct kv_ste
 		store = estimate->sources;
 	if (store == NULL)
 		return (uint64_t)KV_VALUE_SIZE_MAX;
-	return value_size_of(kv_tree_find(store->tree.root, step->argument, step->argument_size));
+	return stored_size(store, step->argument, step->argument_size);
 }
 
 /* Adds memory of nodes or indexes, which the quota of a prefix does not count. */
@@ -227,6 +232,47 @@ struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t 
 		.sources = store, .prefix = prefix, .prefix_size = prefix_size, .largest = largest_before};
 
 	return add_command(&estimate, command);
+}
+
+/* Traffic ---------------------------------------------------------------------------------------------- */
+
+static uint64_t returned_by(const struct kv_store *store, const struct kv_step *step)
+{
+	if ((step->flags & KV_STEP_VALUE) == 0 && step->operation != KV_STEP_PART)
+		return 0;
+	if (step->operation == KV_STEP_KEYS)
+		return KV_LISTED_SIZE_MAX;
+	uint64_t size = stored_size(store, step->key, step->key_size);
+	/* If exactly one offset of a part counts from the end, the bound is the whole value. */
+	if (step->operation != KV_STEP_PART || (step->first < 0) != (step->last < 0))
+		return size;
+	return step->first <= step->last ? min_u64((uint64_t)(step->last - step->first) + 1, size) : 0;
+}
+
+static uint64_t rewritten_by(const struct kv_store *store, const struct kv_step *step)
+{
+	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
+
+	if (step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE)
+		return stored_size(store, step->argument, step->argument_size);
+	if (step->operation == KV_STEP_OVERWRITE && step->first <= (int64_t)KV_VALUE_SIZE_MAX)
+		return max_u64(stored_size(store, step->key, step->key_size), (uint64_t)step->first);
+	bool rewrites = step->operation == KV_STEP_APPEND || step->operation == KV_STEP_EXPIRE ||
+			condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST;
+	return rewrites ? stored_size(store, step->key, step->key_size) : 0;
+}
+
+struct kv_traffic kv_command_traffic(const struct kv_store *store, const struct kv_command *command)
+{
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_traffic traffic = {.returned = 0};
+	struct kv_step step;
+
+	while (command->operation == KV_TRANSACTION && kv_steps_next(&steps, &step)) {
+		traffic.returned = min_u64(traffic.returned + returned_by(store, &step), KV_RETURNED_SIZE_MAX);
+		traffic.rewritten = min_u64(traffic.rewritten + rewritten_by(store, &step), KV_TOUCHED_SIZE_MAX);
+	}
+	return traffic;
 }
 
 bool kv_store_has_applied(const struct kv_store *store, const struct kv_command *command)

@@ -27,6 +27,13 @@ struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv
 struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before,
 					 const struct kv_command *command, const uint8_t *prefix, size_t prefix_size);
 
+/* The bytes of stored values that a transaction would handle if it were applied now. */
+struct kv_traffic {
+	uint64_t returned;  /* in its reply; may be a few too many */
+	uint64_t rewritten; /* copied or hashed, as by APPEND; removed values do not count */
+};
+struct kv_traffic kv_command_traffic(const struct kv_store *store, const struct kv_command *command);
+
 /* Returns true if the command is a retry of a request that the store has already applied, so that it will have no effect. */
 bool kv_store_has_applied(const struct kv_store *store, const struct kv_command *command);
 

@@ -146,7 +146,7 @@ const struct kv_snapshot *kv_pins_take(struct kv_pins *pins, struct kv_store *st
 }
 
 /* Moves the stream to the offset, or nearer to it. */
-static int seek(struct kv_pin *pin, uint64_t offset, uint8_t *buf, size_t capacity)
+static int seek(struct kv_pins *pins, struct kv_pin *pin, uint64_t offset, uint8_t *buf, size_t capacity)
 {
 	uint64_t skipped = 0;
 
@@ -165,6 +165,7 @@ static int seek(struct kv_pin *pin, uint64_t offset, uint8_t *buf, size_t capaci
 		pin->offset += size;
 		skipped += size;
 	}
+	pins->streamed_bytes += skipped;
 	return pin->offset == offset ? KV_PINS_OK : KV_PINS_AGAIN;
 }
 
@@ -177,11 +178,12 @@ int kv_pins_read(struct kv_pins *pins, const struct kv_store *store, uint64_t ap
 	*ret_size = 0;
 	if (pin == NULL || offset > kv_snapshot_stream_size(pin->snapshot))
 		return KV_PINS_GONE;
-	int r = seek(pin, offset, buf, capacity);
+	int r = seek(pins, pin, offset, buf, capacity);
 	if (r != KV_PINS_OK)
 		return r;
 	*ret_size = kv_snapshot_stream_read(pin->stream, buf, capacity);
 	pin->offset += *ret_size;
+	pins->streamed_bytes += *ret_size;
 	if (*ret_size > 0 && pin->offset == kv_snapshot_stream_size(pin->snapshot))
 		kv_pins_finish(pins, applied);
 	return KV_PINS_OK;

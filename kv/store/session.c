@@ -16,6 +16,8 @@
 #define CHUNK_OVERHEAD 8u
 /* Keeps a session's hash apart from that of a record with the same bytes. */
 #define HASH_SEED 1u
+#define REPLIES_PER_EFFORT 128u /* that are copied or looked at */
+#define SLOTS_PER_EFFORT 512u	/* that are moved */
 
 /* The hash --------------------------------------------------------------------------------------------- */
 
@@ -61,6 +63,7 @@ static void replace_ring(struct kv_sessions *sessions, struct kv_session *sessio
 	raft_assert(capacity >= kept_replies(session));
 	for (uint64_t i = session->acknowledged; i <= session->last; i++)
 		*kv_ring_at(ring, i) = *kv_ring_at(session->ring, i);
+	sessions->effort += kept_replies(session) / REPLIES_PER_EFFORT;
 	sessions->memory += kv_ring_memory(ring);
 	sessions->memory -= kv_ring_memory(session->ring);
 	kv_ring_unref(session->ring);
@@ -79,8 +82,11 @@ static void keep_reply(struct kv_sessions *sessions, struct kv_session *session,
 	sessions->replies++;
 	*kv_ring_at(session->ring, session->last) = kv_kept_pack(reply);
 	if (kv_has_results(reply->status)) {
+		uint32_t count_before = sessions->results.count;
+
 		session->transactions++;
 		kv_kept_results_add(&sessions->results, reply->revision, reply->results, reply->results_size);
+		sessions->effort += count_before + 1 - sessions->results.count; /* for the results that made room */
 	}
 }
 
@@ -104,8 +110,10 @@ static void release_results(struct kv_sessions *sessions, struct kv_session *ses
 	for (uint64_t i = session->acknowledged; i < end && session->transactions > 0; i++) {
 		struct kv_reply reply = kv_kept_unpack(*kv_ring_at(session->ring, i));
 
+		sessions->effort += i % REPLIES_PER_EFFORT == 0;
 		if (!kv_has_results(reply.status))
 			continue;
+		sessions->effort++;
 		session->transactions--;
 		kv_kept_results_remove(&sessions->results, reply.revision);
 	}
@@ -210,6 +218,7 @@ static void expire(struct kv_sessions *sessions, struct kv_session *session)
 	raft_assert(slot < sessions->count);
 	raft_assert(sessions->slots[slot].session == session);
 	sessions->count--;
+	sessions->effort += sessions->count / SLOTS_PER_EFFORT;
 	memmove(sessions->slots + slot, sessions->slots + slot + 1,
 		(sessions->count - slot) * sizeof(sessions->slots[0]));
 	sessions->hash -= session->hash;

@@ -36,6 +36,7 @@ struct kv_sessions {
 	struct kv_session *oldest, *newest; /* by use */
 	uint64_t hash;			    /* sum over the sessions */
 	uint64_t replies;		    /* that all sessions keep */
+	uint64_t effort;		    /* the part of kv_store_effort that grows with the tables */
 	uint64_t memory;		    /* bytes of the heap, without the kept results */
 	struct kv_kept_results results;	    /* of transactions */
 };

@@ -338,7 +338,7 @@ unsigned kv_store_level(const struct kv_store *store)
 
 uint64_t kv_store_effort(const struct kv_store *store)
 {
-	return store->effort;
+	return store->effort + store->sessions.effort;
 }
 
 uint64_t kv_store_replaced(const struct kv_store *store)

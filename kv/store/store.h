@@ -132,11 +132,6 @@ uint64_t kv_store_kept_replies(const struct kv_store *store);
  *       8 MiB  scratch buffers and leases */
 #define KV_KEPT_MEMORY_MAX (UINT64_C(320) << 20)
 
-/* How many bytes of values the answer to the command would have now, or a few more. */
-uint64_t kv_store_answer_size(const struct kv_store *store, const struct kv_command *command);
-/* How many bytes of values that are not in the command it would copy or hash now, as APPEND does. What it removes does not count. */
-uint64_t kv_store_rewritten_size(const struct kv_store *store, const struct kv_command *command);
-
 /* The feature level that members need for this state, as it is now: RAFT_LEVEL_MIN or above. */
 unsigned kv_store_level(const struct kv_store *store);
 

@@ -264,7 +264,7 @@ bool kv_steps_valid(const uint8_t *bytes, size_t size)
 {
 	uint8_t level;
 
-	return kv_steps_check(bytes, size, &level);
+	return kv_steps_check(bytes, size, &level) > 0;
 }
 
 static uint8_t level_of(const struct kv_step *step)
@@ -278,27 +278,27 @@ static uint8_t level_of(const struct kv_step *step)
 	return KV_COMMAND_LEVEL_NONCE;
 }
 
-bool kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level)
+uint16_t kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level)
 {
 	struct kv_step step;
-	unsigned n = 0;
+	uint16_t n = 0;
 	uint8_t level = 0;
 	bool operates = false;
 
 	if (size == 0 || size > KV_STEPS_SIZE_MAX)
-		return false;
+		return 0;
 	for (size_t at = 0; at < size; n++) {
 		size_t step_size = decode_step(bytes + at, size - at, &step);
 
 		if (step_size == 0 || n == KV_STEPS_MAX || (operates && step.operation == KV_STEP_CHECK))
-			return false;
+			return 0;
 		operates |= step.operation != KV_STEP_CHECK;
 		if (level < level_of(&step))
 			level = level_of(&step);
 		at += step_size;
 	}
 	*ret_level = level;
-	return true;
+	return n;
 }
 
 bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step)

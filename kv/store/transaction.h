@@ -122,8 +122,8 @@ struct kv_steps {
 	size_t size; /* bytes remaining at `cursor` */
 };
 bool kv_steps_valid(const uint8_t *bytes, size_t size);
-/* Returns whether the steps are valid, and sets *ret_level to the lowest feature level that they need. */
-bool kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level);
+/* Returns the number of steps, or 0 if they are invalid. Sets *ret_level to the lowest feature level that they need. */
+uint16_t kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level);
 bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step); /* returns false after the last step */
 /* Finds the key of the first step without validating the later steps. Returns false if that step is invalid or has no key. */
 bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_key, uint16_t *ret_size);

@@ -219,3 +219,38 @@ def test_values_of_changing_sizes_leave_no_holes(env):
         env.note(f"{most / limit:.2f} times store_max")
         assert most < 1.5 * limit or env.sanitized(cluster.bin)
         wait_for(lambda: cluster.members[1].rss() < 1.5 * 64 * MIB or env.sanitized(cluster.bin), 20, "free memory to be given back")
+
+
+@slow
+def test_a_snapshot_adds_only_what_it_holds(env):
+    """While a dump holds the old values, the process may take that much more than 1.5 times store_max. Afterwards it gives the memory back."""
+    limit = 100 * MIB
+    xxh3 = zmtp.load_xxh3()
+    with Cluster(env, n_members=1, raft={"store_max": limit}, bridge=PATIENT) as cluster:
+
+        def fill(name, size):
+            room = limit - cluster.member_status()[1]["store_bytes"]
+            keys = [b"%s%08d" % (name, k) for k in range(int(0.97 * room) // (size + 100))]
+            for words in ask_all(cluster.socket, [join("put", key, b"v" * size) for key in keys], connections=1, depth=64):
+                words_ok(words)
+            return keys
+
+        def ask_dump(applied, start):
+            """Returns the applied index of the state that the member holds for this dump."""
+            with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection:
+                zmtp.shake_hands(connection)
+                connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(0, 4, struct.pack("<8xQ", applied) + start)])))
+                with connection.makefile("rb") as replies:
+                    frame = replies.read(int.from_bytes(replies.read(8 if replies.read(1)[0] & 2 else 1), "big"))
+            assert frame[48] == 0, "the dump is gone"
+            return struct.unpack_from("<Q", frame, 72)[0]
+
+        removed = [key for k, key in enumerate(fill(b"a", 2000)) if k % 10]
+        applied = ask_dump(0, b"")
+        ask_all(cluster.socket, [join("delete", key) for key in removed], connections=1)
+        fill(b"b", 50_000)
+        held, taken = len(removed) * 2048, cluster.members[1].rss()
+        env.note(f"{taken / limit:.2f} times store_max, of which the dump holds {held / limit:.2f}")
+        assert 1.5 * limit < taken < 1.5 * limit + held or env.sanitized(cluster.bin)
+        ask_dump(applied, b"z")  # the last page
+        wait_for(lambda: cluster.members[1].rss() < 1.5 * limit or env.sanitized(cluster.bin), 30, "the memory to be given back")

@@ -329,7 +329,8 @@ static void propose_expiry(struct sim *sim, unsigned number)
 /* A turn takes time by the work that it did. In some turns the store is packed, as in raftd. */
 static void charge_turn(struct sim *sim, struct sim_member *member)
 {
-	uint64_t effort = kv_store_effort(member->store) - member->effort;
+	uint64_t effort = kv_store_effort(member->store) - member->effort + member->machine->read_work;
+	member->machine->read_work = 0;
 	if (sim->plan.effort_us == 0 || sim->calm || effort == 0)
 		return;
 	if (member->busy_until_us < sim->now_us + effort * sim->plan.effort_us)

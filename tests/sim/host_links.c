@@ -3,6 +3,7 @@
  * lost, and connections break. Like a busy raftd, a member may delay a confirmed read, and execute a later read first.
  */
 #include "tests/sim/hosts_internal.h"
+#include "tests/sim/machine.h"
 
 #include "tests/sim/check.h"
 #include "tests/sim/watchers.h"
@@ -255,13 +256,16 @@ static void execute(struct host *host, unsigned member, struct host_item *reques
 		answer.data = value.data;
 		answer.size = value.size;
 	} else if (request->type == KV_REQUEST_READ) {
+		uint64_t effort_before = kv_store_effort(store);
 		const struct kv_reply read = kv_store_read(store, sim_clock_wall_ms(sim, member), bytes, size);
+		sim->members[member].machine->read_work += kv_store_effort(store) - effort_before;
 		answer = (struct kv_answer_body){.status = read.status,
 						 .number = read.revision,
 						 .data = read.results,
 						 .size = read.results_size};
 	} else if (request->type == KV_REQUEST_RANGE && kv_range_decode(request->bytes, request->size, &range)) {
 		answer.size = (uint32_t)kv_range_read(store, &range, sim->hosts->page, &page);
+		sim->members[member].machine->read_work += 1 + (page.count / KV_RANGE_ITEMS_PER_EFFORT);
 		answer.number = page.applied;
 	} else if (!read_changes(host, member, request, &answer)) {
 		return;

@@ -9,6 +9,7 @@
 #include "kv/store/snapshot_stream.h"
 
 struct machine {
+	uint64_t read_work; /* units of work for reads and watches, which the next turn pays for */
 	struct sim *sim;
 	unsigned member;
 	struct kv_store_loader *loader; /* while a snapshot is being loaded */

@@ -1,11 +1,12 @@
 /*
  * Implements transactions, deadlines and leases in the reference model. It follows the specification in kv/store/transaction.h, and was
- * written independently of the store. Size limits and decimal fractions are not modelled, because simulated clients never exercise them.
+ * written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
  */
 #include "tests/sim/model_internal.h"
 
 #include "daemon/base/assert.h"
 #include "kv/store/limits.h"
+#include "kv/store/number.h"
 #include "kv/store/transaction.h"
 
 #include <inttypes.h>
@@ -255,6 +256,63 @@ static uint8_t run_there(struct run *run, const struct kv_step *step, struct mod
 	abort(); /* not reached, because the caller itself executes the operations that also work on missing keys */
 }
 
+/* Decimal fractions are counted in their last place, 10^-17. */
+#define DECIMAL_ONE UINT64_C(100000000000000000)
+__extension__ static const __int128 decimal_end = (__int128)DECIMAL_ONE * DECIMAL_ONE * 1000;
+
+__extension__ static bool parse_decimal(const uint8_t *text, size_t size, __int128 *ret_number)
+{
+	__int128 number = 0;
+	uint64_t place = DECIMAL_ONE;
+	bool negative = size > 0 && text[0] == '-', has_point = false, has_digit = false;
+	for (size_t k = negative; k < size; k++) {
+		unsigned digit = text[k] - (unsigned)'0';
+		if (text[k] == '.' && !has_point) {
+			has_point = true;
+			continue;
+		}
+		if (digit > 9)
+			return false;
+		has_digit = true;
+		if (!has_point)
+			number = number * 10 + (__int128)digit * DECIMAL_ONE;
+		else
+			number += place == 1 ? digit >= 5 : digit * (place / 10); /* the 18th digit rounds */
+		place = has_point ? place / 10 : place;
+		if (number >= decimal_end)
+			return false;
+	}
+	*ret_number = negative ? -number : number;
+	return has_digit && size <= KV_DECIMAL_SIZE_MAX;
+}
+
+__extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_step *step, struct model_key *key,
+					     struct kv_result *result)
+{
+	__int128 sum = 0, addend;
+	uint8_t text[KV_DECIMAL_TEXT_MAX];
+	uint8_t *end = text + sizeof text, *begin = end;
+	if ((key->revision > 0 && !parse_decimal(key->bytes, key->value_size, &sum)) ||
+	    !parse_decimal(step->argument, step->argument_size, &addend))
+		return KV_STEP_NO_NUMBER;
+	sum += addend;
+	__int128 rest = sum < 0 ? -sum : sum;
+	if (rest >= decimal_end)
+		return KV_STEP_OVERFLOW;
+	for (unsigned place = 0; rest > 0 || place <= 17; place++, rest /= 10) {
+		if (place == 17 && begin < end)
+			*--begin = '.';
+		if (place >= 17 || begin < end || rest % 10 != 0)
+			*--begin = (uint8_t)('0' + (rest % 10));
+	}
+	if (sum < 0)
+		*--begin = '-';
+	give(run, result, begin, (uint32_t)(end - begin));
+	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0,
+		  lease_of(key));
+	return KV_STEP_OK;
+}
+
 static uint8_t run_condition_held(struct run *run, const struct kv_step *step, struct model_key *key,
 				  struct kv_result *result)
 {
@@ -265,6 +323,8 @@ static uint8_t run_condition_held(struct run *run, const struct kv_step *step, s
 		return run_put(run, step, key, result);
 	case KV_STEP_ADD:
 		return run_add(run, step, key, result);
+	case KV_STEP_ADD_DECIMAL:
+		return run_add_decimal(run, step, key, result);
 	case KV_STEP_APPEND:
 	case KV_STEP_OVERWRITE:
 		return run_write_at(run, step, key, result);

@@ -195,8 +195,9 @@ static void answer_dump(const struct question *question)
 	if (snapshot == NULL)
 		return;
 	struct kv_dump_page page;
-	size_t size = answers_dump_measure(snapshot, &request, SIM_PAGE_BYTES, &page);
-	answers_dump_write(snapshot, &request, &page, answer_data(question, size), size);
+	static uint8_t data[2 * KV_PAGE_SIZE_MAX];
+	size_t size = answers_dump(snapshot, &request, SIM_PAGE_BYTES, data, &page);
+	memcpy(answer_data(question, size), data, size);
 }
 
 static void answer_backup(const struct question *question)

@@ -155,7 +155,7 @@ struct sim_member {
 	struct replica *replica;
 	struct kv_store *store;
 	struct transport *transport;
-	void *machine;		    /* owned; what the state machine's functions get */
+	struct machine *machine;    /* owned; what the state machine's functions get */
 	struct kv_pins pins;	    /* states that operators read page by page */
 	struct account account;
 	struct changes_waits waits; /* watchers that it is to answer */

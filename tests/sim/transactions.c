@@ -196,6 +196,17 @@ static void make_expensive(struct sim_random *random, uint64_t lease, struct par
 		step->flags |= KV_STEP_VALUE | (step->operation == KV_STEP_PUT && lease != 0 ? KV_STEP_LEASE : 0);
 		step->lease = lease;
 		break;
+	case KV_STEP_ADD:
+		if (below(random, 2) == 0)
+			break;
+		step->operation = KV_STEP_ADD_DECIMAL;
+		step->first = 0;
+		step->argument = parts->text;
+		step->argument_size = TEXT_MAX;
+		memset(parts->text, '0' + (int)below(random, 10), TEXT_MAX);
+		parts->text[0] = below(random, 2) == 0 ? '-' : '0';
+		parts->text[1 + below(random, 22)] = '.';
+		break;
 	case KV_STEP_OVERWRITE:
 		step->first = (int64_t)below(random, FARTHEST_PLACE);
 		break;

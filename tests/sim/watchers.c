@@ -4,6 +4,7 @@
  * unavailable.
  */
 #include "tests/sim/watchers.h"
+#include "tests/sim/machine.h"
 
 #include "tests/sim/check.h"
 #include "tests/sim/fault_steps.h"
@@ -162,6 +163,7 @@ struct changes_source sim_changes_source(const struct sim_member *member)
 				       .first_index = status.first_index,
 				       .applied = status.applied,
 				       .page_size_max = SIM_PAGE_BYTES / 4,
+				       .work = &member->machine->read_work,
 				       .read_log = read_log,
 				       .arg = member->replica};
 }

@@ -312,6 +312,34 @@ static void count_shape(enum shape shape)
 	bench_free(&trial.bench);
 }
 
+/* Small commands that work on full tables of sessions, results and leases. */
+static void count_tables(void)
+{
+	enum { UNACKNOWLEDGED = 4000 };
+	static struct trial trial;
+	struct kv_command lease = {.operation = KV_LEASE, .value = lease_ms, .value_size = sizeof lease_ms};
+	size_t size;
+	uint8_t *step = encode_steps(&STEP(KV_STEP_SIZE, "key"), 1, &size);
+	struct kv_command kept = {.operation = KV_TRANSACTION, .value = step, .value_size = (uint32_t)size};
+
+	trial.bench = bench_new();
+	for (unsigned k = 0; k < KV_SESSIONS_MAX; k++)
+		trial.session = bench_apply(&trial.bench, &(struct kv_command){.operation = KV_REGISTER}).revision;
+	count_command(&trial, "register-last", (struct kv_command){.operation = KV_REGISTER});
+	kept.session = trial.session;
+	for (kept.acknowledged = 1; trial.sequence < UNACKNOWLEDGED; (void)bench_apply(&trial.bench, &kept))
+		kept.sequence = ++trial.sequence;
+	count_command(&trial, "acknowledge-many", (struct kv_command){.operation = KV_NOTHING});
+	for (unsigned k = 0; k < KV_LEASES_MAX; k++) {
+		lease.value = (const uint8_t *)(k < KV_LEASES_MAX - KV_REMOVED_KEYS_MAX ? "\0\0\1" : "\1\0\0");
+		(void)bench_apply(&trial.bench, &lease);
+	}
+	trial.bench.time_ms += 2;
+	count_command(&trial, "expire-leases", (struct kv_command){.operation = KV_EXPIRE});
+	free(step);
+	bench_free(&trial.bench);
+}
+
 /* Judging ---------------------------------------------------------------------------------------------- */
 
 static const char *program;
@@ -396,5 +424,6 @@ int main(int argc, char **argv)
 	memset(digits, '1', sizeof digits);
 	for (unsigned shape = 0; shape < SHAPES; shape++)
 		count_shape((enum shape)shape);
+	count_tables();
 	return 0;
 }

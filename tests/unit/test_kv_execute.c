@@ -452,9 +452,9 @@ static void the_size_of_an_answer_is_known_before(void **state)
 		uint8_t *bytes = encode_steps(steps, 2, &size);
 		struct kv_command command = {.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size};
 
-		assert_int_equal(kv_store_answer_size(bench.store, &command), cases[k].size + 10);
+		assert_int_equal(kv_command_traffic(bench.store, &command).returned, cases[k].size + 10);
 		command.operation = KV_PUT;
-		assert_int_equal(kv_store_answer_size(bench.store, &command), 0);
+		assert_int_equal(kv_command_traffic(bench.store, &command).returned, 0);
 		free(bytes);
 	}
 	bench_free(&bench);
