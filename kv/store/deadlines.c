@@ -152,13 +152,17 @@ uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
 	return kv_shift_add(deadlines->shift, deadline_of(kv_path_record(&path)));
 }
 
-/* Copies the keys whose deadline is at most `time`, starting at `path`. Returns their count. */
-static unsigned list_from(struct kv_path *path, uint64_t time, struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
+unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t from, uint64_t time,
+			   struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
 {
+	uint64_t big_endian = htobe64(from);
+	struct kv_path path;
 	unsigned n = 0;
 
-	for (bool more = kv_path_settle(path); more && n < KV_DUE_KEYS_MAX; more = kv_path_next(path)) {
-		const struct kv_record *record = kv_path_record(path);
+	time = kv_shift_remove(deadlines->shift, time);
+	kv_tree_seek(deadlines->tree.root, (const uint8_t *)&big_endian, DEADLINE_SIZE, &path);
+	for (bool more = kv_path_settle(&path); more && n < KV_DUE_KEYS_MAX; more = kv_path_next(&path)) {
+		const struct kv_record *record = kv_path_record(&path);
 
 		if (deadline_of(record) > time)
 			break;
@@ -167,25 +171,6 @@ static unsigned list_from(struct kv_path *path, uint64_t time, struct kv_due_key
 		n++;
 	}
 	return n;
-}
-
-unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t time,
-			   struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
-{
-	struct kv_path path;
-
-	kv_tree_seek(deadlines->tree.root, NULL, 0, &path);
-	return list_from(&path, kv_shift_remove(deadlines->shift, time), ret_keys);
-}
-
-unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t deadline,
-			      struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
-{
-	uint64_t big_endian = htobe64(deadline);
-	struct kv_path path;
-
-	kv_tree_seek(deadlines->tree.root, (const uint8_t *)&big_endian, DEADLINE_SIZE, &path);
-	return list_from(&path, deadline, ret_keys);
 }
 
 uint64_t kv_shift_add(struct kv_shift shift, uint64_t stored)

@@ -47,18 +47,14 @@ bool kv_deadlines_build(struct kv_deadlines *deadlines, struct kv_due *due, size
 	__attribute__((warn_unused_result));
 /* Returns the earliest deadline after skipping the first `skip` keys, or UINT64_MAX if no key remains. */
 uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip);
-/* The most keys that one call of kv_deadlines_list() copies. That function lists the keys that are due at `time`, earliest first, and
- * returns their count. */
-#define KV_DUE_KEYS_MAX 16u
+#define KV_DUE_KEYS_MAX KV_EXPECTED_MAX
 struct kv_due_key {
 	size_t size;
 	uint8_t bytes[KV_KEY_SIZE_MAX];
 };
-unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t time,
+/* Copies the first keys whose deadline is at most `time`, and returns their count. It starts at the stored deadline `from`. */
+unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t from, uint64_t time,
 			   struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
-/* Copies up to KV_DUE_KEYS_MAX keys that have exactly this deadline, and returns their count. */
-unsigned kv_deadlines_list_at(const struct kv_deadlines *deadlines, uint64_t deadline,
-			      struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
 bool kv_deadlines_has(const struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
 void kv_deadlines_fini(struct kv_deadlines *deadlines);
 

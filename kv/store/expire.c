@@ -17,12 +17,12 @@ struct removal {
 static unsigned remove_keys(struct removal *removal, const struct kv_due_key *keys, unsigned n)
 {
 	struct kv_store *store = removal->store;
-	struct kv_prefetch_key wanted[KV_DUE_KEYS_MAX];
+	struct kv_expected wanted[KV_DUE_KEYS_MAX];
 	struct kv_path path;
 	unsigned removed = 0;
 
 	for (unsigned i = 0; i < n; i++)
-		wanted[i] = (struct kv_prefetch_key){.bytes = keys[i].bytes, .size = keys[i].size};
+		wanted[i] = (struct kv_expected){.bytes = keys[i].bytes, .size = keys[i].size};
 	if (n > 0)
 		kv_tree_prefetch(store->tree.root, wanted, n);
 	for (; removed < n && removal->keys_left > 0 && removal->bytes < KV_REMOVED_SIZE_MAX; removed++) {
@@ -51,7 +51,7 @@ static void expire_leases(struct removal *removal)
 	removal->store->effort += leases->count / LEASES_PER_EFFORT;
 	kv_leases_end(leases);
 	while (removal->keys_left > 0 && (lease = kv_leases_ended(leases)) != 0) {
-		unsigned n = kv_deadlines_list_at(&leases->keys, lease, keys);
+		unsigned n = kv_deadlines_list(&leases->keys, lease, lease, keys);
 
 		removal->store->effort += 1 + (leases->count / LEASES_PER_EFFORT);
 		if (remove_keys(removal, keys, n) < n)
@@ -72,7 +72,7 @@ void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms)
 	if (store->leases.count > 0)
 		expire_leases(&removal);
 	do
-		n = kv_deadlines_list(&store->deadlines, time_ms, keys);
+		n = kv_deadlines_list(&store->deadlines, 0, time_ms, keys);
 	while (n > 0 && remove_keys(&removal, keys, n) == n);
 }
 

@@ -43,12 +43,6 @@ static void update_hash(struct kv_sessions *sessions, struct kv_session *session
 
 /* Kept replies ------------------------------------------------------------------------------------------- */
 
-static uint64_t kept_replies(const struct kv_session *session)
-{
-	raft_assert(session->acknowledged <= session->last + 1);
-	return session->last + 1 - session->acknowledged;
-}
-
 static uint32_t ring_capacity(const struct kv_session *session)
 {
 	return session->ring == NULL ? 0 : session->ring->capacity;
@@ -60,10 +54,10 @@ static void replace_ring(struct kv_sessions *sessions, struct kv_session *sessio
 	struct kv_ring *ring = kv_ring_alloc(capacity);
 
 	raft_assert(ring != NULL);
-	raft_assert(capacity >= kept_replies(session));
+	raft_assert(capacity >= kv_session_kept(session));
 	for (uint64_t i = session->acknowledged; i <= session->last; i++)
 		*kv_ring_at(ring, i) = *kv_ring_at(session->ring, i);
-	sessions->effort += kept_replies(session) / REPLIES_PER_EFFORT;
+	sessions->effort += kv_session_kept(session) / REPLIES_PER_EFFORT;
 	sessions->memory += kv_ring_memory(ring);
 	sessions->memory -= kv_ring_memory(session->ring);
 	kv_ring_unref(session->ring);
@@ -74,8 +68,8 @@ static void keep_reply(struct kv_sessions *sessions, struct kv_session *session,
 {
 	uint32_t capacity = ring_capacity(session);
 
-	if (kept_replies(session) == capacity)
-		replace_ring(sessions, session, kv_ring_capacity_for(kept_replies(session) + 1));
+	if (kv_session_kept(session) == capacity)
+		replace_ring(sessions, session, kv_ring_capacity_for(kv_session_kept(session) + 1));
 	else if (!kv_is_only_reference(&session->ring->references))
 		replace_ring(sessions, session, capacity);
 	session->last++;
@@ -132,44 +126,10 @@ static void release_replies(struct kv_sessions *sessions, struct kv_session *ses
 	release_results(sessions, session, acknowledged);
 	sessions->replies -= acknowledged - session->acknowledged;
 	session->acknowledged = acknowledged;
-	while (capacity > KV_RING_CAPACITY_MIN && kept_replies(session) <= capacity / 4)
+	while (capacity > KV_RING_CAPACITY_MIN && kv_session_kept(session) <= capacity / 4)
 		capacity /= 2;
 	if (capacity < ring_capacity(session))
 		replace_ring(sessions, session, capacity);
-}
-
-/* Order of use --------------------------------------------------------------------------------------------- */
-
-/* Never the newest: that one stays where it is, and is the last to expire. */
-static void unlink_use(struct kv_sessions *sessions, struct kv_session *session)
-{
-	raft_assert(session->newer != NULL);
-	if (session->older != NULL)
-		session->older->newer = session->newer;
-	else
-		sessions->oldest = session->newer;
-	session->newer->older = session->older;
-}
-
-static void link_newest(struct kv_sessions *sessions, struct kv_session *session)
-{
-	session->older = sessions->newest;
-	session->newer = NULL;
-	if (sessions->newest != NULL)
-		sessions->newest->newer = session;
-	else
-		sessions->oldest = session;
-	sessions->newest = session;
-}
-
-static void use(struct kv_sessions *sessions, struct kv_session *session, uint64_t index)
-{
-	raft_assert(index > session->used);
-	session->used = index;
-	if (sessions->newest == session)
-		return;
-	unlink_use(sessions, session);
-	link_newest(sessions, session);
 }
 
 /* The table -------------------------------------------------------------------------------------------- */
@@ -192,11 +152,12 @@ static uint32_t slot_of(const struct kv_sessions *sessions, uint64_t id)
 
 static struct kv_session *find(const struct kv_sessions *sessions, uint64_t id)
 {
+	struct kv_session *newest = TAILQ_FIRST(&sessions->by_use);
 	uint32_t slot;
 
 	/* One busy bridge sends most requests. */
-	if (sessions->newest != NULL && sessions->newest->id == id)
-		return sessions->newest;
+	if (newest != NULL && newest->id == id)
+		return newest;
 	slot = slot_of(sessions, id);
 	if (slot == sessions->count || sessions->slots[slot].id != id)
 		return NULL;
@@ -205,7 +166,7 @@ static struct kv_session *find(const struct kv_sessions *sessions, uint64_t id)
 
 static void session_free(struct kv_sessions *sessions, struct kv_session *session)
 {
-	sessions->replies -= kept_replies(session);
+	sessions->replies -= kv_session_kept(session);
 	sessions->memory -= sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
 	kv_ring_unref(session->ring);
 	free(session);
@@ -222,7 +183,7 @@ static void expire(struct kv_sessions *sessions, struct kv_session *session)
 	memmove(sessions->slots + slot, sessions->slots + slot + 1,
 		(sessions->count - slot) * sizeof(sessions->slots[0]));
 	sessions->hash -= session->hash;
-	unlink_use(sessions, session);
+	TAILQ_REMOVE(&sessions->by_use, session, link);
 	release_results(sessions, session, session->last + 1);
 	session_free(sessions, session);
 }
@@ -244,6 +205,7 @@ static bool grow_slots(struct kv_sessions *sessions)
 void kv_sessions_init(struct kv_sessions *sessions)
 {
 	*sessions = (struct kv_sessions){.count = 0};
+	TAILQ_INIT(&sessions->by_use);
 }
 
 void kv_sessions_fini(struct kv_sessions *sessions)
@@ -267,33 +229,28 @@ bool kv_sessions_has_applied(const struct kv_sessions *sessions, uint64_t id, ui
 	return session != NULL && sequence <= session->last;
 }
 
-bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session_image *image)
+bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session *copy)
 {
 	struct kv_session *session;
-	uint32_t slot = slot_of(sessions, image->id);
+	uint32_t slot = slot_of(sessions, copy->id);
 
 	raft_assert(sessions->count < KV_SESSIONS_MAX);
-	raft_assert(slot == sessions->count || sessions->slots[slot].id != image->id);
-	raft_assert(sessions->newest == NULL || sessions->newest->used < image->used);
+	raft_assert(slot == sessions->count || sessions->slots[slot].id != copy->id);
+	raft_assert(sessions->count == 0 || TAILQ_FIRST(&sessions->by_use)->used < copy->used);
 	if (sessions->count == sessions->capacity && !grow_slots(sessions))
 		return false;
 	session = malloc(sizeof(*session));
 	if (session == NULL)
 		return false;
-	*session = (struct kv_session){.id = image->id,
-				       .last = image->last,
-				       .acknowledged = image->acknowledged,
-				       .used = image->used,
-				       .nonce = image->nonce,
-				       .transactions = image->transactions,
-				       .ring = image->ring};
-	sessions->replies += kept_replies(session);
+	*session = *copy;
+	session->hash = 0;
+	sessions->replies += kv_session_kept(session);
 	sessions->memory += sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
 	memmove(sessions->slots + slot + 1, sessions->slots + slot,
 		(sessions->count - slot) * sizeof(sessions->slots[0]));
 	sessions->slots[slot] = (struct kv_session_slot){.id = session->id, .session = session};
 	sessions->count++;
-	link_newest(sessions, session);
+	TAILQ_INSERT_HEAD(&sessions->by_use, session, link);
 	update_hash(sessions, session);
 	return true;
 }
@@ -305,33 +262,21 @@ void kv_sessions_register(struct kv_sessions *sessions, uint64_t index, uint64_t
 	raft_assert(index > 0);
 	raft_assert(sessions->count == 0 || sessions->slots[sessions->count - 1].id < index);
 	if (sessions->count == KV_SESSIONS_MAX)
-		expire(sessions, sessions->oldest);
+		expire(sessions, TAILQ_LAST(&sessions->by_use, kv_session_list));
 	restored = kv_sessions_restore(
-		sessions, &(struct kv_session_image){.id = index, .acknowledged = 1, .used = index, .nonce = nonce});
+		sessions, &(struct kv_session){.id = index, .acknowledged = 1, .used = index, .nonce = nonce});
 	raft_assert(restored);
 }
 
-void kv_sessions_copy(const struct kv_sessions *sessions, struct kv_session_image *images)
+void kv_sessions_copy(const struct kv_sessions *sessions, struct kv_session *ret_copies)
 {
-	uint32_t i = 0;
+	struct kv_session *copy = ret_copies + sessions->count;
+	const struct kv_session *session;
 
-	for (const struct kv_session *session = sessions->oldest; session != NULL; session = session->newer, i++) {
-		images[i] = (struct kv_session_image){.id = session->id,
-						      .last = session->last,
-						      .acknowledged = session->acknowledged,
-						      .used = session->used,
-						      .nonce = session->nonce,
-						      .transactions = session->transactions};
-		if (kept_replies(session) > 0)
-			images[i].ring = kv_ring_ref(session->ring);
+	TAILQ_FOREACH(session, &sessions->by_use, link) {
+		*--copy = *session;
+		copy->ring = kv_session_kept(session) > 0 ? kv_ring_ref(session->ring) : NULL;
 	}
-	raft_assert(i == sessions->count);
-}
-
-void kv_session_images_drop(struct kv_session_image *images, uint32_t count)
-{
-	for (uint32_t i = 0; i < count; i++)
-		kv_ring_unref(images[i].ring);
 }
 
 /* The life of a request ---------------------------------------------------------------------------------- */
@@ -345,7 +290,11 @@ bool kv_sessions_admit(struct kv_sessions *sessions, uint64_t index, const struc
 		*ret_reply = (struct kv_reply){.status = KV_NO_SESSION};
 		return false;
 	}
-	use(sessions, session, index);
+	session->used = index;
+	if (session != TAILQ_FIRST(&sessions->by_use)) {
+		TAILQ_REMOVE(&sessions->by_use, session, link);
+		TAILQ_INSERT_HEAD(&sessions->by_use, session, link);
+	}
 	release_replies(sessions, session, command->acknowledged);
 	update_hash(sessions, session);
 
@@ -355,7 +304,7 @@ bool kv_sessions_admit(struct kv_sessions *sessions, uint64_t index, const struc
 		*ret_reply = kept_reply(sessions, session, command->sequence);
 	} else if (command->sequence > session->last + 1) {
 		*ret_reply = (struct kv_reply){.status = KV_OUT_OF_ORDER, .revision = session->last + 1};
-	} else if (kept_replies(session) >= KV_SESSION_WINDOW) {
+	} else if (kv_session_kept(session) >= KV_SESSION_WINDOW) {
 		*ret_reply = (struct kv_reply){.status = KV_WINDOW_FULL};
 	} else {
 		*ret_session = session;
@@ -366,7 +315,7 @@ bool kv_sessions_admit(struct kv_sessions *sessions, uint64_t index, const struc
 
 void kv_sessions_complete(struct kv_sessions *sessions, struct kv_session *session, const struct kv_reply *reply)
 {
-	raft_assert(kept_replies(session) < KV_SESSION_WINDOW);
+	raft_assert(kv_session_kept(session) < KV_SESSION_WINDOW);
 	raft_assert(kv_is_kept_status(reply->status));
 	keep_reply(sessions, session, reply);
 	update_hash(sessions, session);
@@ -413,16 +362,14 @@ void kv_sessions_check(const struct kv_sessions *sessions)
 		raft_assert(session->id == sessions->slots[i].id);
 		raft_assert(i == 0 || sessions->slots[i - 1].id < session->id);
 		raft_assert(session->used >= session->id);
-		raft_assert(kept_replies(session) <= ring_capacity(session));
-		raft_assert(ring_capacity(session) <= KV_RING_CAPACITY_MIN || ring_capacity(session) < 4 * kept_replies(session));
-		replies += kept_replies(session);
+		raft_assert(kv_session_kept(session) <= ring_capacity(session));
+		raft_assert(ring_capacity(session) <= KV_RING_CAPACITY_MIN || ring_capacity(session) < 4 * kv_session_kept(session));
+		replies += kv_session_kept(session);
 		hash += session_hash(session);
 		memory += sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
 	}
-	for (const struct kv_session *i = sessions->oldest; i != NULL; i = i->newer, by_use++) {
-		raft_assert(by_use < sessions->count);
-		raft_assert(i->newer != NULL ? i->newer->used > i->used : i == sessions->newest);
-	}
+	for (const struct kv_session *i = TAILQ_FIRST(&sessions->by_use); i != NULL; i = TAILQ_NEXT(i, link), by_use++)
+		raft_assert(TAILQ_NEXT(i, link) == NULL || TAILQ_NEXT(i, link)->used < i->used);
 	raft_assert(by_use == sessions->count && sessions->count <= KV_SESSIONS_MAX);
 	raft_assert(hash == sessions->hash);
 	raft_assert(memory == sessions->memory && replies == sessions->replies);

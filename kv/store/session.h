@@ -14,6 +14,8 @@
 #include "kv/store/ring.h"
 #include "kv/store/store.h"
 
+#include <sys/queue.h>
+
 struct kv_session {
 	uint64_t id;			  /* index of the entry that registered it */
 	uint64_t last;			  /* sequence number of the last applied request; 0: none yet */
@@ -23,8 +25,14 @@ struct kv_session {
 	uint64_t hash;			  /* this session's part of kv_sessions.hash */
 	uint32_t transactions;		  /* among the kept replies */
 	struct kv_ring *ring;		  /* the kept replies; NULL: none was kept yet */
-	struct kv_session *older, *newer; /* by use */
+	TAILQ_ENTRY(kv_session) link;	  /* not valid in the copies that snapshots have */
 };
+
+/* Returns the number of replies that the session keeps. */
+static inline uint64_t kv_session_kept(const struct kv_session *session)
+{
+	return session->last + 1 - session->acknowledged;
+}
 
 struct kv_sessions {
 	struct kv_session_slot {
@@ -33,7 +41,7 @@ struct kv_sessions {
 	} * slots; /* ascending by id */
 	uint32_t count;
 	uint32_t capacity;
-	struct kv_session *oldest, *newest; /* by use */
+	TAILQ_HEAD(kv_session_list, kv_session) by_use; /* the most recently used first */
 	uint64_t hash;			    /* sum over the sessions */
 	uint64_t replies;		    /* that all sessions keep */
 	uint64_t effort;		    /* the part of kv_store_effort that grows with the tables */
@@ -54,32 +62,15 @@ bool kv_sessions_admit(struct kv_sessions *sessions, uint64_t index, const struc
 		       struct kv_session **ret_session, struct kv_reply *ret_reply);
 void kv_sessions_complete(struct kv_sessions *sessions, struct kv_session *session, const struct kv_reply *reply);
 
-/* What a snapshot keeps of a session. */
-struct kv_session_image {
-	uint64_t id;
-	uint64_t last;
-	uint64_t acknowledged;
-	uint64_t used;
-	uint64_t nonce;
-	uint32_t transactions;
-	struct kv_ring *ring; /* a reference of its own; NULL when no reply is kept */
-};
-static inline uint64_t kv_session_image_kept(const struct kv_session_image *image)
-{
-	return image->last + 1 - image->acknowledged;
-}
-
-/* Fills `sessions->count` images, in the order of use, the oldest first. Copies no reply: a ring is shared until its
- * session keeps the next one. */
-void kv_sessions_copy(const struct kv_sessions *sessions, struct kv_session_image *images);
-void kv_session_images_drop(struct kv_session_image *images, uint32_t count);
+/* Copies the sessions for a snapshot, the least recently used first. A copy that keeps replies has a reference to the session's ring. */
+void kv_sessions_copy(const struct kv_sessions *sessions, struct kv_session *ret_copies);
 
 bool kv_sessions_know(const struct kv_sessions *sessions, uint64_t id);
 /* The request with this number was applied before: another copy of it changes nothing. */
 bool kv_sessions_has_applied(const struct kv_sessions *sessions, uint64_t id, uint64_t sequence);
-/* Makes a session of an image, used later than all that are there, and takes over its ring. The id is not known yet
+/* Adds a session from a snapshot, used later than all that are there, and takes over its ring. The id is not known yet
  * and the table is not full. False: no memory, and nothing was taken. */
-bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session_image *image)
+bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session *copy)
 	__attribute__((warn_unused_result));
 
 /* Whether a kept reply refers to each of the kept results. */

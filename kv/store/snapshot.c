@@ -42,7 +42,7 @@ struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 	snapshot->shift = store->deadlines.shift;
 	snapshot->record_bytes = store->keys * KV_RECORD_IMAGE_OFFSET_KEY + store->key_bytes + store->value_bytes +
 				 (store->deadlines.count + store->leases.keys.count) * KV_RECORD_NUMBER_SIZE;
-	snapshot->kept_replies = 0;
+	snapshot->kept_replies = store->sessions.replies;
 	snapshot->session_count = count;
 	kv_sessions_copy(&store->sessions, snapshot->sessions);
 	snapshot->results = store->sessions.results;
@@ -51,7 +51,6 @@ struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 	snapshot->has_nonces = false;
 	snapshot->has_transactions = false;
 	for (uint32_t i = 0; i < count; i++) {
-		snapshot->kept_replies += kv_session_image_kept(&snapshot->sessions[i]);
 		snapshot->has_nonces |= snapshot->sessions[i].nonce != 0;
 		snapshot->has_transactions |= snapshot->sessions[i].transactions > 0;
 	}
@@ -64,7 +63,8 @@ struct kv_snapshot *kv_snapshot_free(struct kv_snapshot *snapshot)
 		kv_node_unref(snapshot->root);
 		kv_kept_results_fini(&snapshot->results);
 		kv_leases_fini(&snapshot->leases);
-		kv_session_images_drop(snapshot->sessions, snapshot->session_count);
+		for (uint32_t i = 0; i < snapshot->session_count; i++)
+			kv_ring_unref(snapshot->sessions[i].ring);
 		free(snapshot);
 	}
 	return NULL;

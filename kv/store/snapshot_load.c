@@ -40,7 +40,7 @@ struct kv_store_loader {
 	uint32_t results_left;
 	uint16_t version;
 	struct kv_tree_builder results;	 /* builds the tree of kept transaction results */
-	struct kv_session_image session; /* the session whose replies are being read */
+	struct kv_session session; /* the session whose replies are being read */
 	uint64_t reply;			 /* sequence number of the next reply to read */
 	uint64_t last_results;		 /* log index of the most recently read transaction results */
 	struct kv_record *record;	 /* the record being filled with a key and value, or with transaction results */
@@ -159,7 +159,7 @@ static int take_header(struct kv_store_loader *loader)
 }
 
 /* Returns true if the session's numbers are consistent with each other and with the last applied index. */
-static bool is_session_possible(const struct kv_session_image *session, uint64_t applied)
+static bool is_session_possible(const struct kv_session *session, uint64_t applied)
 {
 	if (session->id == 0 || session->used < session->id || session->used > applied)
 		return false;
@@ -168,7 +168,7 @@ static bool is_session_possible(const struct kv_session_image *session, uint64_t
 		return false;
 	if (session->acknowledged == 0 || session->acknowledged > session->last + 1)
 		return false;
-	return kv_session_image_kept(session) <= KV_SESSION_WINDOW;
+	return kv_session_kept(session) <= KV_SESSION_WINDOW;
 }
 
 static int complete_session(struct kv_store_loader *loader)
@@ -193,7 +193,7 @@ static void expect_replies(struct kv_store_loader *loader)
 static int take_session(struct kv_store_loader *loader)
 {
 	const struct kv_sessions *sessions = &loader->store->sessions;
-	struct kv_session_image session = {
+	struct kv_session session = {
 		.id = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_ID),
 		.last = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_LAST),
 		.acknowledged = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED),
@@ -204,14 +204,14 @@ static int take_session(struct kv_store_loader *loader)
 		session.nonce = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_NONCE);
 	if (!is_session_possible(&session, loader->store->applied))
 		return KV_LOAD_SESSION;
-	if (sessions->newest != NULL && session.used <= sessions->newest->used)
+	if (sessions->count > 0 && session.used <= TAILQ_FIRST(&sessions->by_use)->used)
 		return KV_LOAD_SESSION_ORDER;
 	if (kv_sessions_know(sessions, session.id))
 		return KV_LOAD_SESSION_ORDER;
 	loader->session = session;
-	if (kv_session_image_kept(&session) == 0)
+	if (kv_session_kept(&session) == 0)
 		return complete_session(loader);
-	loader->session.ring = kv_ring_alloc(kv_ring_capacity_for(kv_session_image_kept(&session)));
+	loader->session.ring = kv_ring_alloc(kv_ring_capacity_for(kv_session_kept(&session)));
 	if (loader->session.ring == NULL)
 		return KV_LOAD_MEMORY;
 	loader->reply = session.acknowledged;

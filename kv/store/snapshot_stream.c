@@ -140,7 +140,7 @@ static void begin_results(struct kv_snapshot_stream *stream)
 
 static void write_session(struct kv_snapshot_stream *stream)
 {
-	const struct kv_session_image *session = &stream->snapshot->sessions[stream->session];
+	const struct kv_session *session = &stream->snapshot->sessions[stream->session];
 
 	if (stream->session == stream->snapshot->session_count) {
 		begin_results(stream);
@@ -158,7 +158,7 @@ static void write_session(struct kv_snapshot_stream *stream)
 
 static void write_replies(struct kv_snapshot_stream *stream)
 {
-	const struct kv_session_image *session = &stream->snapshot->sessions[stream->session];
+	const struct kv_session *session = &stream->snapshot->sessions[stream->session];
 	size_t size = 0;
 
 	for (; stream->reply <= session->last && size < sizeof(stream->buf); stream->reply++) {

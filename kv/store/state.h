@@ -49,7 +49,7 @@ struct kv_snapshot {
 	bool has_transactions;		/* at least one kept reply belongs to a transaction */
 	struct kv_kept_results results; /* the snapshot owns one reference to this tree */
 	uint32_t session_count;
-	struct kv_session_image sessions[]; /* least recently used session first */
+	struct kv_session sessions[]; /* least recently used session first */
 };
 
 /* Adds a newly inserted record to the store's counters and hash. */

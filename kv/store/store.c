@@ -126,35 +126,24 @@ void kv_store_remove(struct kv_store *store, struct kv_path *path)
 	kv_tree_remove(&store->tree, path);
 }
 
-static struct kv_reply put_at(struct kv_store *store, struct kv_path *path, uint64_t index,
-			      const struct kv_command *command)
-{
-	kv_store_write(
-		store, path, command->key, command->key_size,
-		&(struct kv_content){.value = command->value, .value_size = command->value_size, .revision = index});
-	return (struct kv_reply){.status = KV_OK, .revision = index};
-}
-
+/* Applies KV_PUT or KV_CAS. */
 static struct kv_reply apply_put(struct kv_store *store, uint64_t index, const struct kv_command *command)
 {
 	struct kv_path path;
 
 	kv_tree_seek(store->tree.root, command->key, command->key_size, &path);
-	return put_at(store, &path, index, command);
-}
+	if (command->operation == KV_CAS) {
+		uint64_t current = path.found ? kv_record_revision(kv_path_record(&path)) : 0;
 
-static struct kv_reply apply_cas(struct kv_store *store, uint64_t index, const struct kv_command *command)
-{
-	struct kv_path path;
-	uint64_t current;
-
-	kv_tree_seek(store->tree.root, command->key, command->key_size, &path);
-	current = path.found ? kv_record_revision(kv_path_record(&path)) : 0;
-	if (current != command->expected) {
-		kv_changes_note_nothing(&store->changes, index);
-		return (struct kv_reply){.status = KV_CAS_MISMATCH, .revision = current};
+		if (current != command->expected) {
+			kv_changes_note_nothing(&store->changes, index);
+			return (struct kv_reply){.status = KV_CAS_MISMATCH, .revision = current};
+		}
 	}
-	return put_at(store, &path, index, command);
+	kv_store_write(
+		store, &path, command->key, command->key_size,
+		&(struct kv_content){.value = command->value, .value_size = command->value_size, .revision = index});
+	return (struct kv_reply){.status = KV_OK, .revision = index};
 }
 
 static struct kv_reply apply_delete(struct kv_store *store, uint64_t index, const struct kv_command *command)
@@ -188,11 +177,10 @@ static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, u
 		kv_sessions_register(&store->sessions, index, command->nonce);
 		return (struct kv_reply){.status = KV_OK, .revision = index};
 	case KV_PUT:
+	case KV_CAS:
 		return apply_put(store, index, command);
 	case KV_DELETE:
 		return apply_delete(store, index, command);
-	case KV_CAS:
-		return apply_cas(store, index, command);
 	case KV_TRANSACTION:
 		store->transactions++;
 		return kv_store_transact(store, index, time_ms, command->value, command->value_size);
@@ -244,22 +232,15 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 
 void kv_store_expect_keys(const struct kv_store *store, const struct kv_expected *keys, unsigned n)
 {
-	struct kv_prefetch_key wanted[KV_EXPECTED_MAX];
-
-	raft_assert(n <= KV_EXPECTED_MAX);
-	if (kv_tree_heap(&store->tree) < TREE_TO_FETCH_MIN)
-		return;
-	for (unsigned i = 0; i < n; i++)
-		wanted[i] = (struct kv_prefetch_key){keys[i].bytes, keys[i].size};
-	kv_tree_prefetch(store->tree.root, wanted, n);
+	if (kv_tree_heap(&store->tree) >= TREE_TO_FETCH_MIN)
+		kv_tree_prefetch(store->tree.root, keys, n);
 }
 
 void kv_store_expect(const struct kv_store *store, const struct kv_expected *commands, unsigned n)
 {
-	struct kv_prefetch_key keys[KV_EXPECTED_MAX];
+	struct kv_expected keys[KV_EXPECTED_MAX];
 	unsigned n_keys = 0;
 
-	_Static_assert(KV_EXPECTED_MAX <= KV_PREFETCH_KEYS_MAX, "one call fetches them");
 	raft_assert(n <= KV_EXPECTED_MAX);
 	if (kv_tree_heap(&store->tree) < TREE_TO_FETCH_MIN)
 		return;
@@ -331,8 +312,8 @@ unsigned kv_store_level(const struct kv_store *store)
 		return kv_command_level(&(struct kv_command){.operation = KV_MOVE_DEADLINES});
 	if (store->leases.count > 0)
 		return KV_COMMAND_LEVEL_LEASE;
-	for (const struct kv_session *i = store->sessions.oldest; i != NULL && !newer; i = i->newer)
-		newer = i->nonce != 0 || i->transactions > 0;
+	for (uint32_t i = 0; i < store->sessions.count && !newer; i++)
+		newer = store->sessions.slots[i].session->nonce != 0 || store->sessions.slots[i].session->transactions > 0;
 	return newer ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN;
 }
 

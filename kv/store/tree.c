@@ -132,11 +132,11 @@ const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *
 	return found ? node->records[slot] : NULL;
 }
 
-void kv_tree_prefetch(const struct kv_node *root, const struct kv_prefetch_key *keys, unsigned n)
+void kv_tree_prefetch(const struct kv_node *root, const struct kv_expected *keys, unsigned n)
 {
-	const struct kv_node *nodes[KV_PREFETCH_KEYS_MAX];
+	const struct kv_node *nodes[KV_EXPECTED_MAX];
 
-	raft_assert(n <= KV_PREFETCH_KEYS_MAX);
+	raft_assert(n <= KV_EXPECTED_MAX);
 	if (root == NULL)
 		return;
 	for (unsigned i = 0; i < n; i++)

@@ -11,6 +11,7 @@
 #define KV_TREE_H
 
 #include "kv/store/node.h"
+#include "kv/store/store.h"
 
 struct kv_tree {
 	struct kv_node *root; /* NULL when empty */
@@ -43,12 +44,7 @@ struct kv_path {
 const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *key, size_t key_size);
 
 /* Some keys to be looked for soon: what the searches will read is fetched for all of them at once, not one cache miss after another. */
-#define KV_PREFETCH_KEYS_MAX 16u
-struct kv_prefetch_key {
-	const uint8_t *bytes;
-	size_t size;
-};
-void kv_tree_prefetch(const struct kv_node *root, const struct kv_prefetch_key *keys, unsigned n);
+void kv_tree_prefetch(const struct kv_node *root, const struct kv_expected *keys, unsigned n);
 
 void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, struct kv_path *ret_path);
 /* The record at the path, or NULL past the end of a leaf. */
