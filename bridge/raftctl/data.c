@@ -177,7 +177,7 @@ static int take_list_of_entry(void *ring, uint64_t index, const struct raft_entr
 int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
 {
 	struct storage *storage = NULL;
-	struct storage_state state;
+	struct storage_state state = {0};
 	*ret = NULL;
 	int code = ctl_data_open(ctl, directory, id, &storage, &state);
 	if (code != CTL_OK)
