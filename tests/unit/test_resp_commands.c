@@ -792,6 +792,34 @@ static void who_monitors_sees_commands(void **state)
 	       "-ERR Replica can't interact with the keyspace\r\n+OK\r\n+RESET\r\n$1\r\na\r\n");
 }
 
+static void a_host_has_16_monitors(void **state)
+{
+	struct resp_world *world = *state;
+	struct speaker others[16];
+	for (unsigned k = 0; k < 16; k++) {
+		others[k] = (struct speaker){.codec = resp_codec(world->resp), .space = &key_space_all};
+		world->asker = &others[k];
+		expect(world, "MONITOR\r\nMONITOR\r\n", "+OK\r\n+OK\r\n");
+	}
+	world->asker = &world->speaker;
+	expect(world, "MONITOR\r\n", "-OVERLOADED this host has 16 monitors already\r\n");
+	for (unsigned k = 0; k < 16; k++)
+		others[k].codec->end(&others[k]);
+	expect(world, "MONITOR\r\n", "+OK\r\n");
+}
+
+static void a_list_of_channels_has_a_limit(void **state)
+{
+	char request[4200];
+	expect(*state, "HELLO 3\r\n", NULL);
+	for (unsigned k = 0; k < 6200; k++) {
+		(void)snprintf(request, sizeof request, "SUBSCRIBE %04096u\r\n", k);
+		expect(*state, request, NULL);
+	}
+	expect(*state, "PUBSUB CHANNELS\r\nPUBSUB CHANNELS 1*\r\n",
+	       "-LIMIT this host has too many channels to list; use PUBSUB NUMSUB\r\n*0\r\n");
+}
+
 /* Sends the request on a new connection with another key space. Returns the reply in a static buffer. */
 static const char *ask_at(struct resp_world *world, const struct key_space *space, const char *request)
 {
@@ -1063,6 +1091,8 @@ int main(void)
 		TEST(patterns_find_what_they_describe),
 		TEST(subscriptions_are_counted_once),
 		TEST(who_monitors_sees_commands),
+		TEST(a_host_has_16_monitors),
+		TEST(a_list_of_channels_has_a_limit),
 		TEST(others_get_their_turn_after_a_long_publish),
 		TEST(limiters_count_within_a_window),
 		TEST(limiters_punish_above_the_limit),
