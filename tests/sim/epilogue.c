@@ -15,8 +15,8 @@
 #define SECOND UINT64_C(1000000)
 #define LOOK_US (10 * EPILOGUE_STEP_US)
 #define PATIENCE_US (100 * SECOND) /* a member that was told that its data are old stays silent for a minute */
-#define BESIDE_US (30 * SECOND) /* how long the members with old data run alongside the recovered member */
-#define LASTING_US (6 * SECOND) /* longer than a member tries one endpoint */
+#define BESIDE_US (30 * SECOND)	   /* how long the members with old data run alongside the recovered member */
+#define LASTING_US (6 * SECOND)	   /* longer than a member tries one endpoint */
 
 static bool toss(struct world *world)
 {
@@ -150,7 +150,8 @@ static void serve_beside(struct process *survivor)
 		int r = process_propose(survivor);
 		world_run(world, LOOK_US);
 		if (r != 0 || process_status(survivor).commit <= commit)
-			sim_fail(world->sim, "recovered member %" PRIu64 " does not take writes beside former members: %d",
+			sim_fail(world->sim,
+				 "recovered member %" PRIu64 " does not take writes beside former members: %d",
 				 survivor->id, r);
 		if (replica_failed_checks(survivor->replica) != 0)
 			sim_fail(world->sim, "recovered member %" PRIu64 " is not ready beside former members",
@@ -192,7 +193,8 @@ static void recover(struct world *world)
 	struct process *survivor = any_process(world), *outlived = NULL, *replacement = NULL;
 	unsigned n_old = world->n_processes;
 	bool moves = toss(world);
-	bool lists_others = toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
+	bool lists_others =
+		toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
 	bool can_meet = lists_others || !moves;
 
 	if (moves)
@@ -291,8 +293,10 @@ static void move_while_down(struct world *world)
 			give_new_address(world, world->processes[k].id);
 	for (unsigned k = 0; k < world->n_processes; k++)
 		world->processes[k].file = world->file;
+	struct process *next = behind;
 	for (unsigned k = 0; k <= n_voters / 2; k++) {
-		process_start(&world->processes[((unsigned)(behind - world->processes) + k) % world->n_processes]);
+		process_start(next);
+		next = next + 1 < world->processes + world->n_processes ? next + 1 : world->processes;
 		world_run(world, sim_random_below(&world->random, 8 * SECOND));
 	}
 	(void)await_leader(world, LASTING_US, "after members have moved while all were down");

@@ -33,9 +33,10 @@ struct world {
 	struct sim *sim;
 	struct sim_random random;
 	uint64_t now_us, n_steps, ticket;
-	bool is_begun_anew;	 /* a directory was recovered or restored */
-	unsigned n_addresses;	 /* how many new addresses were given out */
-	struct raft_config file; /* what the operator writes into configuration files: all members at their newest addresses */
+	bool is_begun_anew;   /* a directory was recovered or restored */
+	unsigned n_addresses; /* how many new addresses were given out */
+	struct raft_config
+		file; /* what the operator writes into configuration files: all members at their newest addresses */
 	unsigned n_processes;
 	struct process processes[EPILOGUE_PROCESSES_MAX];
 };
