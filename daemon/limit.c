@@ -50,7 +50,6 @@ static unsigned count_neighbours(const struct config *config, const struct confi
 void limit_init(struct limit *limit, struct member *member)
 {
 	limit->member = member;
-	kv_pins_init(&limit->pins);
 	limit->pins.garbage = &limit->garbage;
 	limit_configure(limit);
 }

@@ -281,11 +281,6 @@ uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index)
 	return changes->loaded_until;
 }
 
-size_t kv_changes_memory(const struct kv_store *store)
-{
-	return store->changes.memory;
-}
-
 void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_changes_reader *ret_reader)
 {
 	const struct kv_notes_block *block = store->changes.newest;

@@ -80,8 +80,6 @@ uint64_t kv_changes_begin(const struct kv_store *store);
 /* Returns the index of the loaded snapshot if no key changed between `index` and that snapshot. Otherwise returns `index`. This lets a
  * watch skip entries that are no longer in the log. */
 uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index);
-/* Returns the bytes used by the change history. */
-size_t kv_changes_memory(const struct kv_store *store);
 
 /* A cursor over the recorded changes, in log order. It is valid until the next kv_store_apply(). */
 struct kv_changes_reader {

@@ -14,14 +14,6 @@ void kv_kept_results_key(uint64_t index, uint8_t ret_key[KV_KEPT_RESULTS_KEY_SIZ
 	memcpy(ret_key, &big_endian, KV_KEPT_RESULTS_KEY_SIZE);
 }
 
-static void seek(const struct kv_kept_results *kept, uint64_t index, struct kv_path *ret_path)
-{
-	uint8_t key[KV_KEPT_RESULTS_KEY_SIZE];
-
-	kv_kept_results_key(index, key);
-	kv_tree_seek(kept->tree.root, key, sizeof(key), ret_path);
-}
-
 static void remove_at(struct kv_kept_results *kept, struct kv_path *path)
 {
 	raft_assert(kept->count > 0);
@@ -73,9 +65,11 @@ bool kv_kept_results_find(const struct kv_kept_results *kept, uint64_t index, co
 
 void kv_kept_results_remove(struct kv_kept_results *kept, uint64_t index)
 {
+	uint8_t key[KV_KEPT_RESULTS_KEY_SIZE];
 	struct kv_path path;
 
-	seek(kept, index, &path);
+	kv_kept_results_key(index, key);
+	kv_tree_seek(kept->tree.root, key, sizeof(key), &path);
 	if (path.found)
 		remove_at(kept, &path);
 }

@@ -4,14 +4,7 @@
 #include "kv/store/pins.h"
 
 #include "daemon/base/assert.h"
-
-static uint64_t applied_of(const struct kv_store *store)
-{
-	struct kv_stats stats;
-
-	kv_store_stats(store, &stats);
-	return stats.applied;
-}
+#include "kv/store/state.h"
 
 static void drop(struct kv_pins *pins, struct kv_pin *pin)
 {
@@ -30,11 +23,6 @@ static bool is_too_old(const struct kv_pin *pin, uint64_t applied)
 	       applied - kv_snapshot_applied(pin->snapshot) > KV_PIN_ENTRIES_MAX;
 }
 
-void kv_pins_init(struct kv_pins *pins)
-{
-	*pins = (struct kv_pins){.turns = 0};
-}
-
 void kv_pins_fini(struct kv_pins *pins)
 {
 	for (unsigned i = 0; i < KV_PINS_MAX; i++)
@@ -43,10 +31,8 @@ void kv_pins_fini(struct kv_pins *pins)
 
 void kv_pins_expire(struct kv_pins *pins, const struct kv_store *store)
 {
-	uint64_t applied = applied_of(store);
-
 	for (unsigned i = 0; i < KV_PINS_MAX; i++)
-		if (pins->pins[i].snapshot != NULL && is_too_old(&pins->pins[i], applied))
+		if (pins->pins[i].snapshot != NULL && is_too_old(&pins->pins[i], store->applied))
 			drop(pins, &pins->pins[i]);
 }
 
@@ -71,7 +57,7 @@ void kv_pins_finish(struct kv_pins *pins, uint64_t applied)
 bool kv_pins_tend(struct kv_pins *pins, const struct kv_store *store, uint64_t now_ms)
 {
 	/* A store that was loaded counts from 0 again. Then the differences wrap around: the pin shares nothing with that store. */
-	uint64_t replaced = kv_store_replaced(store);
+	uint64_t replaced = store->replaced;
 	bool time_counts = false;
 
 	kv_pins_expire(pins, store);
@@ -102,8 +88,8 @@ static struct kv_pin *find(struct kv_pins *pins, const struct kv_store *store, u
 
 		if (pin->snapshot == NULL || kv_snapshot_applied(pin->snapshot) != applied)
 			continue;
-		pin->asked_at = applied_of(store);
-		pin->replaced_when_asked = kv_store_replaced(store);
+		pin->asked_at = store->applied;
+		pin->replaced_when_asked = store->replaced;
 		pin->idle_since_ms = 0;
 		pin->turn = ++pins->turns;
 		return pin;
@@ -120,7 +106,7 @@ const struct kv_snapshot *kv_pins_find(struct kv_pins *pins, const struct kv_sto
 
 const struct kv_snapshot *kv_pins_take(struct kv_pins *pins, struct kv_store *store)
 {
-	uint64_t applied = applied_of(store);
+	uint64_t applied = store->applied;
 	struct kv_pin *known = find(pins, store, applied);
 	struct kv_snapshot *snapshot;
 	struct kv_pin *oldest = &pins->pins[0]; /* a free one has turn 0 */
@@ -140,8 +126,8 @@ const struct kv_snapshot *kv_pins_take(struct kv_pins *pins, struct kv_store *st
 				  .asked_at = applied,
 				  .turn = ++pins->turns,
 				  .readers = 1,
-				  .replaced_when_taken = kv_store_replaced(store),
-				  .replaced_when_asked = kv_store_replaced(store)};
+				  .replaced_when_taken = store->replaced,
+				  .replaced_when_asked = store->replaced};
 	return snapshot;
 }
 

@@ -34,6 +34,7 @@
 /* Bytes of a stream that one call passes over to come to the offset that is asked for. */
 #define KV_PIN_SKIP_MAX (4u * 1024u * 1024u)
 
+/* Zero-initialise. */
 struct kv_pins {
 	struct kv_pin {
 		struct kv_snapshot *snapshot;	   /* NULL: free */
@@ -42,15 +43,14 @@ struct kv_pins {
 		struct kv_snapshot_stream *stream; /* NULL: nobody has read it */
 		uint64_t offset;		   /* of the stream's next byte */
 		unsigned readers;		   /* that have begun and not finished */
-		uint64_t replaced_when_taken, replaced_when_asked; /* kv_store_replaced */
+		uint64_t replaced_when_taken, replaced_when_asked; /* kv_store.replaced */
 		uint64_t idle_since_ms; /* 0: it was asked for since the last kv_pins_tend */
 	} pins[KV_PINS_MAX];
 	uint64_t turns;
 	uint64_t streamed_bytes;    /* that kv_pins_read has returned or skipped */
-	struct kv_garbage *garbage; /* takes dropped snapshots; NULL: they are freed at once. Set it after kv_pins_init */
+	struct kv_garbage *garbage; /* takes dropped snapshots; NULL: they are freed at once */
 };
 
-void kv_pins_init(struct kv_pins *pins);
 void kv_pins_fini(struct kv_pins *pins);
 /* A snapshot of the store as it is now. It lasts at least to the next call of one of these. NULL: no memory. */
 const struct kv_snapshot *kv_pins_take(struct kv_pins *pins, struct kv_store *store);

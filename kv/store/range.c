@@ -171,7 +171,7 @@ static bool begin(const struct kv_store *store, const struct kv_range *range, st
 	return more && is_inside(kv_path_record(ret_path), range);
 }
 
-struct kv_usage kv_range_usage(const struct kv_store *store, const struct kv_range *range)
+static struct kv_usage range_usage(const struct kv_store *store, const struct kv_range *range)
 {
 	struct kv_sum before, until;
 	struct kv_path path;
@@ -194,7 +194,7 @@ struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *pre
 
 	raft_assert(prefix_size <= KV_KEY_SIZE_MAX);
 	range.end_size = kv_prefix_end(prefix, prefix_size, end);
-	return kv_range_usage(store, &range);
+	return range_usage(store, &range);
 }
 
 /* Number of records to prefetch during a range read, whose time is dominated by cache misses. */
@@ -251,7 +251,7 @@ size_t kv_range_read(const struct kv_store *store, const struct kv_range *range,
 	size_t size = PAGE_OFFSET_ITEMS;
 
 	if (only_counts)
-		page.count = kv_range_usage(store, range).keys;
+		page.count = range_usage(store, range).keys;
 	else
 		size = read_items(store, range, data, &page);
 	raft_assert(size <= KV_RANGE_DATA_SIZE_MAX);

@@ -54,8 +54,7 @@ struct kv_usage {
 	uint64_t keys;
 	uint64_t bytes;
 };
-/* These two functions take O(log n) time, because each tree node stores the sums of its subtree. `range->limit` is ignored. */
-struct kv_usage kv_range_usage(const struct kv_store *store, const struct kv_range *range);
+/* Takes O(log n) time, because each tree node stores the sums of its subtree. */
 struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size);
 
 /* The reply to a range request. */

@@ -3,10 +3,9 @@
  */
 #include "kv/store/ring.h"
 
-#include <stdlib.h>
+#include "kv/store/node.h"
 
-/* What the allocator adds to a block, estimated. */
-#define CHUNK_OVERHEAD 8u
+#include <stdlib.h>
 
 _Static_assert((KV_SESSION_WINDOW & (KV_SESSION_WINDOW - 1)) == 0, "a ring doubles until it is the window");
 _Static_assert(KV_SESSION_WINDOW >= KV_RING_CAPACITY_MIN, "the smallest ring is not above the window");
@@ -55,5 +54,5 @@ void kv_ring_unref(struct kv_ring *ring)
 
 uint64_t kv_ring_memory(const struct kv_ring *ring)
 {
-	return ring == NULL ? 0 : ring_size(ring->capacity) + CHUNK_OVERHEAD;
+	return ring == NULL ? 0 : ring_size(ring->capacity) + KV_BLOCK_OVERHEAD;
 }

@@ -12,8 +12,6 @@
 #include <stdlib.h>
 
 #define SLOTS_CAPACITY_MIN 16u
-/* What the allocator adds to a block, estimated. */
-#define CHUNK_OVERHEAD 8u
 /* Keeps a session's hash apart from that of a record with the same bytes. */
 #define HASH_SEED 1u
 #define REPLIES_PER_EFFORT 128u /* that are copied or looked at */
@@ -167,7 +165,7 @@ static struct kv_session *find(const struct kv_sessions *sessions, uint64_t id)
 static void session_free(struct kv_sessions *sessions, struct kv_session *session)
 {
 	sessions->replies -= kv_session_kept(session);
-	sessions->memory -= sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
+	sessions->memory -= sizeof(*session) + KV_BLOCK_OVERHEAD + kv_ring_memory(session->ring);
 	kv_ring_unref(session->ring);
 	free(session);
 }
@@ -245,7 +243,7 @@ bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session *
 	*session = *copy;
 	session->hash = 0;
 	sessions->replies += kv_session_kept(session);
-	sessions->memory += sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
+	sessions->memory += sizeof(*session) + KV_BLOCK_OVERHEAD + kv_ring_memory(session->ring);
 	memmove(sessions->slots + slot + 1, sessions->slots + slot,
 		(sessions->count - slot) * sizeof(sessions->slots[0]));
 	sessions->slots[slot] = (struct kv_session_slot){.id = session->id, .session = session};
@@ -366,7 +364,7 @@ void kv_sessions_check(const struct kv_sessions *sessions)
 		raft_assert(ring_capacity(session) <= KV_RING_CAPACITY_MIN || ring_capacity(session) < 4 * kv_session_kept(session));
 		replies += kv_session_kept(session);
 		hash += session_hash(session);
-		memory += sizeof(*session) + CHUNK_OVERHEAD + kv_ring_memory(session->ring);
+		memory += sizeof(*session) + KV_BLOCK_OVERHEAD + kv_ring_memory(session->ring);
 	}
 	for (const struct kv_session *i = TAILQ_FIRST(&sessions->by_use); i != NULL; i = TAILQ_NEXT(i, link), by_use++)
 		raft_assert(TAILQ_NEXT(i, link) == NULL || TAILQ_NEXT(i, link)->used < i->used);

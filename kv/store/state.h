@@ -30,7 +30,9 @@ struct kv_store {
 	uint64_t value_bytes;
 	uint64_t applied;
 	uint64_t effort;
-	uint64_t replaced;		/* total bytes of records that were overwritten or removed */
+	/* Total bytes of records that were overwritten or removed. A snapshot holds at most what was replaced since it was taken, and
+	 * the nodes. */
+	uint64_t replaced;
 	uint64_t expired, transactions; /* statistics since this process started; not replicated */
 	struct kv_changes changes;	/* change history for watchers; not replicated */
 };

@@ -322,11 +322,6 @@ uint64_t kv_store_effort(const struct kv_store *store)
 	return store->effort + store->sessions.effort;
 }
 
-uint64_t kv_store_replaced(const struct kv_store *store)
-{
-	return store->replaced;
-}
-
 void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats)
 {
 	*ret_stats = (struct kv_stats){

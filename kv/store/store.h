@@ -78,9 +78,6 @@ struct kv_reply kv_store_read(struct kv_store *store, uint64_t time_ms, const ui
 #define KV_EFFORT_BYTES 4096u
 uint64_t kv_store_effort(const struct kv_store *store);
 
-/* Bytes of the records that were overwritten or removed so far. A snapshot holds at most what was replaced since it was taken, and the nodes. */
-uint64_t kv_store_replaced(const struct kv_store *store);
-
 /* When the leader has to propose KV_EXPIRE for the leases: a second after the last entry at the latest. UINT64_MAX: there is no lease. */
 uint64_t kv_store_lease_due(const struct kv_store *store);
 

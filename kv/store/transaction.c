@@ -77,22 +77,6 @@ const char *kv_step_name(uint8_t operation)
 	return operation < N_OPERATIONS ? operations[operation].name : NULL;
 }
 
-const char *kv_step_status_name(uint8_t status)
-{
-	static const char *const names[] = {
-		[KV_STEP_OK] = "ok",
-		[KV_STEP_NOT_FOUND] = "not_found",
-		[KV_STEP_MISMATCH] = "mismatch",
-		[KV_STEP_NO_NUMBER] = "no_number",
-		[KV_STEP_OVERFLOW] = "overflow",
-		[KV_STEP_VALUE_SIZE] = "value_size",
-		[KV_STEP_LIMIT] = "limit",
-	};
-
-	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_STEP_LIMIT + 1, "each has a name");
-	return status < sizeof(names) / sizeof(names[0]) ? names[status] : NULL;
-}
-
 /* Steps --------------------------------------------------------------------------------------------------- */
 
 static bool has_time(uint8_t deadline)
@@ -384,7 +368,7 @@ static size_t decode_result(const uint8_t *bytes, size_t size, struct kv_result 
 		.value = bytes + KV_RESULT_HEADER_SIZE,
 		.value_size = get_le32(bytes + RESULT_OFFSET_VALUE_SIZE),
 	};
-	if (kv_step_status_name(result.status) == NULL || get_le16(bytes + RESULT_OFFSET_RESERVED) != 0 ||
+	if (result.status > KV_STEP_LIMIT || get_le16(bytes + RESULT_OFFSET_RESERVED) != 0 ||
 	    (bytes[RESULT_OFFSET_FLAGS] & ~(RESULT_FLAG_VALUE | RESULT_FLAG_MORE)) != 0)
 		return 0;
 	if (result.value_size > (result.has_value ? size - KV_RESULT_HEADER_SIZE : 0))

@@ -150,7 +150,6 @@ enum kv_step_status {
 	KV_STEP_VALUE_SIZE = 5, /* the value would be larger than KV_VALUE_SIZE_MAX */
 	KV_STEP_LIMIT = 6,	/* KV_RETURNED_SIZE_MAX or KV_TOUCHED_SIZE_MAX would be exceeded */
 };
-const char *kv_step_status_name(uint8_t status); /* returns NULL for an unknown status */
 
 /* The result of one step. Successful checks produce no result. If a check fails, its result is the transaction's only result. */
 struct kv_result {

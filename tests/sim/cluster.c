@@ -439,7 +439,7 @@ static int open_replica(struct sim *sim, unsigned number, char *message)
 	options.storage.incarnation = sim_random_u64(&sim->random_member) | 1;
 	sim_promises_choose(sim, number, &options.raft);
 	member->snapshot_log_bytes = options.snapshot_log_bytes;
-	kv_pins_init(&member->pins);
+	member->pins = (struct kv_pins){.turns = 0};
 	member->store = kv_store_new();
 	member->transport = sim_transport_new(sim, number);
 	member->machine = sim_machine_new(sim, number);

@@ -6,6 +6,7 @@
 #include "daemon/base/bytes.h"
 #include "kv/store/changes.h"
 #include "kv/store/snapshot_stream.h"
+#include "kv/store/state.h"
 #include "tests/unit/kv_steps.h"
 
 #include <limits.h>
@@ -329,7 +330,7 @@ static void apply_step(struct trial *trial, struct kv_step step, unsigned times)
 	uint8_t *bytes = encode_steps(steps, times, &size);
 	apply(trial, &(struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
 	free(bytes);
-	assert_true(kv_changes_memory(trial->store) <= KV_NOTES_SIZE_MAX);
+	assert_true(trial->store->changes.memory <= KV_NOTES_SIZE_MAX);
 }
 
 static void large_values_end_only_the_history_of_their_key(void **state)

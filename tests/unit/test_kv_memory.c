@@ -92,10 +92,51 @@ static void garbage_goes_in_pieces_and_leaves_nothing(void **state)
 	assert_true(mallinfo2().uordblks < before + 50000);
 }
 
+/* Takes each part of kv_store_kept_memory to its worst case, with no more replies than a leader allows. */
+static void what_is_kept_for_clients_has_a_limit(void **state)
+{
+	enum { KEPT = (KV_SESSION_WINDOW / 4) + 1, LARGE_VALUES = 63 };
+	static char keys[LARGE_VALUES][8];
+	struct kv_step steps[LARGE_VALUES];
+	struct bench bench = bench_new();
+	size_t size;
+
+	(void)state;
+	put(&bench, "a", "fifteen bytes..");
+	uint8_t *get = encode_steps(&STEP(KV_STEP_GET, "a", .flags = KV_STEP_VALUE), 1, &size);
+	while (kv_store_kept_replies(bench.store) + KV_SESSION_WINDOW < KV_KEPT_REPLIES_MAX) {
+		struct kv_command command = {.operation = KV_NOTHING};
+		bool has_results = kv_store_kept_replies(bench.store) < KV_KEPT_REPLIES_MAX / 6;
+
+		command.session = bench_apply(&bench, &(struct kv_command){.operation = KV_REGISTER}).revision;
+		/* The ring grows to its largest size, and keeps just enough replies not to shrink. */
+		for (command.sequence = 1; command.sequence <= 2 * KEPT; command.sequence++) {
+			if (command.sequence == KEPT + 1 && has_results) {
+				command.operation = KV_TRANSACTION;
+				command.value = get;
+				command.value_size = (uint32_t)size;
+			}
+			command.acknowledged = command.sequence == 2 * KEPT ? KEPT : 1;
+			(void)bench_apply(&bench, &command);
+		}
+	}
+	for (unsigned k = 0; k < 300000; k++)
+		(void)run(&bench, STEP(KV_STEP_PUT, "a", ARGUMENT("fills the history")));
+	for (unsigned k = 0; k < LARGE_VALUES; k++) {
+		(void)snprintf(keys[k], sizeof keys[k], "%u", k);
+		steps[k] = STEP(KV_STEP_OVERWRITE, keys[k], .first = KV_VALUE_SIZE_MAX - 1, ARGUMENT("x"));
+	}
+	(void)bench_steps(&bench, steps, LARGE_VALUES);
+	assert_in_range(kv_store_kept_memory(bench.store), KV_KEPT_MEMORY_MAX / 4 * 3, KV_KEPT_MEMORY_MAX);
+	free(get);
+	bench_free(&bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(packing_moves_what_no_snapshot_shares),
+		cmocka_unit_test(what_is_kept_for_clients_has_a_limit),
 		cmocka_unit_test(garbage_goes_in_pieces_and_leaves_nothing),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

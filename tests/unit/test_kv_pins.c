@@ -14,7 +14,7 @@ static void begin(struct world *world, struct kv_pins *pins)
 {
 	world_begin(world, 1, 1, 0, 0);
 	put(world);
-	kv_pins_init(pins);
+	*pins = (struct kv_pins){.turns = 0};
 }
 
 static void end(struct world *world, struct kv_pins *pins)
@@ -125,7 +125,7 @@ static void stream_is_read_in_pieces_of_any_size_and_again(void **state)
 
 	(void)state;
 	begin(&world, &pins);
-	kv_pins_init(&others);
+	others = (struct kv_pins){.turns = 0};
 	const struct kv_snapshot *snapshot = kv_pins_take(&pins, world.stores[0]);
 	assert_non_null(snapshot);
 	assert_non_null(kv_pins_take(&others, world.stores[0]));

@@ -29,7 +29,6 @@ static void *failing_realloc(void *block, size_t size)
 #define malloc failing_malloc
 #define calloc failing_calloc
 #define realloc failing_realloc
-#include "kv/store/changes.h"
 #include "kv/store/deadlines.c"
 #include "kv/store/node.c"
 #include "kv/store/tree_build.c"
@@ -297,7 +296,7 @@ static void a_state_above_the_limit_is_only_measured(void **state)
 	(void)state;
 	world_begin(&world, 7, 400, 40, 3000);
 	struct bytes bytes = bytes_of(world.stores[0]);
-	uint64_t memory = kv_store_heap(world.stores[0]) + kv_store_kept_memory(world.stores[0]) - kv_changes_memory(world.stores[0]);
+	uint64_t memory = kv_store_heap(world.stores[0]) + kv_store_kept_memory(world.stores[0]) - world.stores[0]->changes.memory;
 	kv_store_load_limit(loader, kv_store_memory(world.stores[0]) / 10);
 	assert_int_equal(kv_store_load_feed(loader, bytes.data, bytes.size), KV_LOAD_OK);
 	assert_int_equal(kv_store_load_finish(loader, &store), KV_LOAD_MEMORY);
