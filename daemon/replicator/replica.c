@@ -186,8 +186,10 @@ int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
 	(void)replica_enter(replica, now_us, wall_ms);
 	replica->work_left = false;
 	replica->requests->n_applied_in_turn = 0;
-	for (size_t k = 0; k < sizeof turn / sizeof *turn && replica->failed == 0; k++)
-		turn[k](replica);
+#pragma GCC unroll 32 /* makes the calls direct */
+	for (size_t k = 0; k < sizeof turn / sizeof *turn; k++)
+		if (replica->failed == 0)
+			turn[k](replica);
 	if (replica->failed == 0 && replica->is_removed)
 		replica->failed = REPLICATOR_E_REMOVED;
 	return replica->failed;

@@ -188,7 +188,7 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 		.log_cache_bytes_max = replica->options.storage.cache_bytes_max,
 		.log_segments = disk.segments,
 		.log_bytes_since_snapshot = disk.log_bytes_since_snapshot,
-		.snapshot_due_bytes = replica_snapshot_due_bytes(replica),
+		.snapshot_due_bytes = replica_snapshot_due_bytes(replica, replica_newest_snapshot(replica).file_bytes),
 		.reads_waiting = replica->requests->reads.count,
 		.write_age_us = storage_oldest_write_age_us(replica->storage),
 		.n_peers = core.n_peers,

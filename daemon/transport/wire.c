@@ -204,9 +204,9 @@ INLINE void require(struct codec *codec, bool holds, enum wire_result otherwise)
 /* Passes the next `size` bytes of the frame. Returns them if they are to be read, and otherwise NULL. */
 INLINE const uint8_t *pass(struct codec *codec, size_t size)
 {
-	require(codec, codec->at <= codec->len && size <= codec->len - codec->at, WIRE_E_SHORT);
 	codec->at += size;
-	return codec->mode == READ && codec->result == WIRE_OK ? codec->in + codec->at - size : NULL;
+	require(codec, codec->at <= codec->len, WIRE_E_SHORT);
+	return codec->mode == READ && codec->at <= codec->len ? codec->in + codec->at - size : NULL;
 }
 
 INLINE void code_bytes(struct codec *codec, void *bytes, size_t size)
@@ -230,7 +230,18 @@ INLINE uint64_t code_number(struct codec *codec, uint64_t number, size_t size)
 
 INLINE void code_u64(struct codec *codec, uint64_t *number)
 {
-	*number = code_number(codec, *number, 8);
+	uint64_t coded = code_number(codec, *number, 8);
+
+	if (codec->mode == READ)
+		*number = coded;
+}
+
+INLINE void code_u16(struct codec *codec, uint16_t *number)
+{
+	uint64_t coded = code_number(codec, *number, 2);
+
+	if (codec->mode == READ)
+		*number = (uint16_t)coded;
 }
 
 /* A count in a field of `size` bytes. One above `max` is a mistake in every mode. */
@@ -240,7 +251,8 @@ INLINE void code_count(struct codec *codec, uint32_t *count, size_t size, uint32
 
 	if (codec->result == WIRE_OK && number > max)
 		codec->result = WIRE_E_LIMIT;
-	*count = (uint32_t)number;
+	if (codec->mode == READ && number <= max)
+		*count = (uint32_t)number;
 }
 
 /* Bit 0 and bit 1 of a field of `size` bytes. bit_1 may be NULL. */
@@ -249,8 +261,9 @@ INLINE void code_flags(struct codec *codec, size_t size, bool *bit_0, bool *bit_
 	uint64_t flags = code_number(codec, (*bit_0 ? 1u : 0u) | (bit_1 != NULL && *bit_1 ? 2u : 0u), size);
 
 	require(codec, flags <= (bit_1 != NULL ? 3u : 1u), WIRE_E_FORMAT);
-	*bit_0 = (flags & 1u) != 0;
-	if (bit_1 != NULL)
+	if (codec->mode == READ)
+		*bit_0 = (flags & 1u) != 0;
+	if (codec->mode == READ && bit_1 != NULL)
 		*bit_1 = (flags & 2u) != 0;
 }
 
@@ -267,7 +280,9 @@ INLINE void code_data(struct codec *codec, const uint8_t **data, uint32_t size)
 {
 	if (codec->mode == WRITE)
 		put_bytes(codec->out + codec->at, *data, size);
-	*data = pass(codec, size);
+	const uint8_t *read = pass(codec, size);
+	if (read != NULL)
+		*data = read;
 	code_zeros(codec, padded_size(size) - size);
 }
 
@@ -313,6 +328,8 @@ INLINE void code_append_reply(struct codec *codec, struct raft_append_reply *rep
 	uint64_t second = code_number(codec, reply->rejected ? reply->conflict_index : reply->lost_clients, 8);
 	uint64_t third = code_number(codec, reply->rejected ? reply->conflict_term : reply->patience_us, 8);
 	code_flags(codec, 8, &reply->rejected, NULL);
+	if (codec->mode != READ)
+		return;
 	*(reply->rejected ? &reply->prev_index : &reply->promise_us) = first;
 	*(reply->rejected ? &reply->conflict_index : &reply->lost_clients) = second;
 	*(reply->rejected ? &reply->conflict_term : &reply->patience_us) = third;
@@ -320,17 +337,16 @@ INLINE void code_append_reply(struct codec *codec, struct raft_append_reply *rep
 
 INLINE void code_endpoint(struct codec *codec, char *text)
 {
-	size_t len = strnlen(text, WIRE_ENDPOINT_MAX);
+	size_t len = 0, size = codec->mode == READ ? WIRE_ENDPOINT_MAX : strnlen(text, WIRE_ENDPOINT_MAX);
 
-	memset(text + len, 0, WIRE_ENDPOINT_MAX - len);
-	code_bytes(codec, text, WIRE_ENDPOINT_MAX);
-	code_zeros(codec, ENDPOINT_SIZE - WIRE_ENDPOINT_MAX);
+	code_bytes(codec, text, size);
+	code_zeros(codec, ENDPOINT_SIZE - size);
 	while (len < WIRE_ENDPOINT_MAX && (uint8_t)text[len] >= 0x20 && text[len] != 0x7f)
 		len++;
 	require(codec, len > 0 && all_zero((const uint8_t *)text + len, WIRE_ENDPOINT_MAX - len), WIRE_E_FORMAT);
 }
 
-/* README.md, "Bodies", has the same list. Unless the message is read, the caller passes a copy. */
+/* README.md, "Bodies", has the same list. The message is changed only if it is read. */
 INLINE void code_body(struct codec *codec, struct wire_message *m)
 {
 	switch ((enum wire_type)m->type) {
@@ -352,8 +368,8 @@ INLINE void code_body(struct codec *codec, struct wire_message *m)
 	case WIRE_TIMEOUT_NOW:
 		return;
 	case WIRE_HELLO:
-		m->hello.version_min = (uint16_t)code_number(codec, m->hello.version_min, 2);
-		m->hello.version_max = (uint16_t)code_number(codec, m->hello.version_max, 2);
+		code_u16(codec, &m->hello.version_min);
+		code_u16(codec, &m->hello.version_max);
 		code_flags(codec, 4, &m->hello.blank, NULL);
 		require(codec, m->hello.version_min <= m->hello.version_max, WIRE_E_FORMAT);
 		return;
@@ -366,7 +382,7 @@ INLINE void code_body(struct codec *codec, struct wire_message *m)
 		code_u64(codec, &m->snapshot_request.index);
 		code_u64(codec, &m->snapshot_request.term);
 		code_u64(codec, &m->snapshot_request.offset);
-		m->snapshot_request.size = (uint32_t)code_number(codec, m->snapshot_request.size, 4);
+		code_count(codec, &m->snapshot_request.size, 4, UINT32_MAX);
 		code_zeros(codec, 4);
 		require(codec, m->snapshot_request.size > 0, WIRE_E_FORMAT);
 		require(codec, m->snapshot_request.size <= WIRE_CHUNK_BYTES_MAX, WIRE_E_LIMIT);
@@ -452,20 +468,18 @@ INLINE void code_body(struct codec *codec, struct wire_message *m)
 size_t wire_encoded_size(const struct wire_message *message)
 {
 	struct codec codec = {.mode = MEASURE, .at = header_size(message)};
-	struct wire_message copy = *message;
 
-	code_body(&codec, &copy);
+	code_body(&codec, (struct wire_message *)message);
 	return codec.result == WIRE_OK ? codec.at : 0;
 }
 
 void wire_encode(const struct wire_message *message, uint8_t *buf)
 {
 	struct codec codec = {.mode = WRITE, .at = header_size(message), .out = buf};
-	struct wire_message copy = *message;
 
 	raft_assert(message->type != WIRE_HELLO || message->hello.version_min <= message->hello.version_max);
 	raft_assert(message->type != WIRE_HELLO || message->identity == 0);
-	code_body(&codec, &copy);
+	code_body(&codec, (struct wire_message *)message);
 	size_t size = codec.at;
 	raft_assert(codec.result == WIRE_OK && size <= WIRE_FRAME_SIZE_MAX);
 	memcpy(buf, magic, sizeof(magic));

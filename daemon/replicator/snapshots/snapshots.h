@@ -34,7 +34,7 @@ struct replica_taking {
 
 /* The newest durable snapshot; all zero if there is none. */
 struct storage_snapshot_info replica_newest_snapshot(const struct replica *replica);
-uint64_t replica_snapshot_due_bytes(const struct replica *replica);
+uint64_t replica_snapshot_due_bytes(const struct replica *replica, uint64_t newest_bytes);
 void replica_tend_taking(struct replica *replica);
 uint64_t replica_taking_deadline_us(const struct replica *replica);
 void replica_on_snapshot_request(struct replica *replica, const struct replica_frame *frame);

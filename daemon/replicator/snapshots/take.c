@@ -69,9 +69,9 @@ struct storage_snapshot_info replica_newest_snapshot(const struct replica *repli
 }
 
 /* The size of the log at which a snapshot is due. It grows with the state, so that the directory stays within a multiple of that. */
-uint64_t replica_snapshot_due_bytes(const struct replica *replica)
+uint64_t replica_snapshot_due_bytes(const struct replica *replica, uint64_t newest_bytes)
 {
-	uint64_t share = replica_newest_snapshot(replica).file_bytes / 100 * replica->options.snapshot_log_percent;
+	uint64_t share = newest_bytes / 100 * replica->options.snapshot_log_percent;
 	return max_u64(share, replica->options.snapshot_log_bytes);
 }
 
@@ -87,16 +87,17 @@ static bool is_due(const struct replica *replica)
 		return true;
 	if (storage_needs_compaction(replica->storage, replica->applied))
 		return true; /* a snapshot is due early, because the disk may fill up before the log reaches its usual size limit */
-	return log_bytes(replica) >= replica_snapshot_due_bytes(replica);
+	return log_bytes(replica) >= replica_snapshot_due_bytes(replica, newest.file_bytes);
 }
 
 /* A leader refuses proposals at twice the due size. Followers allow a little more, so that the leader stops first. The log always fits if
  * no new snapshot could shorten it; the limit for uncommitted entries then bounds it. */
 static enum replica_log_size measure_log(const struct replica *replica)
 {
-	if (replica->applied <= replica_newest_snapshot(replica).index)
+	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
+	if (replica->applied <= newest.index)
 		return REPLICA_LOG_FITS;
-	uint64_t share = replica_snapshot_due_bytes(replica), bytes = log_bytes(replica);
+	uint64_t share = replica_snapshot_due_bytes(replica, newest.file_bytes), bytes = log_bytes(replica);
 	if (bytes / 5 >= share / 2)
 		return REPLICA_LOG_LIMIT;
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
