@@ -195,7 +195,7 @@ struct codec {
 };
 
 /* A condition for what was read. */
-INLINE void require(struct codec *codec, bool holds, enum wire_result otherwise)
+INLINE void require(struct codec *codec, bool holds, int otherwise)
 {
 	if (codec->mode == READ && codec->result == WIRE_OK && !holds)
 		codec->result = otherwise;
