@@ -9,8 +9,8 @@
 #include <string.h>
 
 #define LOG_PAGE_ENTRIES_MAX 4096u
-#define LEASES_PER_WORK 32u	  /* the state's hash, which a status has, visits every lease */
-#define STREAM_BYTES_PER_WORK 256u /* of a backup with tiny keys */
+#define LEASES_PER_WORK 32u	  /* a status includes the state's hash, which reads every lease */
+#define STREAM_BYTES_PER_WORK 256u /* for a backup; tiny keys cost the most per byte */
 
 _Static_assert((int)KV_CHANGE_ADD == (int)REPLICATOR_ADD && (int)KV_CHANGE_REMOVE == (int)REPLICATOR_REMOVE &&
 		       (int)KV_CHANGE_PROMOTE == (int)REPLICATOR_PROMOTE && (int)KV_CHANGE_MOVE == (int)REPLICATOR_MOVE,

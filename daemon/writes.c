@@ -24,7 +24,7 @@
 #define WAIT_MAX_MS 10000U
 /* The leader visits each step of a transaction to decode it, to estimate its growth, and once for each quota. */
 #define VISITS_PER_WORK 4U
-/* A frame cannot be divided. So once its visits have cost this much, it is told "busy" from the next transaction of several steps on. */
+/* A frame is handled in one turn. After this number of visits, its next transaction of several steps and all later writes get "busy". */
 #define FRAME_VISITS_MAX (32U * WORK_SHARE * VISITS_PER_WORK)
 
 struct proposal {

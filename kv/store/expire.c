@@ -3,7 +3,7 @@
 
 #include "daemon/base/assert.h"
 
-#define LEASES_PER_EFFORT 256u /* that are looked at or moved */
+#define LEASES_PER_EFFORT 256u /* reading or moving this number of leases is one unit of work */
 
 /* The state of one running KV_EXPIRE command. The struct counts the removed keys and bytes against the command's limits. */
 struct removal {

@@ -47,7 +47,7 @@ struct kv_pins {
 		uint64_t idle_since_ms; /* 0: it was asked for since the last kv_pins_tend */
 	} pins[KV_PINS_MAX];
 	uint64_t turns;
-	uint64_t streamed_bytes;    /* that kv_pins_read has returned or skipped */
+	uint64_t streamed_bytes;    /* total bytes that kv_pins_read has returned or skipped */
 	struct kv_garbage *garbage; /* takes dropped snapshots; NULL: they are freed at once */
 };
 

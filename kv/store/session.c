@@ -14,8 +14,8 @@
 #define SLOTS_CAPACITY_MIN 16u
 /* Keeps a session's hash apart from that of a record with the same bytes. */
 #define HASH_SEED 1u
-#define REPLIES_PER_EFFORT 128u /* that are copied or looked at */
-#define SLOTS_PER_EFFORT 512u	/* that are moved */
+#define REPLIES_PER_EFFORT 128u /* copying or reading this number of replies is one unit of work */
+#define SLOTS_PER_EFFORT 512u	/* moving this number of table slots is one unit of work */
 
 /* The hash --------------------------------------------------------------------------------------------- */
 
@@ -78,7 +78,7 @@ static void keep_reply(struct kv_sessions *sessions, struct kv_session *session,
 
 		session->transactions++;
 		kv_kept_results_add(&sessions->results, reply->revision, reply->results, reply->results_size);
-		sessions->effort += count_before + 1 - sessions->results.count; /* for the results that made room */
+		sessions->effort += count_before + 1 - sessions->results.count; /* one unit for each evicted result */
 	}
 }
 

@@ -25,7 +25,7 @@ struct kv_session {
 	uint64_t hash;			  /* this session's part of kv_sessions.hash */
 	uint32_t transactions;		  /* among the kept replies */
 	struct kv_ring *ring;		  /* the kept replies; NULL: none was kept yet */
-	TAILQ_ENTRY(kv_session) link;	  /* not valid in the copies that snapshots have */
+	TAILQ_ENTRY(kv_session) link;	  /* in kv_sessions.by_use; invalid in a snapshot's copy */
 };
 
 /* Returns the number of replies that the session keeps. */
@@ -43,8 +43,8 @@ struct kv_sessions {
 	uint32_t capacity;
 	TAILQ_HEAD(kv_session_list, kv_session) by_use; /* the most recently used first */
 	uint64_t hash;			    /* sum over the sessions */
-	uint64_t replies;		    /* that all sessions keep */
-	uint64_t effort;		    /* the part of kv_store_effort that grows with the tables */
+	uint64_t replies;		    /* the number of replies that all sessions keep */
+	uint64_t effort;		    /* the sessions' part of kv_store_effort */
 	uint64_t memory;		    /* bytes of the heap, without the kept results */
 	struct kv_kept_results results;	    /* of transactions */
 };

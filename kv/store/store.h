@@ -119,7 +119,8 @@ uint64_t kv_store_heap(const struct kv_store *store);
 
 /* All other memory of the store: the replies and results of sessions, leases, the change history, and scratch buffers. */
 uint64_t kv_store_kept_memory(const struct kv_store *store);
-/* The number of replies that all sessions keep. The leader holds it below KV_KEPT_REPLIES_MAX (daemon/admission.h). */
+/* The number of replies that all sessions keep. From KV_KEPT_REPLIES_MAX on, the leader lets each session keep only
+ * KV_RING_CAPACITY_MIN replies (daemon/admission.c). */
 uint64_t kv_store_kept_replies(const struct kv_store *store);
 #define KV_KEPT_REPLIES_MAX (UINT64_C(4) << 20)
 /* No member's kv_store_kept_memory passes this sum of limits:

@@ -326,8 +326,8 @@ static void fill_slot(struct kv_node *node, unsigned slot, struct kv_record *rec
 		node->children[slot] = child;
 }
 
-/* How many slots stay in the left half. Keys that come in order leave behind them as full a node as they can, because both
- * halves must keep the minimum. */
+/* How many slots stay in the left half. If keys come in order, the half that gets the next keys has only the minimum,
+ * so that the other half stays as full as possible. */
 static unsigned split_point(unsigned slot)
 {
 	if (slot == KV_NODE_SLOTS)

@@ -63,7 +63,7 @@ const struct kv_record *kv_path_bound_above(const struct kv_path *path, unsigned
 /* How many bytes all keys between the two have in common: the most that a node's skip can be. */
 size_t kv_bounds_common(const struct kv_record *below, const struct kv_record *above);
 
-/* Call this when `record` takes the place of the path. If that is the first of its leaf, the inner nodes must point to the record too.
+/* Call this when `record` is put into the path's slot. If that slot is the first of its leaf, this points the inner nodes to the record.
  * No node of the path may be shared. */
 void kv_path_note_record(const struct kv_path *path, struct kv_record *record);
 
