@@ -191,7 +191,8 @@ exit 0
   corrects it. After a restore or recovery, writes with a time to live are
   refused until a majority of the configured members runs
 - Writes cannot pass store_max, and expensive requests do not stall a member.
-  A store is full 5 %%, at most 2 MiB, below store_max
+  A store is full 5 %%, at most 2 MiB, below store_max. Small keys count up to
+  half as much again: see "Upgrade" in raft-kv(7) first
 - An application can have a quota (max in its socket's section). raftctl
   status shows what each one uses
 - raftctl lock ends the whole job before another host gets the key. A job that
