@@ -10,7 +10,7 @@
 /* Retry interval for a client whose send queue is full. ZeroMQ does not signal when a single connection's queue has room again. */
 #define RETRY_US 1000u
 #define WRITTEN_US 100000u /* interval at which an idle member frees large replies that libzmq has written */
-#define UNREAD_US 1000000U /* a client does not read if a reply has waited for this long */
+#define UNREAD_US 1000000U /* a client does not read if a reply waits this long, and no data is sent meanwhile */
 
 /* Clients may cause half of a member's memory, but within these bounds. */
 #define MEMORY_MIN (KV_KEPT_MEMORY_MAX + (UINT64_C(256) << 20))
@@ -122,9 +122,8 @@ static void client_close_if_unread(struct client *client)
 	if (oldest == NULL || now_us < oldest->sent_us + UNREAD_US)
 		return;
 	oldest->sent_us = now_us; /* the time from which the next attempt counts */
-	transport_hang_up(client->all->transport, client->connection);
-	service_log_lasting(4, "client-closed", NULL,
-			    "closed the connection of a client that does not read its replies, because others need the memory");
+	/* Replies also wait for a slow link, so the transport checks whether the connection still takes data. */
+	transport_close_if_stalled(client->all->transport, client->connection, UNREAD_US / 1000);
 }
 
 static void log_refused_connections(struct clients *clients)

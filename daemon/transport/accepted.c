@@ -62,12 +62,18 @@ struct slot {
 	atomic_uint_least64_t connection, cookie, received_bytes;
 };
 
+/* The owner's request to close a connection. */
+struct hang_up_request {
+	uint64_t connection;
+	uint64_t stalled_ms; /* see accepted_hang_up */
+};
+
 struct accepted {
 	uint64_t frame_size_max, memory_max;
 	void *router, *monitor;
 	int monitor_fd;
 	int owner_fd,
-		thread_fd; /* a socket pair: the thread sends reports, and the owner the numbers of connections to close */
+		thread_fd; /* a socket pair: the thread sends reports, and the owner sends hang_up_request */
 	pthread_t thread;
 	bool started;
 
@@ -250,14 +256,38 @@ static void close_marked(struct accepted *accepted)
 	}
 }
 
-static void mark_asked(struct accepted *accepted, uint64_t number)
+/* Returns the kernel's figures for a TCP connection. They are all 0 for a Unix socket. */
+static struct tcp_info tcp_info_of(const struct connection *connection)
+{
+	struct tcp_info info = {0};
+	socklen_t size = sizeof(info);
+
+	(void)getsockopt(connection->fd, IPPROTO_TCP, TCP_INFO, &info, &size); /* `info` stays 0 after a failure */
+	return info;
+}
+
+/* Returns true if the kernel has sent data on a TCP connection within the last `ms`. It does so as long as the other end reads. */
+static bool has_sent_within(const struct connection *connection, uint64_t ms)
+{
+	struct tcp_info info = tcp_info_of(connection);
+
+	return info.tcpi_state != 0 && info.tcpi_last_data_sent < ms;
+}
+
+static void mark_asked(struct accepted *accepted, const struct hang_up_request *asked)
 {
 	struct connection *connection;
 
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	{
 		const struct slot *slot = find_slot(accepted, connection);
-		connection->to_close |= slot != NULL && atomic_load(&slot->connection) == number;
+		if (slot == NULL || atomic_load(&slot->connection) != asked->connection ||
+		    has_sent_within(connection, asked->stalled_ms))
+			continue;
+		connection->is_stranger = false;
+		connection->to_close = true;
+		if (asked->stalled_ms > 0)
+			report(accepted, connection, "it does not read its replies, and other clients need the memory");
 	}
 }
 
@@ -287,10 +317,7 @@ static uint64_t limit_strangers(struct accepted *accepted)
  * such count; its file permissions control who can connect. */
 static uint64_t count_held(struct accepted *accepted, const struct connection *connection)
 {
-	struct tcp_info info = {0};
-	socklen_t size = sizeof(info);
-
-	(void)getsockopt(connection->fd, IPPROTO_TCP, TCP_INFO, &info, &size); /* `info` stays 0 after a failure */
+	struct tcp_info info = tcp_info_of(connection);
 	const struct slot *slot = find_slot(accepted, connection);
 	uint64_t received = slot != NULL ? atomic_load(&slot->received_bytes) : 0;
 	return info.tcpi_bytes_received > received + HANDSHAKE_BYTES ? info.tcpi_bytes_received - received : 0;
@@ -383,14 +410,14 @@ static void *run(void *arg)
 			       {.fd = timer_fd, .events = POLLIN},
 			       {.fd = accepted->monitor_fd, .events = POLLIN}};
 	struct signalfd_siginfo expiry;
-	uint64_t asked = 0;
+	struct hang_up_request asked = {0};
 	uint64_t counted_ms = 0;
 
 	/* The owner stops this thread by shutting its end of the socket pair down. */
 	while (fds[0].revents == 0 || recv(accepted->thread_fd, &asked, sizeof(asked), 0) != 0) {
 		take_events(accepted);
 		if (fds[0].revents != 0)
-			mark_asked(accepted, asked);
+			mark_asked(accepted, &asked);
 		bool crowded = limit_strangers(accepted) > STRANGERS_FRAMES;
 		if (crowded && clock_ms(CLOCK_MONOTONIC) >= counted_ms + STRANGERS_COUNT_MS) {
 			counted_ms = clock_ms(CLOCK_MONOTONIC);
@@ -510,9 +537,11 @@ void accepted_note_empty(struct accepted *accepted)
 	atomic_store_explicit(&accepted->ended_bytes, 0, memory_order_relaxed);
 }
 
-void accepted_hang_up(struct accepted *accepted, uint64_t connection)
+void accepted_hang_up(struct accepted *accepted, uint64_t connection, uint64_t stalled_ms)
 {
-	(void)send(accepted->owner_fd, &connection, sizeof(connection), MSG_NOSIGNAL); /* lost if the buffer is full */
+	const struct hang_up_request request = {.connection = connection, .stalled_ms = stalled_ms};
+
+	(void)send(accepted->owner_fd, &request, sizeof(request), MSG_NOSIGNAL); /* lost if the buffer is full */
 }
 
 int accepted_report_fd(const struct accepted *accepted)

@@ -27,7 +27,7 @@ enum transport_event_type {
 	TRANSPORT_PEER_REFUSED,	     /* not connected: peer refused the handshake; refusal says why */
 	TRANSPORT_KEY_REMOVED,	     /* closed the connection from address, because its key was removed; text is the key */
 	TRANSPORT_STRANGER_CLOSED,   /* a connection from address has ended before its first frame; text says why */
-	TRANSPORT_OVERFULL,	     /* closed the connection from address to keep memory_max; text says why */
+	TRANSPORT_OVERFULL,	     /* closed the connection from address to save memory; text says why */
 };
 enum transport_refusal {
 	TRANSPORT_REFUSAL_KEY,	     /* it does not accept the key of this process */
@@ -140,8 +140,9 @@ void transport_set_keys(struct transport *transport, const struct transport_keys
 /* As prepare, but with the caller's bytes, which are not copied. Any thread sets *returned when they are no longer needed: also when the frame
  * is refused, and at the latest in close. False: no memory. */
 bool transport_lend(struct transport *transport, uint8_t *data, size_t len, atomic_bool *returned);
-/* Closes an accepted connection soon. The request may be lost, and can be repeated. The other end may connect again. */
-void transport_hang_up(struct transport *transport, uint64_t connection);
+/* Closes an accepted connection soon, unless it uses TCP and has taken data within stalled_ms. TRANSPORT_OVERFULL reports it. The request
+ * may be lost, and can be repeated. The other end may connect again. */
+void transport_close_if_stalled(struct transport *transport, uint64_t connection, uint64_t stalled_ms);
 /* Connections that a server has refused for lack of descriptors. */
 uint64_t transport_count_refused(struct transport *transport);
 

@@ -284,7 +284,7 @@ static void identify(struct zmq_transport *transport, struct transport_event *ev
 		event->sender = event->key_line->member;
 		return;
 	}
-	transport_hang_up(&transport->base, event->connection);
+	accepted_hang_up(zmq_socket_accepted(transport->router), event->connection, 0);
 	*event = (struct transport_event){
 		.type = TRANSPORT_KEY_REMOVED, .address = event->address, .text = key_format(key, transport->key_text)};
 }
@@ -566,9 +566,9 @@ void transport_set_keys(struct transport *base, const struct transport_keys *key
 	zmq_context_set_keys(from_base(base)->context, keys);
 }
 
-void transport_hang_up(struct transport *base, uint64_t connection)
+void transport_close_if_stalled(struct transport *base, uint64_t connection, uint64_t stalled_ms)
 {
-	accepted_hang_up(zmq_socket_accepted(from_base(base)->router), connection);
+	accepted_hang_up(zmq_socket_accepted(from_base(base)->router), connection, stalled_ms);
 }
 
 uint64_t transport_count_refused(struct transport *base)

@@ -5,6 +5,7 @@ All connections go to the test's own cluster on the loopback interface."""
 import contextlib
 import socket
 import struct
+import time
 
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
@@ -118,6 +119,36 @@ def test_clients_that_do_not_read_lose_their_connections(env):
         wait_for(lambda: "does not read its replies" in cluster.members[1].log_since_start(), 10, "the journal to say it")
         used, limit = (metric(cluster, name, queue="all_clients") for name in ("raftkv_queue_bytes", "raftkv_queue_limit_bytes"))
         assert metric(cluster, "raftkv_queue_bytes", queue="clients") < used <= limit <= 1024 * MIB
+
+
+def test_clients_on_slow_links_keep_their_connections(env):
+    """Sixty clients ask for large values and read slowly, so their replies use up the account and wait for seconds.
+    The member closes a connection only when its client stops reading."""
+    with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
+        words_ok(client.ask("put", b"large", b"v" * 1_000_000))
+        gets = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"large") for k in range(200)])
+        readers = [stack.enter_context(connect(cluster)) for _ in range(60)]
+        for reader in readers:
+            reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 * 1024)  # so that each read opens the window
+            reader.sendall(gets)
+            reader.setblocking(False)
+        read_at = [time.monotonic()]
+
+        def read_a_little():
+            for reader in readers:
+                with contextlib.suppress(BlockingIOError):  # A client that was told "busy" has nothing more to read.
+                    assert reader.recv(128 * 1024)
+            read_at.append(time.monotonic())
+            return read_at[-1] > read_at[0] + 3
+
+        def has_closed():
+            return "does not read its replies" in cluster.members[1].log_since_start()
+
+        wait_for(read_a_little, 60, "three seconds of reading", interval=0.03)
+        if max(later - earlier for earlier, later in zip(read_at, read_at[3:])) > 0.9:
+            raise Skip("the machine is too busy to read steadily")
+        assert not has_closed()
+        wait_for(has_closed, 10, "the member to close connections that are no longer read")
 
 
 def test_a_bridge_shows_its_sum_and_its_limit(env):

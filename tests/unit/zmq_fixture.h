@@ -66,7 +66,7 @@ static inline struct zmq_identity assert_takes(struct zmq_socket *socket, const 
 
 static inline void hang_up(struct zmq_socket *router, struct zmq_identity connection)
 {
-	accepted_hang_up(zmq_socket_accepted(router), zmq_identity_number(&connection));
+	accepted_hang_up(zmq_socket_accepted(router), zmq_identity_number(&connection), 0);
 }
 
 static inline enum zmq_socket_link wait_link(struct zmq_socket *socket)
