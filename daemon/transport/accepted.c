@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/queue.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
@@ -444,10 +445,12 @@ static void *run(void *arg)
 int accepted_start(struct zmq_context *context, void *router, const struct zmq_socket_options *options,
 		   struct accepted **ret)
 {
-	struct accepted *accepted = calloc(1, sizeof(*accepted));
+	/* calloc would write to all slots, and so make their pages resident. */
+	struct accepted *accepted =
+		mmap(NULL, sizeof(*accepted), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	int pair[2] = {-1, -1};
 
-	if (accepted == NULL)
+	if (accepted == MAP_FAILED)
 		return -ENOMEM;
 	int r = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) < 0 ? -errno : 0;
 	accepted->frame_size_max = (uint64_t)options->frame_size_max;
@@ -493,7 +496,7 @@ void accepted_stop(struct accepted *accepted)
 		(void)close(accepted->statm_fd); /* it was only read */
 	while (!TAILQ_EMPTY(&accepted->connections))
 		forget(accepted, TAILQ_FIRST(&accepted->connections));
-	free(accepted);
+	(void)munmap(accepted, sizeof(*accepted)); /* cannot fail for a whole mapping */
 }
 
 /* libzmq numbers its connections: the last four of an identity's five bytes count up in big-endian order. */
