@@ -8,7 +8,7 @@
  * needs what is compacted away gets heartbeats only, until it has a snapshot (snapshot.c).
  *
  * A commit needs only a quorum. Voters outside the last quorum therefore get new entries together, at most once in spare_pause_us, which
- * saves frames and syncs. When a voter of the quorum fails, one commit waits that long, and the next quorum is another.
+ * saves frames and syncs. When a voter of the quorum fails, one commit waits for that pause, and a spare voter takes the failed voter's place.
  *
  * Must not know: how a follower stores entries, and what is in them.
  */

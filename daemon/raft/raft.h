@@ -84,7 +84,7 @@ struct raft_options {
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
-	uint64_t spare_pause_us; /* between appends to a voter that the last commit did not need; < heartbeat_us */
+	uint64_t spare_pause_us; /* the pause between appends to a voter that the last commit did not need; < heartbeat_us */
 	uint64_t uncommitted_bytes_max;	  /* a leader's entries that are not committed yet, or not durable with it:
 					   * above, RAFT_E_BUSY */
 
@@ -96,7 +96,7 @@ struct raft_options {
 	uint64_t promised_us;	  /* the longest that this data directory may have promised before this start */
 	uint32_t clock_drift_ppm; /* this member's clock runs faster or slower by at most so much */
 };
-#define RAFT_SPARE_PAUSES_PER_HEARTBEAT 25u /* gives the usual spare_pause_us */
+#define RAFT_SPARE_PAUSES_PER_HEARTBEAT 25u /* members set spare_pause_us to heartbeat_us divided by this */
 #define RAFT_CLOCK_DRIFT_PPM_MAX 500000u
 #define RAFT_LEVEL_LEASES 2u /* the first feature level whose programs keep promises over a restart */
 

@@ -32,15 +32,15 @@
 #define STRANGER_MS (ZMQ_HANDSHAKE_MS + 1000)
 #define STRANGERS_MAX 512U
 #define STRANGERS_FRAMES 2U /* strangers may together send as many bytes as this many frames of the maximum size */
-#define STRANGERS_COUNT_MS                                                                                             \
-	2 /* the interval at which their bytes are counted, while they are more than STRANGERS_FRAMES */
-#define HANDSHAKE_BYTES                                                                                                \
-	2048U /* an upper bound for a handshake; a connection that holds less is never closed for its bytes */
+/* The bytes of strangers are counted at this interval, while there are more than STRANGERS_FRAMES strangers. */
+#define STRANGERS_COUNT_MS 2
+/* An upper bound for the size of a handshake. A connection that holds less is never closed for its bytes. */
+#define HANDSHAKE_BYTES 2048U
 
 #define LOOK_CPU_MS 8		      /* the processor time of the process between two looks at its resident memory */
-#define COUNT_GROWTH_BYTES (4U << 20) /* the growth of that memory between two counts of all connections' bytes */
-#define MARGIN_PARTS                                                                                                   \
-	16U /* one part of memory_max is for ended connections, and one for bytes that arrive between two counts */
+#define COUNT_GROWTH_BYTES (4U << 20) /* the growth of resident memory between two counts of all connections' bytes */
+/* memory_max has this many parts. One is kept for ended connections, and one for bytes that arrive between two counts. */
+#define MARGIN_PARTS 16U
 
 #define CURVE_BYTES 33U	 /* what CURVE adds to each frame */
 #define READ_BYTES 8192U /* libzmq reads into buffers of this size, and a small frame keeps its whole buffer */
@@ -251,8 +251,8 @@ static void close_marked(struct accepted *accepted)
 		next = TAILQ_NEXT(connection, link);
 		if (!closed.to_close)
 			continue;
-		forget(accepted,
-		       connection); /* first, because the end of the connection makes the owner reset ended_bytes */
+		/* Add to ended_bytes before closing, because the owner resets that count after the connection has ended. */
+		forget(accepted, connection);
 		close_connection(closed.fd, closed.cookie);
 	}
 }
@@ -529,7 +529,7 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 		atomic_fetch_add(&slot->received_bytes,
 				 body + (body > UINT8_MAX ? 9 : 2)); /* with ZMTP's flags and size */
 	accepted->backlog_bytes += size + READ_BYTES;
-	/* ended_bytes alone would drop frames for nothing: it includes unfinished frames, which libzmq has freed. */
+	/* ended_bytes includes unfinished frames, which libzmq has freed. So frames are dropped only if the owner is also behind. */
 	return !is_behind || accepted->memory_max == 0 ||
 	       atomic_load(&accepted->ended_bytes) <= accepted->memory_max / MARGIN_PARTS;
 }
