@@ -67,11 +67,8 @@ struct holds_write {
 };
 
 struct holds_outcome {
-	enum {
-		HOLDS_DONE,
-		HOLDS_REFUSED,
-		HOLDS_UNKNOWN /* the write may have taken effect; if it has not, it never will */
-	} fate;
+	/* With HOLDS_UNKNOWN the write may have taken effect. If it has not, it never will. */
+	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN } fate;
 	/* For a lease write: the lease's id, or 0 if the lease does not exist. For a write to a key: the index of its log entry. */
 	uint64_t number;
 	struct kv_result result;
