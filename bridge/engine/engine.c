@@ -437,36 +437,33 @@ static bool has_room_for_values(const struct engine *engine)
 	return n < RETURNING_MIN || (size > 0 && n * size < RETURNING_BYTES_EXPECTED);
 }
 
-/* Returns the list of the streams that wait for the room that this request needs in the session, or NULL if there is room. */
-static struct stream_list *lack_of_room(struct engine *engine, const struct request *request)
+static bool has_room_for(const struct engine *engine, const struct request *request)
 {
-	if (!session_has_room(engine))
-		return &engine->starved;
-	return request->returns && !has_room_for_values(engine) ? &engine->returning : NULL;
+	return session_has_room(engine) && (!request->returns || has_room_for_values(engine));
 }
 
 /* Returns true if the request need not wait any longer. It waits for room in the session for one timeout at most. */
 static bool may_send(struct stream *stream, struct request *request)
 {
-	struct stream_list *waiting = lack_of_room(stream->engine, request);
+	struct engine *engine = stream->engine;
 	if (waits_for_earlier(stream, request))
 		return false;
 	if (request->again && owner_room(stream) == 0) {
 		stream->lacked_room = true;
 		return false;
 	}
-	if (waiting == NULL || request->overdue)
+	if (has_room_for(engine, request) || request->overdue)
 		return true;
-	enlist(stream, waiting);
+	enlist(stream, session_has_room(engine) ? &engine->returning : &engine->starved);
 	if (!deadline_is_set(&request->deadline))
-		timeouts_start(stream->engine, request);
+		timeouts_start(engine, request);
 	return false;
 }
 
 static void send_request(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
-	bool fails = request->overdue && lack_of_room(engine, request) != NULL;
+	bool fails = request->overdue && !has_room_for(engine, request);
 	if (stream->lacked_room)
 		stream->room_since_ms = engine->now_ms;
 	request->arrived_ms = max_u64(request->arrived_ms, stream->room_since_ms);
