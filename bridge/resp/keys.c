@@ -12,7 +12,7 @@ void resp_on_keys(struct resp_call *call)
 		return;
 	}
 	for (uint32_t k = command->first_key; k <= resp_last_key(command, call->n); k += command->key_step) {
-		struct kv_step *step = resp_step(call, command->variant, &call->words[k]);
+		struct kv_step *step = resp_step(call, (enum kv_step_operation)command->variant, &call->words[k]);
 		step->flags = returns_values ? KV_STEP_VALUE : 0;
 		if (command->variant == KV_STEP_PUT || command->variant == KV_STEP_APPEND)
 			resp_set_value(call, step, &call->words[k + 1]);
@@ -48,7 +48,7 @@ static uint8_t read_rules(struct resp_call *call)
 /* The variant is the unit of the time. */
 void resp_expire(struct resp_call *call)
 {
-	enum resp_time unit = call->command->variant;
+	enum resp_time unit = (enum resp_time)call->command->variant;
 	uint8_t flags = read_rules(call);
 	int64_t time = resp_integer(call, &call->words[2]), ms = resp_valid_ms(call, unit, time);
 	if (time > 0 ? ms == 0 : (unit == RESP_EX || unit == RESP_EXAT) && time < INT64_MIN / 1000)

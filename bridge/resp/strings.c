@@ -111,7 +111,7 @@ void resp_setnx(struct resp_call *call)
 void resp_setex(struct resp_call *call)
 {
 	(void)put(call, &call->words[1], &call->words[3],
-		  &(struct options){.unit = call->command->variant, .time = &call->words[2]});
+		  &(struct options){.unit = (enum resp_time)call->command->variant, .time = &call->words[2]});
 }
 
 /* Writes the pairs of key and value from word `first` up to `end`. All keys are checked before any key is written. */
