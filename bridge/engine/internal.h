@@ -58,7 +58,7 @@ struct member {
 		const uint8_t *body;
 		uint32_t size;
 		uint8_t type; /* 0: the member has replied */
-	} question;	      /* of engine_keep_asking */
+	} question;	      /* the last request of engine_keep_asking to each member */
 };
 
 struct members {

@@ -107,8 +107,8 @@ static int await_connection(struct links *links, uint64_t deadline_us)
 
 /* Finding the members -------------------------------------------------------------------------------- */
 
-/* The newest list of members is the list with the highest log index. That is true even after a recovery, because a recovered cluster
- * continues its log at a much higher index. */
+/* Stores the newest list of members in ctl->config. The newest list has the highest log index, even after a recovery, because a
+ * recovered cluster continues its log at a much higher index. */
 static void ask_for_members(struct ctl *ctl, bool first_will_do)
 {
 	static struct config file;

@@ -64,7 +64,8 @@ struct kv_backup_header;
 int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store)
 	__attribute__((warn_unused_result));
 
-/* Syncs the directory that contains `path`, so that its file names survive a crash. Returns 0 or a negative errno. */
+/* Syncs the directory that contains `path`, so that its file names survive a crash. `path` must not end with '/'.
+ * Returns 0 or a negative errno. */
 int ctl_sync_parent(const char *path) __attribute__((warn_unused_result));
 
 /* Replacing a data directory by a new directory (replace.c) ------------------------------------------ */

@@ -39,8 +39,8 @@ static int make_keys(struct host *host, bool with_operator)
 {
 	struct key_line line = {.role = KEY_CLIENT};
 	int code = CTL_OK;
-	if (!endpoint_host_is_loopback(
-		    host->place.host)) /* A loopback address would not identify this host to other hosts. */
+	/* A loopback address would not identify this host to other hosts. */
+	if (!endpoint_host_is_loopback(host->place.host))
 		(void)snprintf(line.comment, sizeof line.comment, "%.100s", host->place.host);
 	else if (gethostname(line.comment, sizeof line.comment - 1) != 0)
 		(void)snprintf(line.comment, sizeof line.comment, "localhost");

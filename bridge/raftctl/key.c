@@ -205,8 +205,8 @@ static int key_add(struct key_list *list)
 
 /* Selects the keys to remove: a single key, all keys with a given name or host, or the keys of a member. */
 struct choice {
-	const char *
-		word; /* the public key, key name or host that the operator gave; NULL: the keys are selected by member id */
+	/* the public key, key name or host that the operator gave; NULL: the keys are selected by member id */
+	const char *word;
 	bool is_key;
 	struct key key;
 	uint64_t member;
@@ -352,9 +352,9 @@ static int key_remove(struct key_list *list)
 	int code = parse_choice(list->ctl, &choice);
 	if (code != CTL_OK)
 		return code;
+	/* On a host without a member, remove the cluster key only from this host's authorized_keys. */
 	if (!list->is_member_host && choice.is_key && keyring_find(list->file, &choice.key) != NULL)
-		key_list_use_file(
-			list); /* On a host without a member, remove the cluster key only from this host's authorized_keys. */
+		key_list_use_file(list);
 	if (choice.word == NULL)
 		find_host(list->ring, &choice);
 	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);

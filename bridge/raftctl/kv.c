@@ -492,7 +492,7 @@ static void write_left_out(struct json *json, char *text)
 	json_end_array(json);
 }
 
-/* Prints the last line of a transaction's answer. `keys` holds the JSON array elements for the keys that were read. */
+/* Prints the key whose condition has failed. `text` is the MISMATCH line of a transaction's answer. */
 static int print_mismatch(struct client *client, char *text)
 {
 	struct line line;

@@ -33,9 +33,9 @@ struct links {
 	struct link links[RAFT_MEMBERS_MAX];
 	struct link stream_reply;
 	uint64_t last_asked_id;
-	/* The limits of links_next_answer. The caller may change them after links_ask_all. */
+	/* The next three fields say when links_next_answer stops waiting. The caller may change them after links_ask_all. */
 	uint64_t connect_end_us, answer_end_us;
-	bool leader_will_do;
+	bool leader_will_do; /* The leader's answer ends the wait. */
 	void (*take)(void *arg, const struct answer *answer); /* NULL: links_run has delivered its answer */
 	void *arg;
 };
@@ -61,7 +61,7 @@ bool links_run(struct links *links, const struct request_call *request,
 
 /* Asks the member of link k, as engine_keep_asking does. A late answer to an earlier question is dropped. */
 void links_ask(struct links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size);
-/* Returns the answer to links_ask once. Returns NULL before and after that. */
+/* Returns the answer to links_ask. Returns NULL if the answer has not arrived, or was already returned. */
 const struct kv_answer_body *links_take(struct links *links, unsigned k);
 
 /* Sends a request without a body to all members. links_next_answer then waits connect_us for members that are not connected, and answer_us

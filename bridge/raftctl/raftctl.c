@@ -509,6 +509,7 @@ int main(int argc, char **argv)
 {
 	bool given[N_OPTIONS] = {false};
 	struct ctl ctl = {0};
+	/* ctl_print_word takes at most KV_VALUE_SIZE_MAX bytes. Linux allows an argument 32 pages, which are 2 MiB on some machines. */
 	for (int k = 0; k < argc; k++)
 		if (strlen(argv[k]) > KV_VALUE_SIZE_MAX)
 			return ctl_fail(CTL_USAGE, "an argument is too long: at most %u bytes are allowed",

@@ -100,7 +100,8 @@ int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret) __attribute__
 /* Printing (print.c). The caller checks ferror ------------------------------------------------------- */
 
 struct json;
-/* Writes the bytes as one word of the line protocol, so that the output can be sent to the bridge. */
+/* Writes the bytes as one word of the line protocol, so that the output can be sent to the bridge.
+ * `size` is at most KV_VALUE_SIZE_MAX. */
 void ctl_print_word(FILE *file, const uint8_t *data, size_t size);
 void ctl_add_word(FILE *file, const void *data, size_t size); /* writes a space, and then the word */
 /* Adds the bytes as a string to the open JSON object. If the bytes are not valid UTF-8, a second field NAME_base64 holds them exactly. */

@@ -77,8 +77,8 @@ int replace_begin(const char *directory, struct replacement *ret)
 
 void replace_cancel(const struct replacement *replacement)
 {
-	(void)remove_directory(
-		replacement->fresh.text); /* If the removal fails, the next recovery removes the leftover directory. */
+	/* If the removal fails, the next recovery removes the leftover directory. */
+	(void)remove_directory(replacement->fresh.text);
 }
 
 /* Exchanging directories ------------------------------------------------------------------------------ */

@@ -138,8 +138,8 @@ static int find_units(struct restart *restart)
 
 /* Asking for the state of the cluster ----------------------------------------------------------------- */
 
-/* The membership has the role that the member had when raftctl started. The member's status shows whether it has gained or lost its vote
- * since then. If no member answered at the start, all members in raft.conf count as voters. */
+/* Describes a member for rolling.h. ctl->membership has its role from the time when raftctl started. Its status shows whether it has
+ * gained or lost its vote since then. If no member answered at the start, all members in raft.conf count as voters. */
 static struct rolling_member describe(const struct ctl *ctl, const struct page_member *member)
 {
 	const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);

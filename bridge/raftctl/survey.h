@@ -51,8 +51,8 @@ bool survey_shows(const struct survey *survey, unsigned link);
 struct neighbour_advice {
 	const char *text;
 	const char *with_leader; /* If set, this text is used if a neighbour knows a leader. */
-	const char *
-		far_ahead; /* If set, this text is used if a neighbour's log has reached far_index. It takes precedence. */
+	/* If set, this text is used if a neighbour's log has reached far_index. It takes precedence over with_leader. */
+	const char *far_ahead;
 	uint64_t far_index;
 };
 /* Call this before creating a new cluster on member `id`. Fails with the advice if there is a neighbour, unless --force is given. */

@@ -38,8 +38,8 @@ static void take_samples(struct verification *verification)
 			continue;
 		verification->answered[k] = true;
 		compare_add(&verification->compare, k, status->applied, status->state_hash);
-		if (status->mark_index >
-		    0) /* mark_hash is the hash of the state just before the entry at mark_index. */
+		/* mark_hash is the hash of the state just before the entry at mark_index. */
+		if (status->mark_index > 0)
 			compare_add(&verification->compare, k, status->mark_index - 1, status->mark_hash);
 	}
 }
@@ -122,6 +122,7 @@ int ctl_verify(struct ctl *ctl)
 				members[n++] = k;
 		enum compare_verdict verdict = compare_all(&verification.compare, members, n);
 		bool waits = n < ctl->links.n && clock_us(CLOCK_MONOTONIC) < connect_end_us;
+		/* The verdict is also COMPARE_SAME if no member has answered. */
 		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && !waits) ||
 		    clock_us(CLOCK_MONOTONIC) >= ctl->deadline_us)
 			return report(&verification, verdict, members, n);

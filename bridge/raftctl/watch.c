@@ -180,8 +180,8 @@ static void show_role(struct watch *watch, uint64_t id, const char *role, uint64
 		ctl_json_end(&json);
 	} else if (term == 0) {
 		show_line(watch, "member %" PRIu64 ": %s", id, role);
-	} else if (terminal_columns() ==
-		   0) { /* On a terminal, the events and the heartbeat line already show the roles. */
+	} else if (terminal_columns() == 0) {
+		/* A terminal gets no such line, because the events and the heartbeat line already show the roles there. */
 		show_line(watch, "member %" PRIu64 ": %s in term %" PRIu64, id, role, term);
 	}
 }
@@ -338,7 +338,7 @@ static void take_beats(struct watch *watch, unsigned k, const struct kv_answer_b
 		show_beats(watch, member, &beats);
 }
 
-/* An answer is taken before the end of the connection, because it counts even if the member has died since. */
+/* Handles the member's answer first, and a lost connection second. The answer counts even if the member has died since. */
 static void take_news(struct watch *watch, unsigned k)
 {
 	struct watched *member = &watch->members[k];
@@ -420,8 +420,8 @@ static int run(struct watch *watch, uint64_t give_up_us)
 			next_us = 0;
 			continue;
 		}
-		if (n_asked_for_events ==
-		    0) /* Waiting for all answers makes the events of all members appear in order. */
+		/* Waiting for all answers makes the events of all members appear in order. */
+		if (n_asked_for_events == 0)
 			show_story(watch);
 		bool gives_up = n_answered == 0 && (clock_us(CLOCK_MONOTONIC) >= give_up_us || n_too_old == n);
 		if (gives_up && n_too_old > 0)
