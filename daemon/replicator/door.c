@@ -196,7 +196,7 @@ static void take_message(struct replica *replica, const struct replica_frame *fr
 			frame->peer->lost_clients = wire->append_reply.lost_clients;
 	}
 	bool has_room = replica_has_room(replica, &event) && !(has_entries && replica->log_size == REPLICA_LOG_LIMIT);
-	int r = has_room ? replica_step(replica, &event, has_entries ? wire->append.entries : NULL, NULL) : RAFT_E_BUSY;
+	int r = has_room ? replica_step(replica, &event, has_entries ? wire->append.entries : NULL) : RAFT_E_BUSY;
 	if (r == RAFT_OK && is_append) {
 		replica_clock_hear(replica, wire);
 		replica_note_leader_directory(replica, wire);

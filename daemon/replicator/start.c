@@ -12,6 +12,8 @@
 
 #define READ_BYTES_MAX (2u * 1024u * 1024u) /* bytes of the log that are read at once */
 
+_Static_assert(STORAGE_MESSAGE_MAX <= REPLICATOR_MESSAGE_MAX, "the storage writes into the caller's message");
+
 #define PROMISE_REMEDY                                                                                                 \
 	"Remove the file when the member has been stopped for longer than the longest election_timeout_min_ms that "   \
 	"it ever had"
@@ -75,29 +77,6 @@ static int result_from_storage(int r)
 	default:
 		return r;
 	}
-}
-
-/* The range of entries whose snapshots the state machine has refused in this start. */
-struct unusable {
-	uint64_t from, until; /* 0: there is none */
-};
-
-static int open_storage(struct replica *replica, const struct unusable *unusable, bool verifies_newest,
-			struct storage_state *ret_state, char *message)
-{
-	struct storage_options options = replica->options.storage;
-	const struct storage_heal heal = {.may_give_up = may_give_up, .arg = replica};
-	char storage_message[STORAGE_MESSAGE_MAX] = "";
-	options.level_max = replica->options.level_max;
-	options.heal = replica->options.heal ? &heal : NULL;
-	options.unusable_from = unusable->from;
-	options.unusable_until = unusable->until;
-	options.on_trial = true;
-	options.verifies_newest = verifies_newest;
-	int r = storage_open(replica->disk, &options, &replica->storage, ret_state, storage_message);
-	if (r != 0)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "%s", storage_message);
-	return result_from_storage(r);
 }
 
 /* Returns 0, -ENOMEM, STORAGE_E_VERSION, or another positive result: the log is damaged. */
@@ -169,22 +148,6 @@ static void log_recovery(const struct replica *replica, const struct storage_sta
 			    state->last_index, state->term);
 }
 
-/* The log begins anew after the snapshot when what it holds does not lead to it. */
-static int replica_reset_log(struct replica *replica, struct storage_state *state)
-{
-	struct storage_write write = {.seq = 1,
-				      .term = state->term > state->snapshot_term ? state->term : state->snapshot_term,
-				      .vote = state->term >= state->snapshot_term ? state->vote : RAFT_NO_MEMBER,
-				      .commit = state->snapshot_index,
-				      .reset_index = state->snapshot_index,
-				      .reset_term = state->snapshot_term};
-	int r = storage_append(replica->storage, &write);
-	state->term = write.term;
-	state->vote = write.vote;
-	state->last_index = state->snapshot_index;
-	return r;
-}
-
 /* Loading the newest snapshot applies all entries before it, so the core's log begins after it. */
 static int replica_recover_snapshot(struct replica *replica, struct storage_state *state,
 				    struct raft_recovered *recovered, char *message)
@@ -192,8 +155,21 @@ static int replica_recover_snapshot(struct replica *replica, struct storage_stat
 	if (state->snapshot_index == 0)
 		return 0;
 	int r = result_from_storage(replica_load_snapshot(replica, state->snapshot_index, recovered, message));
-	if (r == 0 && state->snapshot_beyond_log)
-		r = replica_reset_log(replica, state);
+	/* The log begins anew after the snapshot when what it holds does not lead to it. */
+	if (r == 0 && state->snapshot_beyond_log) {
+		if (state->term < state->snapshot_term) {
+			state->term = state->snapshot_term;
+			state->vote = RAFT_NO_MEMBER;
+		}
+		state->last_index = state->snapshot_index;
+		const struct storage_write reset = {.seq = 1,
+						    .term = state->term,
+						    .vote = state->vote,
+						    .commit = state->snapshot_index,
+						    .reset_index = state->snapshot_index,
+						    .reset_term = state->snapshot_term};
+		r = storage_append(replica->storage, &reset);
+	}
 	recovered->resetting = state->snapshot_beyond_log;
 	state->base_index = state->snapshot_index;
 	state->base_term = state->snapshot_term;
@@ -207,22 +183,27 @@ static int replica_recover_snapshot(struct replica *replica, struct storage_stat
 static int recover_state(struct replica *replica, struct storage_state *ret_state, struct raft_recovered *ret_recovered,
 			 char *message)
 {
-	struct unusable unusable = {0};
-	for (bool verifies_newest = true;; verifies_newest = false) {
+	struct storage_options options = replica->options.storage;
+	const struct storage_heal heal = {.may_give_up = may_give_up, .arg = replica};
+	options.level_max = replica->options.level_max;
+	options.heal = replica->options.heal ? &heal : NULL;
+	options.on_trial = true;
+	for (options.verifies_newest = true;; options.verifies_newest = false) {
 		*ret_recovered = (struct raft_recovered){0};
-		int r = open_storage(replica, &unusable, verifies_newest, ret_state, message);
+		int r = storage_open(replica->disk, &options, &replica->storage, ret_state, message);
 		if (r != 0) {
 			log_healed(replica, ret_state); /* a full disk, perhaps: the next start finds nothing to heal */
-			return r;
+			return result_from_storage(r);
 		}
 		r = replica_recover_snapshot(replica, ret_state, ret_recovered, message);
-		if (r == 0 || (r != REPLICA_E_REFUSED && !verifies_newest))
+		if (r == 0 || (r != REPLICA_E_REFUSED && !options.verifies_newest))
 			return r;
 		if (r == REPLICA_E_REFUSED) {
 			uint64_t index = ret_state->snapshot_index;
-			raft_assert(index < unusable.from || index > unusable.until);
-			unusable = (struct unusable){unusable.from != 0 ? min_u64(unusable.from, index) : index,
-						     max_u64(unusable.until, index)};
+			raft_assert(index < options.unusable_from || index > options.unusable_until);
+			if (options.unusable_from == 0 || index < options.unusable_from)
+				options.unusable_from = index;
+			options.unusable_until = max_u64(options.unusable_until, index);
 		}
 		log_repairs(replica, ret_state);
 		struct disk *disk = storage_give_back(replica->storage);
@@ -234,14 +215,13 @@ static int recover_state(struct replica *replica, struct storage_state *ret_stat
 static int start_core(struct replica *replica, struct storage_state *state, struct raft_recovered *recovered,
 		      char *message)
 {
-	struct raft_options raft_options = replica->options.raft;
 	recovered->hard_state = (struct raft_hard_state){.term = state->term, .vote = state->vote};
 	recovered->base_index = state->base_index;
 	recovered->base_term = state->base_term;
 	recovered->commit = state->commit;
-	raft_options.seed = replica->options.seed;
-	raft_options.incarnation = state->incarnation;
-	replica->core = raft_new(&raft_options, recovered, replica->now_us);
+	replica->options.raft.seed = replica->options.seed;
+	replica->options.raft.incarnation = replica->incarnation = state->incarnation;
+	replica->core = raft_new(&replica->options.raft, recovered, replica->now_us);
 	if (replica->core == NULL)
 		return -ENOMEM;
 	int r = replica_recover_entries(replica, state, message);
@@ -250,7 +230,6 @@ static int start_core(struct replica *replica, struct storage_state *state, stru
 	raft_start(replica->core, replica->now_us);
 	raft_get_own_status(replica->core, &replica->status);
 	replica_follow_configs(replica);
-	replica->incarnation = state->incarnation;
 	replica->has_set_aside = state->aside;
 	replica->applied = state->base_index;
 	replica->core_deadline_us = replica->now_us; /* the first tick brings the real deadline */

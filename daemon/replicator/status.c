@@ -229,20 +229,14 @@ int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_
 
 void replica_get_membership(const struct replica *replica, struct replicator_membership *ret_membership)
 {
-	struct replicator_membership membership = {.index = replica->status.config_index};
 	const struct raft_config *config = replica_config(replica);
-	if (config != NULL) {
-		membership.committed = !replica->status.config_pending;
-		membership.n_members = config->n_members;
-	}
-	for (unsigned k = 0; k < membership.n_members; k++) {
+	*ret_membership = (struct replicator_membership){
+		.index = replica->status.config_index, .committed = config != NULL && !replica->status.config_pending};
+	for (unsigned k = 0; config != NULL && k < config->n_members; k++) {
 		const struct raft_config_member *from = &config->members[k];
-		struct replicator_member *to = &membership.members[k];
-		to->id = from->id;
-		to->role = (unsigned)from->role;
-		to->incarnation = from->incarnation;
+		struct replicator_member *to = &ret_membership->members[ret_membership->n_members++];
+		*to = (struct replicator_member){.id = from->id, .role = from->role, .incarnation = from->incarnation};
 		memcpy(to->peer, from->peer_endpoint, sizeof from->peer_endpoint);
 		memcpy(to->client, from->client_endpoint, sizeof from->client_endpoint);
 	}
-	*ret_membership = membership;
 }

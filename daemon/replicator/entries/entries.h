@@ -20,10 +20,10 @@ struct replica_steps {
 
 /* Updates the feature level and the cluster identity from the core's configurations. */
 void replica_follow_configs(struct replica *replica);
-/* Passes one event to the core and carries out the result. `entries` are the event's new entries, or NULL. ret_index may be NULL, and
- * gets the first appended index. Returns the core's result or a negative errno. A disk error also stops the member. */
-int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
-		 uint64_t *ret_index) __attribute__((warn_unused_result));
+/* Passes one event to the core and carries out the result. `entries` are the event's new entries, or NULL. Returns the core's
+ * result or a negative errno. A disk error also stops the member. */
+int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
+	__attribute__((warn_unused_result));
 /* A step without entries, for which no caller waits. A refusal is ignored, and an error stops the member. */
 void replica_tell_core(struct replica *replica, const struct raft_event *event);
 /* Handles an error of storage_read. Unless this stops the member, the caller retries later. */
@@ -63,8 +63,8 @@ struct replica_requests {
 };
 
 /* A step that a caller asks for, with an enum replicator_result. The core is not asked if the disk has no room for the step. */
-int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
-		    uint64_t *ret_index) __attribute__((warn_unused_result));
+int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
+	__attribute__((warn_unused_result));
 /* Returns 0 if this member leads and accepts commands, and otherwise the error for the client. */
 int replica_admit(const struct replica *replica) __attribute__((warn_unused_result));
 /* Appends commands after replica_admit. The caller sets their term and time, and puts their sizes in replica->sizes. */

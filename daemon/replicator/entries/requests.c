@@ -17,8 +17,7 @@
 #define APPLY_BYTES_MAX (2u * 1024u * 1024u)
 #define APPLY_ROUNDS_MAX 8u
 
-static int ask_core(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
-		    uint64_t *ret_index)
+static int ask_core(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
 {
 	static const int results[] = {
 		[RAFT_E_NOT_LEADER] = REPLICATOR_E_NOT_LEADER,	[RAFT_E_BUSY] = REPLICATOR_E_BUSY,
@@ -26,7 +25,7 @@ static int ask_core(struct replica *replica, const struct raft_event *event, con
 		[RAFT_E_CONFIG_PENDING] = REPLICATOR_E_PENDING, [RAFT_E_STALE] = REPLICATOR_E_STALE,
 		[RAFT_E_NO_QUORUM] = REPLICATOR_E_BUSY,
 	};
-	int r = replica_step(replica, event, entries, ret_index);
+	int r = replica_step(replica, event, entries);
 	if (r <= 0)
 		return r;
 	if (r == RAFT_E_BUSY && event->type == RAFT_EVENT_CONFIG)
@@ -34,10 +33,9 @@ static int ask_core(struct replica *replica, const struct raft_event *event, con
 	return (size_t)r < sizeof results / sizeof *results && results[r] != 0 ? results[r] : REPLICATOR_E_MEMBERSHIP;
 }
 
-int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
-		    uint64_t *ret_index)
+int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
 {
-	return replica_has_room(replica, event) ? ask_core(replica, event, entries, ret_index) : REPLICATOR_E_DISK_FULL;
+	return replica_has_room(replica, event) ? ask_core(replica, event, entries) : REPLICATOR_E_DISK_FULL;
 }
 
 int replica_admit(const struct replica *replica)
@@ -58,24 +56,20 @@ int replica_admit(const struct replica *replica)
 
 int replica_append_commands(struct replica *replica, const struct raft_entry *entries, uint32_t n)
 {
-	uint64_t first_index = 0, last_index = replica->status.last_index;
 	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
 				   .now_us = replica->now_us,
 				   .propose = {.sizes = replica->sizes, .n_entries = n}};
-	int r = replica_request(replica, &event, entries, &first_index);
+	int r = replica_request(replica, &event, entries);
 	if (r == REPLICATOR_E_BUSY)
 		replica_note_refusal(replica);
-	if (r != 0)
-		return r;
-	raft_assert(first_index == last_index + 1);
-	replica->requests->n_proposed += n;
-	return 0;
+	if (r == 0)
+		replica->requests->n_proposed += n;
+	return r;
 }
 
 static int propose_at(struct replica *replica, const struct replicator_command *commands, uint32_t n,
 		      uint64_t first_ticket, uint64_t time_ms)
 {
-	const struct raft_status *status = &replica->status;
 	raft_assert(n > 0 && first_ticket > 0);
 	if (replica->failed != 0)
 		return replica->failed;
@@ -89,17 +83,14 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 			return -EINVAL;
 		replica->sizes[k] = commands[k].size;
 		replica->entries[k] = (struct raft_entry){
-			.term = status->hard_state.term,
+			.term = replica_term(replica),
 			.time_ms = time_ms,
 			.type = RAFT_ENTRY_COMMAND,
 			.size = commands[k].size,
 			.data = commands[k].data,
 		};
 	}
-	struct pending_run run = {.first_index = status->last_index + 1,
-				  .n = n,
-				  .term = status->hard_state.term,
-				  .first_ticket = first_ticket};
+	struct pending_run run = {replica->status.last_index + 1, n, replica_term(replica), first_ticket};
 	r = pending_push(&replica->requests->runs, &run);
 	if (r < 0)
 		return r;
@@ -150,7 +141,7 @@ int replica_start_read(struct replica *replica, struct pending_read read)
 	if (pending_push(&requests->reads, &read) != 0)
 		return -ENOMEM;
 	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = replica->now_us, .read_id = read.read_id};
-	int r = ask_core(replica, &event, NULL, NULL);
+	int r = ask_core(replica, &event, NULL);
 	if (r == 0)
 		requests->last_read_id++;
 	else
@@ -168,8 +159,7 @@ int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
 int replica_transfer(struct replica *replica, uint64_t target, uint64_t now_us)
 {
 	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = now_us, .transfer_target = target};
-	return replica_enter(replica, now_us, replica->wall_ms) ? ask_core(replica, &event, NULL, NULL)
-								: replica->failed;
+	return replica_enter(replica, now_us, replica->wall_ms) ? ask_core(replica, &event, NULL) : replica->failed;
 }
 
 /* Answers ---------------------------------------------------------------------------------------------- */
@@ -249,9 +239,8 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 {
 	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
 	uint32_t n_commands = 0;
-	if (replica->machine->ahead == NULL ||
-	    n < 2) /* the state machine's `ahead` callback helps only with several commands */
-		return;
+	if (replica->machine->ahead == NULL || n < 2)
+		return; /* looking ahead helps only with several commands */
 	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
 		struct raft_entry entry = raft_entry_untagged(entries[k]);
 		if (entry.type == RAFT_ENTRY_COMMAND)
@@ -259,14 +248,6 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 	}
 	if (n_commands > 0)
 		replica->machine->ahead(replica->machine_arg, commands, n_commands);
-}
-
-static void apply_submitted(struct replica *replica, uint64_t index, const struct raft_entry *entry)
-{
-	struct raft_entry command = raft_entry_untagged(*entry);
-	if (command.type == RAFT_ENTRY_COMMAND)
-		replica->machine->apply(replica->machine_arg, index, command.time_ms, command.data, command.size,
-					replica_take_submitted_ticket(replica, index, entry));
 }
 
 /* Applies one batch of committed entries. Returns false if applying must pause until a later turn. */
@@ -288,11 +269,12 @@ static bool apply_some(struct replica *replica, uint64_t stop)
 			replica_look_ahead(replica, entry, n - k);
 		uint64_t index = replica->applied + 1;
 		uint64_t ticket = replica_take_ticket(replica, index, entry->term);
-		if (entry->type == RAFT_ENTRY_COMMAND)
-			replica->machine->apply(replica->machine_arg, index, entry->time_ms, entry->data, entry->size,
-						ticket);
-		else if (entry->type == RAFT_ENTRY_SUBMITTED)
-			apply_submitted(replica, index, entry);
+		struct raft_entry command = raft_entry_untagged(*entry);
+		if (command.type == RAFT_ENTRY_COMMAND && entry->type == RAFT_ENTRY_SUBMITTED)
+			ticket = replica_take_submitted_ticket(replica, index, entry);
+		if (command.type == RAFT_ENTRY_COMMAND)
+			replica->machine->apply(replica->machine_arg, index, command.time_ms, command.data,
+						command.size, ticket);
 		replica->applied = index;
 		replica->applied_ms = entry->time_ms;
 		replica_note_checkpoint(replica);

@@ -3,6 +3,7 @@
  * messages, mark reads. requests.c applies entries later, so that the state machine never runs during a step.
  */
 #include "daemon/base/assert.h"
+#include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <errno.h>
@@ -102,14 +103,12 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 	if (index > replica->applied || replica->machine->snapshot_take == NULL) {
 		replica_log(replica, 2, "damaged",
 			    "cannot read entry %ju, which is not applied yet: %s. This member stops; after a restart "
-			    "it gets "
-			    "the lost entries from the other members",
+			    "it gets the lost entries from the other members",
 			    index, storage_damage(replica->storage));
 		replica->failed = error == STORAGE_E_CORRUPT ? REPLICATOR_E_DAMAGED : error;
 		return;
 	}
-	if (index > replica->steps->damaged_at)
-		replica->steps->damaged_at = index;
+	replica->steps->damaged_at = max_u64(replica->steps->damaged_at, index);
 	if (index <= replica->steps->damaged_until)
 		return;
 	replica->steps->damaged_until = replica->status.last_index;
@@ -136,7 +135,7 @@ struct raft_message replica_message_of(const struct wire_message *wire)
 static void replica_send_entries(struct replica *replica, struct wire_message *wire, uint32_t n_entries)
 {
 	while (n_entries > 0) {
-		uint32_t wanted = n_entries < WIRE_ENTRIES_MAX ? n_entries : WIRE_ENTRIES_MAX;
+		uint32_t wanted = (uint32_t)min_u64(n_entries, WIRE_ENTRIES_MAX);
 		uint32_t n = 0;
 		int r = storage_read(replica->storage, wire->append.prev_index + 1, wanted, WIRE_FRAME_SIZE_MAX / 2,
 				     replica->entries, &n);
@@ -320,8 +319,7 @@ void replica_follow_configs(struct replica *replica)
 	replica->identity = committed != NULL ? committed->identity : 0;
 }
 
-int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries,
-		 uint64_t *ret_index)
+int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
 {
 	struct raft_update update;
 	struct raft_event told = *event;
@@ -347,13 +345,11 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	replica_mark_reads(replica, &update);
 	for (size_t k = 0; k < update.n_traces; k++)
 		trace(replica, update.traces[k].type, update.traces[k].a, update.traces[k].b);
-	if (ret_index != NULL)
-		*ret_index = update.first_index;
 	replica_offer_snapshots(replica, update.snapshots, update.n_snapshots);
 	return RAFT_OK;
 }
 
 void replica_tell_core(struct replica *replica, const struct raft_event *event)
 {
-	replica_stop_on_error(replica, replica_step(replica, event, NULL, NULL));
+	replica_stop_on_error(replica, replica_step(replica, event, NULL));
 }

@@ -416,20 +416,17 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 
 /* The leader confirms reads and reports commits ------------------------------------------------------- */
 
-static int confirm_read(struct replica *replica, const struct wire_message *wire)
-{
-	const struct pending_read read = {.ticket = wire->read.number, .asker = wire->from, .run = wire->read.run};
-	int r = replica->submitters->n_reads < ASKERS_MAX ? replica_start_read(replica, read) : REPLICATOR_E_BUSY;
-	replica->submitters->n_reads += r == 0;
-	return r;
-}
-
 /* Serves a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. Returns 0 if it was accepted now or earlier. */
 static int serve(struct replica *replica, const struct wire_message *wire)
 {
 	if (replica->level < RAFT_LEVEL_SUBMIT)
 		return REPLICATOR_E_NOT_READY;
-	return wire->type == WIRE_SUBMIT ? append_submitted(replica, wire) : confirm_read(replica, wire);
+	if (wire->type == WIRE_SUBMIT)
+		return append_submitted(replica, wire);
+	const struct pending_read read = {.ticket = wire->read.number, .asker = wire->from, .run = wire->read.run};
+	int r = replica->submitters->n_reads < ASKERS_MAX ? replica_start_read(replica, read) : REPLICATOR_E_BUSY;
+	replica->submitters->n_reads += r == 0;
+	return r;
 }
 
 void replica_on_submission(struct replica *replica, const struct replica_frame *frame)

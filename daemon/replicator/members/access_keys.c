@@ -173,10 +173,10 @@ const struct replica_keys *replica_get_keys(const struct replica *replica)
 
 void replica_keys_fini(struct replica *replica)
 {
-	struct keyring *rings[] = {replica->keys->file, replica->keys->heard, replica->keys->list,
-				   replica->keys->accepted};
-	for (size_t k = 0; k < sizeof rings / sizeof rings[0]; k++)
-		(void)keyring_free(rings[k]);
+	(void)keyring_free(replica->keys->file);
+	(void)keyring_free(replica->keys->heard);
+	(void)keyring_free(replica->keys->list);
+	(void)keyring_free(replica->keys->accepted);
 }
 
 /* Frames ----------------------------------------------------------------------------------------------- */
@@ -383,7 +383,7 @@ static int propose_list(struct replica *replica, const struct keyring *next)
 		keyring_encode(stamped, bytes);
 		config.keys = bytes;
 		config.keys_size = keyring_encoded_size(next);
-		r = replica_propose_config(replica, &config, NULL);
+		r = replica_propose_config(replica, &config);
 	}
 	(void)keyring_free(stamped);
 	free(bytes);

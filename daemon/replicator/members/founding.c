@@ -35,7 +35,7 @@ static void founding_config(const struct replica *replica, struct raft_config *r
 static int found(struct replica *replica, const struct raft_config *config)
 {
 	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .now_us = replica->now_us, .bootstrap = config};
-	int r = replica_request(replica, &event, NULL, NULL);
+	int r = replica_request(replica, &event, NULL);
 
 	if (r == 0)
 		replica_log(replica, 5, "founded", "founds the cluster with %u members", config->n_members);

@@ -29,8 +29,8 @@ void replica_on_not_a_member(struct replica *replica, const struct replica_frame
 void replica_tell_unasked(struct replica *replica, uint64_t id);
 /* This member in the newest configuration that has its id, and that configuration's index; NULL: none has it. */
 const struct raft_config_member *replica_find_self(const struct replica *replica, uint64_t *ret_index);
-/* Proposes the next configuration. ret_index may be NULL. Results are as for replicator_change. */
-int replica_propose_config(struct replica *replica, const struct raft_config *config, uint64_t *ret_index)
+/* Proposes the next configuration. Results are as for replicator_change. */
+int replica_propose_config(struct replica *replica, const struct raft_config *config)
 	__attribute__((warn_unused_result));
 /* Proposes a change that the leader makes by itself, and tries again later after false. An error stops the member. */
 bool replica_try_config(struct replica *replica, const struct raft_config *config);

@@ -18,19 +18,18 @@
 
 /* Changes --------------------------------------------------------------------------------------------- */
 
-int replica_propose_config(struct replica *replica, const struct raft_config *config, uint64_t *ret_index)
+int replica_propose_config(struct replica *replica, const struct raft_config *config)
 {
 	struct raft_event event = {.type = RAFT_EVENT_CONFIG,
 				   .now_us = replica->now_us,
 				   .config = {.config = config, .previous_index = replica->status.config_index}};
 
-	return storage_has_room(replica->storage) ? replica_request(replica, &event, NULL, ret_index)
-						  : REPLICATOR_E_DISK_FULL;
+	return storage_has_room(replica->storage) ? replica_request(replica, &event, NULL) : REPLICATOR_E_DISK_FULL;
 }
 
 bool replica_try_config(struct replica *replica, const struct raft_config *config)
 {
-	int r = replica_propose_config(replica, config, NULL);
+	int r = replica_propose_config(replica, config);
 	replica_stop_on_error(replica, r);
 	return r == 0;
 }
@@ -108,12 +107,14 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 	struct raft_config config = *replica_config(replica);
 	int r = change_config(&config, change);
 	if (r == 0)
-		r = replica_propose_config(replica, &config, ret_index);
-	if (r == 0)
-		replica_log_about(replica, ABOUT(*ret_index, change->id), 5, "membership-change",
-				  "entry %ju changes the membership: member %ju is %s", *ret_index, change->id,
-				  outcomes[change->type]);
-	return r;
+		r = replica_propose_config(replica, &config);
+	if (r != 0)
+		return r;
+	*ret_index = replica->status.config_index;
+	replica_log_about(replica, ABOUT(*ret_index, change->id), 5, "membership-change",
+			  "entry %ju changes the membership: member %ju is %s", *ret_index, change->id,
+			  outcomes[change->type]);
+	return 0;
 }
 
 /* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */

@@ -188,23 +188,17 @@ static int read_block(struct replica_restoring *restoring, const uint8_t **ret_b
 	return is_other ? STORAGE_E_CORRUPT : 0;
 }
 
-/* Feeds up to `limit` bytes of the snapshot to the state machine. On success, *ret_done says whether the snapshot file has ended. */
+/* Feeds up to `limit` bytes of the snapshot to the state machine. Sets *ret_done, which begins as false, at the file's end. */
 static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 {
 	struct replica_restoring *restoring = &replica->installing->restoring;
-	*ret_done = false;
-	for (size_t fed = 0; fed < limit;) {
+	for (size_t fed = 0; fed < limit && !*ret_done;) {
 		const uint8_t *buf;
 		size_t len;
 		bool has_it;
 		int r = read_block(restoring, &buf, &len, &has_it);
-		if (r != 0)
-			return r;
-		if (len == 0) {
-			*ret_done = true;
-			return 0;
-		}
-		if (!has_it)
+		*ret_done = r == 0 && len == 0;
+		if (r == 0 && len > 0 && !has_it)
 			r = machine_result(replica->machine->restore_feed(replica->machine_arg, buf, len));
 		if (r != 0)
 			return r;
@@ -249,7 +243,7 @@ static int restoring_open(struct replica *replica, uint64_t index)
 
 int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_recovered *recovered, char *message)
 {
-	bool done;
+	bool done = false;
 	if (replica->machine->restore_begin == NULL) {
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
 			       "the data directory holds a snapshot, but the state machine of this program cannot load "

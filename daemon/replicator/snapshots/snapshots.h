@@ -12,7 +12,7 @@
 /* The snapshot file that is open for sending to other members. */
 struct replica_sending {
 	struct snapshot_reader *reader; /* NULL: none */
-	uint64_t index, term, total;
+	struct storage_snapshot_info info;
 	uint64_t used_us;
 	uint8_t *buf; /* WIRE_CHUNK_BYTES_MAX */
 };

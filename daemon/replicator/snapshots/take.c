@@ -339,15 +339,14 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 static bool sending_open(struct replica *replica, uint64_t index, uint64_t term, uint64_t offset)
 {
 	struct replica_sending *sending = replica->sending;
-	struct storage_snapshot_info info;
 	const uint8_t *config;
-	if (sending->reader != NULL && sending->index == index && offset > 0)
-		return sending->term == term;
+	if (sending->reader != NULL && sending->info.index == index && offset > 0)
+		return sending->info.term == term;
 	sending_end(replica);
 	sending->buf = malloc(WIRE_CHUNK_BYTES_MAX);
 	if (sending->buf == NULL)
 		return false;
-	int r = snapshot_reader_new(replica->storage, index, &sending->reader, &info, &config);
+	int r = snapshot_reader_new(replica->storage, index, &sending->reader, &sending->info, &config);
 	if (is_damage(r)) {
 		replace_damaged(replica, index);
 		return false;
@@ -358,10 +357,7 @@ static bool sending_open(struct replica *replica, uint64_t index, uint64_t term,
 			    r > 0 ? storage_result_name(r) : strerror(-r));
 		return false;
 	}
-	sending->index = info.index;
-	sending->term = info.term;
-	sending->total = info.file_bytes;
-	return sending->term == term;
+	return sending->info.term == term;
 }
 
 /* Verifies the file, at most up to `end`. A resumed transfer may send unverified pieces, but the receiver verifies them, too. */
@@ -384,28 +380,28 @@ void replica_on_snapshot_request(struct replica *replica, const struct replica_f
 	uint64_t offset = wire->snapshot_request.offset;
 	size_t n = 0;
 	if (!sending_open(replica, wire->snapshot_request.index, wire->snapshot_request.term, offset) ||
-	    offset >= sending->total)
+	    offset >= sending->info.file_bytes)
 		return;
 	sending->used_us = replica->now_us;
-	uint32_t wanted = (uint32_t)min_u64(wire->snapshot_request.size, sending->total - offset);
+	uint32_t wanted = (uint32_t)min_u64(wire->snapshot_request.size, sending->info.file_bytes - offset);
 	int r = snapshot_reader_raw(sending->reader, offset, sending->buf, wanted, &n);
 	if (r == 0)
 		r = verify_piece(sending->reader, offset + n);
 	if (is_damage(r)) {
-		replace_damaged(replica, sending->index);
+		replace_damaged(replica, sending->info.index);
 		return;
 	}
 	if (r != 0 || n == 0) {
 		replica_log_lasting(replica, ABOUT_NOTHING, 3, "snapshot-unreadable",
-				    "cannot read the snapshot of entry %ju at offset %ju: %s", sending->index, offset,
-				    strerror(-r));
+				    "cannot read the snapshot of entry %ju at offset %ju: %s", sending->info.index,
+				    offset, strerror(-r));
 		return;
 	}
 	struct wire_message chunk = replica_wire_message(replica, WIRE_SNAPSHOT_CHUNK, wire->from);
-	chunk.snapshot_chunk.index = sending->index;
-	chunk.snapshot_chunk.term = sending->term;
+	chunk.snapshot_chunk.index = sending->info.index;
+	chunk.snapshot_chunk.term = sending->info.term;
 	chunk.snapshot_chunk.offset = offset;
-	chunk.snapshot_chunk.total = sending->total;
+	chunk.snapshot_chunk.total = sending->info.file_bytes;
 	chunk.snapshot_chunk.size = (uint32_t)n;
 	chunk.snapshot_chunk.data = sending->buf;
 	replica_send_wire(replica, &chunk);
