@@ -1,21 +1,21 @@
-/*
- * State and helpers that all parts of a replica share. README.md lists the groups of files.
- *
- * Each group defines its own state in its own header. So a file can access only the state of groups whose header it includes.
- */
+/* The state of a replica, and helpers that all its parts share. A file uses only the state of its group and of lower ones (README.md). */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 #define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 
+#include "daemon/base/pending.h"
 #include "daemon/raft/snapshot_meta.h"
+#include "daemon/replicator/members/access_keys.h"
 #include "daemon/replicator/observer.h"
 #include "daemon/replicator/replica.h"
 #include "daemon/storage/snapshots.h"
-#include "daemon/transport/member_keys.h"
 #include "daemon/transport/wire.h"
 
 #define REPLICA_RETRY_US 1000000u /* retry delay after ENOSPC or ENOMEM */
 /* Enough slots for the current configuration, the configuration file, and one guest (a sender that is in neither). */
 #define REPLICA_PEERS_MAX (2u * RAFT_MEMBERS_MAX + 1u)
+#define REPLICA_RUNS_MAX                                                                                               \
+	(RAFT_MEMBERS_MAX + 1u) /* one more than members, so that only runs that have ended are evicted */
+#define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
 
 /* The kind of a frame's sender. README.md, "The door", says who each is. */
 enum replica_sender {
@@ -105,6 +105,223 @@ struct replica_claim {
 	bool is_certain;
 };
 
+/* The parts of a replica ------------------------------------------------------------------------------ */
+
+struct replica_steps {
+	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
+	bool is_durable_held;	/* a newer one is kept from the core, because its reaction would find no room */
+	bool is_stall_reported; /* the core has been told that the disk does not answer */
+	uint64_t damaged_at;	/* an applied entry that cannot be read; 0: none */
+	uint64_t damaged_until; /* the last entry of the log when the damage was found; 0: none */
+	uint64_t n_elections, n_leader_changes;
+	unsigned own_role; /* enum replicator_member_role, as last logged */
+	bool leaderless_logged;
+};
+
+struct replica_requests {
+	struct pending_queue runs;  /* struct pending_run */
+	struct pending_queue reads; /* struct pending_read, with consecutive read ids */
+	uint64_t last_read_id;
+	uint64_t n_proposed, n_leased_reads;
+	uint64_t n_applied_in_turn;
+	uint64_t apply_retry_us;	      /* when applying resumes after an entry could not be read */
+	struct replicator_member told_leader; /* as last passed to leader_changed; id 0: none */
+};
+
+/* The commands and reads that were submitted on this member. The n_ fields count from the front of their queue. */
+struct replica_submitted {
+	uint64_t run;
+	uint64_t timeout_us; /* 0: none */
+	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
+	uint64_t refusals;   /* the count in that leader's newest refusal */
+
+	struct pending_queue commands;
+	uint64_t first_command; /* the number of the oldest queued command */
+	uint64_t bytes;
+	size_t n_exposed; /* commands that may be in the leader's log, because they were sent in this term and not refused */
+	size_t n_sent;	  /* commands sent since the last retry began, including refused ones */
+	uint64_t sent_bytes;
+	uint64_t commands_retry_us;
+	unsigned n_retries; /* since a command was last applied */
+
+	struct pending_queue reads;
+	uint64_t first_read; /* the number of the oldest queued read */
+	size_t n_asked, n_confirmed;
+	uint64_t reads_retry_us;
+
+	struct snapshot_runs applied_runs; /* the newest applied command of each run; a snapshot replaces this table */
+};
+
+/* The leader's state for the members that submit. */
+struct replica_submitters {
+	uint64_t term; /* in which `runs` and `refusals` were filled */
+	struct replica_run {
+		uint64_t run, member;
+		uint64_t next;	     /* commands with a lower number are not appended */
+		uint64_t last_index; /* of the run's newest command; 0: this slot is free */
+		uint64_t told_index; /* the member needs no notice of commits up to this index */
+	} runs[REPLICA_RUNS_MAX];
+	uint64_t refusals[REPLICA_RUNS_MAX]; /* a count for each member id modulo REPLICA_RUNS_MAX */
+	uint32_t n_reads;		     /* submitted reads in replica_requests.reads */
+	bool some_wait;			     /* a member waits to learn a new commit index */
+	uint32_t n_readers;
+	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may not know yet that their read index is committed */
+};
+
+struct replica_room {
+	uint64_t tick_held_us; /* the core's ticks wait until then, because the disk has no room for their writes */
+	bool full;	       /* as last logged */
+	bool refused_entries;  /* entries found no room; smaller ones may still fit */
+	uint64_t tried;	       /* the last voter to which leadership was offered */
+	uint64_t again_us;     /* no other voter is tried before this time */
+
+	bool refused; /* a proposal was answered "busy", and the disk has written nothing since */
+	uint64_t refused_us;
+	uint64_t written_bytes; /* the disk's total at that time */
+
+	unsigned n_served, n_lost; /* as passed to replica_set_clients */
+	uint64_t counted_us, next_check_us;
+};
+
+struct replica_divergence {
+	struct replica_checkpoint ring[REPLICA_CHECKPOINTS];
+	uint64_t newest;
+	uint64_t wanted, wanted_by, wanted_term; /* the leader's question about an entry that is not applied yet; 0: none */
+
+	bool open; /* this leader is comparing; the asked fields describe the current or last comparison */
+	uint64_t asked, asked_hash, asked_us, asked_term;
+	uint64_t again_us;
+	uint64_t reported; /* the last entry for which differing hashes were logged */
+};
+
+enum replica_time_state {
+	REPLICA_TIME_UNKNOWN,	  /* the time stands at that of the last entry, and a leader refuses commands */
+	REPLICA_TIME_PROVISIONAL, /* it runs on from the last entry, until a majority has reported its clocks */
+	REPLICA_TIME_KNOWN,
+};
+
+struct replica_clock {
+	uint64_t last_ms;   /* the time of the newest log entry */
+	bool shared;	    /* the members share one clock, because the feature level is at least RAFT_LEVEL_CLOCK */
+	uint64_t set_index; /* the entry that enabled the shared clock, kept to detect its truncation; 0: none */
+
+	enum replica_time_state state;
+	struct replica_running_time time;
+	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
+	uint64_t n_steps;
+
+	bool has_led;				    /* this member has led since it last heard another leader's time */
+	uint64_t tell_index;			    /* appends carry the time only after this entry is committed */
+	uint64_t heard_term, heard_round, heard_ms; /* the newest append that gave the time; term 0: none */
+};
+
+/* The leader's poll of the members' wall clocks. */
+struct replica_poll {
+	uint64_t term; /* 0: this member is not polling */
+	uint64_t began_us, asked_us, due_us;
+	uint64_t majority_us; /* since when a majority's readings are there; 0: there are too few */
+	bool has_news;	      /* an answer has come since the clocks were last counted */
+
+	struct replica_running_time majority; /* the result, which followers copy from the question; at_us 0: none */
+	bool is_provisional;
+};
+
+struct replica_membership {
+	uint64_t hello_us;    /* when the next hellos are due; UINT64_MAX: none are needed */
+	uint64_t numbered_us; /* when replica->founding_number last changed */
+	uint64_t unlisted_greeted_us;
+	uint64_t leader_incarnation; /* of the last leader, for inference.c */
+	unsigned logged_level;
+	struct replica_claim newer; /* a peer says that the cluster's level is too high for this program */
+	uint64_t missing_logged_us, former_logged_us, too_old_logged_us, too_new_logged_us;
+};
+
+struct replica_connections {
+	uint64_t review_us;  /* when removed peers are disconnected and failed connections are retried; UINT64_MAX: never */
+	uint64_t settled_us; /* when this member last knew a leader */
+	uint64_t announced_us;
+	uint64_t corrected_us; /* when the log's endpoints were last compared with the file's */
+	bool doubts_log;       /* the log's endpoints may be outdated, so the file's are tried, too */
+	bool has_strayed;      /* some peer may be connected at an endpoint that is not in the log */
+
+	uint64_t guest; /* the one connected peer that neither the log nor the file names; 0: none */
+	uint64_t guest_since_us, guest_heard_us;
+};
+
+/* The snapshot file that is open for sending to other members. */
+struct replica_sending {
+	struct snapshot_reader *reader; /* NULL: none */
+	struct storage_snapshot_info info;
+	uint64_t used_us;
+	uint8_t *buf; /* WIRE_CHUNK_BYTES_MAX */
+};
+
+struct replica_taking {
+	void *snapshot; /* the state machine's handle; NULL: no snapshot is being taken */
+	uint8_t *buf;	/* REPLICA_SNAPSHOT_SLICE bytes, allocated while a snapshot is being taken */
+	size_t filled, taken;
+	uint64_t next_us; /* when the next slice may be produced */
+	bool read_all;
+	bool finishing; /* the storage has all bytes, and is making them durable */
+	uint64_t retry_us;
+	bool no_room; /* the last snapshot failed for lack of room, and that was logged */
+	bool wanted;  /* a snapshot is due, whatever the size of the log */
+	uint64_t n_taken;
+	uint64_t index;	      /* of the last snapshot that was begun */
+	uint64_t known_index; /* of the last snapshot that this process wrote or loaded */
+};
+
+/* A snapshot that is being received from the leader. */
+struct replica_receiving {
+	uint64_t index, term, total; /* index 0: none */
+	uint64_t from, leader_term;
+	uint64_t requested; /* the bytes up to this offset were requested */
+	uint64_t again_us;  /* when the request for pieces is retried */
+	bool in_vain;	    /* the last request got no answer */
+	uint64_t first_us;  /* when bytes were first requested; 0 once some have arrived */
+};
+
+/* The part of a snapshot that the state machine has loaded while the rest is still arriving. */
+struct replica_ahead {
+	uint64_t index, term;	  /* index 0: none */
+	uint64_t until, checksum; /* the offset in the file, and its chained checksum there */
+};
+
+/* A snapshot that is being loaded from the disk into the state machine. */
+struct replica_restoring {
+	struct snapshot_reader *reader; /* NULL: none */
+	uint64_t index, term, config_index;
+	uint64_t time_ms; /* of the snapshot's last entry */
+	struct snapshot_runs runs;
+	struct raft_config config;
+	struct replica_receiving received; /* the transfer that brought the file; all zero at the start */
+	struct replica_ahead ahead;
+};
+
+struct replica_installing {
+	struct replica_receiving receiving;
+	struct replica_ahead ahead;
+	struct replica_restoring restoring;
+	uint8_t *keys; /* of restoring.config; the core needs them after the reader is closed */
+	/* The last offer whose snapshot failed to load, `times` times in a row. The same offer is ignored until after_us. */
+	struct replica_refused {
+		uint64_t index, from, term, after_us;
+		unsigned times;
+	} refused;
+	uint64_t receive_after_us; /* the end of a pause after a full disk, a failed load or an installation */
+	uint64_t unloaded_index;   /* a received snapshot that was not loaded because the log caught up; 0: none */
+	uint64_t n_installed;
+};
+
+struct replica_door {
+	uint64_t n_received, received_bytes;
+	uint64_t n_bad;		       /* frames that no correct member would send */
+	uint64_t n_stale;	       /* frames that their sender is not entitled to send */
+	struct replica_claim far_term; /* a leader sends a very high term to this member, which has no data */
+	uint64_t far_term_logged_us;
+	struct replica_claim contradiction; /* a leader of this cluster contradicts committed entries */
+};
+
 struct replica {
 	struct replica_options options;
 	struct raft *core;
@@ -149,26 +366,26 @@ struct replica {
 	struct raft_entry *entries; /* two scratch arrays with WIRE_ENTRIES_MAX elements */
 	uint32_t *sizes;
 
-	/* entries/entries.h */
-	struct replica_clock *clock;
-	struct replica_divergence *divergence;
+	/* The state of the group "entries" */
+	struct replica_clock clock;
+	struct replica_divergence divergence;
 	struct replica_every_entry *every_entry; /* NULL unless the members compare their states after every entry */
-	struct replica_poll *poll;
-	struct replica_requests *requests;
-	struct replica_room *room;
-	struct replica_steps *steps;
-	struct replica_submitted *submitted;
-	struct replica_submitters *submitters;
-	/* members/members.h */
-	struct replica_connections *connections;
-	struct replica_keys *keys;
-	struct replica_membership *membership;
-	/* snapshots/snapshots.h */
-	struct replica_installing *installing;
-	struct replica_sending *sending;
-	struct replica_taking *taking;
-	/* turn.h */
-	struct replica_door *door;
+	struct replica_poll poll;
+	struct replica_requests requests;
+	struct replica_room room;
+	struct replica_steps steps;
+	struct replica_submitted submitted;
+	struct replica_submitters submitters;
+	/* The state of the group "members" */
+	struct replica_connections connections;
+	struct replica_keys keys;
+	struct replica_membership membership;
+	/* The state of the group "snapshots" */
+	struct replica_installing installing;
+	struct replica_sending sending;
+	struct replica_taking taking;
+	/* The state of the group "turn" */
+	struct replica_door door;
 	struct replica_warnings *warnings;
 };
 

@@ -100,7 +100,7 @@ static bool decode(struct replica *replica, const struct transport_event *arrive
 				  arrived->address, from, arrived->sender);
 	else
 		return true;
-	replica->door->n_bad++;
+	replica->door.n_bad++;
 	return false;
 }
 
@@ -149,11 +149,11 @@ static void note_refusal(struct replica *replica, const struct replica_frame *fr
 {
 	const struct wire_message *wire = &frame->wire;
 
-	replica->door->n_bad++;
+	replica->door.n_bad++;
 	if (frame->sender >= SENDER_FORMER)
 		replica_meet_other_cluster(replica, frame);
 	else if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
-		 replica_is_repeated(replica, &replica->door->contradiction, wire->from))
+		 replica_is_repeated(replica, &replica->door.contradiction, wire->from))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), 2, "bad-message",
 				    "member %ju leads this cluster with entries that contradict committed ones: data "
 				    "directories were copied or rolled back, or a member is faulty. Stop the member "
@@ -161,7 +161,7 @@ static void note_refusal(struct replica *replica, const struct replica_frame *fr
 				    wire->from);
 	else if (result == RAFT_E_INVALID)
 		log_impossible(replica, wire->from);
-	else if (replica_is_due(replica, &replica->door->far_term_logged_us, FAR_TERM_LOG_US))
+	else if (replica_is_due(replica, &replica->door.far_term_logged_us, FAR_TERM_LOG_US))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), 3, "far-term",
 				    "ignored member %ju: it is at term %ju, this member at term %ju, and no "
 				    "elections lead from one to the other. Stop the one that the other members do not "
@@ -176,7 +176,7 @@ static void note_refusal(struct replica *replica, const struct replica_frame *fr
 static bool doubts_term(struct replica *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
-	       !replica_is_repeated(replica, &replica->door->far_term, append->from);
+	       !replica_is_repeated(replica, &replica->door.far_term, append->from);
 }
 
 /* Passes a Raft message to the core. If the disk has no room for the resulting write, the message is dropped and the sender retries.
@@ -246,14 +246,14 @@ static void admit(struct replica *replica, const struct transport_event *arrived
 	struct replica_frame frame;
 	const struct wire_message *wire = &frame.wire;
 
-	replica->door->n_received++;
-	replica->door->received_bytes += arrived->len;
+	replica->door.n_received++;
+	replica->door.received_bytes += arrived->len;
 	if (!decode(replica, arrived, &frame.wire))
 		return;
 	frame.peer = replica_find_peer(replica, wire->from);
 	replica_note_connection(replica, frame.peer, arrived);
 	if (is_impossible(replica, wire)) {
-		replica->door->n_bad++;
+		replica->door.n_bad++;
 		log_impossible(replica, wire->from);
 		return;
 	}
@@ -266,9 +266,9 @@ static void admit(struct replica *replica, const struct transport_event *arrived
 		return;
 	}
 	if (frame.is_inferred && frame.sender == SENDER_OTHER_FOUNDING && wire->type == WIRE_APPEND)
-		replica->door->n_bad++; /* a contradiction is an impossible message, with or without an identity */
+		replica->door.n_bad++; /* a contradiction is an impossible message, with or without an identity */
 	else
-		replica->door->n_stale++;
+		replica->door.n_stale++;
 	if (verdict == REFUSE)
 		replica_meet_other_cluster(replica, &frame);
 	if (verdict == PROBE)

@@ -250,8 +250,7 @@ void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR
 struct replicator_peer_metrics {
 	uint64_t id;
 	uint64_t silence_us; /* since this member last heard it; UINT64_MAX: never */
-	uint64_t
-		inflight_bytes; /* leader: of entries sent and not acknowledged; at most window_bytes_max, or one entry */
+	uint64_t inflight_bytes; /* leader: of entries sent and not acknowledged; at most window_bytes_max, or one entry */
 	bool needs_snapshot;	/* leader: what it lacks is not in the log any more */
 	uint64_t sent_frames, sent_bytes;
 	uint64_t dropped_full;	      /* frames: too many wait for this peer, or no memory */
@@ -286,8 +285,7 @@ struct replicator_metrics {
 	uint64_t snapshot_due_bytes;	   /* … this */
 	uint64_t reads_waiting;		   /* for a round of heartbeats, or for what is committed to be applied */
 	uint64_t write_age_us;		   /* of the oldest write that the disk has not answered */
-	uint64_t sync_buckets
-		[REPLICATOR_SYNC_BUCKETS]; /* bucket k: syncs of less than 2^(k + 4) us; the last: the rest */
+	uint64_t sync_buckets[REPLICATOR_SYNC_BUCKETS]; /* bucket k: syncs of less than 2^(k + 4) us; the last: the rest */
 	unsigned n_peers;
 	struct replicator_peer_metrics peers[RAFT_MEMBERS_MAX]; /* in the order of the status */
 	bool snapshot_no_room; /* the last snapshot found no room on the disk: the log grows until there is some */
@@ -466,8 +464,7 @@ enum replicator_check {
 	REPLICATOR_CHECK_RECOVERED = 2, /* fails: a snapshot is being loaded, the state is incomplete */
 	REPLICATOR_CHECK_MEMBER = 4,	/* fails: the member belongs to no cluster yet */
 	REPLICATOR_CHECK_LEADER = 8,	/* fails: it knows no leader */
-	REPLICATOR_CHECK_APPLIED =
-		16, /* fails: its state is more than 16384 entries behind what the leader has committed */
+	REPLICATOR_CHECK_APPLIED = 16, /* fails: its state is more than 16384 entries behind what the leader has committed */
 	REPLICATOR_CHECK_FOUNDING = 32, /* fails: another cluster has the same name, and this one is the smaller */
 	REPLICATOR_CHECK_ROOM = 64,	/* fails: its disk is full, and it takes no new entries */
 	REPLICATOR_CHECK_HEARD = 128,	/* fails: its leader gets no answers from it */

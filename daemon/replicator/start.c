@@ -1,15 +1,18 @@
-/* From a data directory to a member that can take its first step: the snapshot is loaded, and the core knows every later entry. */
+/* Opens and closes a replica. Before its first step the snapshot is loaded, and the core is told every later entry. */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/members/members.h"
 #include "daemon/replicator/snapshots/snapshots.h"
 #include "daemon/replicator/turn.h"
 #include "daemon/storage/promise.h"
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#define CHECKPOINT_ENTRIES 1024u
 #define READ_BYTES_MAX (2u * 1024u * 1024u) /* bytes of the log that are read at once */
 
 _Static_assert(STORAGE_MESSAGE_MAX <= REPLICATOR_MESSAGE_MAX, "the storage writes into the caller's message");
@@ -93,7 +96,7 @@ static int recover_entry(struct replica *replica, uint64_t index, const struct r
 }
 
 /* Tells the core every entry's term and size, and the configurations among them. */
-static int replica_recover_entries(struct replica *replica, const struct storage_state *state, char *message)
+static int recover_entries(struct replica *replica, const struct storage_state *state, char *message)
 {
 	uint64_t index = state->base_index + 1;
 	while (index <= state->last_index) {
@@ -149,8 +152,8 @@ static void log_recovery(const struct replica *replica, const struct storage_sta
 }
 
 /* Loading the newest snapshot applies all entries before it, so the core's log begins after it. */
-static int replica_recover_snapshot(struct replica *replica, struct storage_state *state,
-				    struct raft_recovered *recovered, char *message)
+static int recover_snapshot(struct replica *replica, struct storage_state *state, struct raft_recovered *recovered,
+			    char *message)
 {
 	if (state->snapshot_index == 0)
 		return 0;
@@ -195,7 +198,7 @@ static int recover_state(struct replica *replica, struct storage_state *ret_stat
 			log_healed(replica, ret_state); /* a full disk, perhaps: the next start finds nothing to heal */
 			return result_from_storage(r);
 		}
-		r = replica_recover_snapshot(replica, ret_state, ret_recovered, message);
+		r = recover_snapshot(replica, ret_state, ret_recovered, message);
 		if (r == 0 || (r != REPLICA_E_REFUSED && !options.verifies_newest))
 			return r;
 		if (r == REPLICA_E_REFUSED) {
@@ -224,7 +227,7 @@ static int start_core(struct replica *replica, struct storage_state *state, stru
 	replica->core = raft_new(&replica->options.raft, recovered, replica->now_us);
 	if (replica->core == NULL)
 		return -ENOMEM;
-	int r = replica_recover_entries(replica, state, message);
+	int r = recover_entries(replica, state, message);
 	if (r != 0)
 		return r;
 	raft_start(replica->core, replica->now_us);
@@ -236,16 +239,86 @@ static int start_core(struct replica *replica, struct storage_state *state, stru
 	return 0;
 }
 
-int replica_start(struct replica *replica, char *message)
+static int start(struct replica *replica, char *message)
 {
 	struct storage_state state;
 	struct raft_recovered recovered;
+
+	replica->entries = malloc(WIRE_ENTRIES_MAX * sizeof *replica->entries);
+	replica->sizes = malloc(WIRE_ENTRIES_MAX * sizeof *replica->sizes);
+	replica->peers = calloc(REPLICA_PEERS_MAX, sizeof *replica->peers);
+	replica->warnings = replica_warnings_new();
+	if (replica->entries == NULL || replica->sizes == NULL || replica->peers == NULL || replica->warnings == NULL)
+		return -ENOMEM;
 	int r = begin_promises(replica, message);
 	if (r == 0)
 		r = recover_state(replica, &state, &recovered, message);
 	if (r == 0)
 		r = start_core(replica, &state, &recovered, message);
+	if (r != 0)
+		return r;
+	log_recovery(replica, &state);
+	if (replica->machine->restore_begin != NULL)
+		storage_watch_received(replica->storage, replica_on_received_block, replica);
+	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
+	replica->steps.own_role = self != NULL ? (unsigned)self->role : 0;
+	replica_membership_start(replica);
+	return 0;
+}
+
+int replica_open(const struct replica_options *options, struct disk *disk, struct transport *transport,
+		 const struct replicator_machine *machine, void *arg, uint64_t now_us, struct replica **ret_replica,
+		 char *message)
+{
+	struct replica *replica = calloc(1, sizeof *replica);
+
+	message[0] = '\0';
+	if (replica == NULL)
+		return -ENOMEM;
+	replica->now_us = now_us;
+	replica->options = *options;
+	if (replica->options.level_max == 0)
+		replica->options.level_max = RAFT_LEVEL_MAX;
+	if (replica->options.checkpoint_entries == 0)
+		replica->options.checkpoint_entries = CHECKPOINT_ENTRIES;
+	replica->level = RAFT_LEVEL_MIN;
+	replica->disk = disk;
+	replica->transport = transport;
+	replica->machine = machine;
+	replica->machine_arg = arg;
+	replica->keys.due_us = UINT64_MAX;
+	replica->requests.runs.element_size = sizeof(struct pending_run);
+	replica->requests.reads.element_size = sizeof(struct pending_read);
+	replica_submitted_start(replica);
+	int r = start(replica, message);
 	if (r == 0)
-		log_recovery(replica, &state);
+		*ret_replica = replica;
+	else
+		replica_free(replica);
 	return r;
+}
+
+struct replica *replica_free(struct replica *replica)
+{
+	if (replica == NULL)
+		return NULL;
+	if (replica->storage == NULL)
+		replica->disk->ops->close(replica->disk);
+	replica->transport->ops->close(replica->transport);
+	replica_keys_fini(replica);
+	replica_taking_fini(replica);
+	free(replica->installing.keys);
+	(void)snapshot_reader_free(replica->installing.restoring.reader);
+	storage_free(replica->storage);
+	raft_free(replica->core);
+	pending_free(&replica->requests.runs);
+	pending_free(&replica->requests.reads);
+	replica_submitted_fini(replica);
+	free(replica->every_entry);
+	free(replica->warnings);
+	free(replica->entries);
+	free(replica->sizes);
+	free(replica->peers);
+	free(replica);
+	return NULL;
 }

@@ -41,11 +41,11 @@ static void describe_time(const struct replica *replica, struct replicator_statu
 {
 	uint64_t majority_ms = replica_poll_majority_ms(replica);
 
-	status->time_steps = replica->clock->n_steps;
+	status->time_steps = replica->clock.n_steps;
 	if (replica_clock_is_waiting(replica))
 		return;
 	status->time_ms = replica_clock_now_ms(replica);
-	status->time_provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+	status->time_provisional = replica->clock.state == REPLICA_TIME_PROVISIONAL;
 	status->clock_ahead_ms = (int64_t)(replica->wall_ms - status->time_ms);
 	status->majority_heard = majority_ms != 0;
 	if (status->majority_heard)
@@ -61,7 +61,7 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 
 	raft_get_status(replica->core, &core);
 	storage_get_stats(replica->storage, &disk);
-	if (replica->installing->receiving.index != 0)
+	if (replica->installing.receiving.index != 0)
 		storage_received(replica->storage, &received);
 	*ret_status = (struct replicator_status){
 		.id = core.id,
@@ -76,14 +76,14 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.durable_index = core.durable_index,
 		.commit = core.commit,
 		.applied = replica->applied,
-		.elections = replica->steps->n_elections,
-		.proposals = replica->requests->n_proposed,
+		.elections = replica->steps.n_elections,
+		.proposals = replica->requests.n_proposed,
 		.lease = replica->options.raft.lease,
 		.lease_us = span_us(replica->now_us, core.lease_us),
 		.promise_us = span_us(replica->now_us, core.promise_us),
 		.late_vote_us = replica->observer.late_vote_us,
-		.leased_reads = replica->requests->n_leased_reads,
-		.bad_frames = replica->door->n_bad,
+		.leased_reads = replica->requests.n_leased_reads,
+		.bad_frames = replica->door.n_bad,
 		.flushes = disk.flushes,
 		.flushed_entries = disk.flushed_entries,
 		.flushed_bytes = disk.flushed_bytes,
@@ -93,11 +93,11 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 		.log_cache_bytes = disk.cache_bytes,
 		.snapshot_bytes = newest.file_bytes,
 		.snapshot_index = newest.index,
-		.snapshots = replica->taking->n_taken,
-		.installed = replica->installing->n_installed,
-		.snapshotting = replica->taking->snapshot != NULL,
+		.snapshots = replica->taking.n_taken,
+		.installed = replica->installing.n_installed,
+		.snapshotting = replica->taking.snapshot != NULL,
 		.transfer_bytes = received.offset,
-		.transfer_total = replica->installing->receiving.total,
+		.transfer_total = replica->installing.receiving.total,
 		.level = core.level,
 		.level_max = replica->options.level_max,
 		.blank = is_blank(&core),
@@ -138,7 +138,7 @@ uint64_t replica_failed_checks(const struct replica *replica)
 		failed |= REPLICATOR_CHECK_APPLIED;
 	if (replica_yields(replica))
 		failed |= REPLICATOR_CHECK_FOUNDING;
-	if (replica->room->full)
+	if (replica->room.full)
 		failed |= REPLICATOR_CHECK_ROOM;
 	if (replica->status.role != RAFT_LEADER && replica_is_unheard(replica))
 		failed |= REPLICATOR_CHECK_HEARD;
@@ -175,12 +175,12 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 	*ret_metrics = (struct replicator_metrics){
 		.n_voters = core.n_voters,
 		.beat = replica->observer.newest_beat,
-		.leader_changes = replica->steps->n_leader_changes,
+		.leader_changes = replica->steps.n_leader_changes,
 		.transferring = core.transferring,
 		.disk_full = disk.full,
-		.received_frames = replica->door->n_received,
-		.received_bytes = replica->door->received_bytes,
-		.stale_frames = replica->door->n_stale,
+		.received_frames = replica->door.n_received,
+		.received_bytes = replica->door.received_bytes,
+		.stale_frames = replica->door.n_stale,
 		.uncommitted_bytes = core.uncommitted_bytes,
 		.uncommitted_bytes_max = replica->options.raft.uncommitted_bytes_max,
 		.window_bytes_max = replica->options.raft.window_bytes_max,
@@ -189,13 +189,13 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 		.log_segments = disk.segments,
 		.log_bytes_since_snapshot = disk.log_bytes_since_snapshot,
 		.snapshot_due_bytes = replica_snapshot_due_bytes(replica, replica_newest_snapshot(replica).file_bytes),
-		.reads_waiting = replica->requests->reads.count,
+		.reads_waiting = replica->requests.reads.count,
 		.write_age_us = storage_oldest_write_age_us(replica->storage),
 		.n_peers = core.n_peers,
-		.snapshot_no_room = replica->taking->no_room,
-		.submitted_bytes = replica->submitted->bytes,
+		.snapshot_no_room = replica->taking.no_room,
+		.submitted_bytes = replica->submitted.bytes,
 		.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max,
-		.submitted_reads = replica->submitted->reads.count,
+		.submitted_reads = replica->submitted.reads.count,
 		.submitted_reads_max = REPLICA_SUBMITTED_READS_MAX,
 	};
 	memcpy(ret_metrics->sync_buckets, disk.sync_histogram, sizeof disk.sync_histogram);

@@ -4,18 +4,7 @@
 
 #include "daemon/replicator/common.h"
 
-struct replica_door {
-	uint64_t n_received, received_bytes;
-	uint64_t n_bad;		       /* frames that no correct member would send */
-	uint64_t n_stale;	       /* frames that their sender is not entitled to send */
-	struct replica_claim far_term; /* a leader sends a very high term to this member, which has no data */
-	uint64_t far_term_logged_us;
-	struct replica_claim contradiction; /* a leader of this cluster contradicts committed entries */
-};
-
 void replica_receive(struct replica *replica);
-/* Opens the storage, loads the newest snapshot that the state machine accepts, and starts the core. Results as replicator_new. */
-int replica_start(struct replica *replica, char *message) __attribute__((warn_unused_result));
 
 /* warnings.c. Its state is private, and only status.c asks for its findings --------------------------- */
 

@@ -31,19 +31,19 @@ static bool has_steps(const struct replica *replica)
 /* The part of the gradual correction (slew) that has been applied so far. */
 static int64_t slewed_ms(const struct replica *replica)
 {
-	const struct replica_clock *clock = replica->clock;
+	const struct replica_clock *clock = &replica->clock;
 	int64_t most = (int64_t)((replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR);
 	return clock->slew_ms > most ? most : clock->slew_ms < -most ? -most : clock->slew_ms;
 }
 
 static uint64_t counted_ms(const struct replica *replica)
 {
-	return running_ms(replica, replica->clock->time) + (uint64_t)slewed_ms(replica);
+	return running_ms(replica, replica->clock.time) + (uint64_t)slewed_ms(replica);
 }
 
 uint64_t replica_clock_now_ms(const struct replica *replica)
 {
-	const struct replica_clock *clock = replica->clock;
+	const struct replica_clock *clock = &replica->clock;
 	if (!clock->shared)
 		return max_u64(replica->wall_ms, clock->last_ms);
 	return clock->state != REPLICA_TIME_UNKNOWN ? max_u64(counted_ms(replica), clock->last_ms) : clock->last_ms;
@@ -51,13 +51,13 @@ uint64_t replica_clock_now_ms(const struct replica *replica)
 
 bool replica_clock_is_waiting(const struct replica *replica)
 {
-	return replica->clock->shared && replica->clock->state == REPLICA_TIME_UNKNOWN;
+	return replica->clock.shared && replica->clock.state == REPLICA_TIME_UNKNOWN;
 }
 
 static void set(struct replica *replica, uint64_t time_ms)
 {
-	replica->clock->time = (struct replica_running_time){.ms = time_ms, .at_us = replica->now_us};
-	replica->clock->slew_ms = 0;
+	replica->clock.time = (struct replica_running_time){.ms = time_ms, .at_us = replica->now_us};
+	replica->clock.slew_ms = 0;
 }
 
 static void forget(struct replica_clock *clock)
@@ -76,7 +76,7 @@ static bool raises(const struct replica_clock *clock, const struct raft_entry *e
 
 void replica_clock_entries(struct replica *replica, uint64_t first_index, const struct raft_entry *entries, uint32_t n)
 {
-	struct replica_clock *clock = replica->clock;
+	struct replica_clock *clock = &replica->clock;
 	uint64_t own_ms = has_steps(replica) && clock->state != REPLICA_TIME_UNKNOWN ? counted_ms(replica) : 0;
 
 	for (uint32_t k = 0; k < n; k++) {
@@ -94,7 +94,7 @@ void replica_clock_entries(struct replica *replica, uint64_t first_index, const 
 
 void replica_clock_truncate(struct replica *replica, uint64_t from)
 {
-	struct replica_clock *clock = replica->clock;
+	struct replica_clock *clock = &replica->clock;
 
 	clock->last_ms = 0; /* the entries that replace the truncated ones set it again */
 	if (clock->has_led)
@@ -107,18 +107,18 @@ void replica_clock_truncate(struct replica *replica, uint64_t from)
 
 void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned level)
 {
-	replica->clock->shared = level >= RAFT_LEVEL_CLOCK;
-	replica->clock->set_index = 0;
-	replica->clock->last_ms = time_ms;
+	replica->clock.shared = level >= RAFT_LEVEL_CLOCK;
+	replica->clock.set_index = 0;
+	replica->clock.last_ms = time_ms;
 	if (level >= RAFT_LEVEL_MAJORITY_TIME)
-		forget(replica->clock);
+		forget(&replica->clock);
 }
 
 /* Takes the cluster time only from the leader's newest append. A late or repeated append would set this member's clock back, or undo a
  * deliberate change of the cluster time. Without a leader, nothing would correct that error. */
 void replica_clock_hear(struct replica *replica, const struct wire_message *append)
 {
-	struct replica_clock *clock = replica->clock;
+	struct replica_clock *clock = &replica->clock;
 	uint64_t round = append->append.round, time_ms = append->append.time_ms;
 
 	if (time_ms == 0 || replica->status.leader != append->from || replica_term(replica) != append->term)
@@ -132,7 +132,7 @@ void replica_clock_hear(struct replica *replica, const struct wire_message *appe
 	clock->heard_round = round;
 	clock->heard_ms = time_ms;
 	clock->has_led = false;
-	clock->state = replica->poll->is_provisional ? REPLICA_TIME_PROVISIONAL : REPLICA_TIME_KNOWN;
+	clock->state = replica->poll.is_provisional ? REPLICA_TIME_PROVISIONAL : REPLICA_TIME_KNOWN;
 	set(replica, time_ms);
 }
 
@@ -173,7 +173,7 @@ static bool read_member(const struct replica *replica, uint64_t id, struct tally
 	if (peer == NULL)
 		return id == replica->options.raft.id;
 	tally->n_old += peer->level != 0 && peer->level < RAFT_LEVEL_MAJORITY_TIME;
-	if (!is_fresh(replica, peer->reading.asked_us) || peer->reading.asked_us < replica->poll->began_us)
+	if (!is_fresh(replica, peer->reading.asked_us) || peer->reading.asked_us < replica->poll.began_us)
 		return false;
 	*ret_wall_ms = running_ms(replica, peer->reading.wall);
 	if (peer->reading.time.ms != 0)
@@ -212,7 +212,7 @@ static struct tally count_clocks(const struct replica *replica)
 /* True if the clock readings suffice to start the cluster's time. */
 static bool is_decided(struct replica *replica, const struct tally *tally)
 {
-	struct replica_poll *poll = replica->poll;
+	struct replica_poll *poll = &replica->poll;
 
 	if (!tally->has_majority)
 		poll->majority_us = 0;
@@ -223,7 +223,7 @@ static bool is_decided(struct replica *replica, const struct tally *tally)
 
 uint64_t replica_poll_majority_ms(const struct replica *replica)
 {
-	return is_fresh(replica, replica->poll->majority.at_us) ? running_ms(replica, replica->poll->majority) : 0;
+	return is_fresh(replica, replica->poll.majority.at_us) ? running_ms(replica, replica->poll.majority) : 0;
 }
 
 /* Asking for wall clocks, and answering --------------------------------------------------------------- */
@@ -233,15 +233,15 @@ static void ask(struct replica *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 
-	replica->poll->asked_us = replica->now_us;
+	replica->poll.asked_us = replica->now_us;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, config->members[k].id);
 		if (peer == NULL || !replica_knows_level(replica, peer->id))
 			continue;
 		struct wire_message wire = replica_wire_message(replica, WIRE_CLOCK_QUESTION, peer->id);
-		wire.term = replica->poll->term;
+		wire.term = replica->poll.term;
 		wire.clock_question.number = replica->now_us;
-		wire.clock_question.provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+		wire.clock_question.provisional = replica->clock.state == REPLICA_TIME_PROVISIONAL;
 		wire.clock_question.majority_ms = replica_poll_majority_ms(replica);
 		if (has_steps(replica) || peer->level >= RAFT_LEVEL_MAJORITY_TIME)
 			replica_send_wire(replica, &wire);
@@ -253,7 +253,7 @@ static void ask(struct replica *replica)
 void replica_on_clock_question(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_poll *poll = replica->poll;
+	struct replica_poll *poll = &replica->poll;
 	struct wire_message answer = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
 
 	if (replica->status.leader == wire->from && replica_term(replica) == wire->term) {
@@ -263,8 +263,8 @@ void replica_on_clock_question(struct replica *replica, const struct replica_fra
 	}
 	answer.clock_answer.number = wire->clock_question.number;
 	answer.clock_answer.wall_ms = min_u64(replica->wall_ms, REPLICA_TIME_MAX_MS);
-	answer.clock_answer.log_ms = replica->clock->last_ms;
-	if (replica->clock->shared && replica->clock->state == REPLICA_TIME_KNOWN)
+	answer.clock_answer.log_ms = replica->clock.last_ms;
+	if (replica->clock.shared && replica->clock.state == REPLICA_TIME_KNOWN)
 		answer.clock_answer.time_ms = replica_clock_now_ms(replica);
 	replica_send_wire(replica, &answer);
 }
@@ -275,28 +275,28 @@ void replica_on_clock_answer(struct replica *replica, const struct replica_frame
 	struct replica_peer *peer = frame->peer;
 	uint64_t asked_us = wire->clock_answer.number;
 
-	if (peer == NULL || asked_us > replica->poll->asked_us || asked_us <= peer->reading.asked_us)
+	if (peer == NULL || asked_us > replica->poll.asked_us || asked_us <= peer->reading.asked_us)
 		return;
 	/* If the last entries have different times, one of the logs may lack a step of the time. */
-	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock->last_ms ? wire->clock_answer.time_ms : 0;
+	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock.last_ms ? wire->clock_answer.time_ms : 0;
 	peer->reading = (struct replica_reading){.asked_us = asked_us,
 						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
 						 .time = {time_ms, replica->now_us}};
-	replica->poll->has_news = true;
-	if (!replica->clock->shared)
+	replica->poll.has_news = true;
+	if (!replica->clock.shared)
 		replica->level_look_us = replica->now_us; /* raising the level may have waited for this reading */
 }
 
 bool replica_poll_allows_level(struct replica *replica, unsigned level)
 {
-	if (replica->clock->shared || level < RAFT_LEVEL_MAJORITY_TIME)
+	if (replica->clock.shared || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
 	struct tally tally = count_clocks(replica);
 	/* Waiting is useless if the cluster has too few members for a majority of the file's. */
 	if (is_decided(replica, &tally) ||
 	    replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
 		return true;
-	if (replica->poll->asked_us == 0 || replica->now_us - replica->poll->asked_us >= URGENT_POLL_US)
+	if (replica->poll.asked_us == 0 || replica->now_us - replica->poll.asked_us >= URGENT_POLL_US)
 		ask(replica);
 	return false;
 }
@@ -306,7 +306,7 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
 {
 	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) ||
-	    commit < replica->clock->tell_index)
+	    commit < replica->clock.tell_index)
 		return 0;
 	return replica_clock_now_ms(replica);
 }
@@ -314,15 +314,15 @@ uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
 /* Starts the leader's clock at time_ms, or at the timestamp of the last log entry if that timestamp is later. */
 static void start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
 {
-	replica->clock->state = state;
-	replica->clock->n_steps++;
-	set(replica, max_u64(time_ms, replica->clock->last_ms));
+	replica->clock.state = state;
+	replica->clock.n_steps++;
+	set(replica, max_u64(time_ms, replica->clock.last_ms));
 }
 
 /* Called for the first entry of this leader's term. */
 static void begin_term(struct replica *replica, uint64_t index)
 {
-	struct replica_clock *clock = replica->clock;
+	struct replica_clock *clock = &replica->clock;
 
 	clock->has_led = true;
 	/* Appends carry no time until this entry commits, because uncommitted entries of earlier terms may have stepped it. */
@@ -337,20 +337,20 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 {
 	if (entry->type == RAFT_ENTRY_NOOP)
 		begin_term(replica, index);
-	if (!raises(replica->clock, entry))
+	if (!raises(&replica->clock, entry))
 		return replica_clock_now_ms(replica);
 	/* This entry starts the shared clock. The time may jump back here, which is harmless because no key has a deadline yet. */
-	replica->clock->state = REPLICA_TIME_KNOWN;
+	replica->clock.state = REPLICA_TIME_KNOWN;
 	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
 	struct tally tally = count_clocks(replica);
 	set(replica, has_asked && tally.has_majority ? tally.earliest_ms : replica->wall_ms);
-	return replica->clock->time.ms;
+	return replica->clock.time.ms;
 }
 
 /* Makes the leader's time approach target_ms at a rate of 0.1 %. */
 static void slew(struct replica *replica, uint64_t target_ms)
 {
-	struct replica_clock *clock = replica->clock;
+	struct replica_clock *clock = &replica->clock;
 	/* Only whole seconds count, because the correction for part of a second would be rounded away. */
 	uint64_t passed_ms = (replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR * SLEW_DIVISOR;
 
@@ -363,15 +363,15 @@ void replica_clock_step(struct replica *replica, int64_t step_ms)
 {
 	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
 		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
-	replica->poll->due_us = replica->now_us; /* poll at once, so that the followers learn of the time change */
-	start(replica, REPLICA_TIME_KNOWN, replica->clock->last_ms);
+	replica->poll.due_us = replica->now_us; /* poll at once, so that the followers learn of the time change */
+	start(replica, REPLICA_TIME_KNOWN, replica->clock.last_ms);
 }
 
 /* Starts the leader's clock from the cluster time that another member reports. If no member knows that time, all members were down, and
  * the wall clocks are used because only they have measured the downtime. */
 static void start_time(struct replica *replica, const struct tally *tally)
 {
-	const struct replica_clock *clock = replica->clock;
+	const struct replica_clock *clock = &replica->clock;
 	uint64_t own_ms = replica_clock_now_ms(replica);
 	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
 	uint64_t time_ms = tally->earliest_ms;
@@ -383,12 +383,12 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
 		time_ms = own_ms; /* the log is from a clock that was never set; following the clocks would skip decades */
 	start(replica, REPLICA_TIME_KNOWN, max_u64(time_ms, own_ms));
-	replica->poll->due_us = replica->now_us; /* the next poll tells the followers the new time */
+	replica->poll.due_us = replica->now_us; /* the next poll tells the followers the new time */
 }
 
 static void find_time(struct replica *replica, const struct tally *tally)
 {
-	const struct replica_poll *poll = replica->poll;
+	const struct replica_poll *poll = &replica->poll;
 	bool has_waited = replica->status.n_voters == 1 || replica->now_us - poll->began_us >= PATIENCE_US;
 	uint64_t own_ms = replica_clock_now_ms(replica);
 
@@ -398,7 +398,7 @@ static void find_time(struct replica *replica, const struct tally *tally)
 		return;
 	else if (tally->n_old > 0 && (tally->needs_old || has_waited) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		start(replica, REPLICA_TIME_KNOWN, max_u64(replica->wall_ms, own_ms));
-	else if (tally->counts_file && has_waited && replica->clock->state == REPLICA_TIME_UNKNOWN)
+	else if (tally->counts_file && has_waited && replica->clock.state == REPLICA_TIME_UNKNOWN)
 		start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
 }
 
@@ -408,7 +408,7 @@ static void follow_majority(struct replica *replica, const struct tally *tally)
 
 	if (tally->has_majority) {
 		time_ms = min_u64(max_u64(time_ms, tally->earliest_ms), tally->latest_ms);
-		replica->poll->majority = (struct replica_running_time){time_ms, replica->now_us};
+		replica->poll.majority = (struct replica_running_time){time_ms, replica->now_us};
 	}
 	slew(replica, time_ms);
 }
@@ -417,16 +417,16 @@ static void follow_majority(struct replica *replica, const struct tally *tally)
  * that those members report are usable. */
 static bool is_polling(const struct replica *replica)
 {
-	if (!replica_leads(replica) || !replica->clock->shared)
+	if (!replica_leads(replica) || !replica->clock.shared)
 		return false;
-	if (replica->clock->state == REPLICA_TIME_KNOWN && replica->level < RAFT_LEVEL_MAJORITY_TIME)
+	if (replica->clock.state == REPLICA_TIME_KNOWN && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return false;
 	return replica->status.term_committed || replica->status.n_voters == 1;
 }
 
 void replica_tend_poll(struct replica *replica)
 {
-	struct replica_poll *poll = replica->poll;
+	struct replica_poll *poll = &replica->poll;
 
 	if (!is_polling(replica)) {
 		poll->term = 0;
@@ -441,10 +441,10 @@ void replica_tend_poll(struct replica *replica)
 		return;
 	poll->has_news = false;
 	struct tally tally = count_clocks(replica);
-	if (replica->clock->state != REPLICA_TIME_KNOWN)
+	if (replica->clock.state != REPLICA_TIME_KNOWN)
 		find_time(replica, &tally);
-	bool is_known = replica->clock->state == REPLICA_TIME_KNOWN;
-	poll->is_provisional = replica->clock->state == REPLICA_TIME_PROVISIONAL;
+	bool is_known = replica->clock.state == REPLICA_TIME_KNOWN;
+	poll->is_provisional = replica->clock.state == REPLICA_TIME_PROVISIONAL;
 	if (is_known && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return;
 	if (is_known)

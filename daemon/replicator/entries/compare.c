@@ -18,15 +18,15 @@ struct replica_every_entry {
 	uint8_t hashes[HASHES_KEPT][8]; /* little-endian, as in frames */
 };
 
-static struct replica_checkpoint *find_slot(const struct replica *replica, uint64_t index)
+static size_t slot_of(const struct replica *replica, uint64_t index)
 {
-	return &replica->divergence->ring[index / replica->options.checkpoint_entries % REPLICA_CHECKPOINTS];
+	return index / replica->options.checkpoint_entries % REPLICA_CHECKPOINTS;
 }
 
 /* The hash as of that entry; NULL: it is no longer, or not yet, known. */
 static const uint64_t *recall(const struct replica *replica, uint64_t index)
 {
-	const struct replica_checkpoint *checkpoint = find_slot(replica, index);
+	const struct replica_checkpoint *checkpoint = &replica->divergence.ring[slot_of(replica, index)];
 	return index != 0 && checkpoint->index == index ? &checkpoint->hash : NULL;
 }
 
@@ -45,7 +45,7 @@ static void send_checkpoint(struct replica *replica, uint64_t to, uint64_t term,
 /* Answers the leader's question once its entry is applied. */
 static void answer(struct replica *replica)
 {
-	struct replica_divergence *divergence = replica->divergence;
+	struct replica_divergence *divergence = &replica->divergence;
 	if (replica->applied < divergence->wanted)
 		return;
 	const uint64_t *hash = recall(replica, divergence->wanted);
@@ -73,9 +73,9 @@ void replica_note_checkpoint(struct replica *replica)
 		note_hash(replica);
 	if (index % replica->options.checkpoint_entries != 0 || replica->machine->state_hash == NULL)
 		return;
-	*find_slot(replica, index) =
+	replica->divergence.ring[slot_of(replica, index)] =
 		(struct replica_checkpoint){index, replica->machine->state_hash(replica->machine_arg)};
-	replica->divergence->newest = index;
+	replica->divergence.newest = index;
 	answer(replica);
 }
 
@@ -93,7 +93,7 @@ static void on_verdict(struct replica *replica, const struct wire_message *wire)
 
 static void on_question(struct replica *replica, const struct wire_message *wire)
 {
-	struct replica_divergence *divergence = replica->divergence;
+	struct replica_divergence *divergence = &replica->divergence;
 	if (wire->checkpoint.index % replica->options.checkpoint_entries != 0)
 		return; /* the leader has other checkpoints */
 	/* Keep the older question, because under load the newest entry would never be reached. A question about an earlier entry replaces
@@ -113,13 +113,13 @@ static void on_question(struct replica *replica, const struct wire_message *wire
 static const uint64_t *answer_of(struct replica *replica, uint64_t id)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, id);
-	return peer != NULL && peer->checkpoint.index == replica->divergence->asked ? &peer->checkpoint.hash : NULL;
+	return peer != NULL && peer->checkpoint.index == replica->divergence.asked ? &peer->checkpoint.hash : NULL;
 }
 
 /* The number of voters that have answered with this hash; with NULL, with any hash. */
 static unsigned count(struct replica *replica, const struct raft_status *status, const uint64_t *hash)
 {
-	unsigned n = status->self_voter && (hash == NULL || *hash == replica->divergence->asked_hash);
+	unsigned n = status->self_voter && (hash == NULL || *hash == replica->divergence.asked_hash);
 	for (unsigned k = 0; k < status->n_peers; k++) {
 		const uint64_t *other = answer_of(replica, status->peers[k].id);
 		n += status->peers[k].voter && other != NULL && (hash == NULL || *hash == *other);
@@ -129,7 +129,7 @@ static unsigned count(struct replica *replica, const struct raft_status *status,
 
 static void tell(struct replica *replica, const struct raft_status *status, uint64_t right_hash, bool majority)
 {
-	struct replica_divergence *divergence = replica->divergence;
+	struct replica_divergence *divergence = &replica->divergence;
 	for (unsigned k = 0; k < status->n_peers; k++) {
 		const uint64_t *hash = answer_of(replica, status->peers[k].id);
 		if (hash == NULL || *hash == right_hash)
@@ -153,7 +153,7 @@ static void tell(struct replica *replica, const struct raft_status *status, uint
  * answered with the leader's hash. */
 static bool judge(struct replica *replica, const struct raft_status *status)
 {
-	struct replica_divergence *divergence = replica->divergence;
+	struct replica_divergence *divergence = &replica->divergence;
 	uint64_t own = divergence->asked_hash, most = own;
 	bool all_answered = true, differs = false;
 	for (unsigned k = 0; k < status->n_peers; k++) {
@@ -182,9 +182,9 @@ static bool judge(struct replica *replica, const struct raft_status *status)
 
 static void begin_round(struct replica *replica)
 {
-	struct replica_divergence *divergence = replica->divergence;
+	struct replica_divergence *divergence = &replica->divergence;
 	divergence->asked = divergence->newest;
-	divergence->asked_hash = find_slot(replica, divergence->newest)->hash;
+	divergence->asked_hash = divergence->ring[slot_of(replica, divergence->newest)].hash;
 	divergence->asked_us = replica->now_us;
 	divergence->asked_term = replica_term(replica);
 	divergence->open = true;
@@ -195,7 +195,7 @@ static void begin_round(struct replica *replica)
 
 void replica_tend_divergence(struct replica *replica)
 {
-	struct replica_divergence *divergence = replica->divergence;
+	struct replica_divergence *divergence = &replica->divergence;
 	struct raft_status status;
 	if (replica->now_us < divergence->again_us || divergence->newest == 0)
 		return;
@@ -217,8 +217,8 @@ void replica_tend_divergence(struct replica *replica)
 static void on_answer(struct replica *replica, struct replica_peer *peer, const struct wire_message *wire)
 {
 	struct raft_status status;
-	if (peer == NULL || !replica->divergence->open || wire->checkpoint.index != replica->divergence->asked ||
-	    replica->divergence->asked_term != wire->term)
+	if (peer == NULL || !replica->divergence.open || wire->checkpoint.index != replica->divergence.asked ||
+	    replica->divergence.asked_term != wire->term)
 		return;
 	peer->checkpoint = (struct replica_checkpoint){wire->checkpoint.index, wire->checkpoint.hash};
 	raft_get_status(replica->core, &status);

@@ -2,21 +2,9 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
 #define RAFT_KV_DAEMON_REPLICATOR_ENTRIES_ENTRIES_H
 
-#include "daemon/base/pending.h"
 #include "daemon/replicator/common.h"
 
 /* step.c ---------------------------------------------------------------------------------------------- */
-
-struct replica_steps {
-	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	bool is_durable_held;	/* a newer one is kept from the core, because its reaction would find no room */
-	bool is_stall_reported; /* the core has been told that the disk does not answer */
-	uint64_t damaged_at;	/* an applied entry that cannot be read; 0: none */
-	uint64_t damaged_until; /* the last entry of the log when the damage was found; 0: none */
-	uint64_t n_elections, n_leader_changes;
-	unsigned own_role; /* enum replicator_member_role, as last logged */
-	bool leaderless_logged;
-};
 
 /* Updates the feature level and the cluster identity from the core's configurations. */
 void replica_follow_configs(struct replica *replica);
@@ -52,16 +40,6 @@ struct pending_read {
 	bool leased;	     /* a lease has confirmed the read, not a round */
 };
 
-struct replica_requests {
-	struct pending_queue runs;  /* struct pending_run */
-	struct pending_queue reads; /* struct pending_read, with consecutive read ids */
-	uint64_t last_read_id;
-	uint64_t n_proposed, n_leased_reads;
-	uint64_t n_applied_in_turn;
-	uint64_t apply_retry_us;	      /* when applying resumes after an entry could not be read */
-	struct replicator_member told_leader; /* as last passed to leader_changed; id 0: none */
-};
-
 /* A step that a caller asks for, with an enum replicator_result. The core is not asked if the disk has no room for the step. */
 int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
 	__attribute__((warn_unused_result));
@@ -81,48 +59,6 @@ void replica_tell_leader_news(struct replica *replica);
 /* submit.c -------------------------------------------------------------------------------------------- */
 
 #define REPLICA_SUBMITTED_READS_MAX 65536u
-#define REPLICA_RUNS_MAX                                                                                               \
-	(RAFT_MEMBERS_MAX + 1u) /* one more than members, so that only runs that have ended are evicted */
-
-/* The commands and reads that were submitted on this member. The n_ fields count from the front of their queue. */
-struct replica_submitted {
-	uint64_t run;
-	uint64_t timeout_us; /* 0: none */
-	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
-	uint64_t refusals;   /* the count in that leader's newest refusal */
-
-	struct pending_queue commands;
-	uint64_t first_command; /* the number of the oldest queued command */
-	uint64_t bytes;
-	size_t n_exposed; /* commands that may be in the leader's log, because they were sent in this term and not refused */
-	size_t n_sent;	  /* commands sent since the last retry began, including refused ones */
-	uint64_t sent_bytes;
-	uint64_t commands_retry_us;
-	unsigned n_retries; /* since a command was last applied */
-
-	struct pending_queue reads;
-	uint64_t first_read; /* the number of the oldest queued read */
-	size_t n_asked, n_confirmed;
-	uint64_t reads_retry_us;
-
-	struct snapshot_runs applied_runs; /* the newest applied command of each run; a snapshot replaces this table */
-};
-
-/* The leader's state for the members that submit. */
-struct replica_submitters {
-	uint64_t term; /* in which `runs` and `refusals` were filled */
-	struct replica_run {
-		uint64_t run, member;
-		uint64_t next;	     /* commands with a lower number are not appended */
-		uint64_t last_index; /* of the run's newest command; 0: this slot is free */
-		uint64_t told_index; /* the member needs no notice of commits up to this index */
-	} runs[REPLICA_RUNS_MAX];
-	uint64_t refusals[REPLICA_RUNS_MAX]; /* a count for each member id modulo REPLICA_RUNS_MAX */
-	uint32_t n_reads;		     /* submitted reads in replica_requests.reads */
-	bool some_wait;			     /* a member waits to learn a new commit index */
-	uint32_t n_readers;
-	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may not know yet that their read index is committed */
-};
 
 void replica_submitted_start(struct replica *replica);
 void replica_submitted_fini(struct replica *replica);
@@ -143,21 +79,6 @@ void replica_tell_submitters(struct replica *replica);
 
 /* hand_over.c ----------------------------------------------------------------------------------------- */
 
-struct replica_room {
-	uint64_t tick_held_us; /* the core's ticks wait until then, because the disk has no room for their writes */
-	bool full;	       /* as last logged */
-	bool refused_entries;  /* entries found no room; smaller ones may still fit */
-	uint64_t tried;	       /* the last voter to which leadership was offered */
-	uint64_t again_us;     /* no other voter is tried before this time */
-
-	bool refused; /* a proposal was answered "busy", and the disk has written nothing since */
-	uint64_t refused_us;
-	uint64_t written_bytes; /* the disk's total at that time */
-
-	unsigned n_served, n_lost; /* as passed to replica_set_clients */
-	uint64_t counted_us, next_check_us;
-};
-
 uint64_t replica_lost_clients(const struct replica *replica);
 void replica_tend_reach(struct replica *replica);
 /* Returns false if the disk may lack room for the write that this event causes. */
@@ -170,19 +91,6 @@ void replica_note_refusal(struct replica *replica);
 
 /* compare.c ------------------------------------------------------------------------------------------- */
 
-#define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
-
-struct replica_divergence {
-	struct replica_checkpoint ring[REPLICA_CHECKPOINTS];
-	uint64_t newest;
-	uint64_t wanted, wanted_by, wanted_term; /* the leader's question about an entry that is not applied yet; 0: none */
-
-	bool open; /* this leader is comparing; the asked fields describe the current or last comparison */
-	uint64_t asked, asked_hash, asked_us, asked_term;
-	uint64_t again_us;
-	uint64_t reported; /* the last entry for which differing hashes were logged */
-};
-
 /* Records the state's hash if it is to be compared. Call this after each applied entry. */
 void replica_note_checkpoint(struct replica *replica);
 void replica_on_checkpoint(struct replica *replica, const struct replica_frame *frame);
@@ -193,38 +101,6 @@ void replica_on_hashes(struct replica *replica, const struct replica_frame *fram
 /* clock.c --------------------------------------------------------------------------------------------- */
 
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
-
-enum replica_time_state {
-	REPLICA_TIME_UNKNOWN,	  /* the time stands at that of the last entry, and a leader refuses commands */
-	REPLICA_TIME_PROVISIONAL, /* it runs on from the last entry, until a majority has reported its clocks */
-	REPLICA_TIME_KNOWN,
-};
-
-struct replica_clock {
-	uint64_t last_ms;   /* the time of the newest log entry */
-	bool shared;	    /* the members share one clock, because the feature level is at least RAFT_LEVEL_CLOCK */
-	uint64_t set_index; /* the entry that enabled the shared clock, kept to detect its truncation; 0: none */
-
-	enum replica_time_state state;
-	struct replica_running_time time;
-	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
-	uint64_t n_steps;
-
-	bool has_led;				    /* this member has led since it last heard another leader's time */
-	uint64_t tell_index;			    /* appends carry the time only after this entry is committed */
-	uint64_t heard_term, heard_round, heard_ms; /* the newest append that gave the time; term 0: none */
-};
-
-/* The leader's poll of the members' wall clocks. */
-struct replica_poll {
-	uint64_t term; /* 0: this member is not polling */
-	uint64_t began_us, asked_us, due_us;
-	uint64_t majority_us; /* since when a majority's readings are there; 0: there are too few */
-	bool has_news;	      /* an answer has come since the clocks were last counted */
-
-	struct replica_running_time majority; /* the result, which followers copy from the question; at_us 0: none */
-	bool is_provisional;
-};
 
 /* These three follow the log: entries that were appended or read at the start, a truncation, and a loaded snapshot. */
 void replica_clock_entries(struct replica *replica, uint64_t first_index, const struct raft_entry *entries, uint32_t n);

@@ -20,7 +20,7 @@ static bool disk_is_full(const struct replica *replica)
 /* False if the disk is full for clients' entries, even if only large ones were refused. */
 static bool takes_entries(const struct replica *replica)
 {
-	return storage_has_room(replica->storage) && !replica->room->refused_entries;
+	return storage_has_room(replica->storage) && !replica->room.refused_entries;
 }
 
 bool replica_has_room(struct replica *replica, const struct raft_event *event)
@@ -32,7 +32,7 @@ bool replica_has_room(struct replica *replica, const struct raft_event *event)
 	struct raft_write_need need = raft_write_need(replica->core, event);
 	if (!need.any || storage_takes(replica->storage, need.n_entries, need.data_bytes, need.own))
 		return true;
-	replica->room->refused_entries |= need.n_entries > 0 && !need.own;
+	replica->room.refused_entries |= need.n_entries > 0 && !need.own;
 	return false;
 }
 
@@ -41,8 +41,7 @@ uint64_t replica_tick_deadline_us(const struct replica *replica)
 	uint64_t deadline = replica->core_deadline_us;
 	if (deadline == UINT64_MAX || takes_entries(replica) || replica_leads(replica))
 		return deadline;
-	return max_u64(deadline + PATIENCE * replica->options.raft.election_timeout_max_us,
-		       replica->room->tick_held_us);
+	return max_u64(deadline + PATIENCE * replica->options.raft.election_timeout_max_us, replica->room.tick_held_us);
 }
 
 void replica_tick(struct replica *replica)
@@ -53,7 +52,7 @@ void replica_tick(struct replica *replica)
 	if (replica_has_room(replica, &event))
 		replica_tell_core(replica, &event);
 	else
-		replica->room->tick_held_us = replica->now_us + HELD_TICK_US;
+		replica->room.tick_held_us = replica->now_us + HELD_TICK_US;
 }
 
 /* Returns the next voter to offer leadership to, or RAFT_NO_MEMBER after all voters were tried. Only voters that have answered recently
@@ -65,7 +64,7 @@ static uint64_t next_target(const struct replica *replica)
 	for (unsigned k = 0; k < 2 * status.n_peers; k++) {
 		const struct raft_progress *peer = &status.peers[k < status.n_peers ? k : k - status.n_peers];
 		bool lags = peer->match < status.commit;
-		if (peer->voter && peer->id > replica->room->tried && lags == (k >= status.n_peers) &&
+		if (peer->voter && peer->id > replica->room.tried && lags == (k >= status.n_peers) &&
 		    replica->now_us < peer->last_contact_us + replica->options.raft.election_timeout_min_us)
 			return peer->id;
 	}
@@ -87,7 +86,7 @@ static uint64_t written_bytes(const struct replica *replica)
 
 void replica_note_refusal(struct replica *replica)
 {
-	struct replica_room *room = replica->room;
+	struct replica_room *room = &replica->room;
 	if (room->refused)
 		return;
 	room->refused = true;
@@ -99,7 +98,7 @@ void replica_note_refusal(struct replica *replica)
  * because a large write consists of many records and may take long to complete. */
 static bool queue_waits_in_vain(struct replica *replica)
 {
-	struct replica_room *room = replica->room;
+	struct replica_room *room = &replica->room;
 	if (!room->refused)
 		return false;
 	if (written_bytes(replica) != room->written_bytes ||
@@ -110,7 +109,7 @@ static bool queue_waits_in_vain(struct replica *replica)
 
 void replica_tend_room(struct replica *replica)
 {
-	struct replica_room *room = replica->room;
+	struct replica_room *room = &replica->room;
 	if (!disk_is_full(replica))
 		room->refused_entries = false;
 	bool full = !takes_entries(replica);
@@ -141,14 +140,14 @@ void replica_tend_room(struct replica *replica)
 
 void replica_set_clients(struct replica *replica, unsigned n_served, unsigned n_lost, uint64_t now_us)
 {
-	replica->room->n_served = n_served;
-	replica->room->n_lost = n_lost;
-	replica->room->counted_us = now_us;
+	replica->room.n_served = n_served;
+	replica->room.n_lost = n_lost;
+	replica->room.counted_us = now_us;
 }
 
 uint64_t replica_lost_clients(const struct replica *replica)
 {
-	return replica->now_us < replica->room->counted_us + LOST_KEPT_US ? replica->room->n_lost : 0;
+	return replica->now_us < replica->room.counted_us + LOST_KEPT_US ? replica->room.n_lost : 0;
 }
 
 /* The recently heard voter with the most lost clients, or NULL. */
@@ -170,7 +169,7 @@ static const struct replica_peer *most_asked(struct replica *replica)
 
 void replica_tend_reach(struct replica *replica)
 {
-	struct replica_room *room = replica->room;
+	struct replica_room *room = &replica->room;
 	if (replica->now_us < room->next_check_us)
 		return;
 	room->next_check_us = replica->now_us + LOOK_US;

@@ -63,7 +63,7 @@ int replica_append_commands(struct replica *replica, const struct raft_entry *en
 	if (r == REPLICATOR_E_BUSY)
 		replica_note_refusal(replica);
 	if (r == 0)
-		replica->requests->n_proposed += n;
+		replica->requests.n_proposed += n;
 	return r;
 }
 
@@ -91,12 +91,12 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 		};
 	}
 	struct pending_run run = {replica->status.last_index + 1, n, replica_term(replica), first_ticket};
-	r = pending_push(&replica->requests->runs, &run);
+	r = pending_push(&replica->requests.runs, &run);
 	if (r < 0)
 		return r;
 	r = replica_append_commands(replica, replica->entries, n);
 	if (r != 0)
-		replica->requests->runs.count--; /* the commands were not appended */
+		replica->requests.runs.count--; /* the commands were not appended */
 	return r;
 }
 
@@ -115,13 +115,13 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
 	/* tell_index is set first, so that the append with this proposal does not carry the old time. */
-	uint64_t tell_index = replica->clock->tell_index;
-	replica->clock->tell_index = replica->status.last_index + 1;
+	uint64_t tell_index = replica->clock.tell_index;
+	replica->clock.tell_index = replica->status.last_index + 1;
 	int r = propose_at(replica, command, 1, ticket, time_ms);
 	if (r == 0)
 		replica_clock_step(replica, step_ms);
 	else
-		replica->clock->tell_index = tell_index;
+		replica->clock.tell_index = tell_index;
 	return r;
 }
 
@@ -133,7 +133,7 @@ uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall
 
 int replica_start_read(struct replica *replica, struct pending_read read)
 {
-	struct replica_requests *requests = replica->requests;
+	struct replica_requests *requests = &replica->requests;
 	if (replica_yields(replica))
 		return replica_is_former(replica) ? REPLICATOR_E_NOT_LEADER : REPLICATOR_E_NOT_READY;
 	read.read_id = requests->last_read_id + 1;
@@ -168,11 +168,11 @@ int replica_transfer(struct replica *replica, uint64_t target, uint64_t now_us)
 void replica_drop_proposals(struct replica *replica)
 {
 	const struct pending_run *run;
-	while ((run = pending_front(&replica->requests->runs)) != NULL) {
+	while ((run = pending_front(&replica->requests.runs)) != NULL) {
 		if (replica_leads(replica) && replica_term(replica) == run->term)
 			return;
 		struct pending_run dropped = *run;
-		pending_pop(&replica->requests->runs);
+		pending_pop(&replica->requests.runs);
 		for (uint64_t k = 0; k < dropped.n; k++)
 			replica->machine->dropped(replica->machine_arg, dropped.first_ticket + k, REPLICATOR_E_UNKNOWN);
 	}
@@ -181,7 +181,7 @@ void replica_drop_proposals(struct replica *replica)
 /* Removes and returns the entry's ticket. Returns 0 if another member proposed the entry. */
 static uint64_t replica_take_ticket(struct replica *replica, uint64_t index, uint64_t term)
 {
-	struct pending_run *run = pending_front(&replica->requests->runs);
+	struct pending_run *run = pending_front(&replica->requests.runs);
 	if (run == NULL || run->first_index != index)
 		return 0;
 	raft_assert(run->term == term);
@@ -190,14 +190,14 @@ static uint64_t replica_take_ticket(struct replica *replica, uint64_t index, uin
 	run->first_ticket++;
 	run->n--;
 	if (run->n == 0)
-		pending_pop(&replica->requests->runs);
+		pending_pop(&replica->requests.runs);
 	return ticket;
 }
 
 void replica_release_reads(struct replica *replica)
 {
 	const struct pending_read *front;
-	while ((front = pending_front(&replica->requests->reads)) != NULL) {
+	while ((front = pending_front(&replica->requests.reads)) != NULL) {
 		struct pending_read read = *front;
 		if (!read.failed && read.read_index > replica->applied)
 			return;
@@ -205,8 +205,8 @@ void replica_release_reads(struct replica *replica)
 		 * this process. Safety does not require this, but the client should then ask a possible new leader. */
 		if (read.leased && !raft_lease_holds(replica->core, replica->now_us))
 			read.failed = true;
-		replica->requests->n_leased_reads += read.leased && !read.failed;
-		pending_pop(&replica->requests->reads);
+		replica->requests.n_leased_reads += read.leased && !read.failed;
+		pending_pop(&replica->requests.reads);
 		if (read.asker != 0)
 			replica_reply_to_read(replica, &read);
 		else if (read.failed)
@@ -218,8 +218,8 @@ void replica_release_reads(struct replica *replica)
 
 static struct pending_read *find_read(struct replica *replica, uint64_t read_id)
 {
-	const struct pending_read *front = pending_at(&replica->requests->reads, 0);
-	return pending_at(&replica->requests->reads, (size_t)(read_id - front->read_id));
+	const struct pending_read *front = pending_at(&replica->requests.reads, 0);
+	return pending_at(&replica->requests.reads, (size_t)(read_id - front->read_id));
 }
 
 void replica_mark_reads(struct replica *replica, const struct raft_update *update)
@@ -259,7 +259,7 @@ static bool apply_some(struct replica *replica, uint64_t stop)
 	int r = storage_read(replica->storage, replica->applied + 1, wanted, APPLY_BYTES_MAX, replica->entries, &n);
 	if (r != 0) {
 		replica_on_unreadable(replica, replica->applied + 1, r);
-		replica->requests->apply_retry_us = replica->now_us + REPLICA_RETRY_US;
+		replica->requests.apply_retry_us = replica->now_us + REPLICA_RETRY_US;
 		return false;
 	}
 	raft_assert(n > 0);
@@ -288,11 +288,11 @@ void replica_apply(struct replica *replica)
 {
 	uint64_t before = replica->applied, most = replica->options.apply_entries_max;
 	uint64_t stop = most > 0 ? min_u64(before + most, replica->status.commit) : replica->status.commit;
-	bool goes_on = replica->now_us >= replica->requests->apply_retry_us;
+	bool goes_on = replica->now_us >= replica->requests.apply_retry_us;
 	for (unsigned k = 0; k < APPLY_ROUNDS_MAX && replica->applied < stop && goes_on; k++)
 		goes_on = apply_some(replica, stop);
-	replica->requests->n_applied_in_turn = replica->applied - before;
-	if (replica->applied < replica->status.commit && replica->now_us >= replica->requests->apply_retry_us)
+	replica->requests.n_applied_in_turn = replica->applied - before;
+	if (replica->applied < replica->status.commit && replica->now_us >= replica->requests.apply_retry_us)
 		replica->work_left = true;
 }
 
@@ -300,11 +300,11 @@ void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
 {
 	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
 	uint64_t tenths = (took_us + 50000) / 100000, last = replica->applied;
-	if (replica->requests->n_applied_in_turn > 0)
+	if (replica->requests.n_applied_in_turn > 0)
 		replica_log_lasting(replica, ABOUT_ENTRY(last), 4, "slow-turn",
 				    "apply took %ju.%ju s for entries %ju to %ju, together with the rest of one call "
 				    "of replicator_process. %s",
-				    tenths / 10, tenths % 10, last - replica->requests->n_applied_in_turn + 1, last,
+				    tenths / 10, tenths % 10, last - replica->requests.n_applied_in_turn + 1, last,
 				    advice);
 	else
 		replica_log_lasting(replica, ABOUT_NOTHING, 4, "slow-turn",
@@ -315,7 +315,7 @@ void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
 void replica_tell_leader_news(struct replica *replica)
 {
 	static const struct raft_config_member unnamed;
-	struct replicator_member *told = &replica->requests->told_leader;
+	struct replicator_member *told = &replica->requests.told_leader;
 	if (replica->machine->leader_changed == NULL)
 		return;
 	const struct raft_config_member *leader = replica_find_member(replica, replica->status.leader);

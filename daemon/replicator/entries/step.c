@@ -61,7 +61,7 @@ static int replica_write(struct replica *replica, const struct raft_update *upda
 
 void replica_note_durable(struct replica *replica)
 {
-	struct replica_steps *steps = replica->steps;
+	struct replica_steps *steps = &replica->steps;
 	uint64_t durable = storage_durable_seq(replica->storage);
 	struct raft_event event = {.type = RAFT_EVENT_PERSISTED, .now_us = replica->now_us, .persisted_seq = durable};
 	if (durable == steps->durable_seq)
@@ -80,9 +80,9 @@ void replica_note_durable(struct replica *replica)
 void replica_watch_disk(struct replica *replica)
 {
 	uint64_t age = storage_oldest_write_age_us(replica->storage);
-	if (age <= replica->options.raft.election_timeout_max_us || replica->steps->is_stall_reported)
+	if (age <= replica->options.raft.election_timeout_max_us || replica->steps.is_stall_reported)
 		return;
-	replica->steps->is_stall_reported = true;
+	replica->steps.is_stall_reported = true;
 	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %ju ms", age / 1000);
 	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED, .now_us = replica->now_us};
 	replica_tell_core(replica, &stalled);
@@ -108,14 +108,14 @@ void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
 		replica->failed = error == STORAGE_E_CORRUPT ? REPLICATOR_E_DAMAGED : error;
 		return;
 	}
-	replica->steps->damaged_at = max_u64(replica->steps->damaged_at, index);
-	if (index <= replica->steps->damaged_until)
+	replica->steps.damaged_at = max_u64(replica->steps.damaged_at, index);
+	if (index <= replica->steps.damaged_until)
 		return;
-	replica->steps->damaged_until = replica->status.last_index;
+	replica->steps.damaged_until = replica->status.last_index;
 	replica_log(replica, 2, "damaged",
 		    "cannot read entry %ju: %s. The state already contains this entry; a new snapshot will replace "
 		    "the log up to entry %ju",
-		    index, storage_damage(replica->storage), replica->steps->damaged_until);
+		    index, storage_damage(replica->storage), replica->steps.damaged_until);
 }
 
 /* The core's messages as frames ----------------------------------------------------------------------- */
@@ -205,12 +205,12 @@ static void trace_config(struct replica *replica, uint64_t index, uint64_t n_vot
 
 	replica_log_about(replica, about, 7, "membership", "using the membership from entry %ju, voters: %ju", index,
 			  n_voters);
-	if (role != replica->steps->own_role && role == REPLICATOR_VOTER && n_voters > 1)
+	if (role != replica->steps.own_role && role == REPLICATOR_VOTER && n_voters > 1)
 		replica_log_about(replica, about, 5, "voter", "became a voter with entry %ju", index);
-	else if (role != replica->steps->own_role && role == REPLICATOR_LEARNER)
+	else if (role != replica->steps.own_role && role == REPLICATOR_LEARNER)
 		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %ju",
 				  index);
-	replica->steps->own_role = role;
+	replica->steps.own_role = role;
 }
 
 /* Writes the journal line for one event of the Raft core. The meaning of `a` and `b` depends on `type` (see raft.h). */
@@ -219,8 +219,8 @@ static void trace(struct replica *replica, enum raft_trace_type type, uint64_t a
 	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
 
 	if (type == RAFT_TRACE_LEADER || type == RAFT_TRACE_FOLLOWER) {
-		replica->steps->n_leader_changes++;
-		replica->steps->leaderless_logged = false;
+		replica->steps.n_leader_changes++;
+		replica->steps.leaderless_logged = false;
 	}
 	switch (type) {
 	case RAFT_TRACE_TERM:
@@ -228,12 +228,12 @@ static void trace(struct replica *replica, enum raft_trace_type type, uint64_t a
 		break;
 	/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
 	case RAFT_TRACE_PRE_CANDIDATE:
-		replica_log(replica, replica->steps->leaderless_logged ? 7 : 6, "pre-candidate",
+		replica_log(replica, replica->steps.leaderless_logged ? 7 : 6, "pre-candidate",
 			    "no leader; starting pre-vote for term %ju", a);
-		replica->steps->leaderless_logged = true;
+		replica->steps.leaderless_logged = true;
 		break;
 	case RAFT_TRACE_CANDIDATE:
-		replica->steps->n_elections++;
+		replica->steps.n_elections++;
 		replica_log(replica, 6, "candidate", "became a candidate in term %ju", a);
 		break;
 	case RAFT_TRACE_LEADER:

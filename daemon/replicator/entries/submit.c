@@ -43,12 +43,12 @@ static struct submit_tag submit_tag_read(const struct raft_entry *entry)
 
 void replica_submitted_start(struct replica *replica)
 {
-	*replica->submitted = (struct replica_submitted){.run = replica->options.seed,
-							 .timeout_us = TIMEOUT_US,
-							 .commands.element_size = sizeof(struct command),
-							 .first_command = 1,
-							 .reads.element_size = sizeof(struct read),
-							 .first_read = 1};
+	replica->submitted = (struct replica_submitted){.run = replica->options.seed,
+							.timeout_us = TIMEOUT_US,
+							.commands.element_size = sizeof(struct command),
+							.first_command = 1,
+							.reads.element_size = sizeof(struct read),
+							.first_read = 1};
 }
 
 static bool is_idle(const struct replica_submitted *submitted)
@@ -68,14 +68,14 @@ static void keep_commands(struct replica_submitted *submitted, size_t n)
 
 void replica_submitted_fini(struct replica *replica)
 {
-	keep_commands(replica->submitted, 0);
-	pending_free(&replica->submitted->commands);
-	pending_free(&replica->submitted->reads);
+	keep_commands(&replica->submitted, 0);
+	pending_free(&replica->submitted.commands);
+	pending_free(&replica->submitted.reads);
 }
 
 void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us)
 {
-	replica->submitted->timeout_us = timeout_us;
+	replica->submitted.timeout_us = timeout_us;
 }
 
 /* Accepting requests ---------------------------------------------------------------------------------- */
@@ -99,7 +99,7 @@ static int add_command(struct replica_submitted *submitted, const struct replica
 int replica_submit(struct replica *replica, const struct replicator_command *commands, uint32_t n,
 		   uint64_t first_ticket, uint64_t now_us)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	size_t n_before = submitted->commands.count;
 	uint64_t bytes = submitted->bytes;
 	raft_assert(n > 0 && first_ticket > 0);
@@ -131,10 +131,10 @@ int replica_submit_read(struct replica *replica, uint64_t ticket, uint64_t now_u
 	const struct read read = {.ticket = ticket, .submitted_us = now_us};
 	if (replica->failed != 0)
 		return replica->failed;
-	if (replica->submitted->reads.count == REPLICA_SUBMITTED_READS_MAX)
+	if (replica->submitted.reads.count == REPLICA_SUBMITTED_READS_MAX)
 		return REPLICATOR_E_BUSY;
 	replica->work_left = true;
-	return pending_push(&replica->submitted->reads, &read);
+	return pending_push(&replica->submitted.reads, &read);
 }
 
 /* Learning the outcomes of requests ------------------------------------------------------------------- */
@@ -158,8 +158,8 @@ static uint64_t pop_command(struct replica_submitted *submitted)
 
 static void drop_command(struct replica *replica)
 {
-	int why = replica->submitted->n_exposed > 0 ? REPLICATOR_E_UNKNOWN : REPLICATOR_E_TIMEOUT;
-	replica->machine->dropped(replica->machine_arg, pop_command(replica->submitted), why);
+	int why = replica->submitted.n_exposed > 0 ? REPLICATOR_E_UNKNOWN : REPLICATOR_E_TIMEOUT;
+	replica->machine->dropped(replica->machine_arg, pop_command(&replica->submitted), why);
 }
 
 static uint64_t pop_read(struct replica_submitted *submitted)
@@ -202,7 +202,7 @@ static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint
 
 uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, const struct raft_entry *entry)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	struct submit_tag tag = submit_tag_read(entry);
 	note_applied(&submitted->applied_runs, tag, index);
 	if (submitted->n_exposed == 0 || tag.run != submitted->run || tag.number != submitted->first_command)
@@ -215,7 +215,7 @@ uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, 
 /* A leader appends a run's commands in order. So a snapshot contains exactly those up to the number that it names. */
 void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	const struct snapshot_runs *runs = &submitted->applied_runs;
 	uint32_t k = find_run(runs, submitted->run);
 	uint64_t newest = k < runs->n ? runs->at[k].number : 0;
@@ -230,7 +230,7 @@ void replica_answer_installed(struct replica *replica, uint64_t applied_before)
 void replica_on_submit_refusal(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	uint64_t next = wire->submit_refusal.next;
 	if (wire->submit_refusal.run != submitted->run || wire->from != replica->status.leader ||
 	    wire->term != submitted->term || wire->submit_refusal.refusals <= submitted->refusals)
@@ -243,7 +243,7 @@ void replica_on_submit_refusal(struct replica *replica, const struct replica_fra
 /* Once an entry of a later term is applied, the pending commands can never be committed. So they count as unsent. */
 static void follow_state(struct replica *replica)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	uint64_t term = raft_term_at(replica->core, replica->applied);
 	if (term == submitted->term)
 		return;
@@ -262,7 +262,7 @@ static uint64_t end_us(const struct replica_submitted *submitted, uint64_t submi
 
 void replica_answer_submitted(struct replica *replica)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	const struct command *command;
 	const struct read *read;
 	bool timed_out = false;
@@ -290,7 +290,7 @@ void replica_answer_submitted(struct replica *replica)
 				    "level %u. Upgrade and start all members, and remove feature_level_max",
 				    RAFT_LEVEL_SUBMIT, replica->level);
 	/* Unsent requests may be sendable now, because the send window has room again or an entry of the new leader's term was applied. */
-	if ((timed_out || replica->requests->n_applied_in_turn > 0) &&
+	if ((timed_out || replica->requests.n_applied_in_turn > 0) &&
 	    (submitted->n_sent < submitted->commands.count || submitted->n_asked < submitted->reads.count))
 		replica->work_left = true;
 }
@@ -299,7 +299,7 @@ void replica_answer_submitted(struct replica *replica)
 void replica_on_read_reply(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	if (wire->read.run != submitted->run || wire->from != replica->status.leader)
 		return;
 	while (submitted->n_confirmed < submitted->reads.count &&
@@ -340,7 +340,7 @@ static struct replica_run *find_slot(struct replica_submitters *submitters, uint
 
 static uint64_t *refusals_of(struct replica *replica, uint64_t member)
 {
-	return &replica->submitters->refusals[member % REPLICA_RUNS_MAX];
+	return &replica->submitters.refusals[member % REPLICA_RUNS_MAX];
 }
 
 /* True if the frame was sent before its sender learned of a refusal. The leader's own commands are never in flight. */
@@ -367,7 +367,7 @@ static int refuse(struct replica *replica, const struct wire_message *wire, uint
 
 static int append_submitted(struct replica *replica, const struct wire_message *wire)
 {
-	struct replica_submitters *submitters = replica->submitters;
+	struct replica_submitters *submitters = &replica->submitters;
 	struct submit_tag first = submit_tag_read(&wire->submit.entries[0]);
 	uint64_t term = replica_term(replica), last_index = replica->status.last_index;
 	int r = replica_admit(replica);
@@ -424,8 +424,8 @@ static int serve(struct replica *replica, const struct wire_message *wire)
 	if (wire->type == WIRE_SUBMIT)
 		return append_submitted(replica, wire);
 	const struct pending_read read = {.ticket = wire->read.number, .asker = wire->from, .run = wire->read.run};
-	int r = replica->submitters->n_reads < ASKERS_MAX ? replica_start_read(replica, read) : REPLICATOR_E_BUSY;
-	replica->submitters->n_reads += r == 0;
+	int r = replica->submitters.n_reads < ASKERS_MAX ? replica_start_read(replica, read) : REPLICATOR_E_BUSY;
+	replica->submitters.n_reads += r == 0;
 	return r;
 }
 
@@ -436,7 +436,7 @@ void replica_on_submission(struct replica *replica, const struct replica_frame *
 
 static void add_reader(struct replica *replica, uint64_t member)
 {
-	struct replica_submitters *submitters = replica->submitters;
+	struct replica_submitters *submitters = &replica->submitters;
 	for (uint32_t k = 0; k < submitters->n_readers; k++)
 		if (submitters->readers[k] == member)
 			return;
@@ -447,7 +447,7 @@ static void add_reader(struct replica *replica, uint64_t member)
 
 void replica_reply_to_read(struct replica *replica, const struct pending_read *read)
 {
-	replica->submitters->n_reads--;
+	replica->submitters.n_reads--;
 	if (read->failed)
 		return; /* the asking member retries an unconfirmed read */
 	struct replica_frame reply = {.wire = replica_wire_message(replica, WIRE_READ_REPLY, read->asker)};
@@ -465,7 +465,7 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 /* Sends the commit index to waiting members at once, instead of with the next heartbeat. */
 void replica_tell_submitters(struct replica *replica)
 {
-	struct replica_submitters *submitters = replica->submitters;
+	struct replica_submitters *submitters = &replica->submitters;
 	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
 	uint32_t n_readers = submitters->n_readers;
 	bool any = n_readers > 0;
@@ -497,7 +497,7 @@ void replica_tell_submitters(struct replica *replica)
 /* The member to send requests to. Returns RAFT_NO_MEMBER if the requests must wait. */
 static uint64_t find_leader(const struct replica *replica)
 {
-	if (replica_term(replica) != replica->submitted->term || replica->level < RAFT_LEVEL_SUBMIT)
+	if (replica_term(replica) != replica->submitted.term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
 	/* A member that lacks committed entries may catch up by a snapshot, and would never learn the indexes of its commands. */
 	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)
@@ -517,7 +517,7 @@ static int deliver(struct replica *replica, const struct wire_message *wire)
 /* Copies the next batch of unsent commands, at least one, into replica->entries. Returns their count. */
 static uint32_t collect_batch(struct replica *replica, uint64_t *ret_bytes)
 {
-	const struct replica_submitted *submitted = replica->submitted;
+	const struct replica_submitted *submitted = &replica->submitted;
 	uint32_t n = 0;
 	*ret_bytes = 0;
 	for (; n < WIRE_ENTRIES_MAX && submitted->n_sent + n < submitted->commands.count; n++) {
@@ -535,7 +535,7 @@ static uint32_t collect_batch(struct replica *replica, uint64_t *ret_bytes)
 
 static void send_commands(struct replica *replica, uint64_t leader)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
 	if (submitted->n_sent > submitted->n_exposed)
 		return; /* the leader refused the commands; the next retry sends them again */
@@ -561,7 +561,7 @@ static void send_commands(struct replica *replica, uint64_t leader)
 /* Sends one request that covers all reads submitted so far. */
 static void ask_for_reads(struct replica *replica, uint64_t leader)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	if (submitted->n_asked == submitted->reads.count)
 		return;
 	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REQUEST, leader);
@@ -575,7 +575,7 @@ static void ask_for_reads(struct replica *replica, uint64_t leader)
 
 void replica_pass_on_submitted(struct replica *replica)
 {
-	struct replica_submitted *submitted = replica->submitted;
+	struct replica_submitted *submitted = &replica->submitted;
 	if (is_idle(submitted))
 		return;
 	follow_state(replica);
@@ -596,7 +596,7 @@ void replica_pass_on_submitted(struct replica *replica)
 
 uint64_t replica_submitted_deadline_us(const struct replica *replica)
 {
-	const struct replica_submitted *submitted = replica->submitted;
+	const struct replica_submitted *submitted = &replica->submitted;
 	const struct command *command = pending_front(&submitted->commands);
 	const struct read *read = pending_front(&submitted->reads);
 	uint64_t deadline = command != NULL ? end_us(submitted, command->submitted_us) : UINT64_MAX;

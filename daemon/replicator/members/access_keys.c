@@ -62,7 +62,7 @@ static struct keyring *make_accepted(const struct keyring *list, const struct ke
 
 static void report_list(const struct replica *replica, const struct keyring *list)
 {
-	const struct keyring *before = replica->keys->list;
+	const struct keyring *before = replica->keys.list;
 	if (before == NULL || version_of(list) == 0 || version_of(list) == version_of(before))
 		return;
 	replica_log(replica, 5, "keys-changed", "version %ju of the list of access keys is in force: %zu keys%s",
@@ -73,7 +73,7 @@ static void report_list(const struct replica *replica, const struct keyring *lis
 static int put_in_force(struct replica *replica, const struct keyring *committed, const struct keyring *newest,
 			uint64_t identity)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
 	struct keyring *list = keyring_copy(best != NULL ? best : keys->file);
 	if (list != NULL && best == NULL)
@@ -105,7 +105,7 @@ static bool has_all_committed(const struct replica *replica)
 /* Forgets the lists of a former cluster. If the present one is below level 5, no leader would ever confirm them. */
 static void forget_former_lists(struct replica *replica)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	const struct raft_config *config = replica_config(replica);
 	if (config == NULL || config->identity != 0 || (version_of(keys->file) == 0 && keys->heard == NULL) ||
 	    !has_all_committed(replica))
@@ -119,7 +119,7 @@ static void forget_former_lists(struct replica *replica)
 /* Updates the accepted keys from the log. This is cheap while the configurations are unchanged. Returns 0 or -ENOMEM. */
 static int follow_log(struct replica *replica)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	struct keyring *committed_list = NULL, *newest_list = NULL;
 	uint64_t newest_index = replica->status.config_index, committed_index;
 	const struct raft_config *newest = replica_config(replica);
@@ -145,13 +145,13 @@ static int follow_log(struct replica *replica)
 
 bool replica_keys_are_current(const struct replica *replica)
 {
-	const struct replica_keys *keys = replica->keys;
+	const struct replica_keys *keys = &replica->keys;
 	return keys->confirmed || (replica->level < RAFT_LEVEL_KEYS && version_of(keys->list) == 0);
 }
 
 int replica_set_keys(struct replica *replica, struct keyring *file, const struct member_public_keys *own)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	(void)keyring_free(keys->file);
 	keys->file = file;
 	keys->file_digest = keyring_digest(file);
@@ -163,20 +163,20 @@ int replica_set_keys(struct replica *replica, struct keyring *file, const struct
 
 void replica_keep_keys_in_log(struct replica *replica)
 {
-	replica->keys->uses_log = true;
+	replica->keys.uses_log = true;
 }
 
 const struct replica_keys *replica_get_keys(const struct replica *replica)
 {
-	return replica->keys;
+	return &replica->keys;
 }
 
 void replica_keys_fini(struct replica *replica)
 {
-	(void)keyring_free(replica->keys->file);
-	(void)keyring_free(replica->keys->heard);
-	(void)keyring_free(replica->keys->list);
-	(void)keyring_free(replica->keys->accepted);
+	(void)keyring_free(replica->keys.file);
+	(void)keyring_free(replica->keys.heard);
+	(void)keyring_free(replica->keys.list);
+	(void)keyring_free(replica->keys.accepted);
 }
 
 /* Frames ----------------------------------------------------------------------------------------------- */
@@ -184,9 +184,9 @@ void replica_keys_fini(struct replica *replica)
 static struct wire_message keys_message(const struct replica *replica, uint64_t to)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_KEYS, to);
-	wire.keys.file_digest = replica->keys->file_digest;
-	memcpy(wire.keys.own, replica->keys->own.member.bytes, KEY_SIZE);
-	memcpy(wire.keys.served, replica->keys->own.cluster.bytes, KEY_SIZE);
+	wire.keys.file_digest = replica->keys.file_digest;
+	memcpy(wire.keys.own, replica->keys.own.member.bytes, KEY_SIZE);
+	memcpy(wire.keys.served, replica->keys.own.cluster.bytes, KEY_SIZE);
 	return wire;
 }
 
@@ -203,8 +203,8 @@ static void add_committed_list(const struct replica *replica, struct wire_messag
 /* Sends the committed key list to a peer that was away. The peer may lack the leader's key, and then cannot get the list from the log. */
 void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 {
-	if (replica->keys->file == NULL || peer->level < RAFT_LEVEL_KEYS ||
-	    replica->now_us < peer->next_keys_offer_us || replica_is_former(replica))
+	if (replica->keys.file == NULL || peer->level < RAFT_LEVEL_KEYS || replica->now_us < peer->next_keys_offer_us ||
+	    replica_is_former(replica))
 		return;
 	struct wire_message wire = keys_message(replica, peer->id);
 	add_committed_list(replica, &wire);
@@ -223,7 +223,7 @@ static uint64_t question_number(const struct replica *replica, uint64_t count)
 /* An append does not prove that this member's list is current, because it may be older than this member's start. */
 static void confirm_list(struct replica *replica)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	if (replica->level < RAFT_LEVEL_KEYS || !has_all_committed(replica))
 		return;
 	keys->confirmed = replica_leads(replica) || keys->leader_answered;
@@ -240,7 +240,7 @@ static void confirm_list(struct replica *replica)
 
 static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	struct key_stamp stamp = keyring_decode_stamp(bytes, size), known = keyring_stamp(keys->list);
 	const struct raft_config *config = replica_config(replica);
 	struct keyring *heard = NULL;
@@ -263,7 +263,7 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	struct replica_peer *peer = frame->sender != SENDER_STRANGER ? frame->peer : NULL;
 	if (wire->keys.asks != 0 && peer != NULL) {
 		struct wire_message answer = keys_message(replica, wire->from);
@@ -292,13 +292,13 @@ void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 
 static uint64_t answers_due_us(const struct replica *replica)
 {
-	return replica->keys->asked_us + replica->options.raft.election_timeout_max_us;
+	return replica->keys.asked_us + replica->options.raft.election_timeout_max_us;
 }
 
 /* Asks all members which keys they use. Old answers are useless, because a restart can change a member's keys. */
 static void ask(struct replica *replica, const struct raft_config *config)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	if (keys->question != 0 && replica->now_us < answers_due_us(replica) + ANSWERS_US)
 		return;
 	keys->question = question_number(replica, ++keys->n_questions);
@@ -314,7 +314,7 @@ static void ask(struct replica *replica, const struct raft_config *config)
 /* Returns false if the member has not answered the current question about its keys. */
 static bool find_answer(const struct replica *replica, uint64_t id, struct replica_peer_keys *ret)
 {
-	const struct replica_keys *keys = replica->keys;
+	const struct replica_keys *keys = &replica->keys;
 	const struct replica_peer *peer = replica_find_peer(replica, id);
 	if (id == replica->options.raft.id) {
 		*ret = (struct replica_peer_keys){.file_digest = keys->file_digest, .used = keys->own};
@@ -349,7 +349,7 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 static int check_member(struct replica *replica, const struct raft_config *config, const struct keyring *next,
 			uint64_t id, char why[KEY_WHY_SIZE])
 {
-	const struct keyring *list = replica->keys->list;
+	const struct keyring *list = replica->keys.list;
 	struct replica_peer_keys answer;
 	const char *problem = NULL;
 	if (!concerns(list, next, id))
@@ -393,7 +393,7 @@ static int propose_list(struct replica *replica, const struct keyring *next)
 static int check_change(struct replica *replica, const struct raft_config *config, const struct keyring *next,
 			char why[KEY_WHY_SIZE])
 {
-	struct key_stamp base = keyring_stamp(next), now = keyring_stamp(replica->keys->list);
+	struct key_stamp base = keyring_stamp(next), now = keyring_stamp(replica->keys.list);
 	int r = 0;
 	if (config->identity == 0)
 		(void)snprintf(why, KEY_WHY_SIZE, "the cluster is at feature level %u, and this needs level %u",
@@ -408,7 +408,7 @@ static int check_change(struct replica *replica, const struct raft_config *confi
 	for (unsigned k = 0; r == 0 && k < config->n_members; k++)
 		r = check_member(replica, config, next, config->members[k].id, why);
 	if (r != REPLICATOR_E_NOT_READY)
-		replica->keys->question = 0; /* a member may restart with other keys before the next attempt */
+		replica->keys.question = 0; /* a member may restart with other keys before the next attempt */
 	return r;
 }
 
@@ -441,7 +441,7 @@ static bool files_agree(struct replica *replica, const struct raft_config *confi
 		if (member->role == RAFT_MEMBER_JOINING)
 			continue;
 		bool answered = find_answer(replica, member->id, &answer);
-		bool differs = answered && answer.file_digest != replica->keys->file_digest;
+		bool differs = answered && answer.file_digest != replica->keys.file_digest;
 		if (differs)
 			replica_log_lasting(replica, ABOUT_PEER(member->id), 4, "keys-differ",
 					    "member %ju has another authorized_keys than this one, so the list "
@@ -454,7 +454,7 @@ static bool files_agree(struct replica *replica, const struct raft_config *confi
 
 static void adopt_file(struct replica *replica, const struct raft_config *config)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	size_t size = keyring_encoded_size(keys->file);
 	if (size > KEYRING_BYTES_MAX) {
 		replica_log_lasting(
@@ -471,7 +471,7 @@ static void adopt_file(struct replica *replica, const struct raft_config *config
 
 void replica_tend_keys(struct replica *replica)
 {
-	struct replica_keys *keys = replica->keys;
+	struct replica_keys *keys = &replica->keys;
 	keys->due_us = UINT64_MAX;
 	if (keys->file == NULL)
 		return;

@@ -30,7 +30,7 @@ static bool is_known(const struct replica *replica, uint64_t id)
 /* A removed peer that the file still lists stays connected, so that it can be told "not a member" when it returns. */
 static bool has_left(const struct replica *replica, const struct replica_peer *peer)
 {
-	return peer->id != 0 && peer->id != replica->connections->guest && !is_known(replica, peer->id);
+	return peer->id != 0 && peer->id != replica->connections.guest && !is_known(replica, peer->id);
 }
 
 static void disconnect(struct replica *replica, struct replica_peer *peer)
@@ -56,7 +56,7 @@ static struct replica_peer *make_peer(struct replica *replica, uint64_t id)
 
 static void connect_at(struct replica *replica, struct replica_peer *peer, enum replica_endpoint_source source)
 {
-	struct replica_connections *connections = replica->connections;
+	struct replica_connections *connections = &replica->connections;
 	const char *endpoint = peer->endpoints[source];
 
 	peer->source = source;
@@ -77,8 +77,8 @@ void replica_connect_members(struct replica *replica, const struct raft_config *
 			     enum replica_endpoint_source source)
 {
 	/* Removed members are disconnected after a delay, because the leader must still send them the entry that removes them. */
-	replica->connections->review_us = replica->now_us + 4 * replica->options.raft.election_timeout_max_us;
-	replica->connections->has_strayed = true;
+	replica->connections.review_us = replica->now_us + 4 * replica->options.raft.election_timeout_max_us;
+	replica->connections.has_strayed = true;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct raft_config_member *member = &config->members[k];
 		if (member->id == replica->options.raft.id)
@@ -99,7 +99,7 @@ static void review_peers(struct replica *replica)
 {
 	struct replica_peer *const end = replica->peers + REPLICA_PEERS_MAX;
 
-	replica->connections->review_us = UINT64_MAX;
+	replica->connections.review_us = UINT64_MAX;
 	for (struct replica_peer *peer = replica->peers; peer < end; peer++)
 		if (has_left(replica, peer))
 			disconnect(replica, peer);
@@ -112,9 +112,9 @@ static void review_peers(struct replica *replica)
 
 static void dismiss_guest(struct replica *replica)
 {
-	struct replica_peer *guest = replica_find_peer(replica, replica->connections->guest);
+	struct replica_peer *guest = replica_find_peer(replica, replica->connections.guest);
 
-	replica->connections->guest = 0;
+	replica->connections.guest = 0;
 	if (guest != NULL && has_left(replica, guest))
 		disconnect(replica, guest);
 }
@@ -123,7 +123,7 @@ static void dismiss_guest(struct replica *replica)
  * members' slots. Returns true if it is the turn of `id`. */
 static bool admit_guest(struct replica *replica, uint64_t id)
 {
-	struct replica_connections *connections = replica->connections;
+	struct replica_connections *connections = &replica->connections;
 	uint64_t guest = connections->guest, leader = replica->status.leader;
 
 	if (id != guest) {
@@ -179,7 +179,7 @@ static void return_to_log(struct replica *replica, struct replica_peer *peer)
  * would be elected again each time, and never be without a leader for long enough. */
 static void consider_file(struct replica *replica, const struct replica_peer *peer)
 {
-	struct replica_connections *connections = replica->connections;
+	struct replica_connections *connections = &replica->connections;
 	bool has_waited = peer->answered_at_file || replica->now_us >= connections->settled_us + TRY_US;
 
 	if (connections->doubts_log || !has_waited || replica->status.config_index == 0 || !file_differs(peer) ||
@@ -195,7 +195,7 @@ static enum replica_endpoint_source next_source(const struct replica *replica, c
 {
 	for (unsigned k = 1; k < ENDPOINT_SOURCES; k++) {
 		enum replica_endpoint_source source = (peer->source + k) % ENDPOINT_SOURCES;
-		bool counts = source != ENDPOINT_FILE || replica->connections->doubts_log ||
+		bool counts = source != ENDPOINT_FILE || replica->connections.doubts_log ||
 			      peer->endpoints[ENDPOINT_LOG][0] == '\0';
 		if (counts && peer->endpoints[source][0] != '\0' &&
 		    strcmp(peer->endpoints[source], peer->endpoints[peer->source]) != 0)
@@ -207,7 +207,7 @@ static enum replica_endpoint_source next_source(const struct replica *replica, c
 /* The one rule. `announcement` is NULL, or the frame that a peer sends when it hears nothing from this member. */
 static void choose_endpoint(struct replica *replica, struct replica_peer *peer, const struct wire_message *announcement)
 {
-	struct replica_connections *connections = replica->connections;
+	struct replica_connections *connections = &replica->connections;
 	uint64_t leader = replica->status.leader;
 	bool is_in_doubt = replica_leads(replica) && connections->doubts_log && file_differs(peer);
 
@@ -280,7 +280,7 @@ static void announce_endpoint(struct replica *replica)
 	    self->peer_endpoint[0] == '\0')
 		return;
 	const struct raft_config_member *listed = find_listed(replica, self);
-	if (replica->connections->doubts_log && listed != NULL)
+	if (replica->connections.doubts_log && listed != NULL)
 		self = listed; /* announce the endpoint from the configuration file, because this member listens there */
 	for (unsigned k = 0; k < status.n_peers; k++) {
 		if (replica->now_us < status.peers[k].last_contact_us + replica->options.raft.election_timeout_max_us)
@@ -314,7 +314,7 @@ static void correct_log(struct replica *replica)
 			n_found++;
 		}
 	}
-	replica->connections->doubts_log = n_found + n_unsure > 0;
+	replica->connections.doubts_log = n_found + n_unsure > 0;
 	uint64_t index = replica->status.last_index + 1;
 	if (n_found > 0 && replica_try_config(replica, &config))
 		replica_log_about(replica, ABOUT_ENTRY(index), 5, "membership-change",
@@ -327,19 +327,19 @@ static void choose_endpoints(struct replica *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 
-	replica->connections->has_strayed = false;
+	replica->connections.has_strayed = false;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, config->members[k].id);
 		if (peer == NULL)
 			continue;
 		choose_endpoint(replica, peer, NULL);
-		replica->connections->has_strayed |= peer->source != ENDPOINT_LOG;
+		replica->connections.has_strayed |= peer->source != ENDPOINT_LOG;
 	}
 }
 
 void replica_tend_connections(struct replica *replica)
 {
-	struct replica_connections *connections = replica->connections;
+	struct replica_connections *connections = &replica->connections;
 	uint64_t leader = replica->status.leader;
 
 	if (leader != RAFT_NO_MEMBER)

@@ -86,7 +86,7 @@ int replica_set_founders(struct replica *replica, const struct raft_config *foun
 	raft_assert(set);
 	replica->options.founders = config;
 	replica_connect_members(replica, &config, ENDPOINT_FILE);
-	replica->membership->hello_us = 0;
+	replica->membership.hello_us = 0;
 	return 0;
 }
 
@@ -110,9 +110,9 @@ uint64_t replica_missing_founder(const struct replica *replica)
 static void name_missing(struct replica *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
-	bool begins_to_wait = replica->membership->missing_logged_us == 0;
+	bool begins_to_wait = replica->membership.missing_logged_us == 0;
 
-	if (!replica_is_due(replica, &replica->membership->missing_logged_us, MISSING_US) || begins_to_wait)
+	if (!replica_is_due(replica, &replica->membership.missing_logged_us, MISSING_US) || begins_to_wait)
 		return;
 	for (const struct raft_config_member *member = founders->members;
 	     member < founders->members + founders->n_members; member++)
@@ -164,7 +164,7 @@ void replica_look_for_other_clusters(struct replica *replica)
 	const struct raft_config *founders = &replica->options.founders;
 
 	if (replica->status.config_index == 0 ||
-	    !replica_is_due(replica, &replica->membership->unlisted_greeted_us, LOOK_US))
+	    !replica_is_due(replica, &replica->membership.unlisted_greeted_us, LOOK_US))
 		return;
 	for (unsigned k = 0; k < founders->n_members; k++) {
 		const struct raft_config_member *member = replica_find_member(replica, founders->members[k].id);
@@ -195,7 +195,7 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 		return;
 	}
 	bool is_former = frame->sender == SENDER_FORMER;
-	if (is_former && replica_is_due(replica, &replica->membership->former_logged_us, LOG_US))
+	if (is_former && replica_is_due(replica, &replica->membership.former_logged_us, LOG_US))
 		replica_log_lasting(replica, about, 4, "former-data",
 				    "ignored member %ju: it has the data from before this cluster was recovered. Stop "
 				    "it, put its data directory away and start it again",

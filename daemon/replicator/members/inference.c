@@ -32,14 +32,14 @@ uint64_t replica_infer_generation(const struct replica *replica)
 void replica_note_leader_directory(struct replica *replica, const struct wire_message *append)
 {
 	if (replica->status.leader == append->from && replica_term(replica) == append->term)
-		replica->membership->leader_incarnation = append->from_incarnation;
+		replica->membership.leader_incarnation = append->from_incarnation;
 }
 
 uint64_t replica_leader_directory(const struct replica *replica)
 {
 	if (replica->status.leader == RAFT_NO_MEMBER)
 		return 0;
-	return replica_leads(replica) ? replica->incarnation : replica->membership->leader_incarnation;
+	return replica_leads(replica) ? replica->incarnation : replica->membership.leader_incarnation;
 }
 
 static enum replica_sender infer_from_not_a_member(const struct replica *replica, const struct replica_frame *frame)

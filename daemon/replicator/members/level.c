@@ -34,21 +34,21 @@ void replica_set_level_limit(struct replica *replica, unsigned level)
 		return;
 	replica->options.level_limit = level;
 	replica->level_look_us = replica->now_us; /* makes this member report its new feature level limit to the leader at once */
-	if (replica->membership->logged_level != 0)
-		report_limit(replica, replica->membership->logged_level);
+	if (replica->membership.logged_level != 0)
+		report_limit(replica, replica->membership.logged_level);
 }
 
 static void report_level(struct replica *replica)
 {
 	if (replica->status.config_pending || replica->status.config_index == 0 ||
-	    replica->membership->logged_level == replica->level)
+	    replica->membership.logged_level == replica->level)
 		return;
 	/* A rise of the feature level is logged as a notice. The level found at startup is logged as a debug message. */
-	replica_log(replica, replica->membership->logged_level != 0 ? 5 : 7, "feature-level",
+	replica_log(replica, replica->membership.logged_level != 0 ? 5 : 7, "feature-level",
 		    "the cluster is at feature level %u; this program supports levels %u to %u", replica->level,
 		    RAFT_LEVEL_MIN, replica->options.level_max);
 	report_limit(replica, replica->level);
-	replica->membership->logged_level = replica->level;
+	replica->membership.logged_level = replica->level;
 }
 
 /* Members with other levels --------------------------------------------------------------------------- */
@@ -91,9 +91,9 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 	if (level <= replica->options.level_max)
 		return true;
 	if (is_believed(replica, append)) {
-		if (replica_is_repeated(replica, &replica->membership->newer, from))
+		if (replica_is_repeated(replica, &replica->membership.newer, from))
 			replica_fail_level(replica, level);
-	} else if (replica_is_due(replica, &replica->membership->too_new_logged_us, LOG_US)) {
+	} else if (replica_is_due(replica, &replica->membership.too_new_logged_us, LOG_US)) {
 		/* The sender may be a leader that the configuration does not name yet. Nothing else would show why this member lags. */
 		replica_log_lasting(replica, ABOUT_PEER(from), 4, "too-old",
 				    "ignored entries of feature level %u from the unknown member %ju: this program, "
@@ -109,7 +109,7 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 	const struct wire_message *wire = &hello->wire;
 
 	if (wire->hello.version_min > replica->options.level_max && is_believed(replica, hello)) {
-		if (replica_is_repeated(replica, &replica->membership->newer, wire->from))
+		if (replica_is_repeated(replica, &replica->membership.newer, wire->from))
 			replica_fail_level(replica, wire->hello.version_min);
 		return false;
 	}
@@ -123,7 +123,7 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 	replica->level_look_us = replica->now_us; /* check at once whether this hello allows the feature level to rise */
 	if (wire->hello.version_max >= replica->level)
 		return true;
-	if (replica_is_due(replica, &replica->membership->too_old_logged_us, LOG_US))
+	if (replica_is_due(replica, &replica->membership.too_old_logged_us, LOG_US))
 		replica_log_lasting(
 			replica, ABOUT_PEER(wire->from), 4, "member-too-old",
 			"sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "

@@ -3,17 +3,6 @@
 #define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
 
 #include "daemon/replicator/common.h"
-#include "daemon/replicator/members/access_keys.h"
-
-struct replica_membership {
-	uint64_t hello_us;    /* when the next hellos are due; UINT64_MAX: none are needed */
-	uint64_t numbered_us; /* when replica->founding_number last changed */
-	uint64_t unlisted_greeted_us;
-	uint64_t leader_incarnation; /* of the last leader, for inference.c */
-	unsigned logged_level;
-	struct replica_claim newer; /* a peer says that the cluster's level is too high for this program */
-	uint64_t missing_logged_us, former_logged_us, too_old_logged_us, too_new_logged_us;
-};
 
 /* membership.c ---------------------------------------------------------------------------------------- */
 
@@ -58,18 +47,6 @@ void replica_note_leader_directory(struct replica *replica, const struct wire_me
 uint64_t replica_leader_directory(const struct replica *replica);
 
 /* connections.c --------------------------------------------------------------------------------------- */
-
-struct replica_connections {
-	uint64_t review_us;  /* when removed peers are disconnected and failed connections are retried; UINT64_MAX: never */
-	uint64_t settled_us; /* when this member last knew a leader */
-	uint64_t announced_us;
-	uint64_t corrected_us; /* when the log's endpoints were last compared with the file's */
-	bool doubts_log;       /* the log's endpoints may be outdated, so the file's are tried, too */
-	bool has_strayed;      /* some peer may be connected at an endpoint that is not in the log */
-
-	uint64_t guest; /* the one connected peer that neither the log nor the file names; 0: none */
-	uint64_t guest_since_us, guest_heard_us;
-};
 
 void replica_connect_members(struct replica *replica, const struct raft_config *config,
 			     enum replica_endpoint_source source);

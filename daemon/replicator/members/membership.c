@@ -279,7 +279,7 @@ static void follow_config(struct replica *replica)
 		return;
 	replica->followed_config_index = replica->status.config_index;
 	replica_connect_members(replica, replica_config(replica), ENDPOINT_LOG);
-	replica->membership->hello_us = 0; /* Check at once whether to send hellos, because the new configuration may lack this member. */
+	replica->membership.hello_us = 0; /* Check at once whether to send hellos, because the new configuration may lack this member. */
 	if (replica->level_look_us == UINT64_MAX)
 		replica->level_look_us = replica->now_us; /* the leader may have to ask a new member for its levels */
 }
@@ -288,17 +288,17 @@ void replica_membership_start(struct replica *replica)
 {
 	replica->followed_config_index = UINT64_MAX;
 	replica->founding_number = replica->options.seed | 1;
-	replica->connections->review_us = UINT64_MAX;
-	replica->connections->settled_us = replica->now_us;
+	replica->connections.review_us = UINT64_MAX;
+	replica->connections.settled_us = replica->now_us;
 	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
 	follow_config(replica);
 	/* A sole member can always lead, so it replaces the log's endpoints with those of its file at once. */
-	replica->connections->doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
+	replica->connections.doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
 }
 
 void replica_tend_membership(struct replica *replica)
 {
-	struct replica_membership *membership = replica->membership;
+	struct replica_membership *membership = &replica->membership;
 
 	follow_config(replica);
 	replica_look_for_other_clusters(replica);

@@ -26,7 +26,7 @@
 /* Abandons loading a snapshot that is still being received. The state machine keeps its present state. */
 static void drop_ahead(struct replica *replica)
 {
-	struct replica_ahead *ahead = &replica->installing->ahead;
+	struct replica_ahead *ahead = &replica->installing.ahead;
 	if (ahead->index != 0)
 		(void)replica->machine->restore_end(replica->machine_arg, false);
 	ahead->index = 0;
@@ -35,7 +35,7 @@ static void drop_ahead(struct replica *replica)
 void replica_on_received_block(void *arg, const struct storage_received_block *block)
 {
 	struct replica *replica = arg;
-	struct replica_ahead *ahead = &replica->installing->ahead;
+	struct replica_ahead *ahead = &replica->installing.ahead;
 	if (block->is_first) {
 		drop_ahead(replica);
 		if (replica->applied > 0 || replica_is_restoring(replica) ||
@@ -65,13 +65,13 @@ void replica_apply_unless_restoring(struct replica *replica)
 
 static void expect_piece(struct replica *replica)
 {
-	replica->installing->receiving.again_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
+	replica->installing.receiving.again_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
 }
 
 /* Requests as many pieces as fit the receive buffer, but at least one. Further pieces would have to be sent again. */
 static void ask_ahead(struct replica *replica)
 {
-	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	storage_received(replica->storage, &progress);
 	uint64_t limit = progress.offset + progress.room;
@@ -91,14 +91,14 @@ static void ask_ahead(struct replica *replica)
 
 static void receiving_end(struct replica *replica)
 {
-	replica->installing->receiving = (struct replica_receiving){0};
+	replica->installing.receiving = (struct replica_receiving){0};
 	drop_ahead(replica);
 }
 
 void replica_on_snapshot_chunk(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
 	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index ||
@@ -148,7 +148,7 @@ static const char *load_result_name(int r)
 
 static void restoring_close(struct replica *replica)
 {
-	replica->installing->restoring.reader = snapshot_reader_free(replica->installing->restoring.reader);
+	replica->installing.restoring.reader = snapshot_reader_free(replica->installing.restoring.reader);
 }
 
 /* Abandons loading a snapshot. The state machine keeps its present state. */
@@ -161,14 +161,14 @@ static void restoring_drop(struct replica *replica)
 /* Finishes loading a snapshot after its last block. On success the state machine holds the snapshot's state. */
 static int restoring_end(struct replica *replica)
 {
-	const struct replica_restoring *restoring = &replica->installing->restoring;
+	const struct replica_restoring *restoring = &replica->installing.restoring;
 	int r = machine_result(replica->machine->restore_end(replica->machine_arg, true));
 	restoring_close(replica);
 	if (r == 0) {
 		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
 		replica->applied_ms = restoring->time_ms;
-		replica->submitted->applied_runs = restoring->runs;
-		replica->taking->known_index = restoring->index;
+		replica->submitted.applied_runs = restoring->runs;
+		replica->taking.known_index = restoring->index;
 	}
 	return r;
 }
@@ -191,7 +191,7 @@ static int read_block(struct replica_restoring *restoring, const uint8_t **ret_b
 /* Feeds up to `limit` bytes of the snapshot to the state machine. Sets *ret_done, which begins as false, at the file's end. */
 static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 {
-	struct replica_restoring *restoring = &replica->installing->restoring;
+	struct replica_restoring *restoring = &replica->installing.restoring;
 	for (size_t fed = 0; fed < limit && !*ret_done;) {
 		const uint8_t *buf;
 		size_t len;
@@ -224,7 +224,7 @@ static int keep_keys(struct replica_installing *installing)
 /* Opens the snapshot of entry `index`, and reads its metadata. The caller closes it, whatever the result. */
 static int restoring_open(struct replica *replica, uint64_t index)
 {
-	struct replica_restoring *restoring = &replica->installing->restoring;
+	struct replica_restoring *restoring = &replica->installing.restoring;
 	struct storage_snapshot_info info;
 	const uint8_t *meta;
 	*restoring = (struct replica_restoring){.index = index};
@@ -238,7 +238,7 @@ static int restoring_open(struct replica *replica, uint64_t index)
 		return REPLICA_E_REFUSED;
 	/* The configuration may need a higher level than the file's header says. */
 	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION
-								    : keep_keys(replica->installing);
+								    : keep_keys(&replica->installing);
 }
 
 int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_recovered *recovered, char *message)
@@ -264,8 +264,8 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_r
 	if (r != 0)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s", index,
 			       load_result_name(r));
-	recovered->config = replica->installing->restoring.config;
-	recovered->config_index = replica->installing->restoring.config_index;
+	recovered->config = replica->installing.restoring.config;
+	recovered->config_index = replica->installing.restoring.config_index;
 	return r;
 }
 
@@ -273,7 +273,7 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_r
 
 static struct raft_event installed_event(const struct replica *replica)
 {
-	const struct replica_restoring *restoring = &replica->installing->restoring;
+	const struct replica_restoring *restoring = &replica->installing.restoring;
 	return (struct raft_event){
 		.type = RAFT_EVENT_SNAPSHOT_INSTALLED,
 		.now_us = replica->now_us,
@@ -295,7 +295,7 @@ static bool is_to_be_loaded(const struct replica *replica, const struct raft_eve
 /* Reports a snapshot to the core without loading it, so that the core learns that the snapshot's entries are committed. */
 static void tell_core(struct replica *replica, const struct raft_event *event)
 {
-	replica->installing->unloaded_index = event->snapshot.index;
+	replica->installing.unloaded_index = event->snapshot.index;
 	if (raft_snapshot_check(replica->core, event) == RAFT_OK && replica_has_room(replica, event))
 		replica_tell_core(replica, event);
 }
@@ -303,7 +303,7 @@ static void tell_core(struct replica *replica, const struct raft_event *event)
 /* Ignores offers of this snapshot for a while, and twice as long each time that it fails again. */
 static void wait_after(struct replica *replica, const struct replica_receiving *received)
 {
-	struct replica_refused *refused = &replica->installing->refused;
+	struct replica_refused *refused = &replica->installing.refused;
 	bool again = refused->index == received->index && refused->from == received->from;
 	unsigned times = again ? refused->times + 1 : 1;
 	uint64_t pause_us = (uint64_t)REPLICA_RETRY_US << min_u64(times - 1, REFUSED_DOUBLINGS);
@@ -312,7 +312,7 @@ static void wait_after(struct replica *replica, const struct replica_receiving *
 					    .times = times,
 					    .term = received->leader_term,
 					    .after_us = replica->now_us + pause_us};
-	replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
+	replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
 }
 
 /* Handles a snapshot that the state machine has rejected. The log and the state are unchanged. */
@@ -326,13 +326,13 @@ static void refuse(struct replica *replica, const struct replica_receiving *rece
 		"the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the state "
 		"in it. This member's data is unchanged, and it requests a snapshot again in %ju s. Member %ju may "
 		"have faulty memory: restart that member, and test its memory if this happens again",
-		received->index, from, (replica->installing->refused.after_us - replica->now_us) / 1000000u, from);
+		received->index, from, (replica->installing.refused.after_us - replica->now_us) / 1000000u, from);
 }
 
 /* Handles a snapshot that could not be opened or loaded, and is already closed. */
 static void give_up(struct replica *replica, int r)
 {
-	struct replica_restoring *restoring = &replica->installing->restoring;
+	struct replica_restoring *restoring = &replica->installing.restoring;
 	const struct replica_receiving received = restoring->received;
 	unsigned level = restoring->config.level;
 	if (r == REPLICA_E_REFUSED) {
@@ -349,15 +349,15 @@ static void give_up(struct replica *replica, int r)
 		(void)storage_snapshot_drop(replica->storage, received.index);
 		wait_after(replica, &received);
 		/* Only the first damaged copy of a snapshot is replaced without a pause, because the disk may keep failing. */
-		if (replica->installing->refused.times == 1)
-			replica->installing->refused.after_us = replica->installing->receive_after_us = replica->now_us;
+		if (replica->installing.refused.times == 1)
+			replica->installing.refused.after_us = replica->installing.receive_after_us = replica->now_us;
 	}
 }
 
 /* The state machine continues with what it has loaded during the transfer, or begins anew. */
 static int begin_loading(struct replica *replica)
 {
-	struct replica_installing *installing = replica->installing;
+	struct replica_installing *installing = &replica->installing;
 	struct replica_restoring *restoring = &installing->restoring;
 	storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
 	if (installing->ahead.index != restoring->index || installing->ahead.term != restoring->term) {
@@ -372,9 +372,9 @@ static int begin_loading(struct replica *replica)
 /* Begins to load a snapshot whose file is durable here. Without room on the disk, the leader's next offer retries. */
 static void install(struct replica *replica, struct replica_receiving received)
 {
-	replica->installing->receiving = (struct replica_receiving){0};
+	replica->installing.receiving = (struct replica_receiving){0};
 	int r = restoring_open(replica, received.index);
-	replica->installing->restoring.received = received;
+	replica->installing.restoring.received = received;
 	struct raft_event event = installed_event(replica);
 	if (r == 0 && raft_snapshot_check(replica->core, &event) == RAFT_E_INVALID)
 		r = REPLICA_E_REFUSED;
@@ -408,10 +408,10 @@ static void finish(struct replica *replica, const struct raft_event *event)
 		return;
 	raft_assert(replica->status.base_index == index && replica->applied < index);
 	replica->applied = index;
-	replica->installing->refused = (struct replica_refused){0};
-	replica->installing->n_installed++;
+	replica->installing.refused = (struct replica_refused){0};
+	replica->installing.n_installed++;
 	/* The leader does not know of the installation yet, and may needlessly offer a newer snapshot. */
-	replica->installing->receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
+	replica->installing.receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed",
 			  "installed the snapshot of entry %ju, term %ju", index, event->snapshot.term);
 	replica_answer_installed(replica, applied_before);
@@ -441,7 +441,7 @@ static void restoring_go_on(struct replica *replica)
  * that one, because the leader may have nothing newer to offer until this member catches up. */
 static bool is_here(const struct replica *replica, struct replica_receiving *offered)
 {
-	const struct replica_receiving *last = &replica->installing->restoring.received;
+	const struct replica_receiving *last = &replica->installing.restoring.received;
 	struct storage_snapshot_info newest;
 	if (!storage_snapshot_newest(replica->storage, &newest) || newest.index < offered->index)
 		return false;
@@ -457,7 +457,7 @@ static bool is_here(const struct replica *replica, struct replica_receiving *off
  * a good snapshot of the same entry. */
 static bool is_refused(const struct replica *replica, const struct replica_receiving *offered)
 {
-	const struct replica_refused *refused = &replica->installing->refused;
+	const struct replica_refused *refused = &replica->installing.refused;
 	return refused->index == offered->index && refused->from == offered->from &&
 	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
 }
@@ -465,7 +465,7 @@ static bool is_refused(const struct replica *replica, const struct replica_recei
 /* A leader sends a requested piece within an election timeout, but sends nothing if it has deleted the file. */
 static bool arrives(const struct replica *replica)
 {
-	const struct replica_receiving *receiving = &replica->installing->receiving;
+	const struct replica_receiving *receiving = &replica->installing.receiving;
 	return !receiving->in_vain &&
 	       (receiving->first_us == 0 ||
 		replica->now_us < receiving->first_us + replica->options.raft.election_timeout_min_us);
@@ -474,27 +474,25 @@ static bool arrives(const struct replica *replica)
 void replica_on_snapshot_offer(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_receiving *receiving = &replica->installing->receiving;
-	uint64_t wanted = 0;
-	if (replica->machine->restore_begin == NULL || replica_is_restoring(replica) ||
-	    wire->term < replica_term(replica) || replica_leads(replica) ||
-	    wire->snapshot_offer.index <= replica->status.commit)
-		return;
-	if (receiving->index == wire->snapshot_offer.index && receiving->term == wire->snapshot_offer.term) {
-		receiving->from = wire->from;
-		receiving->leader_term = wire->term;
-		/* Update the snapshot's size, because the offer may come from a new sender whose file of the same snapshot differs. */
-		receiving->total = wire->snapshot_offer.size;
-		return; /* the offered snapshot is already being received, and lost pieces are requested again */
-	}
-	if (receiving->index > replica->status.commit && receiving->index < wire->snapshot_offer.index &&
-	    arrives(replica))
-		return; /* frequent new snapshots must not keep restarting the transfer */
+	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct replica_receiving offered = {.index = wire->snapshot_offer.index,
 					    .term = wire->snapshot_offer.term,
 					    .total = wire->snapshot_offer.size,
 					    .from = wire->from,
 					    .leader_term = wire->term};
+	uint64_t wanted = 0;
+	if (replica->machine->restore_begin == NULL || replica_is_restoring(replica) ||
+	    wire->term < replica_term(replica) || replica_leads(replica) || offered.index <= replica->status.commit)
+		return;
+	if (receiving->index == offered.index && receiving->term == offered.term) {
+		receiving->from = wire->from;
+		receiving->leader_term = wire->term;
+		/* Update the snapshot's size, because the offer may come from a new sender whose file of the same snapshot differs. */
+		receiving->total = offered.total;
+		return; /* the offered snapshot is already being received, and lost pieces are requested again */
+	}
+	if (receiving->index > replica->status.commit && receiving->index < offered.index && arrives(replica))
+		return; /* frequent new snapshots must not keep restarting the transfer */
 	bool here = is_here(replica, &offered);
 	if (is_refused(replica, &offered))
 		return;
@@ -502,7 +500,7 @@ void replica_on_snapshot_offer(struct replica *replica, const struct replica_fra
 		install(replica, offered);
 		return;
 	}
-	if (replica->now_us < replica->installing->receive_after_us)
+	if (replica->now_us < replica->installing.receive_after_us)
 		return;
 	replica_drop_unloaded(replica);
 	int r = storage_receive_begin(replica->storage, wire->snapshot_offer.index, wire->snapshot_offer.term, &wanted);
@@ -521,7 +519,7 @@ void replica_on_snapshot_offer(struct replica *replica, const struct replica_fra
 
 void replica_tend_installing(struct replica *replica)
 {
-	struct replica_receiving *receiving = &replica->installing->receiving;
+	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	if (replica_is_restoring(replica))
 		restoring_go_on(replica);
@@ -532,7 +530,7 @@ void replica_tend_installing(struct replica *replica)
 		install(replica, *receiving);
 	} else if (progress.phase == STORAGE_SNAPSHOT_IDLE) {
 		if (progress.result == STORAGE_E_FULL)
-			replica->installing->receive_after_us = replica->now_us + REPLICA_RETRY_US;
+			replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
 		receiving_end(replica); /* the disk was full or the file was invalid; the leader will offer again */
 	} else if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
 		expect_piece(replica); /* the transfer continues when the disk has caught up */
@@ -563,7 +561,7 @@ void replica_drop_outrun(struct replica *replica)
  * that are not durable in the log, or while no other snapshot reaches the start of the log. */
 void replica_drop_unloaded(struct replica *replica)
 {
-	struct replica_installing *installing = replica->installing;
+	struct replica_installing *installing = &replica->installing;
 	uint64_t older = 0, term;
 	if (installing->unloaded_index == 0 || installing->unloaded_index > replica->applied)
 		return;

@@ -22,7 +22,7 @@
 
 static void taking_end(struct replica *replica)
 {
-	struct replica_taking *taking = replica->taking;
+	struct replica_taking *taking = &replica->taking;
 	if (taking->snapshot != NULL)
 		replica->machine->snapshot_free(replica->machine_arg, taking->snapshot);
 	free(taking->buf);
@@ -45,7 +45,7 @@ void replica_set_snapshot_limits(struct replica *replica, uint64_t log_bytes, ui
 
 static void replica_want_snapshot(struct replica *replica)
 {
-	replica->taking->wanted = true;
+	replica->taking.wanted = true;
 	replica->work_left = true;
 }
 
@@ -82,8 +82,8 @@ static bool is_due(const struct replica *replica)
 		return false;
 	if (newest.index < replica->status.base_index)
 		return true; /* the snapshot that precedes the log is damaged, so a restart would find no state */
-	if (replica->taking->wanted || newest.index < replica->steps->damaged_at ||
-	    (newest.index < replica->steps->damaged_until && replica->applied >= replica->steps->damaged_until))
+	if (replica->taking.wanted || newest.index < replica->steps.damaged_at ||
+	    (newest.index < replica->steps.damaged_until && replica->applied >= replica->steps.damaged_until))
 		return true;
 	if (storage_needs_compaction(replica->storage, replica->applied))
 		return true; /* a snapshot is due early, because the disk may fill up before the log reaches its usual size limit */
@@ -122,7 +122,7 @@ _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONF
 /* Begins a snapshot. If memory or room is short, or a received snapshot is being removed, it is retried a second later. */
 static void taking_begin(struct replica *replica)
 {
-	struct replica_taking *taking = replica->taking;
+	struct replica_taking *taking = &replica->taking;
 	uint64_t index = replica->applied;
 	struct storage_snapshot_begin begin = {.index = index, .term = raft_term_at(replica->core, index)};
 	const struct raft_config *config = raft_config_at(replica->core, index, &begin.config_index);
@@ -135,7 +135,7 @@ static void taking_begin(struct replica *replica)
 	begin.config = taking->buf;
 	if (taking->buf != NULL)
 		begin.config_size = snapshot_meta_encode_with_runs(
-			replica->applied_ms, &replica->submitted->applied_runs, config, taking->buf);
+			replica->applied_ms, &replica->submitted.applied_runs, config, taking->buf);
 	taking->snapshot = taking->buf != NULL ? replica->machine->snapshot_take(replica->machine_arg) : NULL;
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
@@ -158,7 +158,7 @@ static bool needs_slice(const struct replica_taking *taking)
 
 uint64_t replica_taking_deadline_us(const struct replica *replica)
 {
-	const struct replica_taking *taking = replica->taking;
+	const struct replica_taking *taking = &replica->taking;
 	if (needs_slice(taking))
 		return taking->next_us;
 	/* A cluster of one member may have no other event that triggers the retry on a full disk. */
@@ -167,7 +167,7 @@ uint64_t replica_taking_deadline_us(const struct replica *replica)
 
 static bool produce_slice(struct replica *replica)
 {
-	struct replica_taking *taking = replica->taking;
+	struct replica_taking *taking = &replica->taking;
 	taking->filled = replica->machine->snapshot_read(replica->machine_arg, taking->snapshot, taking->buf,
 							 REPLICA_SNAPSHOT_SLICE);
 	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
@@ -187,7 +187,7 @@ static bool produce_slice(struct replica *replica)
 /* Passes the current slice of the snapshot to the storage. Produces the next slice once the storage has taken the whole current slice. */
 static void taking_feed(struct replica *replica)
 {
-	struct replica_taking *taking = replica->taking;
+	struct replica_taking *taking = &replica->taking;
 	size_t n = 0;
 	int r;
 	if (needs_slice(taking) && (replica->now_us < taking->next_us || !produce_slice(replica)))
@@ -215,8 +215,8 @@ static void taking_feed(struct replica *replica)
 static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
-	bool skips_damage = replica->steps->damaged_until != 0 && newest.index >= replica->steps->damaged_at;
-	bool makes_room = newest.index == replica->taking->known_index &&
+	bool skips_damage = replica->steps.damaged_until != 0 && newest.index >= replica->steps.damaged_at;
+	bool makes_room = newest.index == replica->taking.known_index &&
 			  storage_needs_compaction(replica->storage, replica->applied);
 	if (newest.index == 0 || (!skips_damage && !makes_room))
 		return storage_snapshot_keeps(replica->storage, ret_index, ret_term);
@@ -239,8 +239,8 @@ static void compact(struct replica *replica)
 		replica->failed = r;
 	if (r != 0 || index <= replica->status.base_index)
 		return;
-	if (index >= replica->steps->damaged_until)
-		replica->steps->damaged_until = replica->steps->damaged_at = 0;
+	if (index >= replica->steps.damaged_until)
+		replica->steps.damaged_until = replica->steps.damaged_at = 0;
 	raft_compact(replica->core, index);
 	raft_get_own_status(replica->core, &replica->status);
 	replica_log_about(replica, ABOUT_ENTRY(index), 7, "compacted", "compacted the log; it begins after entry %ju",
@@ -251,29 +251,29 @@ static void note_given_up(struct replica *replica, const struct storage_snapshot
 {
 	if (progress->result != STORAGE_E_FULL)
 		return; /* this member's snapshot was given up because the leader sent a newer snapshot, so no retry is needed */
-	replica->taking->retry_us = replica->now_us + REPLICA_RETRY_US;
-	if (!replica->taking->no_room)
+	replica->taking.retry_us = replica->now_us + REPLICA_RETRY_US;
+	if (!replica->taking.no_room)
 		replica_log_lasting(replica, ABOUT_NOTHING, 4, "snapshot-no-room",
 				    "the disk has no room for a snapshot; retrying every second. Free some space");
 	/* `wanted` forces a retry of the snapshot, because the log may be too small to make a snapshot due */
-	replica->taking->no_room = replica->taking->wanted = true;
+	replica->taking.no_room = replica->taking.wanted = true;
 }
 
 static void note_finished(struct replica *replica, const struct storage_snapshot_progress *progress)
 {
 	struct storage_snapshot_info newest;
-	if (!replica->taking->finishing || progress->phase != STORAGE_SNAPSHOT_IDLE)
+	if (!replica->taking.finishing || progress->phase != STORAGE_SNAPSHOT_IDLE)
 		return;
-	replica->taking->finishing = false;
+	replica->taking.finishing = false;
 	if (progress->result != 0 || !storage_snapshot_newest(replica->storage, &newest)) {
 		note_given_up(replica, progress);
 		return;
 	}
-	replica->taking->n_taken++;
-	replica->taking->known_index = replica->taking->index;
-	replica->taking->no_room = false;
+	replica->taking.n_taken++;
+	replica->taking.known_index = replica->taking.index;
+	replica->taking.no_room = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
-	replica->taking->retry_us = replica->now_us;
+	replica->taking.retry_us = replica->now_us;
 	replica_log_about(replica, ABOUT_ENTRY(newest.index), 6, "snapshot-durable",
 			  "wrote the snapshot of entry %ju, %ju bytes", newest.index, newest.file_bytes);
 }
@@ -284,7 +284,7 @@ void replica_tend_taking(struct replica *replica)
 	if (replica->machine->snapshot_take == NULL)
 		return;
 	storage_snapshot_written(replica->storage, &progress);
-	if (replica->taking->snapshot != NULL && progress.phase != STORAGE_SNAPSHOT_WRITING) {
+	if (replica->taking.snapshot != NULL && progress.phase != STORAGE_SNAPSHOT_WRITING) {
 		taking_end(replica); /* the storage has aborted the snapshot */
 		note_given_up(replica, &progress);
 	}
@@ -293,10 +293,10 @@ void replica_tend_taking(struct replica *replica)
 	compact(replica);
 	if (replica->failed != 0)
 		return;
-	if (replica->taking->snapshot != NULL)
+	if (replica->taking.snapshot != NULL)
 		taking_feed(replica);
 	else if (progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
-		 replica->now_us >= replica->taking->retry_us && is_due(replica))
+		 replica->now_us >= replica->taking.retry_us && is_due(replica))
 		taking_begin(replica);
 	tend_log_size(replica);
 }
@@ -309,9 +309,9 @@ void replica_tend_taking(struct replica *replica)
 
 static void sending_end(struct replica *replica)
 {
-	replica->sending->reader = snapshot_reader_free(replica->sending->reader);
-	free(replica->sending->buf);
-	replica->sending->buf = NULL;
+	replica->sending.reader = snapshot_reader_free(replica->sending.reader);
+	free(replica->sending.buf);
+	replica->sending.buf = NULL;
 }
 
 /* Disks and checksumming file systems report damage as EIO. */
@@ -322,7 +322,7 @@ static bool is_damage(int r)
 
 static void replace_damaged(struct replica *replica, uint64_t index)
 {
-	const struct snapshot_reader *reader = replica->sending->reader;
+	const struct snapshot_reader *reader = replica->sending.reader;
 	uint64_t offset = reader != NULL ? snapshot_reader_offset(reader) : 0;
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
@@ -338,7 +338,7 @@ static void replace_damaged(struct replica *replica, uint64_t index)
  * meanwhile. Returns false if the snapshot is gone. */
 static bool sending_open(struct replica *replica, uint64_t index, uint64_t term, uint64_t offset)
 {
-	struct replica_sending *sending = replica->sending;
+	struct replica_sending *sending = &replica->sending;
 	const uint8_t *config;
 	if (sending->reader != NULL && sending->info.index == index && offset > 0)
 		return sending->info.term == term;
@@ -376,7 +376,7 @@ static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 void replica_on_snapshot_request(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_sending *sending = replica->sending;
+	struct replica_sending *sending = &replica->sending;
 	uint64_t offset = wire->snapshot_request.offset;
 	size_t n = 0;
 	if (!sending_open(replica, wire->snapshot_request.index, wire->snapshot_request.term, offset) ||
@@ -409,7 +409,7 @@ void replica_on_snapshot_request(struct replica *replica, const struct replica_f
 
 void replica_tend_sending(struct replica *replica)
 {
-	if (replica->sending->reader != NULL && replica->now_us >= replica->sending->used_us + SENDING_KEEP_US)
+	if (replica->sending.reader != NULL && replica->now_us >= replica->sending.used_us + SENDING_KEEP_US)
 		sending_end(replica);
 }
 
