@@ -27,7 +27,9 @@ SONAME   := libreplicator.so.0
 WARN := -Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wswitch-enum -Wvla \
         -Wundef -Wpointer-arith -Wwrite-strings $(WERROR)
 ALL_CPPFLAGS = -I. -I$(OUT)/generated -D_GNU_SOURCE -DRAFT_KV_VERSION='"$(VERSION)"' $(PKG_CFLAGS) $(CPPFLAGS)
-ALL_CFLAGS   = -std=gnu11 -O2 -g -fPIC -fvisibility=hidden '-ffile-prefix-map=$(CURDIR)=.' $(WARN) $(SANFLAGS) $(CFLAGS)
+# Tests count instructions with valgrind, which on Debian 12 cannot read clang's DWARF 5.
+DEBUG_INFO   = -g$(if $(findstring clang,$(CC)), -gdwarf-4)
+ALL_CFLAGS   = -std=gnu11 -O2 $(DEBUG_INFO) -fPIC -fvisibility=hidden '-ffile-prefix-map=$(CURDIR)=.' $(WARN) $(SANFLAGS) $(CFLAGS)
 ALL_LDFLAGS  = $(SANFLAGS) $(LDFLAGS)
 
 # Asked for once a run and only when something is compiled.
