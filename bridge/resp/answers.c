@@ -375,6 +375,15 @@ static void write_transaction(struct speaker *speaker, const struct answer *answ
 	}
 }
 
+/* Returns true if the answer is the refusal of a PUBLISH by a cluster that knows no transactions (below feature level 3). The message is
+ * then delivered on this host, as in other old clusters. */
+static bool is_refused_publish(const struct answer *answer)
+{
+	return answer->form == FORM_NOTED && answer->kind == ANSWER_PROBLEM &&
+	       answer->problem->error == LINE_E_UNKNOWN_COMMAND &&
+	       answer_step(answer, 0).operation == KV_MUTED_OPERATION;
+}
+
 static void write_answer(struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
 {
 	struct resp *resp = speaker->codec->arg;
@@ -385,6 +394,8 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 		resp_begin_subscriptions(resp, client, answer, writer);
 	} else if (form == FORM_INFO || (form == FORM_CONFIG && answer->notes_size > 0)) {
 		resp_write_server(resp, answer, writer);
+	} else if (is_refused_publish(answer)) {
+		write_command(speaker, answer, (struct kv_results){0}, writer);
 	} else if (answer->kind == ANSWER_PROBLEM) {
 		if (form == FORM_WATCH)
 			resp_take_watched(client, answer);
@@ -427,7 +438,8 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 	resp->effort = 0;
 	if (plain.form == FORM_SUBSCRIBE || plain.form == FORM_PSUBSCRIBE)
 		client->subscribing = false;
-	if ((plain.form == FORM_EXEC || plain.form == FORM_NOTED) && answer->kind == ANSWER_RESULTS)
+	if (((plain.form == FORM_EXEC || plain.form == FORM_NOTED) && answer->kind == ANSWER_RESULTS) ||
+	    is_refused_publish(&plain))
 		resp_send_muted(resp, client, answer, output);
 	uint32_t mark = resp_mark(&writer);
 	write_answer(speaker, &plain, &writer);
