@@ -512,7 +512,7 @@ static void keep_memory(void)
 {
 	(void)mallopt(M_MMAP_THRESHOLD, 2 * 1024 * 1024); /* fails only for values out of range */
 	(void)mallopt(M_TRIM_THRESHOLD, 4 * 1024 * 1024);
-	/* By default glibc puts off the merging of small free blocks. One call would merge a million that many turns have freed. */
+	/* By default glibc defers the merging of small free blocks. One later call could then merge a million blocks in one turn. */
 	(void)mallopt(M_MXFAST, 0);
 }
 

@@ -119,7 +119,7 @@ static void render_sockets(const struct clients *clients, struct metrics_text *t
 		labelled(text, "socket", applications.rows[k].name, requests[k]);
 }
 
-/* A metric without a family has the family of the one before it. */
+/* One line of the metrics. If `family` is NULL, the sample belongs to the family of the previous sample. */
 struct sample {
 	const struct metrics_family *family;
 	uint64_t number;

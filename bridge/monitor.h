@@ -17,7 +17,7 @@ struct monitor_sources {
 	const bool *stopping;
 };
 
-/* Returns NULL without memory. An address that cannot be had is tried again. */
+/* Returns NULL without memory. If metrics_listen cannot be opened, the monitor tries again later. */
 struct monitor *monitor_new(const struct monitor_sources *sources);
 void monitor_free(struct monitor *monitor); /* NULL is fine */
 

@@ -34,7 +34,7 @@ struct stream {
 	int n_requests;
 	int n_reads, n_stale;		 /* numbers of unanswered reads; n_reads includes the stale reads */
 	int n_reads_sent, n_writes_sent; /* numbers of unanswered requests that the session has */
-	int write_limit;		 /* the limit for n_writes_sent; see `pace` in session.c */
+	int write_limit;		 /* the limit for n_writes_sent (`pace` in session.c); 1 or less: one write at a time */
 	bool rewound;			 /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
 	bool exclusive;			 /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
 	bool lacked_room;		 /* The stream's next request was held back, because the connection had no room for the answer. */

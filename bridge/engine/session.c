@@ -38,7 +38,7 @@ static struct window_write *window_find(const struct window *window, uint64_t se
 								   : NULL;
 }
 
-/* Adds a write after all that wait, or with `first` before them. */
+/* Adds a write at the end of the waiting writes, or with `first` at their head. */
 static void window_push(struct window *window, struct window_write *write, bool first)
 {
 	raft_assert(write->sequence == 0 && write->copies == 0);
@@ -439,7 +439,7 @@ static void leave_session(struct engine *engine)
 	session->plain = session->registers = false;
 }
 
-/* Another bridge may get the same session number in the new cluster. */
+/* Leaves the session, because another bridge may get the same session number in the new cluster. */
 void session_forget(struct engine *engine)
 {
 	if (engine->session.id == 0)

@@ -206,7 +206,8 @@ static void clients_limit_memory(struct clients *clients)
 			if (all_of(client) < threshold)
 				continue;
 			client_free(client);
-			(void)resp_sweep(clients->resp, UINT32_MAX); /* or more would be closed than necessary */
+			/* Free its subscriptions at once, or more connections would be closed than necessary. */
+			(void)resp_sweep(clients->resp, UINT32_MAX);
 			clients->shed++;
 		}
 	}

@@ -120,7 +120,7 @@ struct clients {
 };
 
 /* listen.c */
-void sockets_stop(struct sockets *sockets); /* ends the accepting of connections */
+void sockets_stop(struct sockets *sockets); /* stops accepting connections */
 /* Sets a TCP timeout while the client holds a key as a lock, so that the bridge soon notices if the client's host dies. */
 void client_limit_silence(const struct client *client);
 

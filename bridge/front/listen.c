@@ -403,7 +403,7 @@ static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 	}
 }
 
-/* Accepts connections at the socket. If it is not open, that is tried again later. */
+/* Begins to accept connections at the socket. If the socket is not open, starts the timer that tries to open it. */
 static bool serve(struct clients *clients, struct socket_place *place)
 {
 	const struct timeval pause = {.tv_sec = OPEN_PAUSE_S};

@@ -17,7 +17,7 @@
 #define NOT_LOGGED UINT64_MAX
 /* While the backlog is above this size, the requests of a client that sends muted messages wait. */
 #define MUTED_BACKLOG_MAX (1024u * 1024u)
-#define SKIP_EFFORT 10u /* passing a pattern or a subscription */
+#define SKIP_EFFORT 10u /* the cost of skipping a pattern or a subscription */
 
 static const char keyspace_text[] = "__keyspace@0__:";
 static const char keyevent_text[] = "__keyevent@0__:";
@@ -63,7 +63,7 @@ static void spend(struct delivery *delivery, uint64_t effort)
 	delivery->is_paused |= delivery->effort >= delivery->effort_max;
 }
 
-/* Charges for the way back to the place of the last pause. That is outside the budget, so that each turn gets further. */
+/* Charges for a skipped pattern or subscription. The budget grows by this cost, so that a resumed delivery always makes progress. */
 static void skip(struct delivery *delivery)
 {
 	delivery->effort += SKIP_EFFORT;
