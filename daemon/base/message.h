@@ -45,7 +45,7 @@ struct raft_append_reply {
 	uint64_t lost_clients; /* accepted: clients that ask the follower for a leader that they cannot reach */
 };
 
-/* For copying a body, whichever it is. */
+/* Lets one assignment copy the body of any message. */
 union raft_body {
 	struct raft_vote_request vote_request;
 	struct raft_vote_reply vote_reply;

@@ -194,7 +194,7 @@ int raft_check_message(const struct raft *core, const struct raft_message *messa
 	return good ? RAFT_OK : RAFT_E_INVALID;
 }
 
-/* What raft_check_message refused: is it the message of a leader, and only the log or the term speak against it? */
+/* True for a well-formed append that contradicts this member's committed entries, configurations, or leader of that term. */
 bool raft_contradicts(const struct raft *core, const struct raft_message *message)
 {
 	bool same_term = message->term == core->hard.term;

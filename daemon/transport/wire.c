@@ -194,7 +194,7 @@ struct codec {
 	uint32_t max_entries;
 };
 
-/* A condition for what was read. */
+/* While a frame is read, records the error `otherwise` unless the condition holds. The first error is kept. */
 INLINE void require(struct codec *codec, bool holds, int otherwise)
 {
 	if (codec->mode == READ && codec->result == WIRE_OK && !holds)
@@ -244,7 +244,7 @@ INLINE void code_u16(struct codec *codec, uint16_t *number)
 		*number = (uint16_t)coded;
 }
 
-/* A count in a field of `size` bytes. One above `max` is a mistake in every mode. */
+/* Codes a count in a field of `size` bytes. A count above `max` is an error in every mode. */
 INLINE void code_count(struct codec *codec, uint32_t *count, size_t size, uint32_t max)
 {
 	uint64_t number = code_number(codec, *count, size);
