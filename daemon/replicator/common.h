@@ -290,7 +290,8 @@ struct replica_ahead {
 /* A snapshot that is being loaded from the disk into the state machine. */
 struct replica_restoring {
 	struct snapshot_reader *reader; /* NULL: none */
-	uint64_t index, term, config_index;
+	uint64_t index;
+	struct storage_snapshot_info info;
 	uint64_t time_ms; /* of the snapshot's last entry */
 	struct snapshot_runs runs;
 	struct raft_config config;

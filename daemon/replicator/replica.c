@@ -6,7 +6,6 @@
 #include "daemon/replicator/turn.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 struct storage *replica_storage(struct replica *replica)
 {

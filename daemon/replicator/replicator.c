@@ -311,12 +311,6 @@ static int open_transport(struct replicator *replicator, const struct config *co
 	return transport_open(&options, peers, n, &replicator->transport, message);
 }
 
-static int watch(int epoll_fd, int fd)
-{
-	struct epoll_event event = {.events = EPOLLIN, .data = {.fd = fd}};
-	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
-}
-
 static int open_descriptors(struct replicator *replicator)
 {
 	replicator->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
@@ -325,12 +319,14 @@ static int open_descriptors(struct replicator *replicator)
 	replicator->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
 	if (replicator->timer_fd < 0)
 		return -errno;
-	int r = watch(replicator->epoll_fd, replicator->timer_fd);
-	if (r == 0)
-		r = watch(replicator->epoll_fd, replicator->transport->ops->fd(replicator->transport));
-	if (r == 0)
-		r = watch(replicator->epoll_fd, storage_fd(replica_storage(replicator->replica)));
-	return r;
+	const int fds[] = {replicator->timer_fd, replicator->transport->ops->fd(replicator->transport),
+			   storage_fd(replica_storage(replicator->replica))};
+	for (size_t k = 0; k < sizeof fds / sizeof *fds; k++) {
+		struct epoll_event event = {.events = EPOLLIN, .data = {.fd = fds[k]}};
+		if (epoll_ctl(replicator->epoll_fd, EPOLL_CTL_ADD, fds[k], &event) < 0)
+			return -errno;
+	}
+	return 0;
 }
 
 /* Makes the descriptor readable at deadline_us at the latest; 0: at once.

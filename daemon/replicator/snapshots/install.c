@@ -225,15 +225,12 @@ static int keep_keys(struct replica_installing *installing)
 static int restoring_open(struct replica *replica, uint64_t index)
 {
 	struct replica_restoring *restoring = &replica->installing.restoring;
-	struct storage_snapshot_info info;
 	const uint8_t *meta;
 	*restoring = (struct replica_restoring){.index = index};
-	int r = snapshot_reader_new(replica->storage, index, &restoring->reader, &info, &meta);
+	int r = snapshot_reader_new(replica->storage, index, &restoring->reader, &restoring->info, &meta);
 	if (r != 0)
 		return r;
-	restoring->config_index = info.config_index;
-	restoring->term = info.term;
-	if (!snapshot_meta_decode_with_runs(meta, info.config_size, &restoring->time_ms, &restoring->runs,
+	if (!snapshot_meta_decode_with_runs(meta, restoring->info.config_size, &restoring->time_ms, &restoring->runs,
 					    &restoring->config))
 		return REPLICA_E_REFUSED;
 	/* The configuration may need a higher level than the file's header says. */
@@ -265,7 +262,7 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_r
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s", index,
 			       load_result_name(r));
 	recovered->config = replica->installing.restoring.config;
-	recovered->config_index = replica->installing.restoring.config_index;
+	recovered->config_index = replica->installing.restoring.info.config_index;
 	return r;
 }
 
@@ -280,7 +277,7 @@ static struct raft_event installed_event(const struct replica *replica)
 		.snapshot = {.index = restoring->index,
 			     .term = restoring->received.term,
 			     .leader_term = restoring->received.leader_term,
-			     .config_index = restoring->config_index,
+			     .config_index = restoring->info.config_index,
 			     .config = &restoring->config},
 	};
 }
@@ -360,7 +357,7 @@ static int begin_loading(struct replica *replica)
 	struct replica_installing *installing = &replica->installing;
 	struct replica_restoring *restoring = &installing->restoring;
 	storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
-	if (installing->ahead.index != restoring->index || installing->ahead.term != restoring->term) {
+	if (installing->ahead.index != restoring->index || installing->ahead.term != restoring->info.term) {
 		drop_ahead(replica);
 		return machine_result(replica->machine->restore_begin(replica->machine_arg, restoring->index));
 	}

@@ -6,7 +6,6 @@
  */
 #include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
-#include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/snapshots/snapshots.h"
 
 #include <errno.h>
