@@ -304,6 +304,45 @@ static void former_directory_in_the_place_of_its_replacement_is_told(void **stat
 	cluster_free(cluster);
 }
 
+/* A backup is restored as member `stray` on a host that no file of the running cluster names. No member may answer there, because the
+ * restored member's snapshot would replace its data. The cluster serves again a minute after the restored member has stopped. */
+static void restore_elsewhere(unsigned stray)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct wire_message claim = {.type = WIRE_NOT_A_MEMBER, .from = stray, .from_incarnation = RECOVERED_INCARNATION};
+	struct wire_message announcement = claim;
+
+	claim.not_a_member.config_index = 2 * (uint64_t)RAFT_RECOVERY_GAP;
+	announcement.type = WIRE_ENDPOINT;
+	announcement.term = cluster_status(cluster, 1).term + 100000;
+	(void)snprintf(announcement.endpoint.peer, sizeof announcement.endpoint.peer, "moved:%u", stray);
+	for (unsigned second = 0; second < 20; second++) {
+		for (unsigned id = 1; id <= 3; id++) {
+			claim.to = announcement.to = id;
+			if (id != stray)
+				cluster_arrives(cluster, announcement);
+			if (id != stray && second % 5 == 0)
+				cluster_arrives(cluster, claim);
+		}
+		for (unsigned ms = 0; ms < 1000; ms++) {
+			cluster_run_ms(cluster, 1);
+			for (unsigned id = 1; id <= 3; id++)
+				assert_int_equal(cluster_node(cluster, id)->told_moved, 0);
+		}
+	}
+	assert_true(cluster_status(cluster, 3).former);
+	cluster_run_ms(cluster, 60000);
+	cluster_write(cluster, cluster_elect(cluster), 1, 10);
+	cluster_free(cluster);
+}
+
+static void member_that_was_restored_elsewhere_gets_no_answer(void **state)
+{
+	(void)state;
+	restore_elsewhere(2);
+	restore_elsewhere(1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -317,6 +356,7 @@ int main(void)
 		cmocka_unit_test(distance_counts_only_without_an_identity),
 		cmocka_unit_test(rejection_of_a_former_member_does_not_remove_its_replacement),
 		cmocka_unit_test(former_directory_in_the_place_of_its_replacement_is_told),
+		cmocka_unit_test(member_that_was_restored_elsewhere_gets_no_answer),
 	};
 	recovered_level = RAFT_LEVEL_MAX;
 	int n_failed = cmocka_run_group_tests_name("both clusters have an identity", tests, NULL, NULL);

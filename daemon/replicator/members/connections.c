@@ -235,14 +235,30 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 	}
 }
 
+/* True if the sender merely has a member's id, and must not take over that member's connection. A backup that was restored on another
+ * host would replace the data of each member that answers it. So only the configuration file can lead a former member to that host. */
+static bool has_only_the_id(const struct replica *replica, const struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+	bool is_in_file =
+		frame->peer != NULL && strcmp(frame->peer->endpoints[ENDPOINT_FILE], wire->endpoint.peer) == 0;
+	bool rivals_leader =
+		wire->from == replica->status.leader && wire->from_incarnation != replica_leader_directory(replica);
+
+	if (frame->sender == SENDER_FORMER || frame->sender == SENDER_OTHER_FOUNDING)
+		return true;
+	return frame->by_config == SENDER_OTHER_DIRECTORY && !is_in_file &&
+	       (replica_is_former(replica) || rivals_leader);
+}
+
 void replica_on_endpoint(struct replica *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
 
 	if (frame->by_config < SENDER_LISTED) {
-		if (frame->sender == SENDER_FORMER || frame->sender == SENDER_OTHER_FOUNDING)
-			return; /* the sender merely has a member's id, and must not take over that member's connection */
+		if (has_only_the_id(replica, frame))
+			return;
 		/* A peer that is connected at the file's endpoint may still announce the outdated one from its log. */
 		if (peer != NULL && !(peer->source == ENDPOINT_FILE && replica_is_connected(replica, peer->id)))
 			choose_endpoint(replica, peer, wire);
