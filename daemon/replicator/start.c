@@ -273,8 +273,11 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	struct replica *replica = calloc(1, sizeof *replica);
 
 	message[0] = '\0';
-	if (replica == NULL)
+	if (replica == NULL) {
+		disk->ops->close(disk);
+		transport->ops->close(transport);
 		return -ENOMEM;
+	}
 	replica->now_us = now_us;
 	replica->options = *options;
 	if (replica->options.level_max == 0)
