@@ -215,6 +215,18 @@ exit 0
 - A member that cannot hold its snapshot names the memory that it needs.
   Sessions have a limit of their own and no longer count for store_max or
   raftkv_store_memory_bytes
+- The memory that clients cause in a member has one limit, which includes
+  ZeroMQ's queues. Clients that hold too much, or read no replies, are
+  disconnected. With less than 2 GiB a member accepts fewer connections.
+  MemoryHigh= lowers the default of store_max
+- A request waits at most request_timeout_ms for room in an overloaded bridge.
+  Messages to many subscribers no longer hold up other clients. A host has at
+  most 16 monitors, and PUBSUB CHANNELS lists at most 25 MB
+- Voters that a commit does not need get their entries every 2 ms. The default
+  of snapshot_log_size is 64MiB, so a small store takes more room on the disk
+- A restored cluster tells members that still run with their old data to stop
+  serving, and no longer follows them
+- raftctl status says what to do while a cluster has not formed
 - raftctl lock exits with 4 if the user may not open the socket
 
 * Sun Dec 20 2026 raft-kv authors - 0.4.0-1
