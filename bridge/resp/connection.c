@@ -46,6 +46,7 @@ static bool is_password(const char *password, const struct line_word *word)
 static void log_in(struct resp_call *call, const struct line_word *name, const struct line_word *word)
 {
 	const char *password = call->resp->options.password;
+	raft_assert(word != NULL);
 	if ((name != NULL && !line_word_is(name, "default")) || (password[0] != '\0' && !is_password(password, word)))
 		resp_fail(call, "WRONGPASS invalid username-password pair or user is disabled.");
 	if (!resp_has_failed(call))

@@ -172,6 +172,7 @@ int keyring_add(struct keyring *ring, const struct key_line *line)
 	if (ring->n_lines == ring->n_slots / 2 && !grow(ring, 2 * ring->n_slots))
 		return -ENOMEM;
 	size_t slot = find_slot(ring, &line->key);
+	raft_assert(ring->lines != NULL);
 	ring->n_cluster_keys += line->role == KEY_CLUSTER;
 	ring->lines[ring->n_lines++] = *line;
 	ring->slots[slot] = (uint32_t)ring->n_lines;
