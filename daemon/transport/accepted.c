@@ -379,7 +379,9 @@ static void limit_memory(struct accepted *accepted)
 	accepted->uncounted_growth = 0;
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	room -= connection->to_close ? 0 : min_u64(room, TRANSPORT_CONNECTION_BYTES);
-	limit_bytes(accepted, false, room, room / 2, "libzmq holds too much for clients, and most for this one");
+	/* A quarter of the room stays free for bytes that arrive while this thread waits for a processor. */
+	limit_bytes(accepted, false, room / 4 * 3, room / 2,
+		    "libzmq holds too much for clients, and most for this one");
 }
 
 /* Returns a descriptor that becomes readable each time the process has computed for LOOK_CPU_MS, or -1. libzmq can allocate only while it
