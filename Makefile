@@ -144,7 +144,7 @@ $(OUT)/$(SONAME): $(call obj,$(REPLICATOR) $(RAFT) $(STORAGE) $(TRANSPORT) $(KEY
 		$(if $(SAN),,-Wl,-z,defs) $(filter %.o,$^) $(ZMQ_LIBS) -liniparser $(XXH_LIBS) -lpthread -o $@
 $(OUT)/libreplicator.pc: packaging/libreplicator.pc.in Makefile
 	$(Q)mkdir -p $(@D)
-	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@VERSION@|$(VERSION)|' $< >$@
+	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@VERSION@|$(VERSION)|' $< >$@.$$$$ && mv $@.$$$$ $@
 
 $(OUT)/raftd: $(call obj,$(RAFTD)) $(REPLICATOR_LIBS) $(OUT)/libservice.a $(OUT)/libpage.a $(OUT)/libmetrics.a $(OUT)/libkv.a
 	$(call say,LINK $@)
