@@ -87,13 +87,18 @@ static void a_long_pipeline_that_gets_on_does_not_fail(void **state)
 	fixture_expect(f, fd, "OK 2");
 	/* the member answers "busy" to every third write, which delays the later requests by some milliseconds */
 	f->members[0].busy_every = 3;
-	int64_t begin = fixture_now_ms();
-	say_pairs(f, fd, 250);
-	for (unsigned k = 0; k < 250; k++) {
-		fixture_expect_start(f, fd, "OK ");
-		fixture_expect_start(f, fd, "VALUE ");
+	/* longer and longer pipelines, until one has outlasted the request timeout */
+	int64_t took_ms = 0;
+	for (unsigned n = 500; took_ms <= 1000; n *= 2) {
+		assert_true(n <= 4000);
+		int64_t begin = fixture_now_ms();
+		say_pairs(f, fd, n);
+		for (unsigned k = 0; k < n; k++) {
+			fixture_expect_start(f, fd, "OK ");
+			fixture_expect_start(f, fd, "VALUE ");
+		}
+		took_ms = fixture_now_ms() - begin;
 	}
-	assert_true(fixture_now_ms() > begin + 1000); /* the pipeline outlasted the request timeout */
 	close(fd);
 }
 
