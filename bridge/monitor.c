@@ -56,7 +56,7 @@ struct monitor {
 	uint64_t turn_us_max;
 	uint64_t started_us;
 	bool serves;	    /* raft.conf has metrics_listen */
-	struct event retry; /* of opening the endpoint, which may have failed */
+	struct event retry; /* the timer for the next attempt to open the endpoint */
 	bool failed;
 	uint64_t asks_ms; /* when the leader is asked next whether it still leads */
 	struct overview overview;

@@ -372,8 +372,8 @@ void status_turn(struct engine *engine);
 
 struct watches *watches_new(struct engine *engine); /* NULL: no memory */
 void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer);
-void watches_follow_leader(struct watches *watches); /* as session_follow_leader */
-void watches_forget(struct watches *watches);	     /* as session_forget */
+void watches_follow_leader(struct watches *watches); /* call when a leader was found */
+void watches_forget(struct watches *watches);	     /* call when the cluster was founded again, restored or recovered */
 void watches_turn(struct watches *watches);
 uint64_t watches_due_ms(const struct watches *watches);
 bool watches_want_leader(const struct watches *watches);
@@ -390,7 +390,7 @@ void holds_leave(struct holds *holds, struct stream *stream); /* releases the ke
 /* Takes the answer to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied
  * already, but cannot be applied later. */
 void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
-void holds_forget(struct holds *holds); /* as session_forget */
+void holds_forget(struct holds *holds); /* call when the cluster was founded again, restored or recovered */
 void holds_turn(struct holds *holds);
 uint64_t holds_due_ms(const struct holds *holds);
 void holds_stop(struct holds *holds); /* see engine_stop */

@@ -52,7 +52,7 @@ struct sockets {
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
 	__attribute__((warn_unused_result));
 bool sockets_serve(struct clients *clients); /* Begins to accept connections. Returns false without memory. */
-void sockets_close(struct sockets *sockets); /* call it after event_base_free */
+void sockets_close(struct sockets *sockets); /* Closes the listening sockets. Call this after event_base_free. */
 
 /* Connections ----------------------------------------------------------------------------------------- */
 

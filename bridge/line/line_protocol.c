@@ -736,7 +736,7 @@ static void put_results(const struct speaker *speaker, struct output *output, co
 			 false);
 		return;
 	}
-	switch ((enum form)answer->form) { /* it has no default, so that the compiler misses a new form */
+	switch ((enum form)answer->form) { /* no default, so that the compiler warns of a forgotten form */
 	case FORM_STEPS:
 		put_steps(speaker, output, answer, all_results);
 		break;

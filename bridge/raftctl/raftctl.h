@@ -63,7 +63,7 @@ int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_i
 int ctl_connect(struct ctl *ctl, uint64_t only_id) __attribute__((warn_unused_result));
 
 enum ctl_list {
-	CTL_LIST_FIRST, /* Any list is good enough to find the leader or a single member. */
+	CTL_LIST_FIRST, /* Takes the first member list that arrives, which is enough to find the leader or one member. */
 	/* Waits for the leader, or for all members if there is no leader. A member has an outdated list if it was down, or if its data is
 	 * from before a recovery. */
 	CTL_LIST_NEWEST,

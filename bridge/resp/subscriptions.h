@@ -83,8 +83,8 @@ struct resp_topics {
 struct resp_place {
 	uint32_t n_messages; /* the messages of the event that are delivered completely */
 	uint32_t list;	     /* 0: the channel itself; otherwise the patterns whose literal start has list - 1 bytes */
-	uint64_t rank;	     /* the topics of the list with a lower rank are done */
-	uint64_t subscription; /* the subscriptions of the topic with this rank are done up to this number */
+	uint64_t rank;	     /* the list's topics with a lower rank have received the message */
+	uint64_t subscription; /* in the topic at `rank`, the subscriptions up to this number have received the message */
 	int64_t n_reached;
 };
 

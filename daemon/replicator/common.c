@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #define REPEATED_US 500000u
-#define CLAIM_KEPT_US 5000000u /* a claim that is not repeated within this time is forgotten */
+#define CLAIM_KEPT_US 5000000u /* what another member claims is forgotten unless it is repeated within this time */
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 

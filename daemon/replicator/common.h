@@ -91,7 +91,7 @@ struct replica_peer {
 struct replica_frame {
 	struct wire_message wire;
 	enum replica_sender sender;
-	enum replica_sender by_config; /* differs from `sender` only if that belongs to another cluster */
+	enum replica_sender by_config; /* the sender's kind by the configuration alone, even if it is of another cluster */
 	bool is_inferred;	       /* the frame or this member has no identity */
 	struct replica_peer *peer;     /* the state for the sender's id; NULL: there is none */
 };
@@ -170,7 +170,7 @@ struct replica_submitters {
 
 struct replica_room {
 	uint64_t tick_held_us; /* the core's ticks wait until then, because the disk has no room for their writes */
-	bool full;	       /* as last logged */
+	bool full;	       /* whether the journal last reported a full disk */
 	bool refused_entries;  /* entries found no room; smaller ones may still fit */
 	uint64_t tried;	       /* the last voter to which leadership was offered */
 	uint64_t again_us;     /* no other voter is tried before this time */
@@ -196,7 +196,7 @@ struct replica_divergence {
 
 enum replica_time_state {
 	REPLICA_TIME_UNKNOWN,	  /* the time stands at that of the last entry, and a leader refuses commands */
-	REPLICA_TIME_PROVISIONAL, /* it runs on from the last entry, until a majority has reported its clocks */
+	REPLICA_TIME_PROVISIONAL, /* the time runs on from the last entry, until a majority has reported its clocks */
 	REPLICA_TIME_KNOWN,
 };
 

@@ -158,7 +158,7 @@ static int recover_snapshot(struct replica *replica, struct storage_state *state
 	if (state->snapshot_index == 0)
 		return 0;
 	int r = result_from_storage(replica_load_snapshot(replica, state->snapshot_index, recovered, message));
-	/* The log begins anew after the snapshot when what it holds does not lead to it. */
+	/* If the log does not contain the snapshot's last entry, reset the log to begin after the snapshot. */
 	if (r == 0 && state->snapshot_beyond_log) {
 		if (state->term < state->snapshot_term) {
 			state->term = state->snapshot_term;

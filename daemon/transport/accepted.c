@@ -529,7 +529,7 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 
 	if (atomic_load(&slot->connection) == connection || take_slot(slot, connection, fd))
 		atomic_fetch_add(&slot->received_bytes,
-				 body + (body > UINT8_MAX ? 9 : 2)); /* with ZMTP's flags and size */
+				 body + (body > UINT8_MAX ? 9 : 2)); /* ZMTP's frame header has 2 or 9 bytes */
 	accepted->backlog_bytes += size + READ_BYTES;
 	/* ended_bytes includes unfinished frames, which libzmq has freed. So frames are dropped only if the owner is also behind. */
 	return !is_behind || accepted->memory_max == 0 ||

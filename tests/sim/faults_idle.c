@@ -19,7 +19,7 @@ enum step {
 	STEP_SILENCE,  /* … its clients fall silent … */
 	STEP_SNAPSHOT, /* … and it writes another one */
 	STEP_TALK,
-	STEP_KILL, /* the follower dies as soon as its log has begun anew, before anything proves that record */
+	STEP_KILL, /* the follower dies right after its log was reset, before a later record follows the reset */
 };
 #define STEP_US (400 * MILLISECOND)
 #define AWAY_US ((STEP_SNAPSHOT + 2) * STEP_US)

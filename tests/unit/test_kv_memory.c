@@ -109,7 +109,7 @@ static void what_is_kept_for_clients_has_a_limit(void **state)
 		bool has_results = kv_store_kept_replies(bench.store) < KV_KEPT_REPLIES_MAX / 6;
 
 		command.session = bench_apply(&bench, &(struct kv_command){.operation = KV_REGISTER}).revision;
-		/* The ring grows to its largest size, and keeps just enough replies not to shrink. */
+		/* Grow the session's ring of replies to its largest size, and leave just enough replies that it does not shrink. */
 		for (command.sequence = 1; command.sequence <= 2 * KEPT; command.sequence++) {
 			if (command.sequence == KEPT + 1 && has_results) {
 				command.operation = KV_TRANSACTION;

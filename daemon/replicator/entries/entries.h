@@ -40,7 +40,7 @@ struct pending_read {
 	bool leased;	     /* a lease has confirmed the read, not a round */
 };
 
-/* A step that a caller asks for, with an enum replicator_result. The core is not asked if the disk has no room for the step. */
+/* Passes a caller's request to the core, unless the disk has no room for it. Returns an enum replicator_result. */
 int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
 	__attribute__((warn_unused_result));
 /* Returns 0 if this member leads and accepts commands, and otherwise the error for the client. */
