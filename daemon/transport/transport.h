@@ -65,7 +65,7 @@ struct transport_ops {
 	int (*reply)(struct transport *transport, uint64_t connection);
 	/* Next event, never blocks: 1 and *ret_event, or 0 when there is none now. A peer's replies come before the end of its connection. */
 	int (*receive)(struct transport *transport, struct transport_event *ret_event);
-	/* Descriptor to watch for reading, level-triggered, or -1. */
+	/* Descriptor to watch for reading, level-triggered. NULL in simulated networks, which have no event loop. */
 	int (*fd)(struct transport *transport);
 	/* True when receive would return an event although fd may not become readable. Ask after the last use, before sleeping. */
 	bool (*pending)(struct transport *transport);

@@ -208,12 +208,6 @@ static int transport_receive(struct transport *transport, struct transport_event
 	return 1;
 }
 
-static int transport_fd(struct transport *transport)
-{
-	(void)transport;
-	return -1;
-}
-
 static bool transport_pending(struct transport *transport)
 {
 	return process_of(transport)->inbox != NULL;
@@ -248,7 +242,6 @@ static const struct transport_ops transport_ops = {
 	.prepare = transport_prepare,
 	.send = transport_send,
 	.receive = transport_receive,
-	.fd = transport_fd,
 	.pending = transport_pending,
 	.peer_stats = transport_stats,
 	.set_peer = transport_set_peer,

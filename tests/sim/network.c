@@ -346,12 +346,6 @@ static int transport_receive(struct transport *base, struct transport_event *ret
 	return 1;
 }
 
-static int transport_fd(struct transport *base)
-{
-	(void)base;
-	return -1;
-}
-
 static bool transport_pending(struct transport *base)
 {
 	return ((const struct sim_transport *)base)->count > 0;
@@ -451,7 +445,6 @@ static const struct transport_ops sim_transport_ops = {
 	.prepare = transport_prepare,
 	.send = transport_send,
 	.receive = transport_receive,
-	.fd = transport_fd,
 	.pending = transport_pending,
 	.peer_stats = transport_peer_stats,
 	.set_peer = transport_set_peer,

@@ -257,11 +257,6 @@ static int transport_receive(struct transport *transport, struct transport_event
 	return 1;
 }
 
-static int transport_fd(struct transport *transport)
-{
-	return transport ? -1 : 0;
-}
-
 static bool transport_pending(struct transport *transport)
 {
 	return has_arrived(owner(transport));
@@ -304,7 +299,6 @@ static const struct transport_ops queue_ops = {
 	.prepare = transport_prepare,
 	.send = transport_send,
 	.receive = transport_receive,
-	.fd = transport_fd,
 	.pending = transport_pending,
 	.peer_stats = transport_stats,
 	.set_peer = transport_set_peer,
