@@ -15,7 +15,7 @@ import time
 
 from cluster import Cluster, Skip, wait_for
 from history import History
-from kvclient import Connection, ProtocolError, join
+from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
 from test_redis_messages import Connection as RedisConnection
 from test_manuals import keys_of
@@ -361,6 +361,30 @@ def test_messages_while_0_4_0_is_upgraded(env):
             assert there.receive().endswith(b"all\r\n")
             writer.ask("SET", "x", "last")
             assert former.receive().endswith(b"set\r\n")
+
+
+def test_small_keys_of_0_4_0_fill_the_store(env):
+    """Small keys count more than in 0.4. The first upgraded member reports a full store while the old leader still takes writes."""
+    with Mixed(env, release(env, "0.4.0"), env.bin, n_members=3, raft={"store_max": "1MiB"}) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.lead(3)
+        ask_all(cluster.socket, [join("put", b"k%d" % n, b"v") for n in range(12_600)], connections=1)
+        assert b"[!]" not in cluster.raftctl("health").stdout
+
+        cluster.replace(1, env.bin)
+        wait_for(lambda: "raise store_max" in cluster.members[1].log_since_start(), 20, "the warning in the journal")
+        for directory in (cluster.old, cluster.new):
+            health = cluster.tool(directory, "health").stdout
+            assert b"[!]store_full" in health.partition(b"member 2")[0] and health.count(b"[!]") == 1, f"{health}"
+        assert cluster.raftctl("put", "in time", "v").returncode == 0
+
+        cluster.settings["raft"]["store_max"] = "1536KiB"  # by half, as raft-kv(7) says
+        cluster.write_config()
+        for k in cluster.ids:
+            assert cluster.raftctl("reload", "--id", k).returncode == 0
+        cluster.lead(1)
+        assert cluster.raftctl("put", "afterwards", "v").returncode == 0
+        assert b"[!]" not in cluster.raftctl("health").stdout
 
 
 def test_return_to_0_2_0_after_a_day(env):
